@@ -46,7 +46,7 @@ TYPESCRIPT := sdk/typescript
 UI := engine/admin/ui
 
 .PHONY: help build release image test test-race test-system test-typescript lint verify verify-generated test-all test-large test-packaging \
-	test-libraries test-postgres cross-build race vulncheck flakes fuzz node-modules tools generate ui bench bench-node soak endurance chaos
+	test-libraries test-postgres cross-build race vulncheck flakes fuzz node-modules tools generate ui screenshots bench bench-node soak endurance chaos
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -147,6 +147,10 @@ generate: tools node-modules ## regenerate internal/gen and sdk/typescript/src/g
 ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 	cd engine/admin/ui && npm ci && npm run build && npm test
 	tools/licenses.sh page >tools/page-licenses.txt
+
+screenshots: ## make the pictures of the README and the manual from examples/campaign (needs Chromium)
+	HEDDLE_TOOLS=required HEDDLE_SCREENSHOTS=$(CURDIR)/tmp/screenshots $(GO) test -C test $(TEST_FLAGS) -count=1 -run '^TestPicturesOf' ./admin
+	for name in workflow timeline jobs overview; do cp tmp/screenshots/manual-$$name.png docs/$$name.png || exit; done
 
 verify: node-modules ## check the API against the releases, that generated code and the admin page are fresh, and that go.mod is tidy
 	tools/if-changed.sh generated '$(GENERATED)' $(SUBMAKE) verify-generated

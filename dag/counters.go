@@ -94,6 +94,18 @@ func (n *Node) batchOutcome(cancelled bool) Outcome {
 	return Succeeded
 }
 
+// AllowedFailures returns how many members of a batch may fail without failing the batch, at its present size.
+func (n *Node) AllowedFailures() int32 {
+	if n.Tolerance.Percent <= 0 {
+		return n.Tolerance.Count
+	}
+	allowed := int32(float64(n.items())*n.Tolerance.Percent/100) + 1 // the product may be rounded either way
+	for n.Tolerance.exceededBy(allowed, n.items()) {
+		allowed--
+	}
+	return allowed
+}
+
 // exceededBy reports whether so many failures among total members are more than t allows.
 func (t Tolerance) exceededBy(failures, total int32) bool {
 	if t.Percent > 0 {

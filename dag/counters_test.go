@@ -15,3 +15,14 @@ func TestToleranceAllowsExactlyItsPercentage(t *testing.T) {
 		}
 	}
 }
+
+func TestAllowedFailuresIsTheLargestCountThatIsTolerated(t *testing.T) {
+	for _, tolerance := range []Tolerance{{}, {Count: 3}, {Percent: 0.1}, {Percent: 2.3}, {Percent: 100}} {
+		for total := range int32(3001) {
+			allowed := (&Node{Total: total, Tolerance: tolerance}).AllowedFailures()
+			if allowed < 0 || tolerance.exceededBy(allowed, total) || !tolerance.exceededBy(allowed+1, total) {
+				t.Fatalf("%+v allows %d failures of %d", tolerance, allowed, total)
+			}
+		}
+	}
+}

@@ -2,7 +2,7 @@
 
 -- name: BacklogOf :many
 -- The open jobs in a batch and in those inside it. sort 0: by route. 1: by route and by what their keys have
--- besides the job's own key. 2: by whole keys. Of the last two, only the largest.
+-- besides the job's own key. 2: by whole keys. Of the last two, only the largest. The columns ending in _node are examples, or 0.
 WITH RECURSIVE inside AS (
     SELECT @batch::int4 AS node, @lo::int4 AS lo, @hi::int4 AS hi
     UNION ALL
@@ -12,19 +12,24 @@ WITH RECURSIVE inside AS (
     SELECT j.route, j.key, count(*) AS open, count(*) FILTER (WHERE j.state = 0) AS blocked,
            count(*) FILTER (WHERE j.state = 1 AND j.run_at <= @now::timestamptz) AS due,
            count(*) FILTER (WHERE j.state = 1 AND j.run_at <= @now::timestamptz AND j.node IN (SELECT unnest(@leased::int4[]))) AS running,
-           max(j.run_at) FILTER (WHERE j.state = 1) AS last_due
+           max(j.run_at) FILTER (WHERE j.state = 1) AS last_due,
+           count(*) FILTER (WHERE j.flags & @parked_flag::int4 <> 0) AS parked,
+           max(j.node) FILTER (WHERE j.flags & @parked_flag::int4 <> 0) AS parked_node,
+           max(j.node) FILTER (WHERE j.state = 1 AND j.run_at <= @now::timestamptz AND j.node NOT IN (SELECT unnest(@leased::int4[]))) AS due_node,
+           max(j.node) FILTER (WHERE j.state = 1 AND j.run_at > @now::timestamptz) AS later_node
       FROM jobs j
      WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND (@batch::int4 = 0 OR j.batch IN (SELECT inside.node FROM inside))
      GROUP BY 1, 2
 )
 SELECT 0::int4 AS sort, g.route, ''::text AS key, sum(g.open)::int8 AS open, sum(g.blocked)::int8 AS blocked, sum(g.due)::int8 AS due,
-       sum(g.running)::int8 AS running, max(g.last_due)::timestamptz AS last_due
+       sum(g.running)::int8 AS running, max(g.last_due)::timestamptz AS last_due, sum(g.parked)::int8 AS parked,
+       coalesce(max(g.parked_node), 0)::int4 AS parked_node, coalesce(max(g.due_node), 0)::int4 AS due_node, coalesce(max(g.later_node), 0)::int4 AS later_node
   FROM g GROUP BY 2
 UNION ALL
-(SELECT 1, g.route, split_part(g.key, chr(2), 1) || chr(2) || split_part(g.key, chr(2), 2) || chr(2), sum(g.open), sum(g.blocked), sum(g.due), sum(g.running), NULL
+(SELECT 1, g.route, split_part(g.key, chr(2), 1) || chr(2) || split_part(g.key, chr(2), 2) || chr(2), sum(g.open), sum(g.blocked), sum(g.due), sum(g.running), NULL, 0, 0, 0, 0
    FROM g WHERE starts_with(g.key, chr(1)) GROUP BY 2, 3 ORDER BY 4 DESC LIMIT @most_lanes::int4)
 UNION ALL
-(SELECT 2, g.route, g.key, g.open, g.blocked, g.due, g.running, NULL
+(SELECT 2, g.route, g.key, g.open, g.blocked, g.due, g.running, NULL, 0, 0, 0, 0
    FROM g WHERE g.key <> '' AND right(g.key, 1) <> chr(2) ORDER BY 4 DESC LIMIT @most_keys::int4)
 ORDER BY 1, 2;
 

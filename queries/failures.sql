@@ -68,12 +68,13 @@ SELECT (r.id)::uuid AS id, (r.node)::int4 AS node
 -- The flows of some workflows that have an open mark.
 SELECT x.workflow_id, x.node FROM flows x WHERE x.mark_open AND x.workflow_id = ANY(@ids::uuid[]);
 
--- name: GivenUpNodes :many
--- The nodes of some workflows that somebody has given up, and when last.
-SELECT a.workflow_id, coalesce(a.node, 0)::int4 AS node, max(a.at)::timestamptz AS at
-  FROM unnest(@ids::uuid[]) r (id)
- CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' OFFSET 0) a
- GROUP BY 1, 2;
+-- name: RunsWithDecisions :many
+-- Those of some runs in which ResolvedAmong may find a job.
+SELECT (r.id)::uuid AS id FROM unnest(@ids::uuid[]) r (id)
+ WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') OFFSET 0);
+
+-- name: SucceededWorkflowsAmong :many
+SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 = 2 AND w.outcome + 0 = 1;
 
 -- name: GivenUpRuns :many
 -- Those of some runs in which somebody has given up, and no job has failed since.

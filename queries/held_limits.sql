@@ -35,3 +35,6 @@ SELECT h.workflow_id, h.node, h.since, statement_timestamp()::timestamptz AS now
 UPDATE calls c SET body = r.body
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place, unnest(@bodies::bytea[]) AS body) r
  WHERE c.workflow_id = ANY(ARRAY[r.id]) AND c.node = r.node AND c.place = r.place;
+
+-- name: AreLimitsHeld :one
+SELECT EXISTS (SELECT FROM held_limits);

@@ -253,3 +253,51 @@ SELECT j.node FROM jobs j
  WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND (j.state = 1 OR j.flags & 8192 <> 0)
    AND (j.batch = @batch::int4 OR j.batch IN (SELECT inside.node FROM inside))
  ORDER BY j.state DESC, j.run_at, j.node LIMIT @max_rows;
+
+-- name: RunTimesOfCards :many
+-- For each card, the length of the union of its ended jobs' last attempts, in seconds. It reads at most @max_rows jobs, by number.
+SELECT (s.card)::int4 AS card, sum(greatest(date_part('epoch', s.finished_at - greatest(s.started_at, s.covered_to)), 0))::float8 AS seconds
+  FROM (SELECT c.card, c.started_at, c.finished_at,
+               max(c.finished_at) OVER (PARTITION BY c.card ORDER BY c.started_at ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS covered_to
+          FROM (SELECT (@cards::int4[])[width_bucket(f.node, @los::int4[])] AS card, f.started_at, f.finished_at
+                  FROM (SELECT i.node, i.route, i.flags, i.started_at, i.finished_at FROM finished_jobs i
+                         WHERE i.workflow_id = @workflow_id AND i.node <= @last_node::int4 ORDER BY i.node LIMIT @max_rows::int4) f
+                 WHERE f.started_at IS NOT NULL AND f.route >= 0 AND coalesce(f.flags, 0) & @flow_flag::int4 = 0) c
+         WHERE c.card IS NOT NULL) s
+ GROUP BY 1;
+
+-- name: BatchesWithin :many
+-- The batches inside a batch, at any depth. Those of flows are not included.
+WITH RECURSIVE inside AS (
+    SELECT @batch::int4 AS node, @lo::int4 AS lo, @hi::int4 AS hi
+    UNION ALL
+    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+)
+SELECT (inside.node)::int4 AS node FROM inside;
+
+-- name: RankedJobs :many
+-- The next jobs of a range of nodes in the order of their ranks. By duration, the rank is the negative duration in microseconds.
+-- Otherwise it is 0 for a failed job and 1 for any other. The conditions only spare the caller most rows that do not match.
+SELECT (r.rank)::int8 AS rank, (r.node)::int4 AS node
+  FROM (SELECT f.node, CASE WHEN NOT @by_duration::bool THEN (f.outcome <> 2)::int4::int8
+                            WHEN coalesce(f.flags, 0) & @flow_flag::int4 <> 0 THEN 0
+                            ELSE coalesce((date_part('epoch', f.started_at - f.finished_at) * 1000000)::int8, 0) END AS rank
+          FROM finished_jobs f
+         WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND f.outcome & @outcomes::int4 <> 0
+           AND (@any_route::bool OR f.route = ANY(@routes::int4[]))
+           AND (@args::text = '' OR f.flags & @large_args_flag::int4 <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), @args::text) > 0)
+           AND (cardinality(@errors::text[]) = 0 OR f.error ILIKE ALL (@errors::text[]))
+        UNION ALL
+        SELECT j.node, (NOT @by_duration::bool)::int4::int8
+          FROM jobs j
+         WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4
+           AND (j.state = 0 AND @blocked::bool
+             OR j.state = 1 AND (j.run_at <= @now::timestamptz AND @available::bool
+                              OR j.run_at > @now::timestamptz AND j.attempt = 0 AND @scheduled::bool
+                              OR j.run_at > @now::timestamptz AND j.attempt > 0 AND @retryable::bool)
+             OR j.node IN (SELECT unnest(@leased::int4[])))
+           AND (@any_route::bool OR j.route = ANY(@routes::int4[]))
+           AND (@args::text = '' OR j.flags & @large_args_flag::int4 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), @args::text) > 0)) r
+ WHERE (r.rank, r.node) > (@after_rank::int8, @after_node::int4)
+ ORDER BY 1, 2 LIMIT @max_rows::int4;

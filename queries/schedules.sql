@@ -192,10 +192,19 @@ SELECT * FROM schedule_fires
  ORDER BY fire_at DESC, times DESC LIMIT @max_rows;
 
 -- name: CountWaitingFires :many
-SELECT schedule, count(*)::int4 AS n FROM schedule_fires WHERE fate = 2 AND schedule = ANY(@ids::int8[]) GROUP BY schedule;
+SELECT schedule, count(*)::int4 AS n, (count(*) FILTER (WHERE filled > 0))::int4 AS backfill_left,
+       (min(fire_at) FILTER (WHERE filled > 0))::timestamptz AS backfill_next, (max(fire_at) FILTER (WHERE filled > 0))::timestamptz AS backfill_last
+  FROM schedule_fires WHERE fate = 2 AND schedule = ANY(@ids::int8[]) GROUP BY schedule;
 
 -- name: ScheduleSpecs :many
 SELECT id, created_at, name, spec FROM schedules WHERE paused_at IS NULL AND name > @after ORDER BY name LIMIT @max_rows;
+
+-- name: FiresOfRuns :many
+-- The schedules and times that started some runs.
+SELECT (r.id)::uuid AS id, s.name, f.fire_at
+  FROM unnest(@runs::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.schedule, i.fire_at FROM schedule_fires i WHERE i.run = r.id AND i.fate = 1 LIMIT 1) f
+  JOIN schedules s ON s.id = f.schedule;
 
 -- name: FiresOfRun :many
 -- The schedule and time that started a run.

@@ -16,7 +16,7 @@ import (
 )
 
 // Approval is a question to people, such as whether to send a campaign. The admin page
-// shows it under "Waiting for you".
+// shows it under "Approvals".
 //
 //	ask := heddle.Approval{Title: "Send to 50,000 people?"}
 //	ok := wf.Add(ask.Wait(24*time.Hour, heddle.JobOptions{Name: "ok"})).After(preview)

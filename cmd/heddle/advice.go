@@ -42,14 +42,10 @@ func planOfRetry(ctx context.Context, e *dial.Engine, n node) *heddlev1.Plan {
 }
 
 // filterOfFailures selects the failed and cancelled jobs of a run or a batch that are resolved, or those that are not.
-// A filter cannot select the jobs of inner batches, so for a batch that has some, it covers the whole run.
-func filterOfFailures(ctx context.Context, e *dial.Engine, n node, resolved bool) *heddlev1.JobFilter {
+func filterOfFailures(n node, resolved bool) *heddlev1.JobFilter {
 	filter := &heddlev1.JobFilter{WorkflowId: &n.workflow, States: failedOrCancelled, Resolved: &resolved}
 	if n.number > 0 {
-		res, err := e.Batches.Get(ctx, connect.NewRequest(&heddlev1.BatchServiceGetRequest{WorkflowId: n.workflow, Node: n.number}))
-		if err == nil && len(res.Msg.GetNested()) == 0 {
-			filter.Batch = &n.number
-		}
+		filter.Within = &n.number
 	}
 	return filter
 }
@@ -66,7 +62,7 @@ func mayMatch(ctx context.Context, e *dial.Engine, filter *heddlev1.JobFilter) (
 // mayHaveResolved searches a run or a batch for resolved jobs. It is for callers who get no plan, or an incomplete one.
 func mayHaveResolved(ctx context.Context, e *dial.Engine, n node) bool {
 	const resolved = true
-	_, may := mayMatch(ctx, e, filterOfFailures(ctx, e, n, resolved))
+	_, may := mayMatch(ctx, e, filterOfFailures(n, resolved))
 	return may
 }
 
@@ -77,23 +73,20 @@ func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n n
 		return ""
 	}
 	const resolved = false
-	filter := filterOfFailures(ctx, e, n, resolved)
+	filter := filterOfFailures(n, resolved)
 	first, may := mayMatch(ctx, e, filter)
 	if !may {
 		return ""
 	}
 	words := []string{"workflow:" + p.shortID(n.workflow), "resolved:no"}
-	failures := "the failures"
-	if filter.Batch != nil {
-		words = slices.Insert(words, 1, "batch:"+decimal(n.number))
-	} else if n.number > 0 {
-		failures = "the failures of the whole run"
+	if filter.Within != nil {
+		words = slices.Insert(words, 1, "within:"+decimal(n.number))
 	}
 	command := p.commandLine(slices.Concat([]string{"retry"}, words)...)
 	if slices.ContainsFunc(first, (*heddlev1.Job).GetHandled) { // only ids reach the jobs of a flow that has gone on
 		command = p.commandLine(slices.Concat([]string{"list"}, words, []string{"--state", "failed,cancelled", "-q"})...) + " | " + p.commandLine("retry", "-")
 	}
-	return "retry " + failures + " that nobody has resolved: " + command
+	return "retry the failures that nobody has resolved: " + command
 }
 
 // repairText offers the retry of the first batch of a flow that has failed jobs, if the engine would carry it out.

@@ -246,7 +246,7 @@ func (p *program) giveUpCommand() *cobra.Command {
 		Long: `Says that nobody will repair a failed run, batch or job. It stays failed, and is no longer a problem on the overview.
 If it is on hold, what needs its success is skipped, and the command names what still starts.
 The id of an open workflow is enough if one of its batches is on hold.
-The admin page calls this "Take off the overview", or "Give up" for what is on hold.`,
+The admin page calls this "Resolve", or "Give up" for what is on hold.`,
 		Example: "heddle give-up 01a28975-3a9f/tests --note 'next release'",
 	}, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
 		number, err := p.nodeToGiveUp(s)

@@ -114,7 +114,7 @@ func (p *program) dismissMarkCommand() *cobra.Command {
 		Short: "say that the marks of flows are dealt with",
 		Long: `Says that somebody has dealt with what a flow has left behind. Its mark is then no longer a problem, and retention may
 remove the run. The flow keeps its outcome and its mark. The id of a batch or workflow selects its flows that are
-not undone. The admin page calls this "Mark as dealt with".`,
+not undone. The admin page calls this "Resolve".`,
 		Example: `heddle dismiss-mark 01a28975-f35a --note 'refunded by hand'
 heddle dismiss-mark kind:flow:sell undo:unsure`,
 	})

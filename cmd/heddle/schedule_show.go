@@ -53,6 +53,10 @@ func (p *program) showSchedule(v *heddlev1.ScheduleView) error {
 	if v.GetWaiting() > 0 {
 		waiting = fmt.Sprint(v.GetWaiting())
 	}
+	backfill := ""
+	if v.GetBackfillLeft() > 0 {
+		backfill = fmt.Sprintf("%d left, from %s to %s", v.GetBackfillLeft(), p.timeText(v.GetBackfillNext()), p.timeText(v.GetBackfillLast()))
+	}
 	overlap := enumWord(s.GetOverlap(), "OVERLAP_", "skip")
 	if s.GetOverlap() == heddlev1.Overlap_OVERLAP_QUEUE {
 		overlap += fmt.Sprintf(", at most %d", max(s.GetQueueMax(), 1))
@@ -80,6 +84,7 @@ func (p *program) showSchedule(v *heddlev1.ScheduleView) error {
 		{"changed", p.timeText(v.GetChangedAt())},
 		{"running", strings.Join(v.GetRunning(), ", ")},
 		{"waiting", waiting},
+		{"backfill", backfill},
 	}
 	for _, text := range v.GetWarnings() {
 		fields = append(fields, [2]string{"warning", text})

@@ -18,13 +18,13 @@ import (
 )
 
 // wordsHelp is part of the help of each command that takes search words.
-const wordsHelp = `Search words are those of the admin page: kind: queue: name: tag: unique: uses: key: tenant: id: workflow: batch:,
-args: with a text in the arguments, error: with words of the error, like: with the error of a group, and created: or
+const wordsHelp = `Search words are those of the admin page: kind: queue: name: tag: unique: uses: key: tenant: id: workflow: batch:
+within: card:, args: with a text in the arguments, error: with words of the error, like: with the error of a group, and created: or
 ended: with 2h, ..2h or 3d..2d. For flows, undo: with failed, skipped, unsure or done finds a mark, problem:mark
 work that is not undone, problem:stuck stuck flows, and problem:mailbox filling mailboxes. at:, for:, since:, undo:running and
 undo:no say where open flows wait; "heddle flows KIND" shows them. attempt:cutoff finds jobs with an attempt that was
 lost or timed out, and open: with a time those that had not ended then. resolved:no omits the jobs that somebody
-has given up, cancelled individually or marked as dealt with. A job must match all of them.`
+has given up, cancelled individually or resolved. A job must match all of them.`
 
 // idsOrWordsHelp ends the help of each command that changes work by its id or by search words.
 const idsOrWordsHelp = `A unique key can take the place of an id.

@@ -87,11 +87,15 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 	}
 	subtractRecords(cmd.Context(), e, id, w.GetJobs(), w.GetBatches())
 	forecast := readForecast(cmd.Context(), e, id, 0)
+	var causes *heddlev1.BatchServiceFailuresResponse
+	if w.GetJobs().GetFailed() > 0 {
+		causes = readCauses(cmd.Context(), e, node{id, wholeRun})
+	}
 	if err := p.out.Fields([][2]string{
 		{"workflow", w.GetId()},
 		{"name", w.GetName()},
 		{"state", stateWord(w)},
-		{"cause", p.causeText(cmd.Context(), e, w)},
+		{"cause", p.mainCauseText(cmd.Context(), e, w, causes)},
 		{"problems", troubledFlowsText(w)},
 		{"advice", p.adviceForGraph(cmd.Context(), e, w)},
 		{"out of date", p.outOfDateText(cmd.Context(), e, w)},
@@ -111,7 +115,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 	}); err != nil {
 		return err
 	}
-	if err := cmp.Or(p.printBatches(w.GetBatches()), p.printHolds(forecast)); err != nil {
+	if err := cmp.Or(p.printBatches(w.GetBatches()), p.printHolds(forecast), p.printCauses(causes)); err != nil {
 		return err
 	}
 	flows, err := troubledFlows(cmd.Context(), e, w)
@@ -278,6 +282,7 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 		{"started", p.timeText(b.GetStartedAt())},
 		{"ended", p.timeText(b.GetFinishedAt())},
 		{"members", countsText(b.GetMembers())},
+		{"may fail", countUnlessZero(b.GetAllowedFailures(), "of the members")},
 		{"being added", countUnlessZero(b.GetIncoming(), "more")},
 		{"producers", producersText(b)},
 		{"concurrency", concurrencyText(b)},
@@ -289,6 +294,11 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 	}
 	if err := cmp.Or(p.printBatches(res.Msg.GetNested()), p.printHolds(forecast)); err != nil {
 		return err
+	}
+	if b.GetMembers().GetFailed() > 0 {
+		if err := p.printCauses(readCauses(cmd.Context(), e, n)); err != nil {
+			return err
+		}
 	}
 	return p.printJobs(res.Msg.GetBlockers())
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -55,7 +56,11 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 	}
 	workers := decimal(t.GetWorkers())
 	if !s.GetHealth().GetDispatching() {
-		workers = "unknown, because no leader is handing out jobs"
+		workers = "unknown, because no leader is dispatching jobs"
+	}
+	heldLimits := ""
+	if t.GetLimitsHeld() {
+		heldLimits = "held until any queue is resumed; repeat lost messages, signals and approvals first"
 	}
 	waiting := &heddlev1.Count{N: t.GetScheduled().GetN() + t.GetBlocked().GetN(), More: t.GetScheduled().GetMore() || t.GetBlocked().GetMore()}
 	if err := p.out.Fields([][2]string{
@@ -68,6 +73,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 		{"workers", workers},
 		{"mails", mails},
 		{"queues", countUnlessZero(t.GetPausedQueues(), "paused")},
+		{"time limits", heldLimits},
 		{"jobs", totalsText("running available retryable waiting", t.GetRunning(), t.GetAvailable(), t.GetRetryable(), waiting)},
 		{"last 24 h", totalsText("succeeded failed cancelled skipped", t.GetSucceeded(), t.GetFailed(), t.GetCancelled(), t.GetSkipped())},
 		{"questions", countUnlessZero(t.GetApprovals().GetN(), "waiting; see "+p.commandLine("approval", "list"))},
@@ -90,7 +96,7 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 	past := output.Grid{Columns: []output.Column{{Title: "failed earlier", Cut: true}, {Title: "jobs"}, {Title: "last"}, {Title: "cause", Cut: true}}}
 	for _, problem := range o.GetProblems() {
 		count := ""
-		cause := flow.ShownError(problem.GetCause())
+		cause := flow.ShownError(cmp.Or(problem.GetFailures().GetCommonError(), problem.GetCause()))
 		if n := problem.GetCount(); n != nil {
 			count = atLeast(n.GetN(), n.GetMore())
 		}
@@ -100,7 +106,9 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 		if until := problem.GetUntil(); until != nil {
 			cause = strings.TrimPrefix(cause+"; opens "+when.Ago(until.AsTime(), p.now), "; ")
 		}
-		if problem.GetOngoing() {
+		if isTolerated(problem.GetFailures()) {
+			past.Rows = append(past.Rows, []string{builtin.ShownKind(problem.GetSubject()), count + " (tolerated)", p.agoText(problem.GetLast()), cause})
+		} else if problem.GetOngoing() {
 			ongoing.Rows = append(ongoing.Rows, []string{builtin.ShownTitle(problem.GetTitle(), problem.GetSubject()), count, p.agoText(problem.GetFirst()), cause})
 		} else {
 			past.Rows = append(past.Rows, []string{builtin.ShownKind(problem.GetSubject()), count, p.agoText(problem.GetLast()), cause})

@@ -15,6 +15,7 @@ type batchService struct {
 	views     Views
 	backlogs  Backlogs
 	scheduler Scheduler
+	jobs      *jobService
 }
 
 var _ heddlev1connect.BatchServiceHandler = (*batchService)(nil)
@@ -42,4 +43,12 @@ func (s *batchService) Get(ctx context.Context, req *connect.Request[heddlev1.Ba
 		return nil, err
 	}
 	return connect.NewResponse(res), nil
+}
+
+// Failures groups the failed jobs of a batch by kind and error.
+func (s *batchService) Failures(ctx context.Context, req *connect.Request[heddlev1.BatchServiceFailuresRequest]) (*connect.Response[heddlev1.BatchServiceFailuresResponse], error) {
+	if _, err := wire.Node("node", req.Msg.GetNode()); err != nil {
+		return nil, err
+	}
+	return respondForWorkflow(ctx, req.Msg.GetWorkflowId(), req.Msg, s.views.BatchFailures)
 }

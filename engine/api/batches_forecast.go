@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -14,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/internal/forecast"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -21,6 +23,9 @@ import (
 
 // maxHoldsShown bounds how many of the resources that slow a batch down are listed in its forecast.
 const maxHoldsShown = 100
+
+// maxWaitingExplained bounds the groups of waiting jobs in a forecast.
+const maxWaitingExplained = 5
 
 // Backlogs counts the jobs that have yet to run, and knows the limits that they wait for.
 type Backlogs interface {
@@ -35,7 +40,7 @@ type Backlogs interface {
 	Describe(ctx context.Context, names []string) ([]dispatch.Resource, error)
 }
 
-// Forecast estimates when a batch will end, and says which limits slow it down.
+// Forecast estimates when a batch will end, and says which limits slow it down and why its jobs are waiting.
 func (s *batchService) Forecast(ctx context.Context, req *connect.Request[heddlev1.BatchServiceForecastRequest]) (*connect.Response[heddlev1.BatchServiceForecastResponse], error) {
 	id, err := wire.WorkflowID("workflow_id", req.Msg.GetWorkflowId())
 	if err != nil {
@@ -67,7 +72,31 @@ func (s *batchService) Forecast(ctx context.Context, req *connect.Request[heddle
 	}
 	estimate := forecast.Of(backlog, resources, due)
 	causes := readClosingCauses(ctx, s.backlogs, anyClosed(resources))
-	return connect.NewResponse(forecastMessage(estimate, causes, time.Now())), nil
+	res := forecastMessage(estimate, causes, time.Now())
+	res.Waiting, err = s.explainWaiting(ctx, id, backlog.Waiting)
+	return respond(res, err)
+}
+
+// explainWaiting explains an example of the groups that wait for a person, and then of the largest groups.
+func (s *batchService) explainWaiting(ctx context.Context, id uid.Workflow, groups []forecast.Waiting) (explained []*heddlev1.WaitingJobs, err error) {
+	urgency := map[string]int{builtin.ApprovalKind: 2, builtin.SignalKind: 1}
+	slices.SortStableFunc(groups, func(a, b forecast.Waiting) int {
+		return cmp.Or(cmp.Compare(urgency[b.Kind], urgency[a.Kind]), cmp.Compare(b.Jobs, a.Jobs))
+	})
+	for _, group := range groups[:min(len(groups), maxWaitingExplained)] {
+		const callsExplained = 0 // the calls of flows are groups of their own
+		res, err := s.jobs.explain(ctx, uid.Job{Workflow: id, Node: group.Example}, new(callsExplained))
+		if errors.Is(err, model.ErrNotFound) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		reasons := slices.DeleteFunc(res.GetReasons(), func(r *heddlev1.Reason) bool { return r.GetCode() == "ahead" })
+		if len(reasons) > 0 && !hasEnded(res.GetState()) && res.GetState() != heddlev1.State_STATE_RUNNING {
+			explained = append(explained, &heddlev1.WaitingJobs{Kind: group.Kind, Jobs: group.Jobs, Node: group.Example, State: res.GetState(), Reasons: reasons})
+		}
+	}
+	return explained, nil
 }
 
 // forecastMessage converts a forecast. Each of its holds is a resource whose limit slows the batch down.

@@ -44,4 +44,5 @@ type Views interface {
 	Database(ctx context.Context, req *heddlev1.StatsServiceDatabaseRequest) (*heddlev1.StatsServiceDatabaseResponse, error)
 	Kinds(ctx context.Context, req *heddlev1.StatsServiceKindsRequest) (*heddlev1.StatsServiceKindsResponse, error)
 	Failures(ctx context.Context, req *heddlev1.StatsServiceFailuresRequest) (*heddlev1.StatsServiceFailuresResponse, error)
+	BatchFailures(ctx context.Context, id uid.Workflow, req *heddlev1.BatchServiceFailuresRequest) (*heddlev1.BatchServiceFailuresResponse, error)
 }

@@ -22,7 +22,10 @@ type Live interface {
 }
 
 // liveService implements the LiveService.
-type liveService struct{ live Live }
+type liveService struct {
+	live    Live
+	cluster Cluster // may be nil
+}
 
 var _ heddlev1connect.LiveServiceHandler = (*liveService)(nil)
 
@@ -31,6 +34,9 @@ func (s *liveService) Look(ctx context.Context, req *connect.Request[heddlev1.Li
 	view, err := checkView(ctx, req.Msg.GetView())
 	if err != nil {
 		return nil, err
+	}
+	if s.cluster != nil && view.GetOverview() { // "heddle status" looks only once, so it cannot wait for a later examination
+		s.cluster.Examine(ctx)
 	}
 	sight, err := s.live.Look(ctx, view)
 	if err != nil {

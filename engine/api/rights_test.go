@@ -128,7 +128,7 @@ var (
 		WorkflowService/Wait WorkflowService/WaitMany WorkflowService/Published WorkflowService/Results WorkflowService/ListResults WorkflowService/Mosaic WorkflowService/Members WorkflowService/Lineage
 		WorkflowService/CriticalPath WorkflowService/Timeline WorkflowService/Events WorkflowService/Find QueueService/List JobService/Get
 		JobService/List JobService/Explain JobService/Groups JobService/Keys JobService/Relatives SessionService/List OperationService/Count
-		OperationService/Plan OperationService/Get OperationService/List ClusterService/Status BatchService/List BatchService/Get BatchService/Forecast AuditService/List FlowService/Get FlowService/Standings FlowService/Runs FlowService/Export WorkflowService/Published
+		OperationService/Plan OperationService/Get OperationService/List ClusterService/Status BatchService/List BatchService/Get BatchService/Forecast BatchService/Failures AuditService/List FlowService/Get FlowService/Standings FlowService/Runs FlowService/Export WorkflowService/Published
 		StatsService/History StatsService/Kinds StatsService/Failures StatsService/Database LiveService/Watch LiveService/Look
 		WorkflowService/Find WorkflowService/FindIds WorkflowService/FindRows ScheduleService/Get ScheduleService/List ScheduleService/Runs
 		ScheduleService/Preview ScheduleService/Calendar LimitService/List LimitService/Resources KindService/List ApprovalService/List

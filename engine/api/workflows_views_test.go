@@ -118,6 +118,10 @@ func (p fakePages) Kinds(_ context.Context, req *heddlev1.StatsServiceKindsReque
 	return &heddlev1.StatsServiceKindsResponse{}, p.f.ask(req)
 }
 
+func (p fakePages) BatchFailures(_ context.Context, id uid.Workflow, req *heddlev1.BatchServiceFailuresRequest) (*heddlev1.BatchServiceFailuresResponse, error) {
+	return &heddlev1.BatchServiceFailuresResponse{}, p.f.ask(pageAsked{id, req})
+}
+
 func (p fakePages) Failures(_ context.Context, req *heddlev1.StatsServiceFailuresRequest) (*heddlev1.StatsServiceFailuresResponse, error) {
 	return &heddlev1.StatsServiceFailuresResponse{}, p.f.ask(req)
 }
@@ -146,7 +150,7 @@ func (p fakePages) Sessions(_ context.Context, only uint64) ([]*heddlev1.Session
 func TestPages(t *testing.T) {
 	f := &fake{}
 	w, j, p := f.service(), &jobService{reader: f, views: fakePages{f: f}, scheduler: f}, fakePages{f: f}
-	b, st, l, se := &batchService{views: p}, &statsService{p}, &liveService{p}, &sessionService{sessions: p}
+	b, st, l, se := &batchService{views: p}, &statsService{p}, &liveService{live: p}, &sessionService{sessions: p}
 	wrong := []heddlev1.State{99}
 	for name, c := range map[string]struct {
 		good, bad func() error // bad: nil if nothing can be wrong here

@@ -153,7 +153,7 @@ func (c *Cluster) Moved() (text string, fresh bool) {
 	c.bearings.mu.Lock()
 	b, now := c.bearings.found, c.bearings.clock.Stored
 	c.bearings.mu.Unlock()
-	if b.Moved == "" {
+	if b.Moved == "" || b.Moved == model.LostCommits { // lost commits are a problem of their own
 		return "", false
 	}
 	return fmt.Sprintf("the database was copied or restored before %s: %s", b.MovedAt.UTC().Format("2006-01-02 15:04 MST"), b.Moved),

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/sqlstate"
@@ -41,7 +42,7 @@ type health struct {
 
 type finding struct {
 	trouble string
-	waits   string // see pg.Server.Waits; it is only asked for while no jobs are handed out
+	waits   string // see pg.Server.Waits; while jobs are dispatched, only a missing standby counts
 	at      time.Time
 }
 
@@ -62,9 +63,13 @@ func (c *Cluster) examineDatabase(ctx context.Context) *finding {
 	var found finding
 	var reads sync.WaitGroup
 	s := c.node.Status()
-	if s.Leader.ID == "" || s.Leader.ID == s.Node && (!s.Dispatching || s.Hindered) || c.health.trouble() != "" {
-		reads.Go(func() { found.waits = c.pg.Waits(ctx) })
-	}
+	isImpaired := s.Leader.ID == "" || s.Leader.ID == s.Node && (!s.Dispatching || s.Hindered) || c.health.trouble() != ""
+	reads.Go(func() {
+		// A Raft leader keeps dispatching without a standby, although no result can be committed.
+		if waits := c.pg.Waits(ctx); isImpaired || waits == pg.WaitsForStandby {
+			found.waits = waits
+		}
+	})
 	found.trouble = unusable(c.pg.Ping(ctx))
 	reads.Wait()
 	found.at = time.Now()

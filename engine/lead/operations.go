@@ -80,8 +80,8 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
-	if filter := req.GetSelection().GetFilter(); filter != nil && filter.Resolved != nil {
-		if err := o.leader.RequireLevel(ctx, ability.Batches, "operations that select by filter.resolved"); err != nil {
+	if filter := req.GetSelection().GetFilter(); filter != nil && (filter.Resolved != nil || filter.Within != nil || filter.Card != nil) {
+		if err := o.leader.RequireLevel(ctx, ability.Batches, "operations that select by filter.resolved, filter.within or filter.card"); err != nil {
 			return nil, err
 		}
 	}

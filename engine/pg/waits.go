@@ -7,6 +7,9 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/server"
 )
 
+// WaitsForStandby is the result of Waits while commits wait for a synchronous standby.
+const WaitsForStandby = "postgres makes commits wait for a synchronous standby; start the standby, or correct synchronous_standby_names"
+
 // Waits says what the engines' connections have been waiting for inside Postgres. It returns "" if none has waited long,
 // or if Postgres does not say. It uses the pool for reads, because the others may be full of waiting commits.
 func (s *Server) Waits(ctx context.Context) string {
@@ -15,9 +18,9 @@ func (s *Server) Waits(ctx context.Context) string {
 	case err != nil || len(waits) == 0:
 		return ""
 	case waits[0].Event == "SyncRep":
-		return "postgres makes commits wait for a synchronous standby; start the standby, or correct synchronous_standby_names"
+		return WaitsForStandby
 	case waits[0].Type == "Lock":
 		return "a statement is waiting for a lock in postgres; pg_blocking_pids shows which session holds it"
 	}
-	return fmt.Sprintf("a statement is waiting in postgres for the event %s of the type %s", waits[0].Event, waits[0].Type)
+	return fmt.Sprintf("a statement is waiting in postgres (wait event %s/%s)", waits[0].Type, waits[0].Event)
 }

@@ -112,7 +112,8 @@ func (k *Keeper) buildViews(ctx context.Context, now time.Time, nextTimes int, r
 		}
 		for _, w := range waiting {
 			if w.Schedule == row.ID {
-				view.Waiting = w.N
+				view.Waiting, view.BackfillLeft = w.N, w.BackfillLeft
+				view.BackfillNext, view.BackfillLast = tables.ProtoTimeOfColumn(w.BackfillNext), tables.ProtoTimeOfColumn(w.BackfillLast)
 			}
 		}
 		canBeBlocked := rules != nil && rules.WaitsForRuns() && !row.PausedAt.Valid

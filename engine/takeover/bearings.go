@@ -198,6 +198,6 @@ func (r *Reader) PauseAll(ctx context.Context, author string, depose bool) error
 	if err != nil {
 		return fmt.Errorf("pause all queues and schedules: %w", err)
 	}
-	r.log.Warn("all queues and schedules are paused; resume them on the admin page", "more_queues", paused.Queues, "more_schedules", paused.Schedules)
+	r.log.Warn("all queues and schedules are paused; resume them on the admin page", "time_limits", "held until any queue is resumed", "more_queues", paused.Queues, "more_schedules", paused.Schedules)
 	return nil
 }

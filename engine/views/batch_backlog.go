@@ -78,6 +78,7 @@ func (v *Views) readBacklog(ctx context.Context, id uid.Workflow, node int32) (*
 		Leased:     v.leasedNodes(id),
 		MostLanes:  maxBacklogLanes,
 		MostKeys:   maxBacklogKeys,
+		ParkedFlag: tables.FlagParked,
 	})
 	if err != nil {
 		return nil, err
@@ -90,6 +91,9 @@ func (v *Views) readBacklog(ctx context.Context, id uid.Workflow, node int32) (*
 		case backlogRowOfRoute:
 			kinds[r.Route] = len(b.Kinds)
 			if err := v.addToBacklog(ctx, b, r.Route, jobs, r.LastDue.Time, now); err != nil {
+				return nil, err
+			}
+			if err := v.addWaitingToBacklog(ctx, b, &r); err != nil {
 				return nil, err
 			}
 		case backlogRowOfLane:
@@ -115,6 +119,21 @@ func (v *Views) readBacklog(ctx context.Context, id uid.Workflow, node int32) (*
 		}
 	}
 	return b, err
+}
+
+// addWaitingToBacklog adds the waiting jobs that the row of a route counts.
+func (v *Views) addWaitingToBacklog(ctx context.Context, b *forecast.Backlog, r *db.BacklogOfRow) error {
+	route, err := v.writer.Route(ctx, r.Route)
+	for _, w := range []forecast.Waiting{
+		{Kind: route.Kind, Jobs: r.Due - r.Running, Example: r.DueNode},
+		{Kind: route.Kind, Jobs: r.Open - r.Blocked - r.Due, Example: r.LaterNode},
+		{Kind: route.Kind, Jobs: r.Parked, Example: r.ParkedNode},
+	} {
+		if w.Example != 0 {
+			b.Waiting = append(b.Waiting, w)
+		}
+	}
+	return err
 }
 
 // addToBacklog adds the jobs of a route to a backlog, or sets the reason why no forecast is possible.

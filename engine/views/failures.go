@@ -5,7 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -90,6 +93,7 @@ type failure struct {
 	node        nestedNode // set only if it has failed for good
 	hasOpenMark bool       // it is a flow with an open mark, or lies inside one
 	isOnHold    bool       // it, or a batch around it, holds back the rest of an open workflow
+	isTolerated bool       // a batch or the workflow around it has succeeded
 	isUndone    bool       // it is a flow that has undone its work
 }
 
@@ -98,6 +102,8 @@ type failures struct {
 	all []failure
 	// around has the batches and flows around those that have failed for good.
 	around containers
+	// resolved is how many failures applyDecisions has removed.
+	resolved int64
 	// failedSearchedTo is the end time at which the search for jobs that have failed for good stopped.
 	// retryingSearchedTo is the creation time at which the search for the others stopped. Each is zero
 	// if its search has read all jobs.
@@ -210,6 +216,8 @@ type cause struct {
 	repeated       bool      // a job has failed for good, or more than once
 	waitsForPerson bool      // one of the failures has left a flow with an open mark, or is on hold
 	onHold         *failure  // the newest one that is on hold
+	firstEnd       time.Time // when the first of the jobs failed for good; zero if none has
+	lastEnd        time.Time // when the last of them did
 	undone         int64     // how many of the jobs are flows that have undone their work
 }
 
@@ -239,6 +247,8 @@ func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, er
 				Last:    tables.ProtoTime(f.last),
 				Example: f.job.String(),
 				Uses:    uses,
+
+				CommonError: firstLine(f.error),
 			}}
 			byKey[key] = c
 			causes = append(causes, c)
@@ -269,6 +279,15 @@ func (c *cause) add(f *failure, uses []string) {
 	if f.isUndone {
 		c.undone++
 	}
+	if f.isTolerated {
+		c.Tolerated++
+	}
+	if firstLine(f.error) != c.GetCommonError() {
+		c.CommonError = ""
+	}
+	if f.node.outcome == dag.Failed {
+		c.firstEnd, c.lastEnd = f.last, laterOf(c.lastEnd, f.last)
+	}
 	c.waitsForPerson = c.waitsForPerson || f.hasOpenMark || f.isOnHold
 	if f.isOnHold && c.onHold == nil {
 		c.onHold = f
@@ -283,6 +302,21 @@ func (c *cause) add(f *failure, uses []string) {
 	}
 	if f.attempts == 0 && c.began.Sub(f.last) < causeGap {
 		c.earliest = f
+	}
+}
+
+// setFilter gives a cause the filter that selects its jobs that have failed for good. part has the conditions of the
+// search that found them, and may be nil. Resolved jobs must not have been counted.
+func (c *cause) setFilter(part *heddlev1.JobFilter) {
+	if c.lastEnd.IsZero() || strings.TrimSpace(c.GetError()) == "" {
+		return
+	}
+	c.Filter = &heddlev1.JobFilter{States: []heddlev1.State{heddlev1.State_STATE_FAILED}, Kind: new(c.GetKind()), ErrorGroup: new(c.GetError()), Resolved: new(false)}
+	if part != nil {
+		proto.Merge(c.Filter, part)
+	}
+	if !c.GetJobs().GetMore() { // otherwise the count is only a lower bound, and is shown as one
+		c.Filter.EndedFrom, c.Filter.EndedTo = tables.ProtoTime(c.firstEnd), tables.ProtoTime(c.lastEnd.Add(time.Microsecond))
 	}
 }
 

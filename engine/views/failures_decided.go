@@ -15,10 +15,10 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// applyDecisions says which failures still need a person. It removes those that somebody has given up, and flags those
-// that are on hold and those whose flows have undone their work.
+// applyDecisions says which failures still need a person. It removes those that somebody has resolved, and flags those
+// that were tolerated, those that are on hold, and those whose flows have undone their work.
 func (fs *failures) applyDecisions(ctx context.Context, q *db.Queries) error {
-	for _, step := range []func(context.Context, *db.Queries) error{fs.dropGivenUp, fs.flagHolds, fs.flagUndone} {
+	for _, step := range []func(context.Context, *db.Queries) error{fs.dropResolved, fs.flagTolerated, fs.flagHolds, fs.flagUndone} {
 		if err := step(ctx, q); err != nil {
 			return fmt.Errorf("what has become of failures: %w", err)
 		}
@@ -49,23 +49,39 @@ func (fs *failures) outwardsFrom(f *failure) iter.Seq2[uid.Job, nestedNode] {
 	}
 }
 
-func (fs *failures) dropGivenUp(ctx context.Context, q *db.Queries) error {
+func (fs *failures) dropResolved(ctx context.Context, q *db.Queries) error {
+	var failed []uid.Job
+	for i := range fs.all {
+		if fs.all[i].node.outcome == dag.Failed {
+			failed = append(failed, fs.all[i].job)
+		}
+	}
+	isResolved, err := resolvedAmong(ctx, q, failed)
+	fs.resolved = int64(len(isResolved))
+	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return isResolved[f.job] })
+	return err
+}
+
+func (fs *failures) flagTolerated(ctx context.Context, q *db.Queries) error {
 	ids := fs.runsOf(func(*failure) bool { return true })
 	if len(ids) == 0 {
 		return nil
 	}
-	rows, err := q.GivenUpNodes(ctx, ids)
-	givenUpAt := make(map[uid.Job]time.Time, len(rows))
-	for _, r := range rows {
-		givenUpAt[uid.Job{Workflow: r.WorkflowID, Node: r.Node}] = r.At.Time
+	succeeded, err := q.SucceededWorkflowsAmong(ctx, ids)
+	hasSucceeded := make(map[uid.Workflow]bool, len(succeeded))
+	for _, id := range succeeded {
+		hasSucceeded[id] = true
 	}
-	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool {
-		last := givenUpAt[uid.Job{Workflow: f.job.Workflow}]
-		for job := range fs.outwardsFrom(&f) {
-			last = laterOf(last, givenUpAt[job])
+	for i := range fs.all {
+		f := &fs.all[i]
+		if f.node.outcome != dag.Failed || f.hasOpenMark {
+			continue
 		}
-		return f.node.outcome == dag.Failed && last.After(f.last)
-	})
+		f.isTolerated = hasSucceeded[f.job.Workflow]
+		for _, node := range fs.outwardsFrom(f) {
+			f.isTolerated = f.isTolerated || node.outcome == dag.Succeeded
+		}
+	}
 	return err
 }
 

@@ -29,6 +29,9 @@ func (v *Views) showTroubles(ctx context.Context, jobs ...*heddlev1.Job) error {
 	if err := v.showHandled(ctx, jobs); err != nil {
 		return err
 	}
+	if err := v.showResolved(ctx, jobs); err != nil {
+		return err
+	}
 	var params db.FlowTroublesParams
 	var found []*heddlev1.Job
 	for _, j := range jobs {

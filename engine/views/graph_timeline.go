@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/tables"
@@ -91,6 +92,11 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 	}
 	if err := v.addBatchesToTimeline(ctx, id, timeline, w); err != nil {
 		return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
+	}
+	if req.GetWithRunTimes() {
+		if err := v.addRunTimesToTimeline(ctx, id, timeline); err != nil {
+			return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
+		}
 	}
 	resp.Rows = timeline.finish()
 	resp.LeftOut = max(w.Jobs.GetSucceeded()+w.Jobs.GetFailed()+w.Jobs.GetCancelled()+w.Jobs.GetSkipped()-maxTimelineRows, 0)
@@ -248,6 +254,9 @@ func (v *Views) addJobsToTimeline(ctx context.Context, id uid.Workflow, timeline
 	for i := range attempts {
 		r := db.FinishedStripsRow(attempts[i])
 		timeline.addEnded(&r)
+		if r.Ending && r.Card >= 0 && int(r.Card) < len(timeline.rows) {
+			timeline.rows[r.Card].FailedAttempts += int32(r.Failed)
+		}
 	}
 	granted := map[int32]int64{}
 	for _, lease := range v.leases().Leased(id) {
@@ -255,6 +264,24 @@ func (v *Views) addJobsToTimeline(ctx context.Context, id uid.Workflow, timeline
 		granted[lease.Job.Node] = lease.GrantedAt
 	}
 	return v.addFlowsToTimeline(ctx, id, timeline, granted)
+}
+
+// addRunTimesToTimeline sets the time for which the jobs of each card were running.
+func (v *Views) addRunTimesToTimeline(ctx context.Context, id uid.Workflow, timeline *timelineBuilder) error {
+	times, err := v.readDB.RunTimesOfCards(ctx, db.RunTimesOfCardsParams{
+		WorkflowID: id,
+		Cards:      timeline.cardSet.rangeCards,
+		Los:        timeline.cardSet.rangeStarts,
+		LastNode:   timeline.cardSet.lastNode,
+		MaxRows:    maxTimelineRows,
+		FlowFlag:   tables.FlagFlow,
+	})
+	for _, t := range times {
+		if t.Card >= 0 && int(t.Card) < len(timeline.rows) {
+			timeline.rows[t.Card].RunTime = durationpb.New(time.Duration(t.Seconds * float64(time.Second)))
+		}
+	}
+	return err
 }
 
 // addBatchesToTimeline sets the start and the end in the row of each card that has a single batch.

@@ -44,6 +44,7 @@ type jobFilter struct {
 	errorGroup    string   // the cause of the error, as tables.ErrorGroup returns it
 	errorPatterns []string // the two conditions above, as patterns for LIKE
 
+	partFilter
 	laneFilter
 	argsFilter
 	troubleFilter
@@ -58,6 +59,10 @@ type jobFilter struct {
 	cutOff bool // one of the job's attempts must have been cut off
 	// resolved, unless it is nil, says whether a person must have resolved the job, or must not have.
 	resolved *bool
+	// order is unspecified unless the jobs of one workflow are asked for in an order of their own. ranks then has
+	// the positions of the jobs that were found, by their nodes.
+	order heddlev1.JobOrder
+	ranks map[int32]int64
 	// hidden is nil unless the list leaves out the jobs that Heddle makes for itself.
 	hidden internalRoutes
 	// matchesNothing is set if no job can match, such as when no route has the queue and kind.
@@ -130,7 +135,13 @@ func (v *Views) newJobFilter(ctx context.Context, req *heddlev1.JobServiceListRe
 	if f.batch >= 0 && f.workflow == nil {
 		return nil, tables.Invalid("filter.batch is %d without a workflow_id", f.batch)
 	}
+	if err := f.setOrder(req.GetOrder()); err != nil {
+		return nil, err
+	}
 	if err := f.narrowToBatch(ctx, v); err != nil {
+		return nil, err
+	}
+	if err := f.narrowToPart(ctx, v, asked); err != nil {
 		return nil, err
 	}
 	err = f.narrowToRoutes(ctx, v,
@@ -311,8 +322,7 @@ func (f *jobFilter) narrowToBatch(ctx context.Context, v *Views) error {
 		f.floor.Node = max(f.floor.Node, f.batch)
 		return nil
 	}
-	f.floor.Node = max(f.floor.Node, batches[0].Lo)
-	f.top.Node = min(f.top.Node, batches[0].Hi+1)
+	f.narrowToNodes(batches[0].Lo, batches[0].Hi)
 	return nil
 }
 
@@ -426,6 +436,7 @@ func (f *jobFilter) matches(v *Views, r *jobRow) bool {
 		!f.allowsRoute(r.Route),
 		f.name != "" && r.Name != f.name,
 		f.batch >= 0 && max(r.Batch, 0) != f.batch,
+		!f.isInPart(r),
 		!f.matchesError(r.Error),
 		!f.matchesLane(r.Key):
 		return false

@@ -32,7 +32,9 @@ func (found *foundJobs) truncate(f *jobFilter, size int) {
 	}
 	found.rows = found.rows[:size]
 	last := &found.rows[size-1]
-	if f.isOrderedByEnd() {
+	if f.ranks != nil {
+		found.token = rankedNode{Rank: f.ranks[last.Node], Node: last.Node}.token()
+	} else if f.isOrderedByEnd() {
 		found.token = paging.EndToken(rowEndKey(last))
 		found.searchedBackTo = last.FinishedAt.Time
 	} else {
@@ -53,7 +55,11 @@ func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size i
 		if f.args != "" || f.resolved != nil {
 			want = max(want, argsBatchSize)
 		}
-		part, err := v.findTagged(ctx, f, found.token, want)
+		var part *foundJobs
+		var err error
+		if f.ranks == nil {
+			part, err = v.findTagged(ctx, f, found.token, want)
+		}
 		if err == nil && part == nil {
 			part, err = v.findRows(ctx, f, found.token, want)
 		}
@@ -84,6 +90,9 @@ func (v *Views) findJobs(ctx context.Context, f *jobFilter, token string, size i
 func (v *Views) findRows(ctx context.Context, f *jobFilter, token string, size int) (*foundJobs, error) {
 	if f.matchesNothing {
 		return &foundJobs{}, nil
+	}
+	if f.ranks != nil {
+		return v.findInOrder(ctx, f, token, size)
 	}
 	if f.isOrderedByEnd() {
 		return v.findByEnd(ctx, f, token, size)

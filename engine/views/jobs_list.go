@@ -16,25 +16,25 @@ import (
 // Jobs returns a page of the jobs that match a request. If the request asks only for jobs that
 // failed, were cancelled or were skipped, the one that ended last comes first. With ByDue, jobs whose
 // time has not come are sorted by when they are due, if the filter and their count allow it. Otherwise open and
-// ended jobs are merged, by workflow and node, newest first.
+// ended jobs are merged, by workflow and node, newest first. The jobs of one workflow can also be asked for in an Order.
 //
 // A search has a time budget, so a page may be short or empty and still have a next one.
 // SearchedBackTo then says how far the search went. A token continues after the last row of its
 // page, even if that job has ended meanwhile.
 func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
+	size, err := paging.Size(req.GetPageSize())
+	if err != nil {
+		return nil, err
+	}
+	f, err := v.newJobFilter(ctx, req) // before the snapshot, since it may load the cards of a graph
+	if err != nil {
+		return nil, err
+	}
 	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	size, err := paging.Size(req.GetPageSize())
-	if err != nil {
-		return nil, err
-	}
-	f, err := v.newJobFilter(ctx, req)
-	if err != nil {
-		return nil, err
-	}
 	var found *foundJobs
 	if asksByDue(req, f) {
 		found, err = v.findByDue(ctx, f, req.GetPageToken(), int(size))

@@ -129,7 +129,7 @@ func (v *Views) newOperationFilter(ctx context.Context, filter *heddlev1.JobFilt
 // It would ignore the conditions that it does not know, and take an unknown action for a retry.
 func needsNewerEngine(action heddlev1.Action, f *heddlev1.JobFilter) bool {
 	hasNewCondition := f.Mark != nil || f.MarkOpen || f.Stuck || f.Id != nil || f.EndedFrom != nil || f.EndedTo != nil ||
-		f.Uses != nil || f.Key != nil || f.Tenant != nil || f.Args != nil || f.Resolved != nil
+		f.Uses != nil || f.Key != nil || f.Tenant != nil || f.Args != nil || f.Resolved != nil || f.Within != nil || f.Card != nil
 	return hasNewCondition || action == heddlev1.Action_ACTION_POST || action == heddlev1.Action_ACTION_RETRY_FROM
 }
 

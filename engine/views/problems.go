@@ -107,6 +107,7 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 	found.Failures = mostFrequent(causes)
 	var notRecent []*heddlev1.Problem
 	for _, c := range causes {
+		c.setFilter(nil)
 		if !c.repeated && found.At.Sub(c.began) < firstFailureGrace {
 			continue
 		}
@@ -167,6 +168,7 @@ func failuresPath(g *heddlev1.FailureGroup) string {
 	if strings.TrimSpace(g.Error) != "" {
 		query.Set("q", query.Get("q")+" "+searchWord("like", g.Error))
 	}
+	query.Set("q", query.Get("q")+" resolved:no")
 	if g.Retrying > 0 { // they may have failed for good when somebody follows the link
 		query.Set("state", "failed,retryable,available,running")
 	}

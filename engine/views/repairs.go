@@ -2,6 +2,7 @@ package views
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/heddle-io/heddle/dag"
@@ -26,17 +27,63 @@ func (f *jobFilter) filterByResolved(ctx context.Context, q *db.Queries, rows []
 	if f.resolved == nil || len(rows) == 0 {
 		return rows, nil
 	}
-	var jobs db.ResolvedAmongParams
+	jobs := make([]uid.Job, len(rows))
 	for i := range rows {
-		jobs.Ids, jobs.Nodes = append(jobs.Ids, rows[i].WorkflowID), append(jobs.Nodes, rows[i].Node)
+		jobs[i] = jobIDOf(&rows[i])
 	}
-	jobs.First, jobs.Last = tables.BoundsOf(jobs.Ids)
-	found, err := q.ResolvedAmong(ctx, jobs)
+	isResolved, err := resolvedAmong(ctx, q, jobs)
+	return slices.DeleteFunc(rows, func(r jobRow) bool { return isResolved[jobIDOf(&r)] != *f.resolved }), err
+}
+
+// resolvedAmong returns those of some jobs whose failure or cancel a person has resolved.
+func resolvedAmong(ctx context.Context, q *db.Queries, jobs []uid.Job) (map[uid.Job]bool, error) {
+	if len(jobs) == 0 {
+		return nil, nil
+	}
+	runs := map[uid.Workflow]bool{}
+	for _, job := range jobs {
+		runs[job.Workflow] = false
+	}
+	withDecisions, err := q.RunsWithDecisions(ctx, slices.Collect(maps.Keys(runs)))
+	if err != nil || len(withDecisions) == 0 {
+		return nil, err
+	}
+	for _, id := range withDecisions {
+		runs[id] = true
+	}
+	var params db.ResolvedAmongParams
+	for _, job := range jobs {
+		if runs[job.Workflow] {
+			params.Ids, params.Nodes = append(params.Ids, job.Workflow), append(params.Nodes, job.Node)
+		}
+	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	found, err := q.ResolvedAmong(ctx, params)
 	isResolved := make(map[uid.Job]bool, len(found))
 	for _, job := range found {
 		isResolved[uid.Job{Workflow: job.ID, Node: job.Node}] = true
 	}
-	return slices.DeleteFunc(rows, func(r jobRow) bool { return isResolved[jobIDOf(&r)] != *f.resolved }), err
+	return isResolved, err
+}
+
+// showResolved sets Resolved in jobs.
+func (v *Views) showResolved(ctx context.Context, jobs []*heddlev1.Job) error {
+	byID := map[uid.Job]*heddlev1.Job{}
+	for _, j := range jobs {
+		if !slices.Contains(failedOrCancelled, j.GetState()) {
+			continue
+		}
+		id, err := tables.ParseJobID(j.GetId())
+		if err != nil {
+			return err
+		}
+		byID[id] = j
+	}
+	resolved, err := resolvedAmong(ctx, v.readDB, slices.Collect(maps.Keys(byID)))
+	for id := range resolved {
+		byID[id].Resolved = true
+	}
+	return err
 }
 
 // showRepairs sets OutOfDate and MembersToUpdate of a workflow.

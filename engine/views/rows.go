@@ -108,7 +108,9 @@ func textOrEmpty(s *string) string {
 // batchFromRow converts a row to a batch of the API. The counts of members are those that the row stores.
 func batchFromRow(b *db.Batch) *heddlev1.Batch {
 	details := decodeDetails(b.Details)
+	details.Total, details.Tolerance = b.Total, dag.Tolerance{Count: b.ToleranceCount, Percent: b.TolerancePercent}
 	return &heddlev1.Batch{
+		AllowedFailures:  details.AllowedFailures(),
 		Node:             b.Node,
 		Parent:           b.Parent,
 		Name:             textOrEmpty(b.Name),

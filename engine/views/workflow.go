@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,17 +40,18 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	ids := []uid.Workflow{id}
 	one := []*heddlev1.Workflow{w}
 	const onlyFlows = false
-	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows), v.showRepairs(ctx, id, w), v.showSchedule(ctx, id, w)); err != nil {
+	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows), v.showRepairs(ctx, id, w), v.showSchedules(ctx, ids, one)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	return w, v.showWhoCancelled(ctx, id, w)
 }
 
-// showSchedule sets Schedule and FireTime of a workflow that a schedule has started.
-func (v *Views) showSchedule(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
-	fires, err := v.readDB.FiresOfRun(ctx, &id)
-	if len(fires) > 0 {
-		w.Schedule, w.FireTime = fires[0].Name, timestamppb.New(fires[0].FireAt.Time)
+// showSchedules sets Schedule and FireTime of the workflows that schedules have started.
+func (v *Views) showSchedules(ctx context.Context, ids []uid.Workflow, workflows []*heddlev1.Workflow) error {
+	fires, err := v.readDB.FiresOfRuns(ctx, ids)
+	for _, fire := range fires {
+		w := workflows[slices.Index(ids, fire.ID)]
+		w.Schedule, w.FireTime = fire.Name, timestamppb.New(fire.FireAt.Time)
 	}
 	return err
 }

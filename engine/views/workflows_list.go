@@ -86,6 +86,7 @@ func (v *Views) workflowsFromRows(ctx context.Context, rows []db.Workflow) ([]*h
 		keys.fill(ctx, v.readDB),
 		v.showWorkflowTroubles(ctx, ids, shown),
 		v.showChains(ctx, ids, shown),
+		v.showSchedules(ctx, ids, shown),
 		v.showCauses(ctx, ids, shown, onlyFlows),
 	)
 }

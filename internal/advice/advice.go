@@ -20,7 +20,7 @@ const (
 	hasFailedJobs = "has failed jobs"
 	hasCancelled  = "has cancelled jobs"
 	isGroup       = "group"   // it is a batch or a graph
-	isSettled     = "settled" // its flow has handled its failure, or somebody has given it up or left it out
+	isSettled     = "settled" // its flow has handled its failure, or somebody has resolved it or left it out
 )
 
 // Row advises one command for the nodes that have all of some facts.
@@ -35,8 +35,8 @@ type Row struct {
 // Table has the rows in their order. The first that applies, and whose command the engine would carry out, wins.
 var Table = []Row{
 	{When: []string{stuck}, Command: "trigger", Label: "Run now"},
-	{When: []string{ended, openMark, "undo failed"}, Command: "retry", Label: "Finish the undoing"},
-	{When: []string{ended, openMark}, Command: "dismiss-mark", Label: "Mark as dealt with"},
+	{When: []string{ended, openMark, "undo failed"}, Command: "retry", Label: "Retry compensation"},
+	{When: []string{ended, openMark}, Command: "dismiss-mark", Label: "Resolve"},
 
 	// A retry would take back what somebody has decided, or would repeat what they have done by hand.
 	{When: []string{isSettled}},
@@ -45,7 +45,7 @@ var Table = []Row{
 	{When: []string{ended, "undo failed"}},
 	{When: []string{ended, "undo skipped"}},
 
-	{When: []string{"failed", "undone"}, Command: "give-up", Label: "Take off the overview"},
+	{When: []string{"failed", "undone"}, Command: "give-up", Label: "Resolve"},
 	{When: []string{"failed", isGroup, hasCancelled}, Command: "retry", Label: "Retry failed and cancelled"},
 	{When: []string{"failed", isGroup}, Command: "retry", Label: "Retry failed"},
 	{When: []string{"failed"}, Command: "retry", Label: "Retry"},
@@ -78,14 +78,14 @@ func FactsOfJob(j *heddlev1.Job, isPaused bool) []string {
 	if j.GetLiveRun() != "" { // commands act on the live run
 		return nil
 	}
-	isGivenUp := len(j.GetActions()) > 0 && j.GetActions()[0].GetWhat() == "give up"
+	isGivenUp := len(j.GetActions()) > 0 && j.GetActions()[0].GetWhat() == "give up" // older engines do not set Resolved
 	return factsThatHold(j.GetState(), map[string]bool{
 		j.GetKind():                j.GetQueue() == "", // only a wait has no queue, so no kind of the user's passes for a fact
 		flow.MarkText(j.GetMark()): j.GetMark() != 0,
 		stuck:                      j.GetStuck() != nil,
 		openMark:                   j.GetMarkOpen(),
 		paused:                     isPaused,
-		isSettled:                  j.GetHandled() || j.GetLeftOut() || isGivenUp,
+		isSettled:                  j.GetHandled() || j.GetLeftOut() || j.GetResolved() || isGivenUp,
 	})
 }
 

@@ -18,11 +18,11 @@ func best(facts []string) string {
 func TestAdviceForEveryEndAndMark(t *testing.T) {
 	// These are for a failed flow, with the mark open and then dismissed.
 	want := map[heddlev1.Mark][2]string{
-		heddlev1.Mark_MARK_UNSPECIFIED:  {"Mark as dealt with", "Retry"},
-		heddlev1.Mark_MARK_UNDONE:       {"Mark as dealt with", "Take off the overview"},
-		heddlev1.Mark_MARK_UNDO_FAILED:  {"Finish the undoing", ""},
-		heddlev1.Mark_MARK_UNDO_SKIPPED: {"Mark as dealt with", ""},
-		heddlev1.Mark_MARK_UNSURE:       {"Mark as dealt with", "Retry"},
+		heddlev1.Mark_MARK_UNSPECIFIED:  {"Resolve", "Retry"},
+		heddlev1.Mark_MARK_UNDONE:       {"Resolve", "Resolve"},
+		heddlev1.Mark_MARK_UNDO_FAILED:  {"Retry compensation", ""},
+		heddlev1.Mark_MARK_UNDO_SKIPPED: {"Resolve", ""},
+		heddlev1.Mark_MARK_UNSURE:       {"Resolve", "Retry"},
 	}
 	for number := range heddlev1.Mark_name {
 		mark := heddlev1.Mark(number)

@@ -24,7 +24,7 @@ SELECT current_setting('fsync')::text AS fsync, current_setting('full_page_write
 SELECT current_setting('server_encoding')::text;
 
 -- name: LongestWait :many
--- What the statement of an engine has been waiting for that has run the longest, if that is more than two seconds.
+-- The wait event of the engines' longest-running statement, if that has run for more than two seconds.
 -- Only waits for a standby, a lock or the write-ahead log count, since any slow search waits for data files.
 -- A commit that waits for a standby comes first, since the others then wait for its locks.
 SELECT a.wait_event_type::text AS type, a.wait_event::text AS event

@@ -186,7 +186,7 @@ jobs:
 	for _, kind := range builtin.Kinds {
 		internals = append(internals, kind.Name)
 	}
-	for _, view := range []string{"Timeline", "Table", "Events", "History", "Graph"} {
+	for _, view := range []string{"Timeline", "Jobs", "Events", "History", "Graph"} {
 		p.click(view)
 		p.sees("rows")
 		p.idle()
@@ -194,7 +194,7 @@ jobs:
 	}
 	term.heddle("dismiss", id+"/offer/rows/5", "--yes")
 	term.heddle("cancel", id+"/remind/rows/6", "--yes")
-	p.click("Account")
+	p.click("Delivery report")
 	p.sees("Rows read")
 	agrees("offer succeeded: 4", "offer 3 left out", "offer 4 failed may have been delivered", "offer 5 dismissed", "remind 6 cancelled", "remind open: 5")
 	p.looked("account")

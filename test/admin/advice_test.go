@@ -27,14 +27,14 @@ func TestOneActionIsAdvised(t *testing.T) {
 	if err := forced.ForceCancel(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	p.advises("Mark as dealt with")
+	p.advises("Resolve")
 	p.misses("Start over", "Delete")
 	p.act("More")
-	p.sees("Take back the cancel", "Start over", "Delete")
+	p.sees("Resume cancelled work", "Start over", "Delete")
 	p.looked("advice-more-phone")
 	p.types(escape)
 	p.misses("Start over")
-	p.act("Take back the cancel")
+	p.act("Resume cancelled work")
 	p.sees("as if nobody had cancelled it")
 	p.looked("advice-take-back-phone")
 	p.types(escape)

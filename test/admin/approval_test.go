@@ -52,7 +52,7 @@ func TestApprovals(t *testing.T) {
 	r := s.submit(wf)
 
 	p := open(t, s.url, "/approvals", wide)
-	p.sees("Waiting for you", "Send to <50,000> people?", "spring campaign")
+	p.sees("Approvals", "Send to <50,000> people?", "spring campaign")
 	p.settled()
 	p.accessible()
 	p.picture("approvals")

@@ -199,7 +199,7 @@ func TestCameraInAddress(t *testing.T) {
 	same := fmt.Sprintf(`document.querySelector("svg .card") !== null && %s.every((v, i) => Math.abs(v - [%v, %v, %v][i]) < 2)`, card, there[0], there[1], there[2])
 	again := open(t, s.url, address, wide)
 	again.until(same)
-	again.click("Table")
+	again.click("Jobs")
 	again.sees("Error or worker")
 	again.run(chromedp.NavigateBack())
 	again.until(same)

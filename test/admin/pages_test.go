@@ -74,7 +74,7 @@ func TestEveryPage(t *testing.T) {
 		{"limits", "/limits", []string{"100 in 1 m, evenly", "unlimited", "1 of 1", "print/office", "opens in"}},
 		{"workers", "/workers", []string{"mailer-1", "of 20 slots"}},
 		{"cluster", "/cluster", []string{"Cluster", "leader"}},
-		{"operations", "/operations", []string{"Operations"}},
+		{"operations", "/operations", []string{"Bulk actions"}},
 	}
 	for i, view := range looks {
 		t.Run(view.name, func(t *testing.T) {

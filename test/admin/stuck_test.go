@@ -97,7 +97,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.act("Delete")
 	p.sees("whose work may not be undone")
 	p.press(`dialog[open] .actions button[type=button]`)
-	p.act("Mark as dealt with")
+	p.act("Resolve")
 	p.agree("Mark sell as dealt with?")
 	p.sees("Marked sell as dealt with")
 
@@ -106,7 +106,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.click(`flow:sell has the mark "undo failed"`)
 	p.sees("undo: failed", "the bank is closed")
 	p.visit("/")
-	p.remedy("undo failed", "Mark as dealt with")
+	p.remedy("undo failed", "Resolve")
 	p.agree("Mark 1 flow as dealt with?")
 	p.until(`document.body.innerText.split("has the mark").length === 2`)
 }

@@ -64,7 +64,7 @@ func TestLookingAfterOneFlow(t *testing.T) {
 	p.opens("order-island")
 	p.leadsWith("no carrier goes there")
 	p.sees("The flow failed at ship", "undone", `"pay of order-island"`)
-	p.advises("Take off the overview")
+	p.advises("Resolve")
 	p.until(`[...document.querySelectorAll("main button")].every((b) => b.innerText !== "Retry")`)
 	p.looked("support-failed")
 

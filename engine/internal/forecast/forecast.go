@@ -33,6 +33,15 @@ type Backlog struct {
 	Timer time.Duration
 	// Unknown says why nobody can tell the end, whatever the jobs do; empty: there is no such reason.
 	Unknown string
+	// Waiting has the jobs that could be explained: they are not running, and do not wait for other jobs.
+	Waiting []Waiting
+}
+
+// Waiting counts jobs of one queue and kind that are all due, all not due, or all parked flows.
+type Waiting struct {
+	Kind    string
+	Jobs    int64
+	Example int32 // the node of one of them
 }
 
 // Jobs counts open jobs. Those that are neither due, blocked nor running wait for their time.

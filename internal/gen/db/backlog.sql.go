@@ -23,20 +23,25 @@ WITH RECURSIVE inside AS (
     SELECT j.route, j.key, count(*) AS open, count(*) FILTER (WHERE j.state = 0) AS blocked,
            count(*) FILTER (WHERE j.state = 1 AND j.run_at <= $5::timestamptz) AS due,
            count(*) FILTER (WHERE j.state = 1 AND j.run_at <= $5::timestamptz AND j.node IN (SELECT unnest($6::int4[]))) AS running,
-           max(j.run_at) FILTER (WHERE j.state = 1) AS last_due
+           max(j.run_at) FILTER (WHERE j.state = 1) AS last_due,
+           count(*) FILTER (WHERE j.flags & $7::int4 <> 0) AS parked,
+           max(j.node) FILTER (WHERE j.flags & $7::int4 <> 0) AS parked_node,
+           max(j.node) FILTER (WHERE j.state = 1 AND j.run_at <= $5::timestamptz AND j.node NOT IN (SELECT unnest($6::int4[]))) AS due_node,
+           max(j.node) FILTER (WHERE j.state = 1 AND j.run_at > $5::timestamptz) AS later_node
       FROM jobs j
      WHERE j.workflow_id = $4 AND j.node BETWEEN $2::int4 AND $3::int4 AND ($1::int4 = 0 OR j.batch IN (SELECT inside.node FROM inside))
      GROUP BY 1, 2
 )
 SELECT 0::int4 AS sort, g.route, ''::text AS key, sum(g.open)::int8 AS open, sum(g.blocked)::int8 AS blocked, sum(g.due)::int8 AS due,
-       sum(g.running)::int8 AS running, max(g.last_due)::timestamptz AS last_due
+       sum(g.running)::int8 AS running, max(g.last_due)::timestamptz AS last_due, sum(g.parked)::int8 AS parked,
+       coalesce(max(g.parked_node), 0)::int4 AS parked_node, coalesce(max(g.due_node), 0)::int4 AS due_node, coalesce(max(g.later_node), 0)::int4 AS later_node
   FROM g GROUP BY 2
 UNION ALL
-(SELECT 1, g.route, split_part(g.key, chr(2), 1) || chr(2) || split_part(g.key, chr(2), 2) || chr(2), sum(g.open), sum(g.blocked), sum(g.due), sum(g.running), NULL
-   FROM g WHERE starts_with(g.key, chr(1)) GROUP BY 2, 3 ORDER BY 4 DESC LIMIT $7::int4)
+(SELECT 1, g.route, split_part(g.key, chr(2), 1) || chr(2) || split_part(g.key, chr(2), 2) || chr(2), sum(g.open), sum(g.blocked), sum(g.due), sum(g.running), NULL, 0, 0, 0, 0
+   FROM g WHERE starts_with(g.key, chr(1)) GROUP BY 2, 3 ORDER BY 4 DESC LIMIT $8::int4)
 UNION ALL
-(SELECT 2, g.route, g.key, g.open, g.blocked, g.due, g.running, NULL
-   FROM g WHERE g.key <> '' AND right(g.key, 1) <> chr(2) ORDER BY 4 DESC LIMIT $8::int4)
+(SELECT 2, g.route, g.key, g.open, g.blocked, g.due, g.running, NULL, 0, 0, 0, 0
+   FROM g WHERE g.key <> '' AND right(g.key, 1) <> chr(2) ORDER BY 4 DESC LIMIT $9::int4)
 ORDER BY 1, 2
 `
 
@@ -47,24 +52,29 @@ type BacklogOfParams struct {
 	WorkflowID uid.Workflow
 	Now        pgtype.Timestamptz
 	Leased     []int32
+	ParkedFlag int32
 	MostLanes  int32
 	MostKeys   int32
 }
 
 type BacklogOfRow struct {
-	Sort    int32
-	Route   int32
-	Key     string
-	Open    int64
-	Blocked int64
-	Due     int64
-	Running int64
-	LastDue pgtype.Timestamptz
+	Sort       int32
+	Route      int32
+	Key        string
+	Open       int64
+	Blocked    int64
+	Due        int64
+	Running    int64
+	LastDue    pgtype.Timestamptz
+	Parked     int64
+	ParkedNode int32
+	DueNode    int32
+	LaterNode  int32
 }
 
 // What is still to do: for the time left, and for the jobs that wait for each resource.
 // The open jobs in a batch and in those inside it. sort 0: by route. 1: by route and by what their keys have
-// besides the job's own key. 2: by whole keys. Of the last two, only the largest.
+// besides the job's own key. 2: by whole keys. Of the last two, only the largest. The columns ending in _node are examples, or 0.
 func (q *Queries) BacklogOf(ctx context.Context, arg BacklogOfParams) ([]BacklogOfRow, error) {
 	rows, err := q.db.Query(ctx, backlogOf,
 		arg.Batch,
@@ -73,6 +83,7 @@ func (q *Queries) BacklogOf(ctx context.Context, arg BacklogOfParams) ([]Backlog
 		arg.WorkflowID,
 		arg.Now,
 		arg.Leased,
+		arg.ParkedFlag,
 		arg.MostLanes,
 		arg.MostKeys,
 	)
@@ -92,6 +103,10 @@ func (q *Queries) BacklogOf(ctx context.Context, arg BacklogOfParams) ([]Backlog
 			&i.Due,
 			&i.Running,
 			&i.LastDue,
+			&i.Parked,
+			&i.ParkedNode,
+			&i.DueNode,
+			&i.LaterNode,
 		); err != nil {
 			return nil, err
 		}

@@ -182,40 +182,6 @@ func (q *Queries) FlowsFailedByCalls(ctx context.Context, arg FlowsFailedByCalls
 	return items, nil
 }
 
-const givenUpNodes = `-- name: GivenUpNodes :many
-SELECT a.workflow_id, coalesce(a.node, 0)::int4 AS node, max(a.at)::timestamptz AS at
-  FROM unnest($1::uuid[]) r (id)
- CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' OFFSET 0) a
- GROUP BY 1, 2
-`
-
-type GivenUpNodesRow struct {
-	WorkflowID uid.Workflow
-	Node       int32
-	At         pgtype.Timestamptz
-}
-
-// The nodes of some workflows that somebody has given up, and when last.
-func (q *Queries) GivenUpNodes(ctx context.Context, ids []uid.Workflow) ([]GivenUpNodesRow, error) {
-	rows, err := q.db.Query(ctx, givenUpNodes, ids)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []GivenUpNodesRow
-	for rows.Next() {
-		var i GivenUpNodesRow
-		if err := rows.Scan(&i.WorkflowID, &i.Node, &i.At); err != nil {
-			return nil, err
-		}
-		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
 const givenUpRuns = `-- name: GivenUpRuns :many
 SELECT r.id::uuid FROM unnest($1::uuid[]) r (id)
  CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' ORDER BY i.at DESC LIMIT 1) a
@@ -545,6 +511,56 @@ func (q *Queries) RetryingErrors(ctx context.Context, arg RetryingErrorsParams) 
 			return nil, err
 		}
 		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const runsWithDecisions = `-- name: RunsWithDecisions :many
+SELECT (r.id)::uuid AS id FROM unnest($1::uuid[]) r (id)
+ WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') OFFSET 0)
+`
+
+// Those of some runs in which ResolvedAmong may find a job.
+func (q *Queries) RunsWithDecisions(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsWithDecisions, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var id uid.Workflow
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		items = append(items, id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const succeededWorkflowsAmong = `-- name: SucceededWorkflowsAmong :many
+SELECT w.id FROM workflows w WHERE w.id = ANY($1::uuid[]) AND w.state + 0 = 2 AND w.outcome + 0 = 1
+`
+
+func (q *Queries) SucceededWorkflowsAmong(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, succeededWorkflowsAmong, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var id uid.Workflow
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		items = append(items, id)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

@@ -12,6 +12,17 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const areLimitsHeld = `-- name: AreLimitsHeld :one
+SELECT EXISTS (SELECT FROM held_limits)
+`
+
+func (q *Queries) AreLimitsHeld(ctx context.Context) (bool, error) {
+	row := q.db.QueryRow(ctx, areLimitsHeld)
+	var exists bool
+	err := row.Scan(&exists)
+	return exists, err
+}
+
 const heldLimits = `-- name: HeldLimits :many
 
 SELECT h.workflow_id, h.node FROM held_limits h

@@ -534,6 +534,49 @@ func (q *Queries) BatchesListBound(ctx context.Context, arg BatchesListBoundPara
 	return items, nil
 }
 
+const batchesWithin = `-- name: BatchesWithin :many
+WITH RECURSIVE inside AS (
+    SELECT $1::int4 AS node, $2::int4 AS lo, $3::int4 AS hi
+    UNION ALL
+    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = $4 AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+)
+SELECT (inside.node)::int4 AS node FROM inside
+`
+
+type BatchesWithinParams struct {
+	Batch      int32
+	Lo         int32
+	Hi         int32
+	WorkflowID uid.Workflow
+}
+
+// The batches inside a batch, at any depth. Those of flows are not included.
+func (q *Queries) BatchesWithin(ctx context.Context, arg BatchesWithinParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, batchesWithin,
+		arg.Batch,
+		arg.Lo,
+		arg.Hi,
+		arg.WorkflowID,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var node int32
+		if err := rows.Scan(&node); err != nil {
+			return nil, err
+		}
+		items = append(items, node)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const countEdges = `-- name: CountEdges :one
 SELECT (SELECT count(*) FROM edges e WHERE e.workflow_id = $1 AND e.child = $2) AS up,
        (SELECT count(*) FROM edges e WHERE e.workflow_id = $1 AND e.parent = $2) AS down
@@ -1311,6 +1354,102 @@ func (q *Queries) NodeStates(ctx context.Context, arg NodeStatesParams) ([]NodeS
 	return items, nil
 }
 
+const rankedJobs = `-- name: RankedJobs :many
+SELECT (r.rank)::int8 AS rank, (r.node)::int4 AS node
+  FROM (SELECT f.node, CASE WHEN NOT $1::bool THEN (f.outcome <> 2)::int4::int8
+                            WHEN coalesce(f.flags, 0) & $2::int4 <> 0 THEN 0
+                            ELSE coalesce((date_part('epoch', f.started_at - f.finished_at) * 1000000)::int8, 0) END AS rank
+          FROM finished_jobs f
+         WHERE f.workflow_id = $3 AND f.node BETWEEN $4::int4 AND $5::int4 AND f.outcome & $6::int4 <> 0
+           AND ($7::bool OR f.route = ANY($8::int4[]))
+           AND ($9::text = '' OR f.flags & $10::int4 <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), $9::text) > 0)
+           AND (cardinality($11::text[]) = 0 OR f.error ILIKE ALL ($11::text[]))
+        UNION ALL
+        SELECT j.node, (NOT $1::bool)::int4::int8
+          FROM jobs j
+         WHERE j.workflow_id = $3 AND j.node BETWEEN $4::int4 AND $5::int4
+           AND (j.state = 0 AND $12::bool
+             OR j.state = 1 AND (j.run_at <= $13::timestamptz AND $14::bool
+                              OR j.run_at > $13::timestamptz AND j.attempt = 0 AND $15::bool
+                              OR j.run_at > $13::timestamptz AND j.attempt > 0 AND $16::bool)
+             OR j.node IN (SELECT unnest($17::int4[])))
+           AND ($7::bool OR j.route = ANY($8::int4[]))
+           AND ($9::text = '' OR j.flags & $10::int4 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), $9::text) > 0)) r
+ WHERE (r.rank, r.node) > ($18::int8, $19::int4)
+ ORDER BY 1, 2 LIMIT $20::int4
+`
+
+type RankedJobsParams struct {
+	ByDuration    bool
+	FlowFlag      int32
+	WorkflowID    uid.Workflow
+	Lo            int32
+	Hi            int32
+	Outcomes      int32
+	AnyRoute      bool
+	Routes        []int32
+	Args          string
+	LargeArgsFlag int32
+	Errors        []string
+	Blocked       bool
+	Now           pgtype.Timestamptz
+	Available     bool
+	Scheduled     bool
+	Retryable     bool
+	Leased        []int32
+	AfterRank     int64
+	AfterNode     int32
+	MaxRows       int32
+}
+
+type RankedJobsRow struct {
+	Rank int64
+	Node int32
+}
+
+// The next jobs of a range of nodes in the order of their ranks. By duration, the rank is the negative duration in microseconds.
+// Otherwise it is 0 for a failed job and 1 for any other. The conditions only spare the caller most rows that do not match.
+func (q *Queries) RankedJobs(ctx context.Context, arg RankedJobsParams) ([]RankedJobsRow, error) {
+	rows, err := q.db.Query(ctx, rankedJobs,
+		arg.ByDuration,
+		arg.FlowFlag,
+		arg.WorkflowID,
+		arg.Lo,
+		arg.Hi,
+		arg.Outcomes,
+		arg.AnyRoute,
+		arg.Routes,
+		arg.Args,
+		arg.LargeArgsFlag,
+		arg.Errors,
+		arg.Blocked,
+		arg.Now,
+		arg.Available,
+		arg.Scheduled,
+		arg.Retryable,
+		arg.Leased,
+		arg.AfterRank,
+		arg.AfterNode,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []RankedJobsRow
+	for rows.Next() {
+		var i RankedJobsRow
+		if err := rows.Scan(&i.Rank, &i.Node); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const releaseChain = `-- name: ReleaseChain :many
 WITH RECURSIVE chain AS (
     SELECT $1::int4 AS node, 0 AS step
@@ -1390,6 +1529,60 @@ func (q *Queries) RetriesAt(ctx context.Context, arg RetriesAtParams) ([]Retries
 			&i.Note,
 			&i.Author,
 		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const runTimesOfCards = `-- name: RunTimesOfCards :many
+SELECT (s.card)::int4 AS card, sum(greatest(date_part('epoch', s.finished_at - greatest(s.started_at, s.covered_to)), 0))::float8 AS seconds
+  FROM (SELECT c.card, c.started_at, c.finished_at,
+               max(c.finished_at) OVER (PARTITION BY c.card ORDER BY c.started_at ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS covered_to
+          FROM (SELECT ($1::int4[])[width_bucket(f.node, $2::int4[])] AS card, f.started_at, f.finished_at
+                  FROM (SELECT i.node, i.route, i.flags, i.started_at, i.finished_at FROM finished_jobs i
+                         WHERE i.workflow_id = $3 AND i.node <= $4::int4 ORDER BY i.node LIMIT $5::int4) f
+                 WHERE f.started_at IS NOT NULL AND f.route >= 0 AND coalesce(f.flags, 0) & $6::int4 = 0) c
+         WHERE c.card IS NOT NULL) s
+ GROUP BY 1
+`
+
+type RunTimesOfCardsParams struct {
+	Cards      []int32
+	Los        []int32
+	WorkflowID uid.Workflow
+	LastNode   int32
+	MaxRows    int32
+	FlowFlag   int32
+}
+
+type RunTimesOfCardsRow struct {
+	Card    int32
+	Seconds float64
+}
+
+// For each card, the length of the union of its ended jobs' last attempts, in seconds. It reads at most @max_rows jobs, by number.
+func (q *Queries) RunTimesOfCards(ctx context.Context, arg RunTimesOfCardsParams) ([]RunTimesOfCardsRow, error) {
+	rows, err := q.db.Query(ctx, runTimesOfCards,
+		arg.Cards,
+		arg.Los,
+		arg.WorkflowID,
+		arg.LastNode,
+		arg.MaxRows,
+		arg.FlowFlag,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []RunTimesOfCardsRow
+	for rows.Next() {
+		var i RunTimesOfCardsRow
+		if err := rows.Scan(&i.Card, &i.Seconds); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

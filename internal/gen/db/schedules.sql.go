@@ -130,12 +130,17 @@ func (q *Queries) ChangeSchedule(ctx context.Context, arg ChangeScheduleParams) 
 }
 
 const countWaitingFires = `-- name: CountWaitingFires :many
-SELECT schedule, count(*)::int4 AS n FROM schedule_fires WHERE fate = 2 AND schedule = ANY($1::int8[]) GROUP BY schedule
+SELECT schedule, count(*)::int4 AS n, (count(*) FILTER (WHERE filled > 0))::int4 AS backfill_left,
+       (min(fire_at) FILTER (WHERE filled > 0))::timestamptz AS backfill_next, (max(fire_at) FILTER (WHERE filled > 0))::timestamptz AS backfill_last
+  FROM schedule_fires WHERE fate = 2 AND schedule = ANY($1::int8[]) GROUP BY schedule
 `
 
 type CountWaitingFiresRow struct {
-	Schedule int64
-	N        int32
+	Schedule     int64
+	N            int32
+	BackfillLeft int32
+	BackfillNext pgtype.Timestamptz
+	BackfillLast pgtype.Timestamptz
 }
 
 func (q *Queries) CountWaitingFires(ctx context.Context, ids []int64) ([]CountWaitingFiresRow, error) {
@@ -147,7 +152,13 @@ func (q *Queries) CountWaitingFires(ctx context.Context, ids []int64) ([]CountWa
 	var items []CountWaitingFiresRow
 	for rows.Next() {
 		var i CountWaitingFiresRow
-		if err := rows.Scan(&i.Schedule, &i.N); err != nil {
+		if err := rows.Scan(
+			&i.Schedule,
+			&i.N,
+			&i.BackfillLeft,
+			&i.BackfillNext,
+			&i.BackfillLast,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -295,6 +306,40 @@ func (q *Queries) FiresOfRun(ctx context.Context, run *uid.Workflow) ([]FiresOfR
 	for rows.Next() {
 		var i FiresOfRunRow
 		if err := rows.Scan(&i.Name, &i.FireAt, &i.Times); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const firesOfRuns = `-- name: FiresOfRuns :many
+SELECT (r.id)::uuid AS id, s.name, f.fire_at
+  FROM unnest($1::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.schedule, i.fire_at FROM schedule_fires i WHERE i.run = r.id AND i.fate = 1 LIMIT 1) f
+  JOIN schedules s ON s.id = f.schedule
+`
+
+type FiresOfRunsRow struct {
+	ID     uid.Workflow
+	Name   string
+	FireAt pgtype.Timestamptz
+}
+
+// The schedules and times that started some runs.
+func (q *Queries) FiresOfRuns(ctx context.Context, runs []uid.Workflow) ([]FiresOfRunsRow, error) {
+	rows, err := q.db.Query(ctx, firesOfRuns, runs)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []FiresOfRunsRow
+	for rows.Next() {
+		var i FiresOfRunsRow
+		if err := rows.Scan(&i.ID, &i.Name, &i.FireAt); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

@@ -95,7 +95,7 @@ type LongestWaitRow struct {
 	Event string
 }
 
-// What the statement of an engine has been waiting for that has run the longest, if that is more than two seconds.
+// The wait event of the engines' longest-running statement, if that has run for more than two seconds.
 // Only waits for a standby, a lock or the write-ahead log count, since any slow search waits for data files.
 // A commit that waits for a standby comes first, since the others then wait for its locks.
 func (q *Queries) LongestWait(ctx context.Context) ([]LongestWaitRow, error) {

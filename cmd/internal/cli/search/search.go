@@ -22,7 +22,7 @@ import (
 // Names are what may stand before the colon of a word.
 var Names = []string{
 	"kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem",
-	"at", "for", "since", "attempt", "open", "resolved",
+	"at", "for", "since", "attempt", "open", "resolved", "within", "card",
 }
 
 // NoCall is the value of at: for flows that stand at no call.
@@ -35,6 +35,7 @@ var examples = map[string]string{
 	"undo": "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", "problem": "problem:stuck, problem:mark or problem:mailbox",
 	"at": "at:label", "for": "for:message, for:time, for:job, for:failing, for:approval, for:run, for:first, for:worker or for:fix", "since": "since:..2d",
 	"attempt": "attempt:cutoff", "open": "open:2h or open:2026-11-20T14:00", "resolved": "resolved:yes or resolved:no",
+	"within": "within:3", "card": "card:3",
 }
 
 // instead says what to write in the place of words that people try.
@@ -87,8 +88,10 @@ func Read(words []string, now time.Time) (*heddlev1.JobFilter, error) {
 			return nil, fmt.Errorf("%s: %s %w", name, value, err)
 		}
 	}
-	if f.Batch != nil && f.WorkflowId == nil {
-		return nil, errors.New("batch: only works together with workflow:") //nolint:revive,staticcheck // the colon is part of the word
+	for _, name := range []string{"batch", "within", "card"} {
+		if seen[name] != "" && f.WorkflowId == nil {
+			return nil, fmt.Errorf("%s: only works together with workflow:", name) //nolint:revive,staticcheck // the colon is part of the word
+		}
 	}
 	return f, nil
 }
@@ -105,6 +108,15 @@ func split(word string) (name, value string) {
 	return "workflow", word
 }
 
+// nodeNumber parses the number of a node. noun says what sort of node is expected.
+func nodeNumber(value, noun string) (*int32, error) {
+	if !number.MatchString(value) {
+		return nil, errors.New("is not the number of a " + noun)
+	}
+	n, err := strconv.ParseInt(value, 10, 32)
+	return new(int32(n)), err
+}
+
 func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 	switch name {
 	case "id":
@@ -118,11 +130,11 @@ func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 			return errors.New("is not a workflow id")
 		}
 	case "batch":
-		n, _ := strconv.ParseInt(value, 10, 32)
-		f.Batch = new(int32(n))
-		if !number.MatchString(value) {
-			return errors.New("is not the number of a batch")
-		}
+		f.Batch, err = nodeNumber(value, "batch")
+	case "within":
+		f.Within, err = nodeNumber(value, "batch")
+	case "card":
+		f.Card, err = nodeNumber(value, "node")
 	case "undo":
 		if value == "running" || value == "no" {
 			f.Undoing = new(value == "running")

@@ -3,13 +3,14 @@
 // node's state, is left out.
 import { isOperator } from "./access.ts";
 import { adviceFor, isSettled, type Facts } from "./advice.ts";
+import { argsFault, compact, indented } from "./args.ts";
 import { confirm, type Answer, type Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import { asksToPassOver } from "./errtext.ts";
 import { capital, plural } from "./format.ts";
-import type { CancelResponse, Job, Plan, PlannedCommand } from "./gen/api.ts";
+import type { CancelResponse, Job, JobFilter, Plan, PlannedCommand } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
-import { extentOf, forceOption } from "./operations.ts";
+import { extentOf, forceOption, startBulk } from "./operations.ts";
 import { planOf } from "./plan.ts";
 import { refresh } from "./live.ts";
 import { explain } from "./rpc.ts";
@@ -67,13 +68,15 @@ export interface Target {
   /** Failed with edges that wait for a decision. */
   held?: boolean;
   /** Of a flow: whether it is stuck, and its mark. Of any job: whether its failure is settled. */
-  trouble?: (Troubled & Pick<Job, "handled" | "actions">) | undefined;
+  trouble?: (Troubled & Pick<Job, "handled" | "resolved" | "replaced" | "argsJson" | "queue">) | undefined;
+  /** Of a job: it is a node of a graph, and was not submitted alone. */
+  inGraph?: boolean;
   /** Of a run. */
   paused?: boolean;
 }
 
 /** A batch or a graph, with how many of its jobs have failed and were cancelled. */
-type GroupTarget = Target & { open?: boolean; failed: number; cancelled: number };
+type GroupTarget = Target & { open?: boolean; failed: number; cancelled: number; /** People have resolved all its failures. */ isResolved?: boolean };
 
 /** Gives the actions that are advised for a node their ranks, and the labels that the advice has for them. */
 function withAdvice(list: Action[], t: Target, more: Facts = []): Action[] {
@@ -89,7 +92,17 @@ function withAdvice(list: Action[], t: Target, more: Facts = []): Action[] {
 }
 
 function factsOfGroup(t: GroupTarget): Facts {
-  return ["group", t.failed > 0 && "has failed jobs", t.cancelled > 0 && "has cancelled jobs"];
+  return ["group", t.isResolved && "settled", t.failed > 0 && "has failed jobs", t.cancelled > 0 && "has cancelled jobs"];
+}
+
+/** Whether a node in this state can be rerun. A skipped one follows the rerun of what comes before it. */
+function hasRun(state: StateName): boolean {
+  return ended(state) && state !== "skipped";
+}
+
+/** Whether a failure is still to be resolved. If the flow has an open mark, resolving that mark covers its failure too. */
+function canResolve(t: Pick<Target, "state" | "trouble">): boolean {
+  return t.state === "failed" && !t.trouble?.markOpen && !t.trouble?.resolved;
 }
 
 /** Actions on a job. */
@@ -102,7 +115,8 @@ export function jobActions(t: Target): Action[] {
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
   else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", command: "approve", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
   else if (t.kind !== "heddle.ended" && (t.state === "scheduled" || t.state === "retryable" || t.trouble?.stuck)) list.push(runNow(t));
-  if (t.held || t.state === "failed") list.push(giveUp(t));
+  if (t.inGraph && hasRun(t.state) && !t.trouble?.replaced) list.push(rerun(t));
+  if (t.held || canResolve(t)) list.push(giveUp(t));
   list.push(...troubleActions(t));
   if (!ended(t.state)) list.push(isFlow(t.kind) ? cancelFlow(t) : cancel(t, "job"));
   return withAdvice(list, t);
@@ -114,7 +128,7 @@ export function loneFlowActions(t: Omit<Target, "node">): Action[] {
   const [run, job] = [{ ...t, node: 0 }, { ...t, node: 1 }];
   const list: Action[] = [];
   if (t.state === "failed" || t.state === "cancelled") list.push(retryFlow(run), startOver(run), dismiss(job));
-  if (t.state === "failed") list.push(giveUp(job));
+  if (canResolve(t)) list.push(giveUp(job));
   if (t.state === "scheduled" || t.state === "retryable" || t.trouble?.stuck) list.push(runNow(job));
   list.push(...troubleActions(run));
   list.push(...(ended(t.state) ? [remove(run, "flow")] : [t.paused ? resume(run) : pause(run), cancelFlow(run)]));
@@ -122,15 +136,15 @@ export function loneFlowActions(t: Omit<Target, "node">): Action[] {
 }
 
 /** Actions that open the form for a job with the arguments of one that has ended. */
-export function formActions(j: Job): Action[] {
+export function formActions(j: Job, inGraph = false): Action[] {
   const [id, state] = [j.id ?? "", stateName(j.state)];
   if (!isOperator.value || !ended(state) || !j.queue || j.leftOut || j.kind === "heddle.submission") return [];
   const list: Action[] = [];
   if (state === "failed" || state === "cancelled") {
     list.push({ label: "Retry with other arguments", effect: isFlow(j.kind) ? "Corrects a value, and makes all calls again" : "Corrects a value first", run: () => go("/start", { retry: id }), commands: [{ retryWith: { id, argsJson: "{}", fresh: isFlow(j.kind) } }] });
   }
-  // The job of a list's row needs the template in its workflow.
-  if (!j.options?.headers?.["heddle-row"]) list.push({ label: isFlow(j.kind) ? "Start a copy" : "Run again", effect: "Submits the same work anew", run: () => go("/start", { like: id }) });
+  // A copy could not read the results of its parents, or the template of its list.
+  if (!inGraph && !j.options?.headers?.["heddle-row"]) list.push({ label: isFlow(j.kind) ? "Start a copy" : "Run again", effect: "Submits the same work anew", run: () => go("/start", { like: id }) });
   return list;
 }
 
@@ -145,7 +159,8 @@ export function batchActions(t: GroupTarget): Action[] {
   const list: Action[] = [];
   if (t.failed + t.cancelled > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(t, "batch"));
   if (t.open && !ended(t.state)) list.push(seal(t));
-  if (t.held || t.state === "failed") list.push(giveUp(t));
+  if (hasRun(t.state)) list.push(rerun(t));
+  if (t.held || (t.state === "failed" && !t.isResolved)) list.push(giveUp(t));
   if (!ended(t.state)) list.push(cancel(t, "batch"));
   return withAdvice(list, t, factsOfGroup(t));
 }
@@ -161,16 +176,17 @@ export function workflowActions(t: Omit<GroupTarget, "node">): Action[] {
     if (t.open) list.push(seal(root));
     list.push(cancel(root, "workflow"));
   } else {
-    if (t.state === "failed") list.push(giveUp(root));
+    list.push(rerun(root));
+    if (t.state === "failed" && !t.isResolved) list.push(giveUp(root));
     list.push(remove(root, "workflow"));
   }
   return withAdvice(list, root, factsOfGroup(root));
 }
 
 const deletionTexts = {
-  job: "The job and its history, results and errors are removed for good.",
-  workflow: "The workflow and all its jobs, with their history, results and errors, are removed for good.",
-  flow: "The whole flow is removed for good: all its runs, with their calls, jobs and messages.",
+  job: "The job and its history, results and errors are removed permanently.",
+  workflow: "The workflow and all its jobs, with their history, results and errors, are removed permanently.",
+  flow: "The whole flow is removed permanently: all its runs, with their calls, jobs and messages.",
 };
 
 /** Removes an ended workflow, flow or lone job. */
@@ -192,22 +208,22 @@ export function remove(t: Target, word: keyof typeof deletionTexts): Action {
     refresh();
     go(word === "job" ? "/jobs" : "/workflows");
   };
-  return { label: "Delete", effect: "Removes it and its history for good", danger: true, commands: [{ delete: request }], run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
+  return { label: "Delete", effect: "Removes it and its history permanently", danger: true, commands: [{ delete: request }], run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
 }
 
 type Options = Answer["options"];
 
 const downstream = { name: "downstream", label: "Also rerun everything that already ran after it, including failure branches" };
 
-const takeBack = { label: "Take back the cancel", command: "retry", effect: "The cancelled work is done after all" };
+const takeBack = { label: "Resume cancelled work", command: "retry", effect: "The cancelled work is done after all" };
 
 function retry(t: Target & Partial<GroupTarget>, word: "job" | "batch" | "workflow"): Action {
   const what = !t.cancelled ? "failed" : t.failed || t.state === "failed" ? "failed and cancelled" : "cancelled";
   const request = (options: Options) => ({ ...nodeAddress(t), downstream: options.downstream ?? false });
   const wasCancelled = t.state === "cancelled";
   const naming = wasCancelled ? takeBack : { label: word === "job" ? "Retry" : `Retry ${what}`, command: "retry", effect: "Runs again what has failed or was cancelled" };
-  return actionWithQuestion(naming, {
-    title: wasCancelled ? `Take back the cancel of ${t.label}?` : word === "job" ? `Retry ${t.label}?` : `Retry everything that ${{ failed: "failed", cancelled: "was cancelled", "failed and cancelled": "failed or was cancelled" }[what]} in ${t.label}?`,
+  const action = actionWithQuestion(naming, {
+    title: wasCancelled ? `Resume the cancelled work of ${t.label}?` : word === "job" ? `Retry ${t.label}?` : `Retry everything that ${{ failed: "failed", cancelled: "was cancelled", "failed and cancelled": "failed or was cancelled" }[what]} in ${t.label}?`,
     text: word === "job"
       ? "The job runs again and gets all its attempts back. Whatever was skipped because of it waits again, and the batches around it continue."
       : "All failed and cancelled jobs in it run again and get all their attempts back. Whatever was skipped because of them waits again.",
@@ -219,6 +235,39 @@ function retry(t: Target & Partial<GroupTarget>, word: "job" | "batch" | "workfl
     if (jobs === 0) return { warning: `Nothing of ${t.label} runs again` };
     return word === "job" && jobs === 1 ? `${t.label} will run again` : `${plural(jobs, "job")} of ${t.label} will run again`;
   }, (options) => ({ retry: request(options) }));
+  return word === "job" ? action : { ...action, run: () => void retryUnresolved(t, action).catch((e: unknown) => toast(explain(e), "error")) };
+}
+
+/**
+ * Retries the failures of a batch or a workflow that nobody has resolved. A plain retry would repeat the resolved ones too, so it
+ * is used only if there are none, or no others. Its question then says how many are resolved.
+ */
+async function retryUnresolved(t: Target, plain: Action): Promise<void> {
+  const filter: JobFilter = { workflowId: t.workflowId, within: t.node, states: ["STATE_FAILED", "STATE_CANCELLED"] };
+  const plan = await planOf({ retry: nodeAddress(t) });
+  const hasResolved = Number(plan.resolved ?? 0) > 0 || (plan.more && (await extentOf("ACTION_RETRY", { filter: { ...filter, resolved: true } })).mayHaveJobs);
+  const unresolved = { filter: { ...filter, resolved: false } };
+  if (hasResolved && (await extentOf("ACTION_RETRY", unresolved)).mayHaveJobs) await startBulk("ACTION_RETRY", unresolved);
+  else plain.run();
+}
+
+/** Repeats a node with everything inside and after it. The arguments of a job can be changed first. */
+function rerun(t: Target): Action {
+  const label = t.node === 0 ? "Rerun" : "Rerun from here";
+  const oldArgs = t.trouble?.queue ? t.trouble.argsJson : undefined;
+  return actionWithQuestion({ label, effect: t.node === 0 ? "Repeats all of it, also what has succeeded" : "Repeats it, and everything after it" }, {
+    title: t.node === 0 ? `Rerun all of ${t.label}?` : `Rerun from ${t.label}?`,
+    text: `${t.node === 0 ? "All its jobs run" : "It and everything after it run"} again from the start, under new idempotency keys. Emails are sent again, and payments are made again.`,
+    action: "Rerun",
+    note: true,
+    danger: true,
+    ...(oldArgs ? { inputs: [{ name: "args", label: "Arguments", value: indented(oldArgs), isCode: true, required: true, fault: argsFault }] } : {}),
+  }, async (a) => {
+    const args = compact(a.inputs.args ?? "");
+    const isChanged = oldArgs !== undefined && args !== compact(oldArgs);
+    const { jobs = 0 } = await call("WorkflowService/Rerun", { ...nodeAddress(t), ...noteIn(a), ...(isChanged ? { argsJson: args } : {}) });
+    return `${plural(jobs, "job")} will run again`;
+  }, () => ({ rerun: nodeAddress(t) }));
 }
 
 function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
@@ -248,11 +297,11 @@ function retryFlow(t: Target): Action {
   const request = (options: Options) => ({ ...nodeAddress(t), downstream: options.downstream ?? false });
   const undoes = t.trouble?.mark === "MARK_UNDO_FAILED";
   const takesCancelBack = t.state === "cancelled" && !undoes;
-  const naming = undoes ? { label: "Finish the undoing", command: "retry", effect: "Runs the undo functions that are left" }
+  const naming = undoes ? { label: "Retry compensation", command: "retry", effect: "Runs the undo functions that are left" }
     : takesCancelBack ? takeBack : { label: "Retry", command: "retry", effect: "Goes on from where it has failed" };
   const onlyUndoes = "If it has begun to undo its work, it only continues with that.";
   return actionWithQuestion(naming, {
-    title: `${naming.label}${undoes || takesCancelBack ? " of" : ""} ${t.label}?`,
+    title: `${undoes ? "Retry the compensation of" : takesCancelBack ? "Resume the cancelled work of" : "Retry"} ${t.label}?`,
     text: undoes ? "The flow goes on undoing its work. It does not try the work itself again."
       : takesCancelBack ? `The flow goes on with its work as if nobody had cancelled it, even if you have taken that work back by hand. ${onlyUndoes}`
       : `The flow continues, and repeats the failed and cancelled calls that it has not handled. ${onlyUndoes}`,
@@ -332,21 +381,21 @@ function waive(t: Target): Action {
 }
 
 function dismissMark(t: Target): Action {
-  return actionWithQuestion({ label: "Mark as dealt with", command: "dismiss-mark", effect: "You have undone the rest by hand" }, {
-    title: `Mark ${t.label} as dealt with?`,
-    text: `${capital(t.trouble?.markReason ?? "")}. Confirm when you have undone by hand what it has left behind. Its mark "${markText(t.trouble?.mark)}" is then no longer a problem, and retention may remove the run.`,
-    action: "Mark as dealt with",
+  return actionWithQuestion({ label: "Resolve", command: "dismiss-mark", effect: "You have undone the rest by hand" }, {
+    title: `Resolve ${t.label}?`,
+    text: `${capital(t.trouble?.markReason ?? "")}. Confirm when you have undone by hand what it has left behind. Its mark "${markText(t.trouble?.mark)}" is then no longer a problem, and retention may remove the run. In a terminal, this is heddle dismiss-mark.`,
+    action: "Resolve",
     note: true,
   }, async (a) => {
     await call("WorkflowService/DismissMark", { ...nodeAddress(t), ...noteIn(a) });
-    return `Marked ${t.label} as dealt with`;
+    return `Resolved ${t.label}`;
   }, () => ({ dismissMark: nodeAddress(t) }));
 }
 
 function dismiss(t: Target): Action {
   return actionWithQuestion({ label: "Count as succeeded", effect: "Dismisses it, and what waits for it goes on" }, {
     title: `Count ${t.label} as succeeded?`,
-    text: `It counts as succeeded from now on, and what waits for it continues as if it had.${t.trouble?.markOpen ? " Its mark stays a problem." : ""} Use the note to tell others why.`,
+    text: `It counts as succeeded from now on, and what waits for it continues as if it had.${t.trouble?.markOpen ? " Its mark stays a problem." : ""} In a terminal, this is heddle dismiss.`,
     action: "Count as succeeded",
     note: true,
   }, async (a) => {
@@ -403,17 +452,17 @@ function isJSON(text: string): boolean {
 }
 
 function giveUp(t: Target): Action {
-  const naming = t.held ? { label: "Give up", effect: "It stays failed, and what waits for it is skipped" } : { label: "Take off the overview", effect: "Gives it up; it stays failed" };
+  const naming = t.held ? { label: "Give up", effect: "It stays failed, and what waits for it is skipped" } : { label: "Resolve", effect: "It stays failed, and leaves the overview" };
   return actionWithQuestion({ ...naming, command: "give-up" }, {
-    title: t.held ? `Give up on ${t.label}?` : `Take ${t.label} off the overview?`,
-    text: `It stays failed, and is no longer a problem on the overview.${t.held ? " Everything that waits for a decision about it is skipped." : ""}`,
+    title: t.held ? `Give up on ${t.label}?` : `Resolve ${t.label}?`,
+    text: `It stays failed, and is no longer a problem on the overview. Retries of many jobs omit it.${t.held ? " Everything that waits for a decision about it is skipped." : ""} In a terminal, this is heddle give-up.`,
     action: naming.label,
     danger: t.held ?? false,
     ...(t.held ? { plan: (_: Options, signal?: AbortSignal) => planOf({ giveUp: nodeAddress(t) }, signal) } : {}),
     note: true,
   }, async (a) => {
     await call("WorkflowService/GiveUp", { ...nodeAddress(t), ...noteIn(a) });
-    return `Gave up on ${t.label}`;
+    return `${t.held ? "Gave up on" : "Resolved"} ${t.label}`;
   });
 }
 
@@ -439,7 +488,7 @@ export function runNow(t: Target): Action {
   };
   if (t.state !== "scheduled" || t.trouble?.stuck) return { ...naming, commands: [{ runNow: request }], run: () => void perform(send, (text) => text) };
   const title = isSleep ? `End the sleep "${t.label}" now?` : `Run ${t.label} now?`;
-  const text = "Its time has not come yet. You cannot take this back.";
+  const text = "Its time has not come yet. You cannot revert this.";
   return actionWithQuestion(naming, { title, text, action: naming.label }, send, () => ({ runNow: request }));
 }
 

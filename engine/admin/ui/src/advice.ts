@@ -6,9 +6,9 @@ import { advice } from "./tables.ts";
 /** What is known of a node, in the words of the table. */
 export type Facts = (string | false | undefined)[];
 
-/** Whether nothing is left to repair: its flow has handled the failure, or somebody has given the job up or left it out. */
-export function isSettled(j: Pick<Job, "handled" | "leftOut" | "actions">): boolean {
-  return Boolean(j.handled || j.leftOut || j.actions?.[0]?.what === "give up");
+/** Whether nothing is left to repair: its flow has handled the failure, or somebody has resolved the job or left it out. */
+export function isSettled(j: Pick<Job, "handled" | "leftOut" | "resolved">): boolean {
+  return Boolean(j.handled || j.leftOut || j.resolved);
 }
 
 /** The commands that are advised for a node, the best first. */

@@ -5,7 +5,7 @@ import type { Column } from "./components/table.tsx";
 import { Ago, Took } from "./components/time.tsx";
 import { number } from "./format.ts";
 import type { Batch, BatchOf } from "./gen/api.ts";
-import { href } from "./router.ts";
+import { href, type Query } from "./router.ts";
 import { ended, stateName, tally } from "./state.ts";
 
 export function batchLabel(b: Batch | undefined): string {
@@ -24,9 +24,9 @@ export function BatchTags({ b }: { b: Batch | undefined }): JSX.Element {
   return <>{b?.open ? <span class="tag">open</span> : null}{b?.hold ? <span class="tag">holds</span> : null}{tolerance ? <span class="tag" title="Failures that do not make the batch fail">{tolerance}</span> : null}</>;
 }
 
-/** A batch by its name, in a list of many workflows with those around it. */
-function BatchName({ b, inWorkflow }: { b: Batch | undefined; inWorkflow: boolean }): JSX.Element {
-  const around = !inWorkflow && b?.path && b.name ? b.path.slice(0, -b.name.length) : "";
+/** A batch by its name, after those of the batches around it. */
+function BatchName({ b }: { b: Batch | undefined }): JSX.Element {
+  const around = b?.path && b.name ? b.path.slice(0, -b.name.length) : "";
   return <span>{around ? <span class="muted">{around}</span> : null}<b>{b?.name || batchLabel(b)}</b></span>;
 }
 
@@ -35,11 +35,11 @@ export function pausedBatch(b: BatchOf | undefined): boolean {
   return (b?.workflowPaused ?? false) && !ended(stateName(b?.batch?.state));
 }
 
-export function batchColumns(inWorkflow: boolean): Column<BatchOf>[] {
+export function batchColumns(): Column<BatchOf>[] {
   return [
-    { head: "Batch", class: "bare whole", cell: (b) => <span class="row"><BatchName b={b.batch} inWorkflow={inWorkflow} /><BatchTags b={b.batch} /></span> },
+    { head: "Batch", class: "bare whole", cell: (b) => <span class="row"><BatchName b={b.batch} /><BatchTags b={b.batch} /></span> },
     { head: "State", class: "bare", cell: (b) => <StateBadge state={b.batch?.state} paused={pausedBatch(b)} /> },
-    ...(inWorkflow ? [] : [{ head: "Workflow", class: "long", cell: (b: BatchOf) => <a href={href(`/workflows/${b.workflowId}`)}>{b.workflow || b.workflowId?.slice(-8)}</a> }]),
+    { head: "Workflow", class: "long", cell: (b: BatchOf) => <a href={href(`/workflows/${b.workflowId}`)}>{b.workflow || b.workflowId?.slice(-8)}</a> },
     { head: "Members", class: "num", cell: (b) => batchProgress(b.batch) },
     { head: "-By state", class: "bare whole wide", cell: (b) => <StackedBar counts={b.batch?.members} /> },
     { head: "Started", class: "nowrap", cell: (b) => <Ago at={b.batch?.startedAt} none="not yet" /> },
@@ -48,11 +48,10 @@ export function batchColumns(inWorkflow: boolean): Column<BatchOf>[] {
 }
 
 export function batchHref(b: BatchOf): string {
-  return href(`/batches/${b.workflowId}/${b.batch?.node ?? 0}`);
+  return href(`/workflows/${b.workflowId}`, batchQuery(b.batch?.node ?? 0));
 }
 
-/** The heading above the failed members of a batch and those that have waited longest. */
-export function blockersTitle(jobs: readonly { finishedAt?: string }[]): string {
-  const failed = jobs.filter((j) => j.finishedAt).length;
-  return failed === jobs.length ? "Failed so far" : failed > 0 ? "Failed, or open longest" : "Open longest";
+/** Shows a batch on the page of its run: its jobs as a list, and its details beside them. */
+export function batchQuery(node: number): Query {
+  return { view: "table", batch: node || null, sel: node || null };
 }

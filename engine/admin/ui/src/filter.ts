@@ -5,7 +5,7 @@ import type { JobFilter, Mark, State } from "./gen/api.ts";
 import { waitingFor } from "./standing.ts";
 import { stateName, stateOf, states, type StateName } from "./state.ts";
 
-export const tokenNames = ["kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem", "at", "for", "since", "attempt", "open", "resolved"] as const;
+export const tokenNames = ["kind", "queue", "name", "id", "workflow", "batch", "error", "tag", "unique", "uses", "key", "tenant", "args", "created", "ended", "like", "undo", "problem", "at", "for", "since", "attempt", "open", "resolved", "within", "card"] as const;
 export type TokenName = (typeof tokenNames)[number];
 
 export interface Token {
@@ -39,7 +39,9 @@ export const tokenHelp: Record<TokenName, string> = {
   since: "when a flow came to its call, as for created:",
   attempt: "cutoff: an attempt was lost or timed out",
   open: "had not ended at this time",
-  resolved: "yes or no: given up, cancelled individually or marked as dealt with",
+  resolved: "yes or no: resolved, or cancelled individually",
+  within: "number of a batch, with its inner batches; needs workflow:",
+  card: "number of a node on its card in the graph; needs workflow:",
 };
 
 const examples: Record<TokenName, string> = {
@@ -48,7 +50,7 @@ const examples: Record<TokenName, string> = {
   uses: "uses:smtp/example.com", key: "key:customer-7", tenant: "tenant:acme", args: "args:anna@example.com",
   undo: "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", problem: "problem:stuck, problem:mark or problem:mailbox",
   at: "at:label", for: "for:message, for:time, for:job, for:failing, for:approval, for:run, for:first, for:worker or for:fix", since: "since:..2d",
-  attempt: "attempt:cutoff", open: "open:2h or open:2026-11-20T14:00", resolved: "resolved:yes or resolved:no",
+  attempt: "attempt:cutoff", open: "open:2h or open:2026-11-20T14:00", resolved: "resolved:yes or resolved:no", within: "within:3", card: "card:3",
 };
 
 /** What follows at: for the flows that stand at no call. */
@@ -148,7 +150,8 @@ export function filterOf(tokens: Token[], states: State[], now: number): JobFilt
     const problem = addCondition(f, t, now);
     if (problem) return problem;
   }
-  if (f.batch !== undefined && !f.workflowId) return "batch: only works together with workflow:";
+  const part = (["batch", "within", "card"] as const).find((name) => f[name] !== undefined);
+  if (part && !f.workflowId) return `${part}: only works together with workflow:`;
   return f;
 }
 
@@ -214,8 +217,10 @@ function addCondition(f: JobFilter, { name, value }: Token, now: number): string
       f.workflowId = value;
       break;
     case "batch":
-      if (!/^\d{1,9}$/.test(value)) return `batch: ${value} is not the number of a batch`;
-      f.batch = Number(value);
+    case "within":
+    case "card":
+      if (!/^\d{1,9}$/.test(value)) return `${name}: ${value} is not the number of a ${name === "card" ? "node" : "batch"}`;
+      f[name] = Number(value);
       break;
     case "created":
     case "ended":
@@ -241,6 +246,7 @@ export function tokensOf(f: JobFilter): Token[] {
     ["at", f.at === "" ? NO_CALL : f.at], ["for", waitingFor.find((w) => w.value === f.waitingFor)?.word], ["since", span(f.standingFrom, f.standingTo)],
     ["undo", f.undoing === undefined ? marks.find(([, mark]) => mark === f.mark)?.[0] : f.undoing ? "running" : "no"],
     ["problem", problems.find(([, field]) => f[field])?.[0]], ["attempt", f.cutOff ? "cutoff" : undefined], ["open", f.openAt],
+    ["within", f.within?.toString()], ["card", f.card?.toString()],
     ["resolved", f.resolved === undefined ? undefined : f.resolved ? "yes" : "no"],
   ];
   return pairs.filter((p): p is [TokenName, string] => !!p[1]).map(([name, value]) => ({ name, value }));

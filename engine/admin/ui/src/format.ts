@@ -157,6 +157,12 @@ export function keyOfRun({ unique = "", tags = [] }: { unique?: string; tags?: s
   return (isKeyOfRow(unique) && tags.find((tag) => !tag.startsWith("series/"))) || unique;
 }
 
+/** The time for which a schedule has started a run, as in "2026-03-01 02:30". It is empty for other runs. */
+export function scheduledTime({ fireTime }: { fireTime?: string } = {}): string {
+  const at = millis(fireTime);
+  return at === undefined ? "" : `${day(at)} ${clock(at).replace(/:00$/, "")}`;
+}
+
 /** Whether a job only keeps a template or left-out rows for the run of a workflow file, as IsRecord in package builtin. */
 export function isRecord({ kind, name = "" }: { kind?: string; name?: string }): boolean {
   return kind === "template" && (name === "template" || name.startsWith("left-out-"));

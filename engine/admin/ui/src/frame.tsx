@@ -32,7 +32,7 @@ interface MenuItem {
 const menuGroups: [string, MenuItem[]][] = [
   ["", [
     { to: "/", name: "Overview", icon: "overview", key: "o" },
-    { to: "/approvals", name: "Waiting for you", icon: "check", key: "a", count: (t) => ({ text: shortCount(t.approvals), title: "questions" }) },
+    { to: "/approvals", name: "Approvals", icon: "check", key: "a", count: (t) => ({ text: shortCount(t.approvals), title: "questions" }) },
   ]],
   ["Work", [
     { to: "/workflows", also: ["/flows", "/batches"], name: "Runs", icon: "workflows", key: "w", count: (t) => ({ text: shortCount(t.workflows), title: "running" }) },
@@ -47,7 +47,7 @@ const menuGroups: [string, MenuItem[]][] = [
   ]],
   ["System", [
     { to: "/cluster", name: "Cluster", icon: "cluster", key: "c" },
-    { to: "/operations", name: "Operations", icon: "operations", key: "p" },
+    { to: "/operations", name: "Bulk actions", icon: "operations", key: "p" },
     { to: "/audit", name: "Audit", icon: "info", key: "u" },
   ]],
 ];

@@ -38,10 +38,14 @@ export function JobName({ job }: { job: Job }): JSX.Element {
 }
 
 /** What tells a job from others of its kind: its unique key, and the start of its arguments. */
-export function JobSummary({ job }: { job: Job }): JSX.Element | null {
-  const args = (job.argsStart ?? "").replace(/^\{"template":\{"args":.*/s, "").replace(/^\{"template":"(?:[^"\\]|\\.)*\/template","row":(\{.*?)(?:(\})(?:,"recheck":true)?\})?$/, "$1$2"); // as ShownArgs in package builtin
+export function JobSummary({ job, args = shownArgs(job) }: { job: Job; args?: string | undefined }): JSX.Element | null {
   const text = [job.unique, unescaped(args)].filter(Boolean).join(" ");
   return text ? <span class="about mono muted" title={text}>{text}</span> : null;
+}
+
+/** The start of a job's arguments. Of a row of a workflow file, only the row. */
+export function shownArgs(job: Job): string {
+  return (job.argsStart ?? "").replace(/^\{"template":\{"args":.*/s, "").replace(/^\{"template":"(?:[^"\\]|\\.)*\/template","row":(\{.*?)(?:(\})(?:,"recheck":true)?\})?$/, "$1$2"); // as ShownArgs in package builtin
 }
 
 /** The time that says most about a job in its state. */
@@ -80,6 +84,18 @@ function awaitedBy(job: Job): string {
   return job.state === "STATE_SCHEDULED" ? `for ${builtinKinds.find((k) => k.name === job.kind)?.awaits ?? "a time"}` : "";
 }
 
+/** What is special about a job besides its state, each with an explanation. */
+function tagsOf(job: Job): [tag: string, title: string][] {
+  const all: [boolean | undefined, string, string][] = [
+    [job.resolved && job.state === "STATE_FAILED" && !job.mark, "resolved", "Somebody has resolved this failure, so retries of many jobs omit it"],
+    [job.producer, "producer", "It adds the members of its batch, and its failure is never tolerated"],
+    [job.stopped, "stopped by its batch", "Its batch has failed fast. It continues when the failures there are retried"],
+    [job.replaced, "replaced", "The job that added it has run again, so it no longer counts"],
+    [job.outOfDate, "out of date", "Its input was repeated after it ran"],
+  ];
+  return all.filter(([holds]) => holds).map(([, tag, title]) => [tag, title]);
+}
+
 /** The state of a job or flow. A call says if its flow has handled its failure. A row of a table says what it waits for in another cell. */
 export function JobState({ job, inRow = false }: { job: Job; inRow?: boolean }): JSX.Element {
   const word = job.leftOut && job.state === "STATE_SKIPPED" ? "left out" : wordOf(stateName(job.state));
@@ -87,6 +103,7 @@ export function JobState({ job, inRow = false }: { job: Job; inRow?: boolean }):
     <>
       {isFlow(job.kind) ? <FlowState of={job} /> : <StateBadge state={job.state}>{inRow ? word : `${word} ${awaitedBy(job)}`.trim()}</StateBadge>}
       {job.handled ? <> <span class="tag" title="Its flow has gone on after it">handled</span></> : null}
+      {tagsOf(job).map(([tag, title]) => <> <span key={tag} class="tag" title={title}>{tag}</span></>)}
     </>
   );
 }
@@ -96,21 +113,22 @@ export function ErrorOrWorker({ job, waits }: { job: Job; waits: (j: Job) => str
   if (job.standing && !waits(job)) return <Stands at={job.standing} />;
   if (job.liveRun) return <a href={href(`/workflows/${job.liveRun}`)}>The flow goes on in a later run</a>;
   const error = job.stuck?.error || job.error;
+  if (error && job.state === "STATE_SKIPPED") return <span class="muted lines" title={error}>{firstLine(error)}</span>;
   if (error) return <span class="error-line mono">{firstLine(error)}</span>;
   if (job.worker) return <span class="muted lines" title={job.worker}>{job.worker}</span>;
   const why = waits(job);
   return why ? <span class="warn-text">{capital(why)}</span> : awaitedBy(job) ? <span class="muted">waits {awaitedBy(job)}</span> : null;
 }
 
-/** Columns of a list of jobs; one that is inside a workflow needs no column for it. */
-export function jobColumns(inWorkflow: boolean, waits: (j: Job) => string): Column<Job>[] {
+/** The columns of a list of jobs from many runs. */
+export function jobColumns(waits: (j: Job) => string): Column<Job>[] {
   return [
     { head: "Job", class: "bare whole", cell: (j) => <><JobName job={j} /><JobSummary job={j} /></> },
     { head: "State", class: "bare", cell: (j) => <JobState job={j} inRow /> },
-    { head: "Queue", class: "long", cell: (j) => (inWorkflow || !j.queue ? j.queue : <a href={withQuery({ q: token("queue", j.queue), page: null, ticks: null })}>{j.queue}</a>) },
-    ...(inWorkflow ? [] : [{
+    { head: "Queue", class: "long", cell: (j) => (!j.queue ? j.queue : <a href={withQuery({ q: token("queue", j.queue), page: null, ticks: null })}>{j.queue}</a>) },
+    {
       head: "Workflow", class: "long", cell: (j: Job) => <><a class={j.workflow ? "lines name" : "mono"} href={href(`/workflows/${j.workflowId}`)} title={`${j.workflow ?? ""} ${j.workflowId}`.trim()}>{j.workflow || shortId(j.workflowId ?? "")}</a>{j.workflowUnique && !isKeyOfRow(j.workflowUnique) ? <span class="lines name muted" title={j.workflowUnique}>{j.workflowUnique}</span> : null}</>,
-    }]),
+    },
     { head: "Attempt", class: "num", cell: triesText },
     { head: "Took", class: "num roomy", cell: (j) => (hasRunTime(j) ? <Took from={j.startedAt} to={j.finishedAt} /> : null) },
     { head: "Time", class: "bare nowrap", cell: (j) => <JobTime job={j} /> },

@@ -51,7 +51,7 @@ const words: Record<Bulk, Words> = {
     text: "Each flow forgets its last call of that name and all later ones, and makes them again. What they did is not undone.",
   },
   ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, and their workflows continue.", ofFlows: "They count as succeeded from now on, and whatever waits for them continues as if they had. They do not run again, and what was undone stays undone.", on: ["failed", "cancelled"] },
-  ACTION_DISMISS_MARK: { verb: "Mark as dealt with", does: "Mark", after: " as dealt with", flows: true, text: "Confirm when you have undone by hand what they have left behind. Their marks are then no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled", "succeeded"] },
+  ACTION_DISMISS_MARK: { verb: "Resolve", flows: true, text: "Confirm when you have undone by hand what they have left behind. Their marks are then no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled", "succeeded"] },
   ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop. Flows first undo their work.", ofFlows: "Their open calls are cancelled. Then each undoes its work.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
   ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not ended", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
 };
@@ -85,6 +85,8 @@ const JOBS_TRIED_FIRST = 10;
 /** What an action would change, as the engine counts it. */
 export interface Extent {
   jobs: number;
+  /** It has found jobs, or has not searched everywhere. */
+  mayHaveJobs: boolean;
   /** Workflows that it takes because of their own tag. */
   tagged: number;
   /** Jobs that a cancel leaves alone without force. */
@@ -117,6 +119,7 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
   const tagged = Number(counted.taggedWorkflows ?? 0);
   return {
     jobs,
+    mayHaveJobs: jobs > 0 || Boolean(counted.more),
     tagged,
     notes: [...(tagged > 0 ? [`This includes ${countText(tagged, "workflow")} with that tag.`] : []), ...(counted.notes ?? []), ...startedNotes(counted.startedRuns)],
     spared: Number(counted.spared ?? 0),
@@ -158,7 +161,8 @@ export async function startBulk(action: Bulk, chosen: Selection, known: KnownFlo
     const flows = w.flows || findsFlows(selection.filter);
     const nouns = flows ? "Flows" : "Jobs";
     const how = (options: Answer["options"]): Counted => ({ ...from, downstream: options.downstream ?? false, force: options.force ?? false });
-    const withCaveats = (effect: string): string => `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${effect} ${nouns} that start to match later are not affected. ${nouns} that are gone, or to which this no longer applies, are passed over.`;
+    const resolved = selection.filter?.resolved === false ? " Those that somebody has resolved are omitted." : "";
+    const withCaveats = (effect: string): string => `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${effect}${resolved} ${nouns} that start to match later are not affected. ${nouns} that are gone, or to which this no longer applies, are skipped.`;
     const answer = await confirm({
       title: `${title}?`,
       text: withCaveats((flows && w.ofFlows) || w.text + (deletes ? earlierRuns(selection) : "")),
@@ -228,7 +232,7 @@ async function tellOutcome(id: string, asked: string): Promise<void> {
     await new Promise((next) => window.setTimeout(next, OUTCOME_POLL_MS));
     const o = (await call("OperationService/Get", { id }).catch(() => undefined))?.operation;
     if (!o?.finishedAt) continue;
-    const rest = [[o.passedOver, "passed over"], [o.failed, "failed"]].filter(([n]) => Number(n ?? 0) > 0).map(([n, word]) => `, ${number(n)} ${word}`).join("");
+    const rest = [[o.passedOver, "skipped"], [o.failed, "failed"]].filter(([n]) => Number(n ?? 0) > 0).map(([n, word]) => `, ${number(n)} ${word}`).join("");
     amendToast(link, `${asked}. ${number(o.changed)} changed${rest}.`, Number(o.changed ?? 0) === 0 || Number(o.failed ?? 0) > 0 ? "error" : "done");
     return refresh();
   }

@@ -15,6 +15,11 @@ export function failedOf(g: FailureGroup): number {
   return Number(g.jobs?.n ?? 0) - Number(g.retrying ?? 0);
 }
 
+/** Whether all jobs of a group are in batches or runs that have succeeded. */
+export function isTolerated(g: FailureGroup | undefined): boolean {
+  return Boolean(g?.tolerated) && g?.tolerated === g?.jobs?.n;
+}
+
 /** The three resources with the most failed jobs, of those that several groups have in common. */
 export function outages(problems: Problem[]): Outage[] {
   const byResource = new Map<string, FailureGroup[]>();
@@ -27,7 +32,7 @@ export function outages(problems: Problem[]): Outage[] {
     const cut = groups.some((g) => g.jobs?.more); // then it began before the first that was read
     return {
       uses, jobs: groups.reduce((n, g) => n + failedOf(g), 0), causes: groups.length,
-      filter: { uses, states: ["STATE_FAILED"], endedTo: new Date(end).toISOString(), ...(cut ? {} : { endedFrom: new Date(first).toISOString() }) },
+      filter: { uses, states: ["STATE_FAILED"], resolved: false, endedTo: new Date(end).toISOString(), ...(cut ? {} : { endedFrom: new Date(first).toISOString() }) },
     };
   }).sort((a, b) => b.jobs - a.jobs).slice(0, 3);
 }

@@ -32,24 +32,23 @@ export function stateName(s: State | undefined): StateName {
   return (s && names[s]) || "blocked";
 }
 
-/** What people see for a state. Addresses, searches and exports keep "blocked" and "scheduled". */
+const words: Partial<Record<StateName, string>> = { blocked: "waiting", scheduled: "waiting", available: "queued", retryable: "retrying" };
+
+/** What people see for the state of a node. Addresses, searches and exports keep the names of the API. */
 export function wordOf(name: StateName): string {
-  return name === "blocked" || name === "scheduled" ? "waiting" : name;
+  return words[name] ?? name;
 }
 
-/** What all jobs of a state are waiting for. */
-export const awaited: Partial<Record<StateName, string>> = { blocked: "for jobs", scheduled: "for time or signal" };
-
-/** The same word where both kinds of waiting can be chosen. */
+/** The word of a state among all others, where the two kinds of waiting must differ. */
 export function choiceWord(name: StateName): string {
-  return `${wordOf(name)} ${awaited[name] ?? ""}`.trim();
+  return name === "scheduled" ? name : wordOf(name);
 }
 
 /** The counts that are not zero, with one for all that is waiting. Each names its states as an address does. */
 export function countsByWord(t: Record<StateName, number>): { icon: StateName; states: string; n: number; word: string }[] {
   const all = states.filter((s) => s !== "blocked").map((s) => (s === "scheduled"
     ? { icon: s, states: "blocked,scheduled", n: t.blocked + t.scheduled, word: wordOf(s) }
-    : { icon: s, states: s, n: t[s], word: s }));
+    : { icon: s, states: s, n: t[s], word: wordOf(s) }));
   return all.filter(({ n }) => n > 0);
 }
 

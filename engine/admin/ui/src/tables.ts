@@ -14,14 +14,14 @@ export const builtinKinds: readonly { name: string; shown: string; awaits?: stri
 
 export const advice: readonly { when: string[]; command?: string; label?: string }[] = [
   {"when":["stuck"],"command":"trigger","label":"Run now"},
-  {"when":["ended","open mark","undo failed"],"command":"retry","label":"Finish the undoing"},
-  {"when":["ended","open mark"],"command":"dismiss-mark","label":"Mark as dealt with"},
+  {"when":["ended","open mark","undo failed"],"command":"retry","label":"Retry compensation"},
+  {"when":["ended","open mark"],"command":"dismiss-mark","label":"Resolve"},
   {"when":["settled"]},
   {"when":["cancelled"]},
   {"when":["succeeded"]},
   {"when":["ended","undo failed"]},
   {"when":["ended","undo skipped"]},
-  {"when":["failed","undone"],"command":"give-up","label":"Take off the overview"},
+  {"when":["failed","undone"],"command":"give-up","label":"Resolve"},
   {"when":["failed","group","has cancelled jobs"],"command":"retry","label":"Retry failed and cancelled"},
   {"when":["failed","group"],"command":"retry","label":"Retry failed"},
   {"when":["failed"],"command":"retry","label":"Retry"},

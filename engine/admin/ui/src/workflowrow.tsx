@@ -5,7 +5,7 @@ import type { Column } from "./components/table.tsx";
 import { Ago, Took } from "./components/time.tsx";
 import { firstLine } from "./components/failure.tsx";
 import { FlowState, Stands } from "./flowrow.tsx";
-import { keyOfRun, number, plural, shortId } from "./format.ts";
+import { keyOfRun, number, plural, scheduledTime, shortId } from "./format.ts";
 import type { Workflow } from "./gen/api.ts";
 import { href } from "./router.ts";
 import { stateName, tally } from "./state.ts";
@@ -14,9 +14,10 @@ export function workflowHref(w: Workflow): string {
   return href(`/workflows/${w.id}`);
 }
 
-/** A workflow by its unique key and its name. Without a key, the end of its id tells it from others. */
+/** A workflow by its unique key and its name. Without a key, its scheduled time or the end of its id tells it from others. */
 export function WorkflowName({ of }: { of: Workflow }): JSX.Element {
-  if (of.unique) return <><b>{keyOfRun(of)}</b> <span class="muted">{of.name}</span></>;
+  if (of.unique) return <><b>{keyOfRun(of)}</b> <span class="muted">{of.name} {scheduledTime(of)}</span></>;
+  if (of.fireTime) return <><b>{of.name || of.schedule}</b> <span class="num">{scheduledTime(of)}</span></>;
   return <><b>{of.name || "unnamed"}</b> <span class="muted mono" title={of.id}>{shortId(of.id ?? "")}</span></>;
 }
 

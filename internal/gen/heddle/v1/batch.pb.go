@@ -464,8 +464,10 @@ type BatchServiceForecastResponse struct {
 	Most    *durationpb.Duration `protobuf:"bytes,2,opt,name=most,proto3" json:"most,omitempty"`
 	Unknown string               `protobuf:"bytes,3,opt,name=unknown,proto3" json:"unknown,omitempty"`
 	// The longest first; at most 100.
-	Holds         []*Hold `protobuf:"bytes,4,rep,name=holds,proto3" json:"holds,omitempty"`
-	HoldsTotal    int32   `protobuf:"varint,5,opt,name=holds_total,json=holdsTotal,proto3" json:"holds_total,omitempty"`
+	Holds      []*Hold `protobuf:"bytes,4,rep,name=holds,proto3" json:"holds,omitempty"`
+	HoldsTotal int32   `protobuf:"varint,5,opt,name=holds_total,json=holdsTotal,proto3" json:"holds_total,omitempty"`
+	// Why jobs are not running; at most 5. Those that wait for a person come first, and then the largest groups.
+	Waiting       []*WaitingJobs `protobuf:"bytes,6,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -533,6 +535,13 @@ func (x *BatchServiceForecastResponse) GetHoldsTotal() int32 {
 		return x.HoldsTotal
 	}
 	return 0
+}
+
+func (x *BatchServiceForecastResponse) GetWaiting() []*WaitingJobs {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
 }
 
 // Hold is a resource that holds back jobs of a batch.
@@ -632,11 +641,214 @@ func (x *Hold) GetClosedUntil() *timestamppb.Timestamp {
 	return nil
 }
 
+// WaitingJobs are jobs of one queue and kind that do not wait for other jobs, and are not running.
+type WaitingJobs struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Jobs  int64                  `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// One of them, with its state and what JobService.Explain says about it.
+	Node          int32     `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
+	State         State     `protobuf:"varint,4,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	Reasons       []*Reason `protobuf:"bytes,5,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingJobs) Reset() {
+	*x = WaitingJobs{}
+	mi := &file_heddle_v1_batch_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingJobs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingJobs) ProtoMessage() {}
+
+func (x *WaitingJobs) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_batch_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingJobs.ProtoReflect.Descriptor instead.
+func (*WaitingJobs) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_batch_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *WaitingJobs) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *WaitingJobs) GetJobs() int64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *WaitingJobs) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *WaitingJobs) GetState() State {
+	if x != nil {
+		return x.State
+	}
+	return State_STATE_UNSPECIFIED
+}
+
+func (x *WaitingJobs) GetReasons() []*Reason {
+	if x != nil {
+		return x.Reasons
+	}
+	return nil
+}
+
+type BatchServiceFailuresRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
+	// The batch; 0 is the workflow. Its inner batches are included, and the calls of its flows are not.
+	Node int32 `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
+	// As in JobFilter.
+	Card          *int32 `protobuf:"varint,3,opt,name=card,proto3,oneof" json:"card,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchServiceFailuresRequest) Reset() {
+	*x = BatchServiceFailuresRequest{}
+	mi := &file_heddle_v1_batch_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchServiceFailuresRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchServiceFailuresRequest) ProtoMessage() {}
+
+func (x *BatchServiceFailuresRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_batch_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchServiceFailuresRequest.ProtoReflect.Descriptor instead.
+func (*BatchServiceFailuresRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_batch_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *BatchServiceFailuresRequest) GetWorkflowId() string {
+	if x != nil {
+		return x.WorkflowId
+	}
+	return ""
+}
+
+func (x *BatchServiceFailuresRequest) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *BatchServiceFailuresRequest) GetCard() int32 {
+	if x != nil && x.Card != nil {
+		return *x.Card
+	}
+	return 0
+}
+
+type BatchServiceFailuresResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The causes of the first 10,000 failed jobs, without the resolved ones; at most 50. The cause with the most failures
+	// that were not tolerated comes first.
+	Groups      []*FailureGroup `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	GroupsTotal int32           `protobuf:"varint,2,opt,name=groups_total,json=groupsTotal,proto3" json:"groups_total,omitempty"`
+	// How many of those jobs a person has resolved.
+	Resolved      int64 `protobuf:"varint,3,opt,name=resolved,proto3" json:"resolved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BatchServiceFailuresResponse) Reset() {
+	*x = BatchServiceFailuresResponse{}
+	mi := &file_heddle_v1_batch_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BatchServiceFailuresResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BatchServiceFailuresResponse) ProtoMessage() {}
+
+func (x *BatchServiceFailuresResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_batch_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BatchServiceFailuresResponse.ProtoReflect.Descriptor instead.
+func (*BatchServiceFailuresResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_batch_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *BatchServiceFailuresResponse) GetGroups() []*FailureGroup {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *BatchServiceFailuresResponse) GetGroupsTotal() int32 {
+	if x != nil {
+		return x.GroupsTotal
+	}
+	return 0
+}
+
+func (x *BatchServiceFailuresResponse) GetResolved() int64 {
+	if x != nil {
+		return x.Resolved
+	}
+	return 0
+}
+
 var File_heddle_v1_batch_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_batch_proto_rawDesc = "" +
 	"\n" +
-	"\x15heddle/v1/batch.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"\xd2\x01\n" +
+	"\x15heddle/v1/batch.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x14heddle/v1/live.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"\xd2\x01\n" +
 	"\aBatchOf\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1a\n" +
@@ -675,14 +887,15 @@ const file_heddle_v1_batch_proto_rawDesc = "" +
 	"\x1bBatchServiceForecastRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\x05R\x04node\"\xe0\x01\n" +
+	"\x04node\x18\x02 \x01(\x05R\x04node\"\x92\x02\n" +
 	"\x1cBatchServiceForecastResponse\x12/\n" +
 	"\x05least\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05least\x12-\n" +
 	"\x04most\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04most\x12\x18\n" +
 	"\aunknown\x18\x03 \x01(\tR\aunknown\x12%\n" +
 	"\x05holds\x18\x04 \x03(\v2\x0f.heddle.v1.HoldR\x05holds\x12\x1f\n" +
 	"\vholds_total\x18\x05 \x01(\x05R\n" +
-	"holdsTotal\"\xe0\x01\n" +
+	"holdsTotal\x120\n" +
+	"\awaiting\x18\x06 \x03(\v2\x16.heddle.v1.WaitingJobsR\awaiting\"\xe0\x01\n" +
 	"\x04Hold\x12\x1a\n" +
 	"\bresource\x18\x01 \x01(\tR\bresource\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x10\n" +
@@ -690,11 +903,28 @@ const file_heddle_v1_batch_proto_rawDesc = "" +
 	"\x05least\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x05least\x12\x12\n" +
 	"\x04text\x18\x05 \x01(\tR\x04text\x12\x12\n" +
 	"\x04full\x18\x06 \x01(\bR\x04full\x12=\n" +
-	"\fclosed_until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\vclosedUntil2\x99\x02\n" +
+	"\fclosed_until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\vclosedUntil\"\x9e\x01\n" +
+	"\vWaitingJobs\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
+	"\x04node\x18\x03 \x01(\x05R\x04node\x12&\n" +
+	"\x05state\x18\x04 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12+\n" +
+	"\areasons\x18\x05 \x03(\v2\x11.heddle.v1.ReasonR\areasons\"t\n" +
+	"\x1bBatchServiceFailuresRequest\x12\x1f\n" +
+	"\vworkflow_id\x18\x01 \x01(\tR\n" +
+	"workflowId\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\x05R\x04node\x12\x17\n" +
+	"\x04card\x18\x03 \x01(\x05H\x00R\x04card\x88\x01\x01B\a\n" +
+	"\x05_card\"\x8e\x01\n" +
+	"\x1cBatchServiceFailuresResponse\x12/\n" +
+	"\x06groups\x18\x01 \x03(\v2\x17.heddle.v1.FailureGroupR\x06groups\x12!\n" +
+	"\fgroups_total\x18\x02 \x01(\x05R\vgroupsTotal\x12\x1a\n" +
+	"\bresolved\x18\x03 \x01(\x03R\bresolved2\xfb\x02\n" +
 	"\fBatchService\x12T\n" +
 	"\x04List\x12\".heddle.v1.BatchServiceListRequest\x1a#.heddle.v1.BatchServiceListResponse\"\x03\x90\x02\x01\x12Q\n" +
 	"\x03Get\x12!.heddle.v1.BatchServiceGetRequest\x1a\".heddle.v1.BatchServiceGetResponse\"\x03\x90\x02\x01\x12`\n" +
-	"\bForecast\x12&.heddle.v1.BatchServiceForecastRequest\x1a'.heddle.v1.BatchServiceForecastResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
+	"\bForecast\x12&.heddle.v1.BatchServiceForecastRequest\x1a'.heddle.v1.BatchServiceForecastResponse\"\x03\x90\x02\x01\x12`\n" +
+	"\bFailures\x12&.heddle.v1.BatchServiceFailuresRequest\x1a'.heddle.v1.BatchServiceFailuresResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"
 
 var (
 	file_heddle_v1_batch_proto_rawDescOnce sync.Once
@@ -708,7 +938,7 @@ func file_heddle_v1_batch_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_batch_proto_rawDescData
 }
 
-var file_heddle_v1_batch_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_heddle_v1_batch_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_heddle_v1_batch_proto_goTypes = []any{
 	(*BatchOf)(nil),                      // 0: heddle.v1.BatchOf
 	(*BatchServiceListRequest)(nil),      // 1: heddle.v1.BatchServiceListRequest
@@ -718,41 +948,52 @@ var file_heddle_v1_batch_proto_goTypes = []any{
 	(*BatchServiceForecastRequest)(nil),  // 5: heddle.v1.BatchServiceForecastRequest
 	(*BatchServiceForecastResponse)(nil), // 6: heddle.v1.BatchServiceForecastResponse
 	(*Hold)(nil),                         // 7: heddle.v1.Hold
-	(*timestamppb.Timestamp)(nil),        // 8: google.protobuf.Timestamp
-	(*Batch)(nil),                        // 9: heddle.v1.Batch
-	(State)(0),                           // 10: heddle.v1.State
-	(*durationpb.Duration)(nil),          // 11: google.protobuf.Duration
-	(*Relative)(nil),                     // 12: heddle.v1.Relative
-	(*Job)(nil),                          // 13: heddle.v1.Job
+	(*WaitingJobs)(nil),                  // 8: heddle.v1.WaitingJobs
+	(*BatchServiceFailuresRequest)(nil),  // 9: heddle.v1.BatchServiceFailuresRequest
+	(*BatchServiceFailuresResponse)(nil), // 10: heddle.v1.BatchServiceFailuresResponse
+	(*timestamppb.Timestamp)(nil),        // 11: google.protobuf.Timestamp
+	(*Batch)(nil),                        // 12: heddle.v1.Batch
+	(State)(0),                           // 13: heddle.v1.State
+	(*durationpb.Duration)(nil),          // 14: google.protobuf.Duration
+	(*Relative)(nil),                     // 15: heddle.v1.Relative
+	(*Job)(nil),                          // 16: heddle.v1.Job
+	(*Reason)(nil),                       // 17: heddle.v1.Reason
+	(*FailureGroup)(nil),                 // 18: heddle.v1.FailureGroup
 }
 var file_heddle_v1_batch_proto_depIdxs = []int32{
-	8,  // 0: heddle.v1.BatchOf.created_at:type_name -> google.protobuf.Timestamp
-	9,  // 1: heddle.v1.BatchOf.batch:type_name -> heddle.v1.Batch
-	10, // 2: heddle.v1.BatchServiceListRequest.states:type_name -> heddle.v1.State
+	11, // 0: heddle.v1.BatchOf.created_at:type_name -> google.protobuf.Timestamp
+	12, // 1: heddle.v1.BatchOf.batch:type_name -> heddle.v1.Batch
+	13, // 2: heddle.v1.BatchServiceListRequest.states:type_name -> heddle.v1.State
 	0,  // 3: heddle.v1.BatchServiceListResponse.batches:type_name -> heddle.v1.BatchOf
-	8,  // 4: heddle.v1.BatchServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	11, // 4: heddle.v1.BatchServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
 	0,  // 5: heddle.v1.BatchServiceGetResponse.batch:type_name -> heddle.v1.BatchOf
-	11, // 6: heddle.v1.BatchServiceGetResponse.left:type_name -> google.protobuf.Duration
-	9,  // 7: heddle.v1.BatchServiceGetResponse.nested:type_name -> heddle.v1.Batch
-	12, // 8: heddle.v1.BatchServiceGetResponse.before:type_name -> heddle.v1.Relative
-	12, // 9: heddle.v1.BatchServiceGetResponse.after:type_name -> heddle.v1.Relative
-	13, // 10: heddle.v1.BatchServiceGetResponse.blockers:type_name -> heddle.v1.Job
-	11, // 11: heddle.v1.BatchServiceForecastResponse.least:type_name -> google.protobuf.Duration
-	11, // 12: heddle.v1.BatchServiceForecastResponse.most:type_name -> google.protobuf.Duration
+	14, // 6: heddle.v1.BatchServiceGetResponse.left:type_name -> google.protobuf.Duration
+	12, // 7: heddle.v1.BatchServiceGetResponse.nested:type_name -> heddle.v1.Batch
+	15, // 8: heddle.v1.BatchServiceGetResponse.before:type_name -> heddle.v1.Relative
+	15, // 9: heddle.v1.BatchServiceGetResponse.after:type_name -> heddle.v1.Relative
+	16, // 10: heddle.v1.BatchServiceGetResponse.blockers:type_name -> heddle.v1.Job
+	14, // 11: heddle.v1.BatchServiceForecastResponse.least:type_name -> google.protobuf.Duration
+	14, // 12: heddle.v1.BatchServiceForecastResponse.most:type_name -> google.protobuf.Duration
 	7,  // 13: heddle.v1.BatchServiceForecastResponse.holds:type_name -> heddle.v1.Hold
-	11, // 14: heddle.v1.Hold.least:type_name -> google.protobuf.Duration
-	8,  // 15: heddle.v1.Hold.closed_until:type_name -> google.protobuf.Timestamp
-	1,  // 16: heddle.v1.BatchService.List:input_type -> heddle.v1.BatchServiceListRequest
-	3,  // 17: heddle.v1.BatchService.Get:input_type -> heddle.v1.BatchServiceGetRequest
-	5,  // 18: heddle.v1.BatchService.Forecast:input_type -> heddle.v1.BatchServiceForecastRequest
-	2,  // 19: heddle.v1.BatchService.List:output_type -> heddle.v1.BatchServiceListResponse
-	4,  // 20: heddle.v1.BatchService.Get:output_type -> heddle.v1.BatchServiceGetResponse
-	6,  // 21: heddle.v1.BatchService.Forecast:output_type -> heddle.v1.BatchServiceForecastResponse
-	19, // [19:22] is the sub-list for method output_type
-	16, // [16:19] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	8,  // 14: heddle.v1.BatchServiceForecastResponse.waiting:type_name -> heddle.v1.WaitingJobs
+	14, // 15: heddle.v1.Hold.least:type_name -> google.protobuf.Duration
+	11, // 16: heddle.v1.Hold.closed_until:type_name -> google.protobuf.Timestamp
+	13, // 17: heddle.v1.WaitingJobs.state:type_name -> heddle.v1.State
+	17, // 18: heddle.v1.WaitingJobs.reasons:type_name -> heddle.v1.Reason
+	18, // 19: heddle.v1.BatchServiceFailuresResponse.groups:type_name -> heddle.v1.FailureGroup
+	1,  // 20: heddle.v1.BatchService.List:input_type -> heddle.v1.BatchServiceListRequest
+	3,  // 21: heddle.v1.BatchService.Get:input_type -> heddle.v1.BatchServiceGetRequest
+	5,  // 22: heddle.v1.BatchService.Forecast:input_type -> heddle.v1.BatchServiceForecastRequest
+	9,  // 23: heddle.v1.BatchService.Failures:input_type -> heddle.v1.BatchServiceFailuresRequest
+	2,  // 24: heddle.v1.BatchService.List:output_type -> heddle.v1.BatchServiceListResponse
+	4,  // 25: heddle.v1.BatchService.Get:output_type -> heddle.v1.BatchServiceGetResponse
+	6,  // 26: heddle.v1.BatchService.Forecast:output_type -> heddle.v1.BatchServiceForecastResponse
+	10, // 27: heddle.v1.BatchService.Failures:output_type -> heddle.v1.BatchServiceFailuresResponse
+	24, // [24:28] is the sub-list for method output_type
+	20, // [20:24] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_batch_proto_init() }
@@ -761,15 +1002,17 @@ func file_heddle_v1_batch_proto_init() {
 		return
 	}
 	file_heddle_v1_common_proto_init()
+	file_heddle_v1_live_proto_init()
 	file_heddle_v1_queue_proto_init()
 	file_heddle_v1_workflow_proto_init()
+	file_heddle_v1_batch_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_batch_proto_rawDesc), len(file_heddle_v1_batch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

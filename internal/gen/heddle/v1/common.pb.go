@@ -1904,6 +1904,8 @@ type Job struct {
 	// It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. A wait for another run is
 	// out of date if that run was retried or rerun after the wait had ended. Only JobService.Get sets it.
 	OutOfDate bool `protobuf:"varint,55,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
+	// A person has resolved its failure or its cancel; see JobFilter.resolved.
+	Resolved bool `protobuf:"varint,56,opt,name=resolved,proto3" json:"resolved,omitempty"`
 	// Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
 	Target *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`
 	// Of the first job of a run that another run has started: the id of that one, which may be gone by now.
@@ -2283,6 +2285,13 @@ func (x *Job) GetReplaced() bool {
 func (x *Job) GetOutOfDate() bool {
 	if x != nil {
 		return x.OutOfDate
+	}
+	return false
+}
+
+func (x *Job) GetResolved() bool {
+	if x != nil {
+		return x.Resolved
 	}
 	return false
 }
@@ -3096,7 +3105,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xb9\r\n" +
+	" \x01(\x03R\askipped\"\xd5\r\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -3156,7 +3165,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\bproducer\x184 \x01(\bR\bproducer\x12\x18\n" +
 	"\astopped\x185 \x01(\bR\astopped\x12\x1a\n" +
 	"\breplaced\x186 \x01(\bR\breplaced\x12\x1e\n" +
-	"\vout_of_date\x187 \x01(\bR\toutOfDate\x12)\n" +
+	"\vout_of_date\x187 \x01(\bR\toutOfDate\x12\x1a\n" +
+	"\bresolved\x188 \x01(\bR\bresolved\x12)\n" +
 	"\x06target\x18F \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x1d\n" +
 	"\n" +
 	"started_by\x18P \x01(\tR\tstartedBy\x12*\n" +

@@ -532,7 +532,9 @@ type Totals struct {
 	// Failed jobs that no one has dealt with: they stand in the history as failed.
 	Unresolved *Count `protobuf:"bytes,15,opt,name=unresolved,proto3" json:"unresolved,omitempty"`
 	// Questions that wait for somebody's decision.
-	Approvals     *Count `protobuf:"bytes,16,opt,name=approvals,proto3" json:"approvals,omitempty"`
+	Approvals *Count `protobuf:"bytes,16,opt,name=approvals,proto3" json:"approvals,omitempty"`
+	// An engine was started with --paused, so the time limits of flows and waits are held until any queue is resumed.
+	LimitsHeld    bool `protobuf:"varint,17,opt,name=limits_held,json=limitsHeld,proto3" json:"limits_held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -677,6 +679,13 @@ func (x *Totals) GetApprovals() *Count {
 		return x.Approvals
 	}
 	return nil
+}
+
+func (x *Totals) GetLimitsHeld() bool {
+	if x != nil {
+		return x.LimitsHeld
+	}
+	return false
 }
 
 type Health struct {
@@ -1325,7 +1334,14 @@ type FailureGroup struct {
 	// The resources that all of them use.
 	Uses []string `protobuf:"bytes,8,rep,name=uses,proto3" json:"uses,omitempty"`
 	// How many of the retrying jobs are due or running, so that running them now changes nothing.
-	Due           int64 `protobuf:"varint,9,opt,name=due,proto3" json:"due,omitempty"`
+	Due int64 `protobuf:"varint,9,opt,name=due,proto3" json:"due,omitempty"`
+	// Selects the counted jobs that have no attempts left, for an operation such as a retry. It omits resolved jobs.
+	// It is unset if there are none or their error is empty, and in the response of StatsService.Failures.
+	Filter *JobFilter `protobuf:"bytes,10,opt,name=filter,proto3" json:"filter,omitempty"`
+	// How many of the jobs are in a batch or workflow that has succeeded in spite of them.
+	Tolerated int64 `protobuf:"varint,11,opt,name=tolerated,proto3" json:"tolerated,omitempty"`
+	// The first line of the error, if all of the jobs have the same.
+	CommonError   string `protobuf:"bytes,12,opt,name=common_error,json=commonError,proto3" json:"common_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1421,6 +1437,27 @@ func (x *FailureGroup) GetDue() int64 {
 		return x.Due
 	}
 	return 0
+}
+
+func (x *FailureGroup) GetFilter() *JobFilter {
+	if x != nil {
+		return x.Filter
+	}
+	return nil
+}
+
+func (x *FailureGroup) GetTolerated() int64 {
+	if x != nil {
+		return x.Tolerated
+	}
+	return 0
+}
+
+func (x *FailureGroup) GetCommonError() string {
+	if x != nil {
+		return x.CommonError
+	}
+	return ""
 }
 
 type WorkflowSight struct {
@@ -1573,7 +1610,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\bworkflow\x18\x06 \x01(\v2\x18.heddle.v1.WorkflowSightR\bworkflow\")\n" +
 	"\x05Count\x12\f\n" +
 	"\x01n\x18\x01 \x01(\x03R\x01n\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\xbb\x05\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\xdc\x05\n" +
 	"\x06Totals\x12*\n" +
 	"\ablocked\x18\x01 \x01(\v2\x10.heddle.v1.CountR\ablocked\x12.\n" +
 	"\tscheduled\x18\x02 \x01(\v2\x10.heddle.v1.CountR\tscheduled\x12.\n" +
@@ -1593,7 +1630,9 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\n" +
 	"unresolved\x18\x0f \x01(\v2\x10.heddle.v1.CountR\n" +
 	"unresolved\x12.\n" +
-	"\tapprovals\x18\x10 \x01(\v2\x10.heddle.v1.CountR\tapprovals\"\xf5\x01\n" +
+	"\tapprovals\x18\x10 \x01(\v2\x10.heddle.v1.CountR\tapprovals\x12\x1f\n" +
+	"\vlimits_held\x18\x11 \x01(\bR\n" +
+	"limitsHeld\"\xf5\x01\n" +
 	"\x06Health\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x16\n" +
@@ -1649,7 +1688,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\arunning\x18\x03 \x01(\x03R\arunning\x12\x1c\n" +
 	"\tscheduled\x18\x04 \x01(\x03R\tscheduled\x12\x1c\n" +
 	"\tretryable\x18\x05 \x01(\x03R\tretryable\x12\x18\n" +
-	"\ablocked\x18\x06 \x01(\x03R\ablocked\"\x9c\x02\n" +
+	"\ablocked\x18\x06 \x01(\x03R\ablocked\"\x8b\x03\n" +
 	"\fFailureGroup\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12$\n" +
@@ -1659,7 +1698,11 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\aexample\x18\x06 \x01(\tR\aexample\x12\x1a\n" +
 	"\bretrying\x18\a \x01(\x03R\bretrying\x12\x12\n" +
 	"\x04uses\x18\b \x03(\tR\x04uses\x12\x10\n" +
-	"\x03due\x18\t \x01(\x03R\x03due\"\x92\x01\n" +
+	"\x03due\x18\t \x01(\x03R\x03due\x12,\n" +
+	"\x06filter\x18\n" +
+	" \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x1c\n" +
+	"\ttolerated\x18\v \x01(\x03R\ttolerated\x12!\n" +
+	"\fcommon_error\x18\f \x01(\tR\vcommonError\"\x92\x01\n" +
 	"\rWorkflowSight\x12/\n" +
 	"\bworkflow\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\bworkflow\x12+\n" +
 	"\x05cards\x18\x02 \x03(\v2\x15.heddle.v1.CardCountsR\x05cards\x12#\n" +
@@ -1727,8 +1770,9 @@ var file_heddle_v1_live_proto_goTypes = []any{
 	(*Queue)(nil),                    // 19: heddle.v1.Queue
 	(*Workflow)(nil),                 // 20: heddle.v1.Workflow
 	(Mark)(0),                        // 21: heddle.v1.Mark
-	(*Counts)(nil),                   // 22: heddle.v1.Counts
-	(State)(0),                       // 23: heddle.v1.State
+	(*JobFilter)(nil),                // 22: heddle.v1.JobFilter
+	(*Counts)(nil),                   // 23: heddle.v1.Counts
+	(State)(0),                       // 24: heddle.v1.State
 }
 var file_heddle_v1_live_proto_depIdxs = []int32{
 	1,  // 0: heddle.v1.LiveServiceWatchRequest.view:type_name -> heddle.v1.View
@@ -1772,19 +1816,20 @@ var file_heddle_v1_live_proto_depIdxs = []int32{
 	7,  // 38: heddle.v1.FailureGroup.jobs:type_name -> heddle.v1.Count
 	18, // 39: heddle.v1.FailureGroup.first:type_name -> google.protobuf.Timestamp
 	18, // 40: heddle.v1.FailureGroup.last:type_name -> google.protobuf.Timestamp
-	20, // 41: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
-	17, // 42: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
-	22, // 43: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
-	23, // 44: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
-	2,  // 45: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
-	4,  // 46: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
-	3,  // 47: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
-	5,  // 48: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
-	47, // [47:49] is the sub-list for method output_type
-	45, // [45:47] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	22, // 41: heddle.v1.FailureGroup.filter:type_name -> heddle.v1.JobFilter
+	20, // 42: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
+	17, // 43: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
+	23, // 44: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
+	24, // 45: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
+	2,  // 46: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
+	4,  // 47: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
+	3,  // 48: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
+	5,  // 49: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
+	48, // [48:50] is the sub-list for method output_type
+	46, // [46:48] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_live_proto_init() }

@@ -12,6 +12,7 @@ package heddlev1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -998,8 +999,10 @@ type TimelineRequest struct {
 	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// The part of the time that the strips show, at least a millisecond of it.
 	// Unset: from the submission, and until now or the end.
-	From          *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=from,proto3" json:"from,omitempty"`
-	To            *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=to,proto3" json:"to,omitempty"`
+	From *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=from,proto3" json:"from,omitempty"`
+	To   *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=to,proto3" json:"to,omitempty"`
+	// Also set TimelineRow.run_time.
+	WithRunTimes  bool `protobuf:"varint,9,opt,name=with_run_times,json=withRunTimes,proto3" json:"with_run_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1090,15 +1093,26 @@ func (x *TimelineRequest) GetTo() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *TimelineRequest) GetWithRunTimes() bool {
+	if x != nil {
+		return x.WithRunTimes
+	}
+	return false
+}
+
 type TimelineRow struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Group      int32                  `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	FirstStart *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=first_start,json=firstStart,proto3" json:"first_start,omitempty"`
 	LastEnd    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=last_end,json=lastEnd,proto3" json:"last_end,omitempty"`
 	// How many jobs ran during each bucket, and how many ended failed in it.
-	Running       []int32 `protobuf:"varint,4,rep,packed,name=running,proto3" json:"running,omitempty"`
-	Failed        []int32 `protobuf:"varint,5,rep,packed,name=failed,proto3" json:"failed,omitempty"`
-	Jobs          int32   `protobuf:"varint,6,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	Running []int32 `protobuf:"varint,4,rep,packed,name=running,proto3" json:"running,omitempty"`
+	Failed  []int32 `protobuf:"varint,5,rep,packed,name=failed,proto3" json:"failed,omitempty"`
+	Jobs    int32   `protobuf:"varint,6,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// How many earlier attempts have failed, including those before a retry by hand.
+	FailedAttempts int32 `protobuf:"varint,7,opt,name=failed_attempts,json=failedAttempts,proto3" json:"failed_attempts,omitempty"`
+	// For how long the last attempt of at least one of the ended jobs was running. Flows and waits do not count.
+	RunTime       *durationpb.Duration `protobuf:"bytes,8,opt,name=run_time,json=runTime,proto3" json:"run_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1173,6 +1187,20 @@ func (x *TimelineRow) GetJobs() int32 {
 		return x.Jobs
 	}
 	return 0
+}
+
+func (x *TimelineRow) GetFailedAttempts() int32 {
+	if x != nil {
+		return x.FailedAttempts
+	}
+	return 0
+}
+
+func (x *TimelineRow) GetRunTime() *durationpb.Duration {
+	if x != nil {
+		return x.RunTime
+	}
+	return nil
 }
 
 type Span struct {
@@ -1543,7 +1571,7 @@ var File_heddle_v1_picture_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\n" +
-	"\x17heddle/v1/picture.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\"L\n" +
+	"\x17heddle/v1/picture.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\"L\n" +
 	"\fGraphRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -1627,7 +1655,7 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"finishedAt\"U\n" +
 	"\x14CriticalPathResponse\x12)\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.heddle.v1.PathStepR\x05steps\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\xa6\x02\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\xcc\x02\n" +
 	"\x0fTimelineRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -1638,8 +1666,9 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12.\n" +
 	"\x04from\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
-	"\x02to\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x02toB\b\n" +
-	"\x06_group\"\xe5\x01\n" +
+	"\x02to\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12$\n" +
+	"\x0ewith_run_times\x18\t \x01(\bR\fwithRunTimesB\b\n" +
+	"\x06_group\"\xc4\x02\n" +
 	"\vTimelineRow\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12;\n" +
 	"\vfirst_start\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
@@ -1647,7 +1676,9 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\blast_end\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\alastEnd\x12\x1c\n" +
 	"\arunning\x18\x04 \x03(\x05B\x02\x10\x01R\arunning\x12\x1a\n" +
 	"\x06failed\x18\x05 \x03(\x05B\x02\x10\x01R\x06failed\x12\x12\n" +
-	"\x04jobs\x18\x06 \x01(\x05R\x04jobs\"\xa0\x01\n" +
+	"\x04jobs\x18\x06 \x01(\x05R\x04jobs\x12'\n" +
+	"\x0ffailed_attempts\x18\a \x01(\x05R\x0efailedAttempts\x124\n" +
+	"\brun_time\x18\b \x01(\v2\x19.google.protobuf.DurationR\arunTime\"\xa0\x01\n" +
 	"\x04Span\x12.\n" +
 	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12\x12\n" +
@@ -1717,7 +1748,8 @@ var file_heddle_v1_picture_proto_goTypes = []any{
 	(*Target)(nil),                // 21: heddle.v1.Target
 	(*Edge)(nil),                  // 22: heddle.v1.Edge
 	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
-	(*Event)(nil),                 // 24: heddle.v1.Event
+	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
+	(*Event)(nil),                 // 25: heddle.v1.Event
 }
 var file_heddle_v1_picture_proto_depIdxs = []int32{
 	19, // 0: heddle.v1.Card.counts:type_name -> heddle.v1.Counts
@@ -1737,20 +1769,21 @@ var file_heddle_v1_picture_proto_depIdxs = []int32{
 	23, // 14: heddle.v1.TimelineRequest.to:type_name -> google.protobuf.Timestamp
 	23, // 15: heddle.v1.TimelineRow.first_start:type_name -> google.protobuf.Timestamp
 	23, // 16: heddle.v1.TimelineRow.last_end:type_name -> google.protobuf.Timestamp
-	23, // 17: heddle.v1.Span.from:type_name -> google.protobuf.Timestamp
-	23, // 18: heddle.v1.Span.to:type_name -> google.protobuf.Timestamp
-	20, // 19: heddle.v1.TimelineJob.state:type_name -> heddle.v1.State
-	14, // 20: heddle.v1.TimelineJob.spans:type_name -> heddle.v1.Span
-	23, // 21: heddle.v1.TimelineResponse.from:type_name -> google.protobuf.Timestamp
-	23, // 22: heddle.v1.TimelineResponse.to:type_name -> google.protobuf.Timestamp
-	13, // 23: heddle.v1.TimelineResponse.rows:type_name -> heddle.v1.TimelineRow
-	15, // 24: heddle.v1.TimelineResponse.jobs:type_name -> heddle.v1.TimelineJob
-	24, // 25: heddle.v1.EventsResponse.events:type_name -> heddle.v1.Event
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	24, // 17: heddle.v1.TimelineRow.run_time:type_name -> google.protobuf.Duration
+	23, // 18: heddle.v1.Span.from:type_name -> google.protobuf.Timestamp
+	23, // 19: heddle.v1.Span.to:type_name -> google.protobuf.Timestamp
+	20, // 20: heddle.v1.TimelineJob.state:type_name -> heddle.v1.State
+	14, // 21: heddle.v1.TimelineJob.spans:type_name -> heddle.v1.Span
+	23, // 22: heddle.v1.TimelineResponse.from:type_name -> google.protobuf.Timestamp
+	23, // 23: heddle.v1.TimelineResponse.to:type_name -> google.protobuf.Timestamp
+	13, // 24: heddle.v1.TimelineResponse.rows:type_name -> heddle.v1.TimelineRow
+	15, // 25: heddle.v1.TimelineResponse.jobs:type_name -> heddle.v1.TimelineJob
+	25, // 26: heddle.v1.EventsResponse.events:type_name -> heddle.v1.Event
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_picture_proto_init() }

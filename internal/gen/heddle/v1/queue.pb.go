@@ -22,6 +22,58 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// JobOrder is an order for the jobs of one workflow. Jobs that are equal in it follow their numbers.
+type JobOrder int32
+
+const (
+	// The newest first.
+	JobOrder_JOB_ORDER_UNSPECIFIED  JobOrder = 0
+	JobOrder_JOB_ORDER_FAILED_FIRST JobOrder = 1
+	// By the duration of the last attempt. Flows and open jobs come last.
+	JobOrder_JOB_ORDER_SLOWEST_FIRST JobOrder = 2
+)
+
+// Enum value maps for JobOrder.
+var (
+	JobOrder_name = map[int32]string{
+		0: "JOB_ORDER_UNSPECIFIED",
+		1: "JOB_ORDER_FAILED_FIRST",
+		2: "JOB_ORDER_SLOWEST_FIRST",
+	}
+	JobOrder_value = map[string]int32{
+		"JOB_ORDER_UNSPECIFIED":   0,
+		"JOB_ORDER_FAILED_FIRST":  1,
+		"JOB_ORDER_SLOWEST_FIRST": 2,
+	}
+)
+
+func (x JobOrder) Enum() *JobOrder {
+	p := new(JobOrder)
+	*p = x
+	return p
+}
+
+func (x JobOrder) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (JobOrder) Descriptor() protoreflect.EnumDescriptor {
+	return file_heddle_v1_queue_proto_enumTypes[0].Descriptor()
+}
+
+func (JobOrder) Type() protoreflect.EnumType {
+	return &file_heddle_v1_queue_proto_enumTypes[0]
+}
+
+func (x JobOrder) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use JobOrder.Descriptor instead.
+func (JobOrder) EnumDescriptor() ([]byte, []int) {
+	return file_heddle_v1_queue_proto_rawDescGZIP(), []int{0}
+}
+
 type Queue struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -586,6 +638,8 @@ type JobServiceListRequest struct {
 	// Leave out the jobs that Heddle makes for itself, such as those of locks, unless they have failed or are waiting for a worker.
 	// It has no effect if a kind, a name, a unique key or an id is asked for.
 	HideInternals bool `protobuf:"varint,10,opt,name=hide_internals,json=hideInternals,proto3" json:"hide_internals,omitempty"`
+	// Needs a workflow_id. Each page may read all jobs of that workflow.
+	Order         JobOrder `protobuf:"varint,11,opt,name=order,proto3,enum=heddle.v1.JobOrder" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -690,6 +744,13 @@ func (x *JobServiceListRequest) GetHideInternals() bool {
 	return false
 }
 
+func (x *JobServiceListRequest) GetOrder() JobOrder {
+	if x != nil {
+		return x.Order
+	}
+	return JobOrder_JOB_ORDER_UNSPECIFIED
+}
+
 // JobFilter selects jobs. A job must match every field that is set. A field
 // that is set to an empty text is refused: it would select every job.
 type JobFilter struct {
@@ -751,6 +812,10 @@ type JobFilter struct {
 	// Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
 	// given up, cancelled individually or marked as dealt with, and those inside such a batch or flow. A retry clears that.
 	Resolved *bool `protobuf:"varint,31,opt,name=resolved,proto3,oneof" json:"resolved,omitempty"`
+	// Number of a batch: its members and those of its inner batches, without the calls of flows. Needs workflow_id; 0 is the root.
+	Within *int32 `protobuf:"varint,32,opt,name=within,proto3,oneof" json:"within,omitempty"`
+	// Number of a node: the jobs on the same card of the graph, with the default of max_cards. Needs workflow_id.
+	Card *int32 `protobuf:"varint,33,opt,name=card,proto3,oneof" json:"card,omitempty"`
 	// Only the engine sets this, in a stored operation: the scope of the caller that
 	// has started it. An engine that does not know it refuses the filter.
 	StoredScope   string `protobuf:"bytes,70,opt,name=stored_scope,json=storedScope,proto3" json:"stored_scope,omitempty"`
@@ -1003,6 +1068,20 @@ func (x *JobFilter) GetResolved() bool {
 		return *x.Resolved
 	}
 	return false
+}
+
+func (x *JobFilter) GetWithin() int32 {
+	if x != nil && x.Within != nil {
+		return *x.Within
+	}
+	return 0
+}
+
+func (x *JobFilter) GetCard() int32 {
+	if x != nil && x.Card != nil {
+		return *x.Card
+	}
+	return 0
 }
 
 func (x *JobFilter) GetStoredScope() string {
@@ -2087,7 +2166,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x14JobServiceGetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"9\n" +
 	"\x15JobServiceGetResponse\x12 \n" +
-	"\x03job\x18\x01 \x01(\v2\x0e.heddle.v1.JobR\x03job\"\x83\x03\n" +
+	"\x03job\x18\x01 \x01(\v2\x0e.heddle.v1.JobR\x03job\"\xae\x03\n" +
 	"\x15JobServiceListRequest\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
 	"\x04kind\x18\x02 \x01(\tH\x00R\x04kind\x88\x01\x01\x12\x19\n" +
@@ -2101,11 +2180,11 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\twith_args\x18\b \x01(\bR\bwithArgs\x12\x15\n" +
 	"\x06by_due\x18\t \x01(\bR\x05byDue\x12%\n" +
 	"\x0ehide_internals\x18\n" +
-	" \x01(\bR\rhideInternalsB\a\n" +
+	" \x01(\bR\rhideInternals\x12)\n" +
+	"\x05order\x18\v \x01(\x0e2\x13.heddle.v1.JobOrderR\x05orderB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
-	"\f_workflow_id\"\xd0\n" +
-	"\n" +
+	"\f_workflow_id\"\x9a\v\n" +
 	"\tJobFilter\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
 	"\x04kind\x18\x02 \x01(\tH\x00R\x04kind\x88\x01\x01\x12\x19\n" +
@@ -2144,7 +2223,9 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\acut_off\x18\x1c \x01(\bR\x06cutOff\x123\n" +
 	"\aopen_at\x18\x1d \x01(\v2\x1a.google.protobuf.TimestampR\x06openAt\x12'\n" +
 	"\x0fmailbox_filling\x18\x1e \x01(\bR\x0emailboxFilling\x12\x1f\n" +
-	"\bresolved\x18\x1f \x01(\bH\x12R\bresolved\x88\x01\x01\x12!\n" +
+	"\bresolved\x18\x1f \x01(\bH\x12R\bresolved\x88\x01\x01\x12\x1b\n" +
+	"\x06within\x18  \x01(\x05H\x13R\x06within\x88\x01\x01\x12\x17\n" +
+	"\x04card\x18! \x01(\x05H\x14R\x04card\x88\x01\x01\x12!\n" +
 	"\fstored_scope\x18F \x01(\tR\vstoredScopeB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
@@ -2165,7 +2246,9 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\f_waiting_forB\n" +
 	"\n" +
 	"\b_undoingB\v\n" +
-	"\t_resolved\"m\n" +
+	"\t_resolvedB\t\n" +
+	"\a_withinB\a\n" +
+	"\x05_card\"m\n" +
 	"\x17JobServiceGroupsRequest\x12,\n" +
 	"\x06filter\x18\x01 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x14\n" +
@@ -2240,7 +2323,11 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"finishedAt\x12\x18\n" +
 	"\aguessed\x18\n" +
 	" \x01(\bR\aguessed\x12\x1a\n" +
-	"\bschedule\x18\v \x01(\tR\bschedule2\x8f\x02\n" +
+	"\bschedule\x18\v \x01(\tR\bschedule*^\n" +
+	"\bJobOrder\x12\x19\n" +
+	"\x15JOB_ORDER_UNSPECIFIED\x10\x00\x12\x1a\n" +
+	"\x16JOB_ORDER_FAILED_FIRST\x10\x01\x12\x1b\n" +
+	"\x17JOB_ORDER_SLOWEST_FIRST\x10\x022\x8f\x02\n" +
 	"\fQueueService\x12T\n" +
 	"\x04List\x12\".heddle.v1.QueueServiceListRequest\x1a#.heddle.v1.QueueServiceListResponse\"\x03\x90\x02\x01\x12R\n" +
 	"\x05Pause\x12#.heddle.v1.QueueServicePauseRequest\x1a$.heddle.v1.QueueServicePauseResponse\x12U\n" +
@@ -2268,105 +2355,108 @@ func file_heddle_v1_queue_proto_rawDescGZIP() []byte {
 	return file_heddle_v1_queue_proto_rawDescData
 }
 
+var file_heddle_v1_queue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_heddle_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_heddle_v1_queue_proto_goTypes = []any{
-	(*Queue)(nil),                       // 0: heddle.v1.Queue
-	(*QueueServiceListRequest)(nil),     // 1: heddle.v1.QueueServiceListRequest
-	(*QueueServiceListResponse)(nil),    // 2: heddle.v1.QueueServiceListResponse
-	(*QueueServicePauseRequest)(nil),    // 3: heddle.v1.QueueServicePauseRequest
-	(*QueueServicePauseResponse)(nil),   // 4: heddle.v1.QueueServicePauseResponse
-	(*QueueServiceResumeRequest)(nil),   // 5: heddle.v1.QueueServiceResumeRequest
-	(*QueueServiceResumeResponse)(nil),  // 6: heddle.v1.QueueServiceResumeResponse
-	(*JobServiceRetryWithRequest)(nil),  // 7: heddle.v1.JobServiceRetryWithRequest
-	(*JobServiceRetryWithResponse)(nil), // 8: heddle.v1.JobServiceRetryWithResponse
-	(*JobServiceGetRequest)(nil),        // 9: heddle.v1.JobServiceGetRequest
-	(*JobServiceGetResponse)(nil),       // 10: heddle.v1.JobServiceGetResponse
-	(*JobServiceListRequest)(nil),       // 11: heddle.v1.JobServiceListRequest
-	(*JobFilter)(nil),                   // 12: heddle.v1.JobFilter
-	(*JobServiceGroupsRequest)(nil),     // 13: heddle.v1.JobServiceGroupsRequest
-	(*JobGroup)(nil),                    // 14: heddle.v1.JobGroup
-	(*JobServiceGroupsResponse)(nil),    // 15: heddle.v1.JobServiceGroupsResponse
-	(*JobServiceRelativesRequest)(nil),  // 16: heddle.v1.JobServiceRelativesRequest
-	(*JobServiceRelativesResponse)(nil), // 17: heddle.v1.JobServiceRelativesResponse
-	(*BatchName)(nil),                   // 18: heddle.v1.BatchName
-	(*Relative)(nil),                    // 19: heddle.v1.Relative
-	(*JobServiceRunNowRequest)(nil),     // 20: heddle.v1.JobServiceRunNowRequest
-	(*JobServiceRunNowResponse)(nil),    // 21: heddle.v1.JobServiceRunNowResponse
-	(*JobServiceListResponse)(nil),      // 22: heddle.v1.JobServiceListResponse
-	(*JobServiceExplainRequest)(nil),    // 23: heddle.v1.JobServiceExplainRequest
-	(*Reason)(nil),                      // 24: heddle.v1.Reason
-	(*JobServiceExplainResponse)(nil),   // 25: heddle.v1.JobServiceExplainResponse
-	(*JobServiceKeysRequest)(nil),       // 26: heddle.v1.JobServiceKeysRequest
-	(*JobServiceKeysResponse)(nil),      // 27: heddle.v1.JobServiceKeysResponse
-	(*KeyedWork)(nil),                   // 28: heddle.v1.KeyedWork
-	(*timestamppb.Timestamp)(nil),       // 29: google.protobuf.Timestamp
-	(*Job)(nil),                         // 30: heddle.v1.Job
-	(State)(0),                          // 31: heddle.v1.State
-	(Mark)(0),                           // 32: heddle.v1.Mark
-	(WaitingFor)(0),                     // 33: heddle.v1.WaitingFor
-	(*RunName)(nil),                     // 34: heddle.v1.RunName
+	(JobOrder)(0),                       // 0: heddle.v1.JobOrder
+	(*Queue)(nil),                       // 1: heddle.v1.Queue
+	(*QueueServiceListRequest)(nil),     // 2: heddle.v1.QueueServiceListRequest
+	(*QueueServiceListResponse)(nil),    // 3: heddle.v1.QueueServiceListResponse
+	(*QueueServicePauseRequest)(nil),    // 4: heddle.v1.QueueServicePauseRequest
+	(*QueueServicePauseResponse)(nil),   // 5: heddle.v1.QueueServicePauseResponse
+	(*QueueServiceResumeRequest)(nil),   // 6: heddle.v1.QueueServiceResumeRequest
+	(*QueueServiceResumeResponse)(nil),  // 7: heddle.v1.QueueServiceResumeResponse
+	(*JobServiceRetryWithRequest)(nil),  // 8: heddle.v1.JobServiceRetryWithRequest
+	(*JobServiceRetryWithResponse)(nil), // 9: heddle.v1.JobServiceRetryWithResponse
+	(*JobServiceGetRequest)(nil),        // 10: heddle.v1.JobServiceGetRequest
+	(*JobServiceGetResponse)(nil),       // 11: heddle.v1.JobServiceGetResponse
+	(*JobServiceListRequest)(nil),       // 12: heddle.v1.JobServiceListRequest
+	(*JobFilter)(nil),                   // 13: heddle.v1.JobFilter
+	(*JobServiceGroupsRequest)(nil),     // 14: heddle.v1.JobServiceGroupsRequest
+	(*JobGroup)(nil),                    // 15: heddle.v1.JobGroup
+	(*JobServiceGroupsResponse)(nil),    // 16: heddle.v1.JobServiceGroupsResponse
+	(*JobServiceRelativesRequest)(nil),  // 17: heddle.v1.JobServiceRelativesRequest
+	(*JobServiceRelativesResponse)(nil), // 18: heddle.v1.JobServiceRelativesResponse
+	(*BatchName)(nil),                   // 19: heddle.v1.BatchName
+	(*Relative)(nil),                    // 20: heddle.v1.Relative
+	(*JobServiceRunNowRequest)(nil),     // 21: heddle.v1.JobServiceRunNowRequest
+	(*JobServiceRunNowResponse)(nil),    // 22: heddle.v1.JobServiceRunNowResponse
+	(*JobServiceListResponse)(nil),      // 23: heddle.v1.JobServiceListResponse
+	(*JobServiceExplainRequest)(nil),    // 24: heddle.v1.JobServiceExplainRequest
+	(*Reason)(nil),                      // 25: heddle.v1.Reason
+	(*JobServiceExplainResponse)(nil),   // 26: heddle.v1.JobServiceExplainResponse
+	(*JobServiceKeysRequest)(nil),       // 27: heddle.v1.JobServiceKeysRequest
+	(*JobServiceKeysResponse)(nil),      // 28: heddle.v1.JobServiceKeysResponse
+	(*KeyedWork)(nil),                   // 29: heddle.v1.KeyedWork
+	(*timestamppb.Timestamp)(nil),       // 30: google.protobuf.Timestamp
+	(*Job)(nil),                         // 31: heddle.v1.Job
+	(State)(0),                          // 32: heddle.v1.State
+	(Mark)(0),                           // 33: heddle.v1.Mark
+	(WaitingFor)(0),                     // 34: heddle.v1.WaitingFor
+	(*RunName)(nil),                     // 35: heddle.v1.RunName
 }
 var file_heddle_v1_queue_proto_depIdxs = []int32{
-	29, // 0: heddle.v1.Queue.oldest:type_name -> google.protobuf.Timestamp
-	0,  // 1: heddle.v1.QueueServiceListResponse.queues:type_name -> heddle.v1.Queue
-	30, // 2: heddle.v1.JobServiceGetResponse.job:type_name -> heddle.v1.Job
-	31, // 3: heddle.v1.JobServiceListRequest.states:type_name -> heddle.v1.State
-	12, // 4: heddle.v1.JobServiceListRequest.filter:type_name -> heddle.v1.JobFilter
-	31, // 5: heddle.v1.JobFilter.states:type_name -> heddle.v1.State
-	29, // 6: heddle.v1.JobFilter.from:type_name -> google.protobuf.Timestamp
-	29, // 7: heddle.v1.JobFilter.to:type_name -> google.protobuf.Timestamp
-	29, // 8: heddle.v1.JobFilter.ended_from:type_name -> google.protobuf.Timestamp
-	29, // 9: heddle.v1.JobFilter.ended_to:type_name -> google.protobuf.Timestamp
-	32, // 10: heddle.v1.JobFilter.mark:type_name -> heddle.v1.Mark
-	33, // 11: heddle.v1.JobFilter.waiting_for:type_name -> heddle.v1.WaitingFor
-	29, // 12: heddle.v1.JobFilter.standing_from:type_name -> google.protobuf.Timestamp
-	29, // 13: heddle.v1.JobFilter.standing_to:type_name -> google.protobuf.Timestamp
-	29, // 14: heddle.v1.JobFilter.open_at:type_name -> google.protobuf.Timestamp
-	12, // 15: heddle.v1.JobServiceGroupsRequest.filter:type_name -> heddle.v1.JobFilter
-	14, // 16: heddle.v1.JobServiceGroupsResponse.groups:type_name -> heddle.v1.JobGroup
-	29, // 17: heddle.v1.JobServiceGroupsResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	19, // 18: heddle.v1.JobServiceRelativesResponse.before:type_name -> heddle.v1.Relative
-	19, // 19: heddle.v1.JobServiceRelativesResponse.after:type_name -> heddle.v1.Relative
-	18, // 20: heddle.v1.JobServiceRelativesResponse.around:type_name -> heddle.v1.BatchName
-	31, // 21: heddle.v1.BatchName.state:type_name -> heddle.v1.State
-	31, // 22: heddle.v1.Relative.state:type_name -> heddle.v1.State
-	30, // 23: heddle.v1.JobServiceListResponse.jobs:type_name -> heddle.v1.Job
-	29, // 24: heddle.v1.JobServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	34, // 25: heddle.v1.Reason.runs:type_name -> heddle.v1.RunName
-	31, // 26: heddle.v1.JobServiceExplainResponse.state:type_name -> heddle.v1.State
-	24, // 27: heddle.v1.JobServiceExplainResponse.reasons:type_name -> heddle.v1.Reason
-	12, // 28: heddle.v1.JobServiceKeysRequest.filter:type_name -> heddle.v1.JobFilter
-	28, // 29: heddle.v1.JobServiceKeysResponse.work:type_name -> heddle.v1.KeyedWork
-	31, // 30: heddle.v1.KeyedWork.state:type_name -> heddle.v1.State
-	29, // 31: heddle.v1.KeyedWork.created_at:type_name -> google.protobuf.Timestamp
-	29, // 32: heddle.v1.KeyedWork.finished_at:type_name -> google.protobuf.Timestamp
-	1,  // 33: heddle.v1.QueueService.List:input_type -> heddle.v1.QueueServiceListRequest
-	3,  // 34: heddle.v1.QueueService.Pause:input_type -> heddle.v1.QueueServicePauseRequest
-	5,  // 35: heddle.v1.QueueService.Resume:input_type -> heddle.v1.QueueServiceResumeRequest
-	9,  // 36: heddle.v1.JobService.Get:input_type -> heddle.v1.JobServiceGetRequest
-	11, // 37: heddle.v1.JobService.List:input_type -> heddle.v1.JobServiceListRequest
-	23, // 38: heddle.v1.JobService.Explain:input_type -> heddle.v1.JobServiceExplainRequest
-	13, // 39: heddle.v1.JobService.Groups:input_type -> heddle.v1.JobServiceGroupsRequest
-	26, // 40: heddle.v1.JobService.Keys:input_type -> heddle.v1.JobServiceKeysRequest
-	16, // 41: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
-	20, // 42: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
-	7,  // 43: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
-	2,  // 44: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
-	4,  // 45: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
-	6,  // 46: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
-	10, // 47: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
-	22, // 48: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
-	25, // 49: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
-	15, // 50: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
-	27, // 51: heddle.v1.JobService.Keys:output_type -> heddle.v1.JobServiceKeysResponse
-	17, // 52: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
-	21, // 53: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
-	8,  // 54: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
-	44, // [44:55] is the sub-list for method output_type
-	33, // [33:44] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	30, // 0: heddle.v1.Queue.oldest:type_name -> google.protobuf.Timestamp
+	1,  // 1: heddle.v1.QueueServiceListResponse.queues:type_name -> heddle.v1.Queue
+	31, // 2: heddle.v1.JobServiceGetResponse.job:type_name -> heddle.v1.Job
+	32, // 3: heddle.v1.JobServiceListRequest.states:type_name -> heddle.v1.State
+	13, // 4: heddle.v1.JobServiceListRequest.filter:type_name -> heddle.v1.JobFilter
+	0,  // 5: heddle.v1.JobServiceListRequest.order:type_name -> heddle.v1.JobOrder
+	32, // 6: heddle.v1.JobFilter.states:type_name -> heddle.v1.State
+	30, // 7: heddle.v1.JobFilter.from:type_name -> google.protobuf.Timestamp
+	30, // 8: heddle.v1.JobFilter.to:type_name -> google.protobuf.Timestamp
+	30, // 9: heddle.v1.JobFilter.ended_from:type_name -> google.protobuf.Timestamp
+	30, // 10: heddle.v1.JobFilter.ended_to:type_name -> google.protobuf.Timestamp
+	33, // 11: heddle.v1.JobFilter.mark:type_name -> heddle.v1.Mark
+	34, // 12: heddle.v1.JobFilter.waiting_for:type_name -> heddle.v1.WaitingFor
+	30, // 13: heddle.v1.JobFilter.standing_from:type_name -> google.protobuf.Timestamp
+	30, // 14: heddle.v1.JobFilter.standing_to:type_name -> google.protobuf.Timestamp
+	30, // 15: heddle.v1.JobFilter.open_at:type_name -> google.protobuf.Timestamp
+	13, // 16: heddle.v1.JobServiceGroupsRequest.filter:type_name -> heddle.v1.JobFilter
+	15, // 17: heddle.v1.JobServiceGroupsResponse.groups:type_name -> heddle.v1.JobGroup
+	30, // 18: heddle.v1.JobServiceGroupsResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	20, // 19: heddle.v1.JobServiceRelativesResponse.before:type_name -> heddle.v1.Relative
+	20, // 20: heddle.v1.JobServiceRelativesResponse.after:type_name -> heddle.v1.Relative
+	19, // 21: heddle.v1.JobServiceRelativesResponse.around:type_name -> heddle.v1.BatchName
+	32, // 22: heddle.v1.BatchName.state:type_name -> heddle.v1.State
+	32, // 23: heddle.v1.Relative.state:type_name -> heddle.v1.State
+	31, // 24: heddle.v1.JobServiceListResponse.jobs:type_name -> heddle.v1.Job
+	30, // 25: heddle.v1.JobServiceListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	35, // 26: heddle.v1.Reason.runs:type_name -> heddle.v1.RunName
+	32, // 27: heddle.v1.JobServiceExplainResponse.state:type_name -> heddle.v1.State
+	25, // 28: heddle.v1.JobServiceExplainResponse.reasons:type_name -> heddle.v1.Reason
+	13, // 29: heddle.v1.JobServiceKeysRequest.filter:type_name -> heddle.v1.JobFilter
+	29, // 30: heddle.v1.JobServiceKeysResponse.work:type_name -> heddle.v1.KeyedWork
+	32, // 31: heddle.v1.KeyedWork.state:type_name -> heddle.v1.State
+	30, // 32: heddle.v1.KeyedWork.created_at:type_name -> google.protobuf.Timestamp
+	30, // 33: heddle.v1.KeyedWork.finished_at:type_name -> google.protobuf.Timestamp
+	2,  // 34: heddle.v1.QueueService.List:input_type -> heddle.v1.QueueServiceListRequest
+	4,  // 35: heddle.v1.QueueService.Pause:input_type -> heddle.v1.QueueServicePauseRequest
+	6,  // 36: heddle.v1.QueueService.Resume:input_type -> heddle.v1.QueueServiceResumeRequest
+	10, // 37: heddle.v1.JobService.Get:input_type -> heddle.v1.JobServiceGetRequest
+	12, // 38: heddle.v1.JobService.List:input_type -> heddle.v1.JobServiceListRequest
+	24, // 39: heddle.v1.JobService.Explain:input_type -> heddle.v1.JobServiceExplainRequest
+	14, // 40: heddle.v1.JobService.Groups:input_type -> heddle.v1.JobServiceGroupsRequest
+	27, // 41: heddle.v1.JobService.Keys:input_type -> heddle.v1.JobServiceKeysRequest
+	17, // 42: heddle.v1.JobService.Relatives:input_type -> heddle.v1.JobServiceRelativesRequest
+	21, // 43: heddle.v1.JobService.RunNow:input_type -> heddle.v1.JobServiceRunNowRequest
+	8,  // 44: heddle.v1.JobService.RetryWith:input_type -> heddle.v1.JobServiceRetryWithRequest
+	3,  // 45: heddle.v1.QueueService.List:output_type -> heddle.v1.QueueServiceListResponse
+	5,  // 46: heddle.v1.QueueService.Pause:output_type -> heddle.v1.QueueServicePauseResponse
+	7,  // 47: heddle.v1.QueueService.Resume:output_type -> heddle.v1.QueueServiceResumeResponse
+	11, // 48: heddle.v1.JobService.Get:output_type -> heddle.v1.JobServiceGetResponse
+	23, // 49: heddle.v1.JobService.List:output_type -> heddle.v1.JobServiceListResponse
+	26, // 50: heddle.v1.JobService.Explain:output_type -> heddle.v1.JobServiceExplainResponse
+	16, // 51: heddle.v1.JobService.Groups:output_type -> heddle.v1.JobServiceGroupsResponse
+	28, // 52: heddle.v1.JobService.Keys:output_type -> heddle.v1.JobServiceKeysResponse
+	18, // 53: heddle.v1.JobService.Relatives:output_type -> heddle.v1.JobServiceRelativesResponse
+	22, // 54: heddle.v1.JobService.RunNow:output_type -> heddle.v1.JobServiceRunNowResponse
+	9,  // 55: heddle.v1.JobService.RetryWith:output_type -> heddle.v1.JobServiceRetryWithResponse
+	45, // [45:56] is the sub-list for method output_type
+	34, // [34:45] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_queue_proto_init() }
@@ -2382,13 +2472,14 @@ func file_heddle_v1_queue_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_queue_proto_rawDesc), len(file_heddle_v1_queue_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
 		GoTypes:           file_heddle_v1_queue_proto_goTypes,
 		DependencyIndexes: file_heddle_v1_queue_proto_depIdxs,
+		EnumInfos:         file_heddle_v1_queue_proto_enumTypes,
 		MessageInfos:      file_heddle_v1_queue_proto_msgTypes,
 	}.Build()
 	File_heddle_v1_queue_proto = out.File

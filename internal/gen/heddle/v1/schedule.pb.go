@@ -563,7 +563,11 @@ type ScheduleView struct {
 	Warnings []string `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Why no run can start although none is at work: an earlier one waits for the next
 	// attempt of a job. Empty: that is not so.
-	Blocked       string `protobuf:"bytes,15,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Blocked string `protobuf:"bytes,15,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// How many of the waiting times belong to a backfill, and the first and the last of those.
+	BackfillLeft  int32                  `protobuf:"varint,16,opt,name=backfill_left,json=backfillLeft,proto3" json:"backfill_left,omitempty"`
+	BackfillNext  *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=backfill_next,json=backfillNext,proto3" json:"backfill_next,omitempty"`
+	BackfillLast  *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=backfill_last,json=backfillLast,proto3" json:"backfill_last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -701,6 +705,27 @@ func (x *ScheduleView) GetBlocked() string {
 		return x.Blocked
 	}
 	return ""
+}
+
+func (x *ScheduleView) GetBackfillLeft() int32 {
+	if x != nil {
+		return x.BackfillLeft
+	}
+	return 0
+}
+
+func (x *ScheduleView) GetBackfillNext() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BackfillNext
+	}
+	return nil
+}
+
+func (x *ScheduleView) GetBackfillLast() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BackfillLast
+	}
+	return nil
 }
 
 type ScheduleServicePutRequest struct {
@@ -2254,7 +2279,7 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	" \x01(\x0e2\x10.heddle.v1.StateR\x05state\"L\n" +
 	"\bNextTime\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x14\n" +
-	"\x05moved\x18\x02 \x01(\bR\x05moved\"\xaa\x04\n" +
+	"\x05moved\x18\x02 \x01(\bR\x05moved\"\xd1\x05\n" +
 	"\fScheduleView\x12/\n" +
 	"\bschedule\x18\x01 \x01(\v2\x13.heddle.v1.ScheduleR\bschedule\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x14\n" +
@@ -2274,7 +2299,10 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"pause_note\x18\f \x01(\tR\tpauseNote\x12\x18\n" +
 	"\aversion\x18\r \x01(\tR\aversion\x12\x1a\n" +
 	"\bwarnings\x18\x0e \x03(\tR\bwarnings\x12\x18\n" +
-	"\ablocked\x18\x0f \x01(\tR\ablocked\"\x84\x01\n" +
+	"\ablocked\x18\x0f \x01(\tR\ablocked\x12#\n" +
+	"\rbackfill_left\x18\x10 \x01(\x05R\fbackfillLeft\x12?\n" +
+	"\rbackfill_next\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\fbackfillNext\x12?\n" +
+	"\rbackfill_last\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampR\fbackfillLast\"\x84\x01\n" +
 	"\x19ScheduleServicePutRequest\x12/\n" +
 	"\bschedule\x18\x01 \x01(\v2\x13.heddle.v1.ScheduleR\bschedule\x12\x1c\n" +
 	"\toverwrite\x18\x02 \x01(\bR\toverwrite\x12\x18\n" +
@@ -2476,56 +2504,58 @@ var file_heddle_v1_schedule_proto_depIdxs = []int32{
 	36, // 16: heddle.v1.ScheduleView.paused_at:type_name -> google.protobuf.Timestamp
 	5,  // 17: heddle.v1.ScheduleView.next:type_name -> heddle.v1.NextTime
 	4,  // 18: heddle.v1.ScheduleView.fires:type_name -> heddle.v1.Fire
-	3,  // 19: heddle.v1.ScheduleServicePutRequest.schedule:type_name -> heddle.v1.Schedule
-	6,  // 20: heddle.v1.ScheduleServicePutResponse.schedule:type_name -> heddle.v1.ScheduleView
-	3,  // 21: heddle.v1.ScheduleServiceApplyRequest.schedules:type_name -> heddle.v1.Schedule
-	11, // 22: heddle.v1.ScheduleServiceApplyResponse.warnings:type_name -> heddle.v1.ScheduleWarning
-	6,  // 23: heddle.v1.ScheduleServiceGetResponse.schedule:type_name -> heddle.v1.ScheduleView
-	6,  // 24: heddle.v1.ScheduleServiceListResponse.schedules:type_name -> heddle.v1.ScheduleView
-	2,  // 25: heddle.v1.ScheduleServiceRunsRequest.fates:type_name -> heddle.v1.Fate
-	36, // 26: heddle.v1.ScheduleServiceRunsRequest.from:type_name -> google.protobuf.Timestamp
-	36, // 27: heddle.v1.ScheduleServiceRunsRequest.to:type_name -> google.protobuf.Timestamp
-	4,  // 28: heddle.v1.ScheduleServiceRunsResponse.fires:type_name -> heddle.v1.Fire
-	3,  // 29: heddle.v1.ScheduleServicePreviewRequest.schedule:type_name -> heddle.v1.Schedule
-	5,  // 30: heddle.v1.ScheduleServicePreviewResponse.next:type_name -> heddle.v1.NextTime
-	36, // 31: heddle.v1.ScheduleServiceCalendarRequest.from:type_name -> google.protobuf.Timestamp
-	36, // 32: heddle.v1.ScheduleServiceCalendarRequest.to:type_name -> google.protobuf.Timestamp
-	36, // 33: heddle.v1.CalendarEntry.at:type_name -> google.protobuf.Timestamp
-	21, // 34: heddle.v1.ScheduleServiceCalendarResponse.entries:type_name -> heddle.v1.CalendarEntry
-	36, // 35: heddle.v1.ScheduleServiceBackfillRequest.from:type_name -> google.protobuf.Timestamp
-	36, // 36: heddle.v1.ScheduleServiceBackfillRequest.to:type_name -> google.protobuf.Timestamp
-	0,  // 37: heddle.v1.ScheduleServiceBackfillRequest.overlap:type_name -> heddle.v1.Overlap
-	7,  // 38: heddle.v1.ScheduleService.Put:input_type -> heddle.v1.ScheduleServicePutRequest
-	9,  // 39: heddle.v1.ScheduleService.Apply:input_type -> heddle.v1.ScheduleServiceApplyRequest
-	12, // 40: heddle.v1.ScheduleService.Get:input_type -> heddle.v1.ScheduleServiceGetRequest
-	14, // 41: heddle.v1.ScheduleService.List:input_type -> heddle.v1.ScheduleServiceListRequest
-	16, // 42: heddle.v1.ScheduleService.Runs:input_type -> heddle.v1.ScheduleServiceRunsRequest
-	18, // 43: heddle.v1.ScheduleService.Preview:input_type -> heddle.v1.ScheduleServicePreviewRequest
-	20, // 44: heddle.v1.ScheduleService.Calendar:input_type -> heddle.v1.ScheduleServiceCalendarRequest
-	23, // 45: heddle.v1.ScheduleService.Trigger:input_type -> heddle.v1.ScheduleServiceTriggerRequest
-	25, // 46: heddle.v1.ScheduleService.Pause:input_type -> heddle.v1.ScheduleServicePauseRequest
-	27, // 47: heddle.v1.ScheduleService.Resume:input_type -> heddle.v1.ScheduleServiceResumeRequest
-	29, // 48: heddle.v1.ScheduleService.Delete:input_type -> heddle.v1.ScheduleServiceDeleteRequest
-	31, // 49: heddle.v1.ScheduleService.Backfill:input_type -> heddle.v1.ScheduleServiceBackfillRequest
-	33, // 50: heddle.v1.ScheduleService.StopBackfill:input_type -> heddle.v1.ScheduleServiceStopBackfillRequest
-	8,  // 51: heddle.v1.ScheduleService.Put:output_type -> heddle.v1.ScheduleServicePutResponse
-	10, // 52: heddle.v1.ScheduleService.Apply:output_type -> heddle.v1.ScheduleServiceApplyResponse
-	13, // 53: heddle.v1.ScheduleService.Get:output_type -> heddle.v1.ScheduleServiceGetResponse
-	15, // 54: heddle.v1.ScheduleService.List:output_type -> heddle.v1.ScheduleServiceListResponse
-	17, // 55: heddle.v1.ScheduleService.Runs:output_type -> heddle.v1.ScheduleServiceRunsResponse
-	19, // 56: heddle.v1.ScheduleService.Preview:output_type -> heddle.v1.ScheduleServicePreviewResponse
-	22, // 57: heddle.v1.ScheduleService.Calendar:output_type -> heddle.v1.ScheduleServiceCalendarResponse
-	24, // 58: heddle.v1.ScheduleService.Trigger:output_type -> heddle.v1.ScheduleServiceTriggerResponse
-	26, // 59: heddle.v1.ScheduleService.Pause:output_type -> heddle.v1.ScheduleServicePauseResponse
-	28, // 60: heddle.v1.ScheduleService.Resume:output_type -> heddle.v1.ScheduleServiceResumeResponse
-	30, // 61: heddle.v1.ScheduleService.Delete:output_type -> heddle.v1.ScheduleServiceDeleteResponse
-	32, // 62: heddle.v1.ScheduleService.Backfill:output_type -> heddle.v1.ScheduleServiceBackfillResponse
-	34, // 63: heddle.v1.ScheduleService.StopBackfill:output_type -> heddle.v1.ScheduleServiceStopBackfillResponse
-	51, // [51:64] is the sub-list for method output_type
-	38, // [38:51] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	36, // 19: heddle.v1.ScheduleView.backfill_next:type_name -> google.protobuf.Timestamp
+	36, // 20: heddle.v1.ScheduleView.backfill_last:type_name -> google.protobuf.Timestamp
+	3,  // 21: heddle.v1.ScheduleServicePutRequest.schedule:type_name -> heddle.v1.Schedule
+	6,  // 22: heddle.v1.ScheduleServicePutResponse.schedule:type_name -> heddle.v1.ScheduleView
+	3,  // 23: heddle.v1.ScheduleServiceApplyRequest.schedules:type_name -> heddle.v1.Schedule
+	11, // 24: heddle.v1.ScheduleServiceApplyResponse.warnings:type_name -> heddle.v1.ScheduleWarning
+	6,  // 25: heddle.v1.ScheduleServiceGetResponse.schedule:type_name -> heddle.v1.ScheduleView
+	6,  // 26: heddle.v1.ScheduleServiceListResponse.schedules:type_name -> heddle.v1.ScheduleView
+	2,  // 27: heddle.v1.ScheduleServiceRunsRequest.fates:type_name -> heddle.v1.Fate
+	36, // 28: heddle.v1.ScheduleServiceRunsRequest.from:type_name -> google.protobuf.Timestamp
+	36, // 29: heddle.v1.ScheduleServiceRunsRequest.to:type_name -> google.protobuf.Timestamp
+	4,  // 30: heddle.v1.ScheduleServiceRunsResponse.fires:type_name -> heddle.v1.Fire
+	3,  // 31: heddle.v1.ScheduleServicePreviewRequest.schedule:type_name -> heddle.v1.Schedule
+	5,  // 32: heddle.v1.ScheduleServicePreviewResponse.next:type_name -> heddle.v1.NextTime
+	36, // 33: heddle.v1.ScheduleServiceCalendarRequest.from:type_name -> google.protobuf.Timestamp
+	36, // 34: heddle.v1.ScheduleServiceCalendarRequest.to:type_name -> google.protobuf.Timestamp
+	36, // 35: heddle.v1.CalendarEntry.at:type_name -> google.protobuf.Timestamp
+	21, // 36: heddle.v1.ScheduleServiceCalendarResponse.entries:type_name -> heddle.v1.CalendarEntry
+	36, // 37: heddle.v1.ScheduleServiceBackfillRequest.from:type_name -> google.protobuf.Timestamp
+	36, // 38: heddle.v1.ScheduleServiceBackfillRequest.to:type_name -> google.protobuf.Timestamp
+	0,  // 39: heddle.v1.ScheduleServiceBackfillRequest.overlap:type_name -> heddle.v1.Overlap
+	7,  // 40: heddle.v1.ScheduleService.Put:input_type -> heddle.v1.ScheduleServicePutRequest
+	9,  // 41: heddle.v1.ScheduleService.Apply:input_type -> heddle.v1.ScheduleServiceApplyRequest
+	12, // 42: heddle.v1.ScheduleService.Get:input_type -> heddle.v1.ScheduleServiceGetRequest
+	14, // 43: heddle.v1.ScheduleService.List:input_type -> heddle.v1.ScheduleServiceListRequest
+	16, // 44: heddle.v1.ScheduleService.Runs:input_type -> heddle.v1.ScheduleServiceRunsRequest
+	18, // 45: heddle.v1.ScheduleService.Preview:input_type -> heddle.v1.ScheduleServicePreviewRequest
+	20, // 46: heddle.v1.ScheduleService.Calendar:input_type -> heddle.v1.ScheduleServiceCalendarRequest
+	23, // 47: heddle.v1.ScheduleService.Trigger:input_type -> heddle.v1.ScheduleServiceTriggerRequest
+	25, // 48: heddle.v1.ScheduleService.Pause:input_type -> heddle.v1.ScheduleServicePauseRequest
+	27, // 49: heddle.v1.ScheduleService.Resume:input_type -> heddle.v1.ScheduleServiceResumeRequest
+	29, // 50: heddle.v1.ScheduleService.Delete:input_type -> heddle.v1.ScheduleServiceDeleteRequest
+	31, // 51: heddle.v1.ScheduleService.Backfill:input_type -> heddle.v1.ScheduleServiceBackfillRequest
+	33, // 52: heddle.v1.ScheduleService.StopBackfill:input_type -> heddle.v1.ScheduleServiceStopBackfillRequest
+	8,  // 53: heddle.v1.ScheduleService.Put:output_type -> heddle.v1.ScheduleServicePutResponse
+	10, // 54: heddle.v1.ScheduleService.Apply:output_type -> heddle.v1.ScheduleServiceApplyResponse
+	13, // 55: heddle.v1.ScheduleService.Get:output_type -> heddle.v1.ScheduleServiceGetResponse
+	15, // 56: heddle.v1.ScheduleService.List:output_type -> heddle.v1.ScheduleServiceListResponse
+	17, // 57: heddle.v1.ScheduleService.Runs:output_type -> heddle.v1.ScheduleServiceRunsResponse
+	19, // 58: heddle.v1.ScheduleService.Preview:output_type -> heddle.v1.ScheduleServicePreviewResponse
+	22, // 59: heddle.v1.ScheduleService.Calendar:output_type -> heddle.v1.ScheduleServiceCalendarResponse
+	24, // 60: heddle.v1.ScheduleService.Trigger:output_type -> heddle.v1.ScheduleServiceTriggerResponse
+	26, // 61: heddle.v1.ScheduleService.Pause:output_type -> heddle.v1.ScheduleServicePauseResponse
+	28, // 62: heddle.v1.ScheduleService.Resume:output_type -> heddle.v1.ScheduleServiceResumeResponse
+	30, // 63: heddle.v1.ScheduleService.Delete:output_type -> heddle.v1.ScheduleServiceDeleteResponse
+	32, // 64: heddle.v1.ScheduleService.Backfill:output_type -> heddle.v1.ScheduleServiceBackfillResponse
+	34, // 65: heddle.v1.ScheduleService.StopBackfill:output_type -> heddle.v1.ScheduleServiceStopBackfillResponse
+	53, // [53:66] is the sub-list for method output_type
+	40, // [40:53] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_schedule_proto_init() }

@@ -1106,7 +1106,7 @@ type Workflow struct {
 	OutOfDate []int32 `protobuf:"varint,35,rep,packed,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	// About how many members of large batches a cancel, a retry or the like has yet to reach. Lists leave it out.
 	MembersToUpdate int32 `protobuf:"varint,36,opt,name=members_to_update,json=membersToUpdate,proto3" json:"members_to_update,omitempty"`
-	// The schedule that has started the run, and the time for which it did. Lists leave them out.
+	// The schedule that has started the run, and the time for which it did.
 	Schedule      string                 `protobuf:"bytes,37,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	FireTime      *timestamppb.Timestamp `protobuf:"bytes,38,opt,name=fire_time,json=fireTime,proto3" json:"fire_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1403,9 +1403,11 @@ type Batch struct {
 	Producers       int32 `protobuf:"varint,19,opt,name=producers,proto3" json:"producers,omitempty"`
 	FailedProducers int32 `protobuf:"varint,20,opt,name=failed_producers,json=failedProducers,proto3" json:"failed_producers,omitempty"`
 	// How many of the members were replaced, because the job that added them has run again. They count in no tolerance.
-	Replaced      int32 `protobuf:"varint,21,opt,name=replaced,proto3" json:"replaced,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Replaced int32 `protobuf:"varint,21,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	// How many direct members may fail, given the tolerance and the present number of members.
+	AllowedFailures int32 `protobuf:"varint,22,opt,name=allowed_failures,json=allowedFailures,proto3" json:"allowed_failures,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Batch) Reset() {
@@ -1581,6 +1583,13 @@ func (x *Batch) GetFailedProducers() int32 {
 func (x *Batch) GetReplaced() int32 {
 	if x != nil {
 		return x.Replaced
+	}
+	return 0
+}
+
+func (x *Batch) GetAllowedFailures() int32 {
+	if x != nil {
+		return x.AllowedFailures
 	}
 	return 0
 }
@@ -5633,7 +5642,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vout_of_date\x18# \x03(\x05R\toutOfDate\x12*\n" +
 	"\x11members_to_update\x18$ \x01(\x05R\x0fmembersToUpdate\x12\x1a\n" +
 	"\bschedule\x18% \x01(\tR\bschedule\x127\n" +
-	"\tfire_time\x18& \x01(\v2\x1a.google.protobuf.TimestampR\bfireTime\"\xcd\x05\n" +
+	"\tfire_time\x18& \x01(\v2\x1a.google.protobuf.TimestampR\bfireTime\"\xf8\x05\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\x05R\x06parent\x12\x12\n" +
@@ -5659,7 +5668,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\bincoming\x18\x12 \x01(\x05R\bincoming\x12\x1c\n" +
 	"\tproducers\x18\x13 \x01(\x05R\tproducers\x12)\n" +
 	"\x10failed_producers\x18\x14 \x01(\x05R\x0ffailedProducers\x12\x1a\n" +
-	"\breplaced\x18\x15 \x01(\x05R\breplaced\"P\n" +
+	"\breplaced\x18\x15 \x01(\x05R\breplaced\x12)\n" +
+	"\x10allowed_failures\x18\x16 \x01(\x05R\x0fallowedFailures\"P\n" +
 	"\n" +
 	"GetRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +

@@ -2,7 +2,7 @@ import { create } from "@bufbuild/protobuf";
 import { FieldType, type Question as QuestionProto, QuestionSchema } from "../gen/heddle/v1/common_pb.js";
 import { checkBoolean, checkFields, checkList, checkRequiredText, type Checks, checkText, choose } from "../values/check.js";
 
-/** What an approval asks people. The admin page shows it under "Waiting for you". */
+/** What an approval asks people. The admin page shows it under "Approvals". */
 export interface Question {
   /** The question itself, in at most 200 bytes. */
   title: string;

@@ -37,7 +37,7 @@ function Waiting(): JSX.Element {
   const open = param("ask");
   return (
     <>
-      <div class="heading"><h1>Waiting for you</h1></div>
+      <div class="heading"><h1>Approvals</h1></div>
       <Loading of={read}>
         {({ approvals = [], nextPageToken }) => approvals.length === 0 ? <NoQuestionsYet /> : (
           <div class="panel">

@@ -56,7 +56,7 @@ wf.Add(Report.Job(campaign)).After(emails.On(heddle.Finished))`}</pre>
           </div>
         ) : (
           <div class="panel">
-            <Table label="Batches" columns={batchColumns(false)} rows={list.rows} id={(b) => `${b.workflowId}/${b.batch?.node}`} link={batchHref} />
+            <Table label="Batches" columns={batchColumns()} rows={list.rows} id={(b) => `${b.workflowId}/${b.batch?.node}`} link={batchHref} />
             {list.rows.length === 0 ? <p class="body muted">No matches in this period; there may be older ones.</p> : null}
             <Pager list={list} csv="batches" />
           </div>

@@ -33,6 +33,8 @@ interface Input {
   label: string;
   value?: string;
   required?: boolean;
+  /** It is a text area for JSON. */
+  isCode?: boolean;
   /** Values to choose from. Others may be typed. */
   offers?: string[];
   /** Says what is wrong with a value. */
@@ -90,7 +92,9 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
         ) : null}
         {question.inputs?.map((i, place) => (
           <Field key={i.name} label={i.label} fault={i.fault?.(inputs[i.name]!)} hint={i.offers?.length ? `For example: ${i.offers.slice(0, 8).join(", ")}` : undefined}>
-            <input name={i.name} list={`offers-${i.name}`} value={inputs[i.name]} autocomplete="off" autoFocus={place === 0} onInput={(e) => setInputs({ ...inputs, [i.name]: e.currentTarget.value })} />
+            {i.isCode
+              ? <textarea name={i.name} class="mono" rows={Math.min(Math.max(inputs[i.name]!.split("\n").length, 2), 10)} value={inputs[i.name]} spellcheck={false} onInput={(e) => setInputs({ ...inputs, [i.name]: e.currentTarget.value })} />
+              : <input name={i.name} list={`offers-${i.name}`} value={inputs[i.name]} autocomplete="off" autoFocus={place === 0} onInput={(e) => setInputs({ ...inputs, [i.name]: e.currentTarget.value })} />}
           </Field>
         ))}
         {question.inputs?.map((i) => <datalist key={i.name} id={`offers-${i.name}`}>{i.offers?.map((offer) => <option key={offer} value={offer} />)}</datalist>)}

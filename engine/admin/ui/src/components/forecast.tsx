@@ -33,11 +33,11 @@ function Held({ by, lead = "" }: { by: Hold; lead?: string }): JSX.Element {
   );
 }
 
-/** The resources that hold jobs back, the longest first. Beyond the first few they are folded. */
-export function Holds({ of, few, lead = "" }: { of: Forecast; few: number; lead?: string }): JSX.Element | null {
-  const all = of?.holds ?? [];
+/** The resources that hold jobs back, the longest first. Beyond the first few they are folded. onlyNow omits those whose jobs are not due yet. */
+export function Holds({ of, few, lead = "", onlyNow = false }: { of: Forecast; few: number; lead?: string; onlyNow?: boolean }): JSX.Element | null {
+  const all = (of?.holds ?? []).filter((h) => !onlyNow || Number(h.due ?? 0) > 0 || h.closedUntil);
   if (all.length === 0) return null;
-  const [total, rest] = [of?.holdsTotal ?? all.length, all.slice(few)];
+  const [total, rest] = [all.length === of?.holds?.length ? of.holdsTotal ?? all.length : all.length, all.slice(few)];
   return (
     <div class="holds">
       <ul aria-label="Resources that hold jobs back">{all.slice(0, few).map((h) => <Held key={h.resource} by={h} lead={lead} />)}</ul>

@@ -1,7 +1,8 @@
 import type { JSX } from "preact";
 import { isRecord, kindLabel, number } from "../format.ts";
-import type { Relative } from "../gen/api.ts";
+import type { Relative, State } from "../gen/api.ts";
 import { href } from "../router.ts";
+import { stateName } from "../state.ts";
 import { StateBadge } from "./state.tsx";
 
 const outcomes = [[1, "succeeded"], [2, "failed"], [4, "cancelled"], [8, "skipped"]] as const;
@@ -18,13 +19,19 @@ export function conditionText(on: number | undefined): string {
   }
 }
 
+/** Says why an edge can no longer fire, by the state of the node at its start. */
+export function DeadEdgeTag({ parent }: { parent: State | undefined }): JSX.Element {
+  const state = stateName(parent);
+  return <span class="tag" title="This edge can no longer fire">{state === "succeeded" ? "condition not met" : `upstream ${state}`}</span>;
+}
+
 /** The page of a node: a job has a kind, a batch has none. */
 export function nodeHref(workflowId: string, node: number, isJob: boolean): string {
   return href(`/${isJob ? "jobs" : "batches"}/${workflowId}/${node}`);
 }
 
-/** Nodes at the other end of edges. */
-export function Relatives({ workflowId, list: all = [], total: ofAll, none }: { workflowId: string; list: Relative[] | undefined; total: number; none: string }): JSX.Element {
+/** Nodes at the other end of edges. If they are continuations, parent is the state of the node that they follow. */
+export function Relatives({ workflowId, list: all = [], total: ofAll, none, parent }: { workflowId: string; parent?: State | undefined; list: Relative[] | undefined; total: number; none: string }): JSX.Element {
   const list = all.filter((r) => !isRecord(r) || r.state === "STATE_FAILED");
   const total = ofAll - (all.length - list.length);
   if (list.length === 0) return <p class="body muted">{none}</p>;
@@ -35,7 +42,7 @@ export function Relatives({ workflowId, list: all = [], total: ofAll, none }: { 
           <li key={r.node}>
             <a class="grow clip" href={nodeHref(workflowId, r.node ?? 0, !!r.kind)}>{r.name || kindLabel(r.kind) || "batch"} <span class="muted">{r.kind ? (r.name ? kindLabel(r.kind) : `#${r.node}`) : "batch"}</span></a>
             {conditionText(r.on) ? <span class="tag">{conditionText(r.on)}</span> : null}
-            {r.died ? <span class="tag" title="This edge can no longer fire">died</span> : null}
+            {r.died ? <DeadEdgeTag parent={parent ?? r.state} /> : null}
             <StateBadge state={r.state} />
           </li>
         ))}

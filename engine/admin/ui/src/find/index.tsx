@@ -165,7 +165,7 @@ function Part<T>({ title, lists, more, links, children }: { title: string; lists
 function Jobs({ label, jobs }: { label: string; jobs: Job[] }): JSX.Element | null {
   const shown = jobs.slice(0, ROWS_PER_SECTION);
   const waits = useWaits(shown);
-  return shown.length > 0 ? <Table label={label} columns={jobColumns(false, waits)} rows={shown} id={(j) => j.id ?? ""} link={jobHref} /> : null;
+  return shown.length > 0 ? <Table label={label} columns={jobColumns(waits)} rows={shown} id={(j) => j.id ?? ""} link={jobHref} /> : null;
 }
 
 /** The batches of workflows: that is where the recipients of a campaign are. */
@@ -178,7 +178,7 @@ function Batches({ of }: { of: Workflow[] }): JSX.Element | null {
   return (
     <section class="panel" aria-label="Their batches">
       <header><h2>Their batches</h2></header>
-      <Table label="Batches" columns={batchColumns(false)} rows={read.data} id={(b) => `${b.workflowId}/${b.batch?.node}`} link={batchHref} />
+      <Table label="Batches" columns={batchColumns()} rows={read.data} id={(b) => `${b.workflowId}/${b.batch?.node}`} link={batchHref} />
     </section>
   );
 }

@@ -52,7 +52,7 @@ function Facts({ c }: { c: FlowCall }): JSX.Element {
   return (
     <dl class="facts">
       <dt>Call</dt><dd>{capital(typeWord(c))}{c.members ? ` of ${number(c.members.total ?? 0)}` : ""}</dd>
-      {isLockCall(c) ? <><dt>Answer</dt><dd>{lockAnswer(c) || "none"}</dd></> : <Addressee c={c} />}
+      {isLockCall(c) ? <><dt>Result</dt><dd>{lockAnswer(c) || "none"}</dd></> : <Addressee c={c} />}
       {c.events?.length ? <><dt>Waits for</dt><dd>{c.events.map(eventWord).join(", ")}</dd></> : null}
       {c.winner && c.type !== "CALL_TYPE_SLEEP" && c.winner !== `signal:${c.kind}` ? <><dt>Ended by</dt><dd>{eventWord(c.winner)}</dd></> : null}
       {c.error && c.errorCodes?.length ? <><dt>Error code</dt><dd class="mono">{c.errorCodes.join(", ")}</dd></> : null}

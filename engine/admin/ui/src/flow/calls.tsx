@@ -63,7 +63,7 @@ function Rows({ calls, chosen, until, timeline }: { calls: FlowCall[]; chosen: F
     { head: "Call", class: "bare whole flow-name", cell: (row) => <Name row={row} /> },
     timeline
       ? { head: "Time", class: "bare whole wide", cell: (row) => <Span row={row} whole={whole} until={until} /> }
-      : { head: "Answer", class: "bare whole wide", cell: (row) => (row.length > 1 ? <span class="muted">All have succeeded. Select the row to see them.</span> : <Answer c={row[0]!} />) },
+      : { head: "Result", class: "bare whole wide", cell: (row) => (row.length > 1 ? <span class="muted">All have succeeded. Select the row to see them.</span> : <Answer c={row[0]!} />) },
     { head: "Took", class: "num fit", cell: (row) => took(row, until) },
   ];
   const link = (row: Row): string => (row.length > 1

@@ -63,7 +63,7 @@ function withErrorOfFailingChild(flow: FlowServiceGetResponse): FlowServiceGetRe
 function actionsOn({ job, alone, label }: Subject, of: FlowPageProps): ReturnType<typeof jobActions> {
   if (job.liveRun) return [];
   const target = { workflowId: job.workflowId ?? "", label, state: stateName(job.state), kind: job.kind, trouble: { ...job, actions: of.job.actions ?? [] } };
-  const own = alone ? loneFlowActions({ ...target, paused: of.workflow.paused ?? false }) : jobActions({ ...target, node: job.node ?? 1, held: of.held ?? false });
+  const own = alone ? loneFlowActions({ ...target, paused: of.workflow.paused ?? false }) : jobActions({ ...target, node: job.node ?? 1, held: of.held ?? false, inGraph: !of.workflow.flow });
   const [last, others] = [own.filter((a) => a.label === "Delete"), own.filter((a) => a.label !== "Delete")];
   return [...others, ...formActions({ ...of.job, ...job }), ...last];
 }

@@ -95,8 +95,8 @@ function Ended({ subject, flow, remedies }: StatusProps): JSX.Element | null {
 }
 
 function adviceOn(remedies: Action[]): string {
-  const byHand = "by hand what the flow has left behind, and then mark it as dealt with.";
-  return advisedOf(remedies)?.command === "retry" ? `Remove the cause, and finish the undoing. Or undo ${byHand}` : `Undo ${byHand}`;
+  const byHand = "by hand what the flow has left behind, and then choose Resolve.";
+  return advisedOf(remedies)?.command === "retry" ? `Remove the cause, and retry the compensation. Or undo ${byHand}` : `Undo ${byHand}`;
 }
 
 /** The job at the cause of a failure, if that is deeper than the call that is shown. */

@@ -474,6 +474,8 @@ export interface Job {
    * out of date if that run was retried or rerun after the wait had ended. Only JobService.Get sets it.
    */
   outOfDate?: boolean;
+  /** A person has resolved its failure or its cancel; see JobFilter.resolved. */
+  resolved?: boolean;
   /** Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it. */
   target?: Target;
   /** Of the first job of a run that another run has started: the id of that one, which may be gone by now. */
@@ -744,6 +746,9 @@ export interface AuditServiceListResponse {
   types?: string[];
 }
 
+/** JobOrder is an order for the jobs of one workflow. Jobs that are equal in it follow their numbers. */
+export type JobOrder = "JOB_ORDER_UNSPECIFIED" | "JOB_ORDER_FAILED_FIRST" | "JOB_ORDER_SLOWEST_FIRST";
+
 export interface Queue {
   name?: string;
   paused?: boolean;
@@ -833,6 +838,8 @@ export interface JobServiceListRequest {
    * It has no effect if a kind, a name, a unique key or an id is asked for.
    */
   hideInternals?: boolean;
+  /** Needs a workflow_id. Each page may read all jobs of that workflow. */
+  order?: JobOrder;
 }
 
 /**
@@ -905,6 +912,10 @@ export interface JobFilter {
    * given up, cancelled individually or marked as dealt with, and those inside such a batch or flow. A retry clears that.
    */
   resolved?: boolean;
+  /** Number of a batch: its members and those of its inner batches, without the calls of flows. Needs workflow_id; 0 is the root. */
+  within?: number;
+  /** Number of a node: the jobs on the same card of the graph, with the default of max_cards. Needs workflow_id. */
+  card?: number;
   /**
    * Only the engine sets this, in a stored operation: the scope of the caller that
    * has started it. An engine that does not know it refuses the filter.
@@ -1200,6 +1211,8 @@ export interface TimelineRequest {
    */
   from?: Timestamp;
   to?: Timestamp;
+  /** Also set TimelineRow.run_time. */
+  withRunTimes?: boolean;
 }
 
 export interface TimelineRow {
@@ -1210,6 +1223,10 @@ export interface TimelineRow {
   running?: number[];
   failed?: number[];
   jobs?: number;
+  /** How many earlier attempts have failed, including those before a retry by hand. */
+  failedAttempts?: number;
+  /** For how long the last attempt of at least one of the ended jobs was running. Flows and waits do not count. */
+  runTime?: Duration;
 }
 
 export interface Span {
@@ -1477,7 +1494,7 @@ export interface Workflow {
   outOfDate?: number[];
   /** About how many members of large batches a cancel, a retry or the like has yet to reach. Lists leave it out. */
   membersToUpdate?: number;
-  /** The schedule that has started the run, and the time for which it did. Lists leave them out. */
+  /** The schedule that has started the run, and the time for which it did. */
   schedule?: string;
   fireTime?: Timestamp;
 }
@@ -1511,6 +1528,8 @@ export interface Batch {
   failedProducers?: number;
   /** How many of the members were replaced, because the job that added them has run again. They count in no tolerance. */
   replaced?: number;
+  /** How many direct members may fail, given the tolerance and the present number of members. */
+  allowedFailures?: number;
 }
 
 export interface GetRequest {
@@ -2093,6 +2112,229 @@ export interface MembersResponse {
   nextPageToken?: string;
 }
 
+export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX" | "PROBLEM_TYPE_STALLED" | "PROBLEM_TYPE_CIRCLE" | "PROBLEM_TYPE_UNREAD_FAILURE" | "PROBLEM_TYPE_EXPIRY" | "PROBLEM_TYPE_LOST_COMMITS";
+
+/** View says what someone looks at. Totals and health are always sent. */
+export interface View {
+  /** What the overview page shows. */
+  overview?: boolean;
+  /** A workflow, with the counts of its cards. */
+  workflowId?: string;
+  /** As in GraphRequest; the cards of both answers agree. */
+  maxCards?: number;
+  /**
+   * Cursor of the last answer got: only cards that changed since are sent.
+   * 0: all cards.
+   */
+  since?: Int64;
+}
+
+export interface LiveServiceWatchRequest {
+  view?: View;
+}
+
+export interface LiveServiceWatchResponse {
+  sight?: Sight;
+}
+
+export interface LiveServiceLookRequest {
+  view?: View;
+}
+
+export interface LiveServiceLookResponse {
+  sight?: Sight;
+}
+
+/** Sight is what a view shows at one moment. */
+export interface Sight {
+  /** When it was read, by the database's clock. */
+  at?: Timestamp;
+  cursor?: Int64;
+  totals?: Totals;
+  health?: Health;
+  overview?: Overview;
+  workflow?: WorkflowSight;
+}
+
+/** Count is exact unless more is set: then there are at least n. */
+export interface Count {
+  n?: Int64;
+  more?: boolean;
+}
+
+/** Totals stand in the rail of the page and on the tabs of lists. */
+export interface Totals {
+  blocked?: Count;
+  scheduled?: Count;
+  available?: Count;
+  running?: Count;
+  retryable?: Count;
+  /**
+   * Of the last 24 hours, from the statistics of each minute. The last few
+   * seconds may be missing.
+   */
+  succeeded?: Count;
+  failed?: Count;
+  cancelled?: Count;
+  skipped?: Count;
+  workflows?: Count;
+  batches?: Count;
+  queues?: number;
+  pausedQueues?: number;
+  workers?: number;
+  /** Failed jobs that no one has dealt with: they stand in the history as failed. */
+  unresolved?: Count;
+  /** Questions that wait for somebody's decision. */
+  approvals?: Count;
+  /** An engine was started with --paused, so the time limits of flows and waits are held until any queue is resumed. */
+  limitsHeld?: boolean;
+}
+
+export interface Health {
+  /** Node that answers, and its version. */
+  node?: string;
+  version?: string;
+  /** Id of the node that leads; empty: none. */
+  leader?: string;
+  dispatching?: boolean;
+  members?: number;
+  /** Voters that answer the leader; 0: not known here. */
+  reachable?: number;
+  /** What is wrong, in a sentence; empty: nothing. */
+  trouble?: string;
+  readOnly?: boolean;
+  /** Says that the database was copied or restored within the last day; otherwise empty. */
+  moved?: string;
+}
+
+export interface Overview {
+  /**
+   * Jobs ended per second, for the last 600 seconds, oldest first, as the
+   * leader counts them; seconds of which it knows nothing are left out at the
+   * front.
+   */
+  rates?: Rate[];
+  /** Per minute, for the last 60 minutes, oldest first: sparklines of tiles. */
+  minutes?: Minute[];
+  failures?: FailureGroup[];
+  slowest?: Queue[];
+  running?: Workflow[];
+  /** The fold of what waits: open jobs by state, oldest first, a sample per minute. */
+  open?: OpenSample[];
+  /**
+   * What is wrong: first what goes on, by its beginning, the latest first; then
+   * the failures that have stopped. At most 100.
+   */
+  problems?: Problem[];
+  /** How many more there are. */
+  moreProblems?: number;
+}
+
+/** Problem is one thing that is wrong. */
+export interface Problem {
+  type?: ProblemType;
+  /** The name of the kind, resource, queue, schedule or token, or the id of a run. */
+  subject?: string;
+  /** What is wrong, in a few words. */
+  title?: string;
+  /** The error of the group, or what else is known of the cause. It may be empty. */
+  cause?: string;
+  /** Of jobs, or of a schedule's times. Unset for a resource. */
+  count?: Count;
+  /** When it began. Failures begin anew after an hour without one. */
+  first?: Timestamp;
+  /** When it last happened; unset for a resource and for a queue. */
+  last?: Timestamp;
+  /**
+   * Failures go on if a job waits for a retry, if one failed within five minutes,
+   * or if one failed within 36 hours and no job of the kind has succeeded since.
+   * All other problems are only listed while they go on.
+   */
+  ongoing?: boolean;
+  /** Where the admin page shows it, such as "/limits?prefix=smtp". */
+  path?: string;
+  /** Only for failures and stuck flows. */
+  failures?: FailureGroup;
+  /** When a resource opens again. */
+  until?: Timestamp;
+  /** Only for marked flows. */
+  mark?: Mark;
+}
+
+export interface Rate {
+  second?: Int64;
+  succeeded?: number;
+  failed?: number;
+  retried?: number;
+  cancelled?: number;
+  started?: number;
+}
+
+export interface Minute {
+  at?: Timestamp;
+  succeeded?: Int64;
+  failed?: Int64;
+  cancelled?: Int64;
+  retried?: Int64;
+  /** Mean run and wait of the jobs that ended, in microseconds. */
+  runUs?: Int64;
+  waitUs?: Int64;
+}
+
+export interface OpenSample {
+  at?: Timestamp;
+  available?: Int64;
+  running?: Int64;
+  scheduled?: Int64;
+  retryable?: Int64;
+  blocked?: Int64;
+}
+
+/**
+ * FailureGroup is jobs of one kind whose errors differ only in numbers, ids,
+ * email addresses and quoted words. They have failed for good, or their last
+ * attempt has failed and they have more. Status codes tell groups apart.
+ */
+export interface FailureGroup {
+  kind?: string;
+  /** The error with what differs replaced by "…". */
+  error?: string;
+  jobs?: Count;
+  first?: Timestamp;
+  last?: Timestamp;
+  /** One of them, as "<workflow id>/<node>". */
+  example?: string;
+  /** How many of the jobs have attempts left. */
+  retrying?: Int64;
+  /** The resources that all of them use. */
+  uses?: string[];
+  /** How many of the retrying jobs are due or running, so that running them now changes nothing. */
+  due?: Int64;
+  /**
+   * Selects the counted jobs that have no attempts left, for an operation such as a retry. It omits resolved jobs.
+   * It is unset if there are none or their error is empty, and in the response of StatsService.Failures.
+   */
+  filter?: JobFilter;
+  /** How many of the jobs are in a batch or workflow that has succeeded in spite of them. */
+  tolerated?: Int64;
+  /** The first line of the error, if all of the jobs have the same. */
+  commonError?: string;
+}
+
+export interface WorkflowSight {
+  workflow?: Workflow;
+  /** Counts and states of the cards that changed since the view's cursor. */
+  cards?: CardCounts[];
+  /** If this value has changed, the graph has grown: fetch it again. */
+  graphVersion?: number;
+}
+
+export interface CardCounts {
+  group?: number;
+  counts?: Counts;
+  state?: State;
+}
+
 export interface BatchOf {
   workflowId?: string;
   workflow?: string;
@@ -2159,6 +2401,8 @@ export interface BatchServiceForecastResponse {
   /** The longest first; at most 100. */
   holds?: Hold[];
   holdsTotal?: number;
+  /** Why jobs are not running; at most 5. Those that wait for a person come first, and then the largest groups. */
+  waiting?: WaitingJobs[];
 }
 
 /** Hold is a resource that holds back jobs of a batch. */
@@ -2174,6 +2418,35 @@ export interface Hold {
   /** No further job may start now. */
   full?: boolean;
   closedUntil?: Timestamp;
+}
+
+/** WaitingJobs are jobs of one queue and kind that do not wait for other jobs, and are not running. */
+export interface WaitingJobs {
+  kind?: string;
+  jobs?: Int64;
+  /** One of them, with its state and what JobService.Explain says about it. */
+  node?: number;
+  state?: State;
+  reasons?: Reason[];
+}
+
+export interface BatchServiceFailuresRequest {
+  workflowId?: string;
+  /** The batch; 0 is the workflow. Its inner batches are included, and the calls of its flows are not. */
+  node?: number;
+  /** As in JobFilter. */
+  card?: number;
+}
+
+export interface BatchServiceFailuresResponse {
+  /**
+   * The causes of the first 10,000 failed jobs, without the resolved ones; at most 50. The cause with the most failures
+   * that were not tolerated comes first.
+   */
+  groups?: FailureGroup[];
+  groupsTotal?: number;
+  /** How many of those jobs a person has resolved. */
+  resolved?: Int64;
 }
 
 export type Suffrage = "SUFFRAGE_UNSPECIFIED" | "SUFFRAGE_VOTER" | "SUFFRAGE_NONVOTER";
@@ -2760,218 +3033,6 @@ export interface Awaited {
    * one of them may have ended since the round read it. An older engine refuses more than 100 events.
    */
   anyCall?: boolean;
-}
-
-export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX" | "PROBLEM_TYPE_STALLED" | "PROBLEM_TYPE_CIRCLE" | "PROBLEM_TYPE_UNREAD_FAILURE" | "PROBLEM_TYPE_EXPIRY" | "PROBLEM_TYPE_LOST_COMMITS";
-
-/** View says what someone looks at. Totals and health are always sent. */
-export interface View {
-  /** What the overview page shows. */
-  overview?: boolean;
-  /** A workflow, with the counts of its cards. */
-  workflowId?: string;
-  /** As in GraphRequest; the cards of both answers agree. */
-  maxCards?: number;
-  /**
-   * Cursor of the last answer got: only cards that changed since are sent.
-   * 0: all cards.
-   */
-  since?: Int64;
-}
-
-export interface LiveServiceWatchRequest {
-  view?: View;
-}
-
-export interface LiveServiceWatchResponse {
-  sight?: Sight;
-}
-
-export interface LiveServiceLookRequest {
-  view?: View;
-}
-
-export interface LiveServiceLookResponse {
-  sight?: Sight;
-}
-
-/** Sight is what a view shows at one moment. */
-export interface Sight {
-  /** When it was read, by the database's clock. */
-  at?: Timestamp;
-  cursor?: Int64;
-  totals?: Totals;
-  health?: Health;
-  overview?: Overview;
-  workflow?: WorkflowSight;
-}
-
-/** Count is exact unless more is set: then there are at least n. */
-export interface Count {
-  n?: Int64;
-  more?: boolean;
-}
-
-/** Totals stand in the rail of the page and on the tabs of lists. */
-export interface Totals {
-  blocked?: Count;
-  scheduled?: Count;
-  available?: Count;
-  running?: Count;
-  retryable?: Count;
-  /**
-   * Of the last 24 hours, from the statistics of each minute. The last few
-   * seconds may be missing.
-   */
-  succeeded?: Count;
-  failed?: Count;
-  cancelled?: Count;
-  skipped?: Count;
-  workflows?: Count;
-  batches?: Count;
-  queues?: number;
-  pausedQueues?: number;
-  workers?: number;
-  /** Failed jobs that no one has dealt with: they stand in the history as failed. */
-  unresolved?: Count;
-  /** Questions that wait for somebody's decision. */
-  approvals?: Count;
-}
-
-export interface Health {
-  /** Node that answers, and its version. */
-  node?: string;
-  version?: string;
-  /** Id of the node that leads; empty: none. */
-  leader?: string;
-  dispatching?: boolean;
-  members?: number;
-  /** Voters that answer the leader; 0: not known here. */
-  reachable?: number;
-  /** What is wrong, in a sentence; empty: nothing. */
-  trouble?: string;
-  readOnly?: boolean;
-  /** Says that the database was copied or restored within the last day; otherwise empty. */
-  moved?: string;
-}
-
-export interface Overview {
-  /**
-   * Jobs ended per second, for the last 600 seconds, oldest first, as the
-   * leader counts them; seconds of which it knows nothing are left out at the
-   * front.
-   */
-  rates?: Rate[];
-  /** Per minute, for the last 60 minutes, oldest first: sparklines of tiles. */
-  minutes?: Minute[];
-  failures?: FailureGroup[];
-  slowest?: Queue[];
-  running?: Workflow[];
-  /** The fold of what waits: open jobs by state, oldest first, a sample per minute. */
-  open?: OpenSample[];
-  /**
-   * What is wrong: first what goes on, by its beginning, the latest first; then
-   * the failures that have stopped. At most 100.
-   */
-  problems?: Problem[];
-  /** How many more there are. */
-  moreProblems?: number;
-}
-
-/** Problem is one thing that is wrong. */
-export interface Problem {
-  type?: ProblemType;
-  /** The name of the kind, resource, queue, schedule or token, or the id of a run. */
-  subject?: string;
-  /** What is wrong, in a few words. */
-  title?: string;
-  /** The error of the group, or what else is known of the cause. It may be empty. */
-  cause?: string;
-  /** Of jobs, or of a schedule's times. Unset for a resource. */
-  count?: Count;
-  /** When it began. Failures begin anew after an hour without one. */
-  first?: Timestamp;
-  /** When it last happened; unset for a resource and for a queue. */
-  last?: Timestamp;
-  /**
-   * Failures go on if a job waits for a retry, if one failed within five minutes,
-   * or if one failed within 36 hours and no job of the kind has succeeded since.
-   * All other problems are only listed while they go on.
-   */
-  ongoing?: boolean;
-  /** Where the admin page shows it, such as "/limits?prefix=smtp". */
-  path?: string;
-  /** Only for failures and stuck flows. */
-  failures?: FailureGroup;
-  /** When a resource opens again. */
-  until?: Timestamp;
-  /** Only for marked flows. */
-  mark?: Mark;
-}
-
-export interface Rate {
-  second?: Int64;
-  succeeded?: number;
-  failed?: number;
-  retried?: number;
-  cancelled?: number;
-  started?: number;
-}
-
-export interface Minute {
-  at?: Timestamp;
-  succeeded?: Int64;
-  failed?: Int64;
-  cancelled?: Int64;
-  retried?: Int64;
-  /** Mean run and wait of the jobs that ended, in microseconds. */
-  runUs?: Int64;
-  waitUs?: Int64;
-}
-
-export interface OpenSample {
-  at?: Timestamp;
-  available?: Int64;
-  running?: Int64;
-  scheduled?: Int64;
-  retryable?: Int64;
-  blocked?: Int64;
-}
-
-/**
- * FailureGroup is jobs of one kind whose errors differ only in numbers, ids,
- * email addresses and quoted words. They have failed for good, or their last
- * attempt has failed and they have more. Status codes tell groups apart.
- */
-export interface FailureGroup {
-  kind?: string;
-  /** The error with what differs replaced by "…". */
-  error?: string;
-  jobs?: Count;
-  first?: Timestamp;
-  last?: Timestamp;
-  /** One of them, as "<workflow id>/<node>". */
-  example?: string;
-  /** How many of the jobs have attempts left. */
-  retrying?: Int64;
-  /** The resources that all of them use. */
-  uses?: string[];
-  /** How many of the retrying jobs are due or running, so that running them now changes nothing. */
-  due?: Int64;
-}
-
-export interface WorkflowSight {
-  workflow?: Workflow;
-  /** Counts and states of the cards that changed since the view's cursor. */
-  cards?: CardCounts[];
-  /** If this value has changed, the graph has grown: fetch it again. */
-  graphVersion?: number;
-}
-
-export interface CardCounts {
-  group?: number;
-  counts?: Counts;
-  state?: State;
 }
 
 export type PollFor = "POLL_FOR_UNSPECIFIED" | "POLL_FOR_JOBS" | "POLL_FOR_ROUNDS";
@@ -4396,6 +4457,10 @@ export interface ScheduleView {
    * attempt of a job. Empty: that is not so.
    */
   blocked?: string;
+  /** How many of the waiting times belong to a backfill, and the first and the last of those. */
+  backfillLeft?: number;
+  backfillNext?: Timestamp;
+  backfillLast?: Timestamp;
 }
 
 export interface ScheduleServicePutRequest {
@@ -4801,9 +4866,12 @@ export interface Methods {
   "WorkflowService/CriticalPath": { request: CriticalPathRequest; response: CriticalPathResponse; stream: false };
   "WorkflowService/Timeline": { request: TimelineRequest; response: TimelineResponse; stream: false };
   "WorkflowService/Events": { request: EventsRequest; response: EventsResponse; stream: false };
+  "LiveService/Watch": { request: LiveServiceWatchRequest; response: LiveServiceWatchResponse; stream: true };
+  "LiveService/Look": { request: LiveServiceLookRequest; response: LiveServiceLookResponse; stream: false };
   "BatchService/List": { request: BatchServiceListRequest; response: BatchServiceListResponse; stream: false };
   "BatchService/Get": { request: BatchServiceGetRequest; response: BatchServiceGetResponse; stream: false };
   "BatchService/Forecast": { request: BatchServiceForecastRequest; response: BatchServiceForecastResponse; stream: false };
+  "BatchService/Failures": { request: BatchServiceFailuresRequest; response: BatchServiceFailuresResponse; stream: false };
   "ClusterService/Status": { request: ClusterServiceStatusRequest; response: ClusterServiceStatusResponse; stream: false };
   "ClusterService/Remove": { request: ClusterServiceRemoveRequest; response: ClusterServiceRemoveResponse; stream: false };
   "ClusterService/Transfer": { request: ClusterServiceTransferRequest; response: ClusterServiceTransferResponse; stream: false };
@@ -4815,8 +4883,6 @@ export interface Methods {
   "PeerService/Reach": { request: PeerServiceReachRequest; response: PeerServiceReachResponse; stream: false };
   "PeerService/Replace": { request: PeerServiceReplaceRequest; response: PeerServiceReplaceResponse; stream: false };
   "PeerService/ReloadKinds": { request: PeerServiceReloadKindsRequest; response: PeerServiceReloadKindsResponse; stream: false };
-  "LiveService/Watch": { request: LiveServiceWatchRequest; response: LiveServiceWatchResponse; stream: true };
-  "LiveService/Look": { request: LiveServiceLookRequest; response: LiveServiceLookResponse; stream: false };
   "WorkerService/OpenSession": { request: OpenSessionRequest; response: OpenSessionResponse; stream: false };
   "WorkerService/Poll": { request: PollRequest; response: PollResponse; stream: false };
   "WorkerService/Report": { request: ReportRequest; response: ReportResponse; stream: false };

@@ -102,7 +102,7 @@ function NoLimitsYet(): JSX.Element {
     <div class="panel empty">
       <h2>No limits yet</h2>
       <p>A limit says how many jobs that use the same thing run at once, and how fast they start. Create one here, or have your program set it when it starts:</p>
-      <pre class="code" tabIndex={0} aria-label="A limit in Go">{`Mail.Job(letter, heddle.JobOptions{Uses: []string{"smtp/gmail.com"}})
+      <pre class="code" tabIndex={0} aria-label="A limit in Go">{`Send.Job(email, heddle.JobOptions{Uses: []string{"smtp/gmail.com"}})
 
 err := client.PutLimit(ctx, heddle.Limit{Match: "smtp/gmail.com", Running: 20})`}</pre>
     </div>

@@ -28,8 +28,8 @@ function OperationsPage(): JSX.Element {
   }, (o) => o.id ?? "", 2000);
   return (
     <>
-      <div class="heading"><h1>Operations</h1><NewRowsButton list={list} word="operation" /></div>
-      <Tabs name="state" label="Operations" now={state} tabs={[{ value: "", label: "All" }, { value: "running", label: "Running" }]} />
+      <div class="heading"><h1>Bulk actions</h1><NewRowsButton list={list} word="bulk action" /></div>
+      <Tabs name="state" label="Bulk actions" now={state} tabs={[{ value: "", label: "All" }, { value: "running", label: "Running" }]} />
       <Loading of={list.read} wrong={wrong}>
         {() => (list.rows.length === 0 && !list.next ? (
           <div class="panel empty">
@@ -39,9 +39,9 @@ function OperationsPage(): JSX.Element {
         ) : (
           <div class="panel">
             <Table
-              label="Operations" rows={list.rows} id={(o) => o.id ?? ""} link={(o) => href(`/operations/${o.id}`)}
+              label="Bulk actions" rows={list.rows} id={(o) => o.id ?? ""} link={(o) => href(`/operations/${o.id}`)}
               columns={[
-                { head: "Operation", class: "bare", cell: (o) => <b>{verb(o.action)}</b> },
+                { head: "Action", class: "bare", cell: (o) => <b>{verb(o.action)}</b> },
                 { head: "State", class: "bare", cell: progressOf },
                 { head: "Done", class: "num", cell: (o) => `${number(o.done ?? 0)} of ${number(o.total ?? 0)}${o.more ? "+" : ""}` },
                 { head: "-Progress", class: "bare whole wide", cell: (o) => <OperationBar of={o} /> },

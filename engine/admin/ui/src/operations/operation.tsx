@@ -29,7 +29,7 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
           .then((a) => a && perform(() => call("OperationService/Stop", { id }), () => "The operation is stopping"));
         return (
           <>
-            <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/operations")}>Operations</a></li><li>{verb(o.action)}</li></ol></nav>
+            <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/operations")}>Bulk actions</a></li><li>{verb(o.action)}</li></ol></nav>
             <div class="heading">
               <h1>{verb(o.action)}{joints[o.action ?? "ACTION_UNSPECIFIED"]} {plural(Number(o.total ?? 0), "job")}{o.more ? " or more" : ""}</h1>
               <span class={progress === "running" ? "tag" : progress === "done" ? "tag" : "tag warn"}>{progress}</span>
@@ -50,7 +50,7 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
               </div>
             </section>
             <section class="panel" aria-labelledby="record">
-              <header><h2 id="record">Record</h2></header>
+              <header><h2 id="record">Details</h2></header>
               <div class="body">
                 <dl class="facts">
                   <dt>By</dt><dd>{o.author}</dd>

@@ -62,7 +62,7 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
   const caller = callerOf(j, around.data, run.data?.workflow);
   // A button that came later would move the others.
   const known = around.error || run.error || run.data || (around.data && isLone(around.data));
-  const offered = useOffered(actions(j, around.data, runKey), caller !== undefined);
+  const offered = useOffered(actions(j, around.data, runKey, around.data !== undefined && !isLone(around.data) && !caller), caller !== undefined);
   const graph = graphHref(j, around.data);
   // The ways out stand below the error.
   const failed = state === "failed" && !j.handled;
@@ -121,7 +121,7 @@ function SidePanels({ j, around }: { j: Job; around?: Loaded<JobServiceRelatives
           </section>
           <section class="panel" aria-labelledby="after">
             <header><h2 id="after">Continues with</h2></header>
-            <Relatives workflowId={j.workflowId ?? ""} list={around.data?.after} total={around.data?.afterTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: whatever comes after its batch waits for all members of the batch." : waiters ? "Nothing in its own run." : "Nothing waits for it."} />
+            <Relatives workflowId={j.workflowId ?? ""} parent={j.state} list={around.data?.after} total={around.data?.afterTotal ?? 0} none={inBatch(around.data) ? "Nothing directly: whatever comes after its batch waits for all members of the batch." : waiters ? "Nothing in its own run." : "Nothing waits for it."} />
           </section>
         </>
       ) : null}
@@ -156,7 +156,7 @@ function MainPanels({ j }: { j: Job }): JSX.Element {
       {flow ? null : history}
       <ProgressAndLog workflowId={j.workflowId!} node={j.node!} running={flow ? !ended(stateName(j.state)) : stateName(j.state) === "running"} job={j} />
       {j.error && !stretches(j).some((s) => firstLine(s.error) === firstLine(j.error))
-        ? <section class="panel" aria-labelledby="error"><header><h2 id="error">Error</h2></header><div class="body"><ErrorText text={j.error} /></div></section> : null}
+        ? <section class="panel" aria-labelledby="error"><header><h2 id="error">{j.state === "STATE_SKIPPED" ? "Why it was skipped" : "Error"}</h2></header><div class="body"><ErrorText text={j.error} /></div></section> : null}
       <Payload title="Arguments" text={j.argsJson} raw={j.args} />
       {j.formerArgs?.length ? (
         <section class="panel" aria-labelledby="former">
@@ -182,10 +182,10 @@ export function LoneFlow({ workflow, view }: { workflow: Workflow; view: JSX.Ele
   return <Flow job={read.data} workflow={workflow} view={view} main={<MainPanels j={read.data} />} side={<SidePanels j={read.data} />} />;
 }
 
-function actions(j: Job, around: JobServiceRelativesResponse | undefined, runKey: string | undefined): Action[] {
+function actions(j: Job, around: JobServiceRelativesResponse | undefined, runKey: string | undefined, inGraph: boolean): Action[] {
   const state = stateName(j.state);
-  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(jobLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: j };
-  const [own, forms] = [jobActions(t), formActions(j)];
+  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(jobLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: j, inGraph };
+  const [own, forms] = [jobActions(t), formActions(j, inGraph)];
   const retries = (a: Action): boolean => a.command === "retry" || a.label.startsWith("Retry");
   const list = [...own.filter(retries), ...forms.filter(retries), ...[...own, ...forms].filter((a) => !retries(a))];
   if (isOperator.value && ended(state) && around && isLone(around)) list.push(remove(t, "job"));

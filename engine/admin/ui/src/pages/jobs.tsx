@@ -32,9 +32,9 @@ const tabStates: StateName[] = ["running", "available", "retryable", "scheduled"
 /** What each state means. */
 const meanings: Record<StateName, string> = {
   running: "A worker is running the job.",
-  available: "The job is due, and waits for a free worker or for a limit.",
-  retryable: "An attempt has failed, and the job waits for the next one.",
-  scheduled: "The job waits for its time, a signal, an approval or another run. In the API and in SQL, this state is scheduled.",
+  available: "The job is due, and waits for a free worker or for a limit. In the API and in SQL, this state is available.",
+  retryable: "An attempt has failed, and the job waits for the next one. In the API and in SQL, this state is retryable.",
+  scheduled: "The job waits for its time, a signal, an approval or another run.",
   blocked: "The job waits for other jobs. Flows that are waiting are listed here too. In the API and in SQL, this state is blocked.",
   succeeded: "The job has done its work, or somebody has dismissed it.",
   failed: "The job has no attempts left. It runs again only if somebody retries it.",
@@ -126,7 +126,7 @@ function Jobs({ filter, state, q, tokens }: { filter: JobFilter; state: string; 
           : (
             <div class="panel">
               <Table
-                label="Jobs" columns={jobColumns(false, waits)} rows={list.rows} id={(j) => j.id ?? ""} link={jobHref}
+                label="Jobs" columns={jobColumns(waits)} rows={list.rows} id={(j) => j.id ?? ""} link={jobHref}
                 choice={isOperator.value ? tickedOf<Job>(ticks, tickable) : undefined}
               />
               {list.rows.length === 0 ? <p class="body muted">No matches so far; there may be older ones.</p> : null}

@@ -15,7 +15,7 @@ import { connection, overview, totals, useView } from "../live.ts";
 import { useLoad } from "../load.ts";
 import { href, param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
-import { awaited, wordOf, type StateName } from "../state.ts";
+import { choiceWord, type StateName } from "../state.ts";
 import { workflowColumns, workflowHref } from "../workflowrow.tsx";
 import { FirstJob } from "../first.tsx";
 import { Problems } from "./problems.tsx";
@@ -49,7 +49,7 @@ export function OverviewPage(): JSX.Element {
       <Throughput o={o} />
       <section class="panel" aria-labelledby="slowest" {...hold.events}>
         <header><h2 id="slowest">Longest waits</h2><a href={href("/queues")}>All queues</a></header>
-        {o.slowest?.length ? <Table label="Queues by longest wait" columns={queueColumns(false)} rows={o.slowest} id={(q) => q.name ?? ""} holds /> : <p class="body muted">No jobs are waiting.</p>}
+        {o.slowest?.length ? <Table label="Queues by longest wait" columns={queueColumns(false)} rows={o.slowest} id={(q) => q.name ?? ""} holds /> : <p class="body muted">No jobs are queued.</p>}
       </section>
       <section class="panel" aria-labelledby="running" {...hold.events}>
         <header><h2 id="running">Open runs</h2><a href={href("/workflows", { state: "running" })}>All open</a></header>
@@ -71,8 +71,8 @@ function Tiles({ t, o }: { t: Totals; o: Overview }): JSX.Element {
   const open = o.open ?? [];
   const minutes = o.minutes ?? [];
   const tile = (state: StateName, of: Count | undefined, note: string, values: number[]): JSX.Element => (
-    <a class="tile" href={href("/jobs", { state })} title={`${count(of)} ${wordOf(state)} ${note}`}>
-      <StateBadge state={state} />
+    <a class="tile" href={href("/jobs", { state })} title={`${count(of)} ${choiceWord(state)} ${note}`}>
+      <StateBadge state={state}>{choiceWord(state)}</StateBadge>
       <span class="figure num">{shortCount(of)}</span>
       <span class="note">{note}</span>
       <Sparkline values={values} state={state} slots={60} />
@@ -85,10 +85,10 @@ function Tiles({ t, o }: { t: Totals; o: Overview }): JSX.Element {
       {tile("running", t.running, "now", waiting((s) => s.running))}
       {tile("available", t.available, "now", waiting((s) => s.available))}
       {tile("retryable", t.retryable, "now", waiting((s) => s.retryable))}
-      {tile("scheduled", t.scheduled, awaited.scheduled!, waiting((s) => s.scheduled))}
-      {tile("blocked", t.blocked, `${awaited.blocked}, or in a flow`, waiting((s) => s.blocked))}
+      {tile("scheduled", t.scheduled, "for a time or signal", waiting((s) => s.scheduled))}
+      {tile("blocked", t.blocked, "for jobs or calls", waiting((s) => s.blocked))}
       {tile("succeeded", t.succeeded, "in 24 h", ended((m) => m.succeeded))}
-      {tile("failed", t.failed, `in 24 h, ${shortCount(t.unresolved)} unresolved`, ended((m) => m.failed))}
+      {tile("failed", t.failed, `in 24 h, ${shortCount(t.unresolved)} in all`, ended((m) => m.failed))}
       {tile("cancelled", t.cancelled, "in 24 h", ended((m) => m.cancelled))}
     </section>
   );

@@ -5,14 +5,15 @@ import { adviceFor } from "../advice.ts";
 import { More } from "../components/actions.tsx";
 import { confirm } from "../components/dialog.tsx";
 import { shownError } from "../components/failure.tsx";
+import { Fold } from "../components/fold.tsx";
 import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
 import { count, kindLabel, number, plural } from "../format.ts";
 import type { Job, JobFilter, Overview, Plan, Problem } from "../gen/api.ts";
 import { isFlow } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
-import { startBulk, verb, type Bulk } from "../operations.ts";
-import { failedOf, outages } from "../outages.ts";
+import { extentOf, startBulk, verb, type Bulk } from "../operations.ts";
+import { failedOf, isTolerated, outages, type Outage } from "../outages.ts";
 import { plansOf } from "../plan.ts";
 import { href, param, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -23,7 +24,8 @@ const INITIAL_PROBLEMS = 6;
 
 /** What is wrong, in the engine's order. */
 export function Problems({ o }: { o: Overview }): JSX.Element {
-  const all = o.problems ?? [];
+  const all = (o.problems ?? []).filter((p) => !isTolerated(p.failures));
+  const tolerated = (o.problems ?? []).filter((p) => isTolerated(p.failures));
   const open = param("problems") === "all";
   const more = o.moreProblems ?? 0;
   return (
@@ -32,14 +34,12 @@ export function Problems({ o }: { o: Overview }): JSX.Element {
       {all.length === 0
         ? <p class="body muted">Nothing is failing, closed or waiting for a worker.</p>
         : <Table label="Problems" columns={columns} rows={open ? all : all.slice(0, INITIAL_PROBLEMS)} id={idOf} link={(p) => href(p.path ?? "/")} holds />}
-      {isOperator.value ? outages(all.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => (
-        <div key={out.uses} class="pager">
-          <p class="row">
-            <span class="grow">{plural(out.jobs, "job")} that use <b>{out.uses}</b> failed, with {out.causes} different errors.</span>
-            <button type="button" class="small" aria-label={`Retry all of ${out.uses}`} onClick={() => void startBulk("ACTION_RETRY", { filter: out.filter })}>Retry all</button>
-          </p>
-        </div>
-      )) : null}
+      {isOperator.value ? outages(all.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => <OutageRetry key={out.uses} of={out} />) : null}
+      {tolerated.length > 0 ? (
+        <Fold class="fold tolerated" name="tolerated" summary={`${plural(tolerated.reduce((n, p) => n + Number(p.count?.n ?? 0), 0), "tolerated failure")} in batches that succeeded`}>
+          <Table label="Tolerated failures" columns={columns} rows={tolerated} id={idOf} link={(p) => href(p.path ?? "/")} holds />
+        </Fold>
+      ) : null}
       {all.length > INITIAL_PROBLEMS || more > 0 ? (
         <p class="pager muted">
           {all.length > INITIAL_PROBLEMS ? <a href={withQuery({ problems: open ? null : "all" })}>{open ? "Show fewer" : `Show all ${all.length}`}</a> : null}
@@ -59,11 +59,29 @@ function titleOf({ title = "", subject = "" }: Problem): string {
   return title.startsWith(`${subject} `) ? kindLabel(subject) + title.slice(subject.length) : title;
 }
 
+function errorOf(p: Problem): string {
+  return shownError(p.failures?.commonError || (p.cause ?? ""));
+}
+
+/** Offers one retry for all causes with a resource in common. It shows the engine's count of what that would take. */
+function OutageRetry({ of }: { of: Outage }): JSX.Element | null {
+  const extent = useLoad(JSON.stringify(of), (signal) => extentOf("ACTION_RETRY", { filter: of.filter }, {}, signal)).data;
+  if (!extent?.jobs) return null;
+  return (
+    <div class="pager">
+      <p class="row">
+        <span class="grow">{extent.text} that use <b>{of.uses}</b> failed, with {of.causes} different errors.</span>
+        <button type="button" class="small" aria-label={`Retry all of ${of.uses}`} onClick={() => void startBulk("ACTION_RETRY", { filter: of.filter })}>Retry all</button>
+      </p>
+    </div>
+  );
+}
+
 const columns: Column<Problem>[] = [
-  { head: "Problem", class: "bare whole quarter", cell: (p) => <b>{p.ongoing ? titleOf(p) : `${kindLabel(p.subject)} failed`}</b> },
+  { head: "Problem", class: "bare whole quarter", cell: (p) => <b>{p.ongoing && !isTolerated(p.failures) ? titleOf(p) : `${kindLabel(p.subject)} failed`}</b> },
   {
     head: "Cause", class: "bare whole wide",
-    cell: (p) => (p.failures ? <span class="error-line mono" title={shownError(p.cause ?? "")}>{shownError(p.cause ?? "") || "(no text)"}</span> : p.until ? <>{p.cause ? `${p.cause}; ` : ""}opens <Ago at={p.until} /></> : p.cause),
+    cell: (p) => (p.failures ? <span class="error-line mono" title={errorOf(p)}>{errorOf(p) || "(no text)"}</span> : p.until ? <>{p.cause ? `${p.cause}; ` : ""}opens <Ago at={p.until} /></> : p.cause),
   },
   { head: "Count", class: "num bare", cell: (p) => <Counted p={p} /> },
   { head: "First", class: "fit", cell: (p) => <Ago at={p.first} /> },
@@ -91,10 +109,9 @@ function bulk(action: Bulk, filter: JobFilter, command: string, effect: string):
 function Remedy({ p }: { p: Problem }): JSX.Element | null {
   const g = p.type === "PROBLEM_TYPE_FAILURES" && p.failures?.error?.trim() ? p.failures : undefined; // without an error, no filter selects just these
   const filter: JobFilter = { kind: p.subject ?? "", ...(p.failures?.error?.trim() ? { errorGroup: p.failures.error } : {}) };
-  const failed: JobFilter = { ...filter, states: ["STATE_FAILED"] };
-  const hasFailed = g !== undefined && failedOf(g) > 0;
+  const failed = g?.filter;
   // A retry does nothing for a flow that has undone its work, so the advice goes by one of the flows.
-  const asked = hasFailed && isFlow(g.kind) ? `${g.example} ${failedOf(g)}` : "";
+  const asked = g && failed && isFlow(g.kind) ? `${g.example} ${failedOf(g)}` : "";
   const example = useLoad(asked, (signal) => call("JobService/Get", { id: g?.example ?? "" }, signal));
   const actions: Action[] = [];
   let advice = adviceFor("retryable", []);
@@ -106,10 +123,10 @@ function Remedy({ p }: { p: Problem }): JSX.Element | null {
   }
   if (p.type === "PROBLEM_TYPE_STUCK") actions.push(bulk("ACTION_RUN_NOW", { ...filter, stuck: true }, "trigger", ""));
   if (g && Number(g.retrying ?? 0) > Number(g.due ?? 0)) actions.push(bulk("ACTION_RUN_NOW", filter, "trigger", "Tries those again that have attempts left"));
-  if (hasFailed) {
+  if (g && failed) {
     if (asked && !example.data && !example.error) return null;
-    actions.push(bulk("ACTION_RETRY", failed, "retry", "Runs again those that have failed for good"));
-    if (failedOf(g) <= MAX_GIVEN_UP) actions.push({ label: "Take off the overview", command: "give-up", effect: "Gives them up; they stay failed", run: () => void giveUpAll({ ...failed, endedFrom: g.first ?? "" }, isFlow(g.kind) ? "flow" : "job") });
+    actions.push(bulk("ACTION_RETRY", failed, "retry", "Runs again those that have no attempts left"));
+    if (failedOf(g) <= MAX_GIVEN_UP) actions.push({ label: "Resolve", command: "give-up", effect: "They stay failed, and leave the overview", run: () => void giveUpAll(failed, isFlow(g.kind) ? "flow" : "job") });
     advice = adviceFor("failed", [["MARK_UNDONE", "MARK_UNDO_FAILED", "MARK_UNDO_SKIPPED"].includes(example.data?.job?.mark ?? "") && "undone"]); // an open mark has a row of its own
   }
   const row = advice.find((r) => actions.some((a) => a.command === r.command));
@@ -150,14 +167,14 @@ async function giveUpAll(filter: JobFilter, noun: string): Promise<void> {
     } while (pageToken && jobs.length < MAX_GIVEN_UP);
     const areWholeRuns = jobs.every((j) => j.unique); // only a job that was submitted alone has a key of its own
     const answer = await confirm({
-      title: `Take ${plural(jobs.length, noun)} off the overview?`,
-      text: `They stay failed.${areWholeRuns ? "" : " If one holds back its run, the jobs that need it are skipped for good, and those for a failure start."} Work that is not undone stays a problem.`,
+      title: `Resolve ${plural(jobs.length, noun)}?`,
+      text: `They stay failed and leave the overview. Retries of many jobs omit them.${areWholeRuns ? "" : " If one holds back its run, the jobs that need it are skipped permanently, and those for a failure start."} Work that is not undone stays a problem.`,
       plan: (_, signal) => planOfGivingUp(jobs, signal),
-      action: "Take off the overview",
+      action: "Resolve",
       note: true,
     });
     if (!answer) return 0;
     for (const j of jobs) await call("WorkflowService/GiveUp", { workflowId: j.workflowId ?? "", node: j.node ?? 1, note: answer.note });
     return jobs.length;
-  }, (n) => (n > 0 ? `Took ${plural(n, noun)} off the overview` : "Nothing was changed"));
+  }, (n) => (n > 0 ? `Resolved ${plural(n, noun)}` : "Nothing was changed"));
 }

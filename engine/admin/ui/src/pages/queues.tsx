@@ -12,6 +12,7 @@ import { token } from "../filter.ts";
 import { millis, number, perSecondText } from "../format.ts";
 import type { Queue, Session } from "../gen/api.ts";
 import { Export } from "../export.tsx";
+import { totals } from "../live.ts";
 import { useLoad } from "../load.ts";
 import { href, param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -46,7 +47,7 @@ export function queueColumns(withActions: boolean, served?: Served): Column<Queu
   };
   return [
     { head: "Queue", class: "bare whole", cell: (q) => <><a href={jobsIn(q)} data-open=""><b>{q.name}</b></a>{q.paused ? <> <span class="tag warn">paused</span></> : null}</> },
-    { head: "Waiting", class: "num", cell: (q) => <a href={jobsIn(q, "available")}>{number(q.available ?? 0)}{q.more ? "+" : ""}</a> },
+    { head: "Queued", class: "num", cell: (q) => <a href={jobsIn(q, "available")}>{number(q.available ?? 0)}{q.more ? "+" : ""}</a> },
     { head: "Longest wait", class: "num", cell: (q) => (q.oldest && hasWaitingJobs(q) ? <Took from={q.oldest} /> : <span class="muted">–</span>) },
     { head: "Ended", class: "num", cell: (q) => <span title="Jobs ended per second, over the last one to two minutes">{perSecondText(q.rate ?? 0)}/s</span> },
     { head: "Running", class: "num", cell: (q) => <a href={jobsIn(q, "running")}>{number(q.running ?? 0)}</a> },
@@ -109,13 +110,14 @@ export function QueuesPage(): JSX.Element {
           const served = workers.data && servedBy(workers.data.sessions ?? []);
           return (
             <>
+              {totals.value?.limitsHeld ? <Notice kind="warn">The time limits of flows and waits are held until any queue is resumed. Repeat lost messages, signals and approvals first.</Notice> : null}
               {served ? <Unserved queues={all.filter((q) => hasWaitingJobs(q) && !served.has(q.name ?? ""))} /> : null}
               <div class="row">
                 <NameFilter value={name} label="Part of the name" set={(v) => setQuery({ name: v, shown: null })} />
                 <label class="row muted">
                   Order
                   <select value={order || "name"} onChange={(e) => setQuery({ order: e.currentTarget.value === "name" ? null : e.currentTarget.value, shown: null })}>
-                    {orders.map((o) => <option key={o} value={o}>{{ name: "by name", waiting: "most waiting", oldest: "longest wait" }[o]}</option>)}
+                    {orders.map((o) => <option key={o} value={o}>{{ name: "by name", waiting: "most queued", oldest: "longest wait" }[o]}</option>)}
                   </select>
                 </label>
                 <Export name="queues" from={queues} />
@@ -136,7 +138,7 @@ export function QueuesPage(): JSX.Element {
                   ) : null}
                 </div>
               )}
-              <p class="muted">Waiting counts jobs that are due, up to 10,000, or fewer if there are very many queues. Jobs for later are listed under <a href={href("/jobs", { state: "scheduled" })}>scheduled</a>.</p>
+              <p class="muted">Queued counts jobs that are due, up to 10,000, or fewer if there are very many queues. Jobs for later are listed under <a href={href("/jobs", { state: "scheduled" })}>scheduled</a>.</p>
             </>
           );
         }}

@@ -3,6 +3,7 @@ import { isOperator } from "../access.ts";
 import { perform, type Action } from "../actions.ts";
 import { thisInstant } from "../clock.ts";
 import { confirm } from "../components/dialog.tsx";
+import { plural } from "../format.ts";
 import type { ScheduleView } from "../gen/api.ts";
 import { go, href } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -15,9 +16,16 @@ export function scheduleActions(v: ScheduleView, backfill: () => void): Action[]
   return [
     { label: "Trigger", run: () => void trigger(name) },
     v.pausedAt ? { label: "Resume", run: () => void resume(name) } : { label: "Pause", run: () => void pause(name) },
-    { label: "Backfill", run: backfill },
-    { label: "Delete", danger: true, run: () => void remove(name, v.owner ?? "") },
+    { label: "Edit", effect: "Changes its times or its work", run: () => go("/recurring/edit", { name }) },
+    { label: "Backfill", effect: "Starts past times that did not run", run: backfill },
+    { label: "Delete", effect: "Removes the schedule, and keeps its runs", danger: true, run: () => void remove(name, v.owner ?? "") },
   ];
+}
+
+/** Asks whether to stop a backfill, and stops it. */
+export async function stopBackfill(name: string): Promise<void> {
+  const answer = await confirm({ title: `Stop the backfill of ${name}?`, text: "Its times that have not started count as missed, so you can backfill them later. Runs that have started continue.", action: "Stop backfill" });
+  if (answer) await perform(() => call("ScheduleService/StopBackfill", { name }), (a) => `Stopped the backfill of ${name}; ${plural(a.times ?? 0, "run")} will not start`);
 }
 
 async function trigger(name: string): Promise<void> {
@@ -47,7 +55,7 @@ async function resume(name: string): Promise<void> {
 async function remove(name: string, owner: string): Promise<void> {
   const answer = await confirm({
     title: `Delete ${name}?`, action: "Delete schedule", danger: true,
-    text: `The schedule and the record of its times are removed for good. Its runs stay. ${owner ? `${owner} creates it again when it next applies its schedules` : "A program that puts it when it starts creates it again"}.`,
+    text: `The schedule and the record of its times are removed permanently. Its runs stay. ${owner ? `${owner} creates it again when it next applies its schedules` : "A program that puts it when it starts creates it again"}.`,
   });
   if (answer && await perform(() => call("ScheduleService/Delete", { name }), () => `Deleted ${name}`)) go("/recurring");
 }

@@ -18,14 +18,14 @@ import { FateBadge, When } from "./parts.tsx";
 export function FireRecord({ name, zone, backfill }: { name: string; zone: string | undefined; backfill: (past: PastSpan) => void }): JSX.Element {
   const only = param("fate");
   const fate = fateOf(only);
-  const wrong = only && !fate ? `"${only}" is not a fate of this list; choose one of the tabs` : undefined;
+  const wrong = only && !fate ? `"${only}" is not a status of this list; choose one of the tabs` : undefined;
   const list = useList<Fire>(wrong ? "" : `fires ${name} ${only}`, async (page, signal) => {
     const a = await call("ScheduleService/Runs", { ...page, name, fates: fate ? [fate] : [] }, signal);
     return { rows: a.fires ?? [], next: a.nextPageToken ?? "" };
   }, fireId, 2500);
   const columns: Column<Fire>[] = [
     { head: "Time", class: "bare", cell: (f) => <Times f={f} zone={zone} /> },
-    { head: "Fate", class: "bare", cell: (f) => <FateBadge fate={f.fate} /> },
+    { head: "Status", class: "bare", cell: (f) => <FateBadge fate={f.fate} /> },
     { head: "Outcome", class: "bare", cell: (f) => (f.state ? <StateBadge state={f.state} /> : null) },
     { head: "Late", class: "num", cell: (f) => lateness(f) || null },
     { head: "Run", cell: (f) => (f.workflowId ? <a class="mono" href={href(`/workflows/${f.workflowId}`)}>{shortId(f.workflowId)}</a> : null) },
@@ -34,8 +34,8 @@ export function FireRecord({ name, zone, backfill }: { name: string; zone: strin
   ];
   return (
     <section class="panel" aria-labelledby="record">
-      <header><h2 id="record">Record</h2><NewRowsButton list={list} word="time" /></header>
-      <Tabs name="fate" label="Times by fate" now={only} tabs={[{ value: "", label: "All" }, ...Object.keys(fates).map((f) => ({ value: f, label: <FateBadge fate={fateOf(f)} /> }))]} />
+      <header><h2 id="record">Runs</h2><NewRowsButton list={list} word="time" /></header>
+      <Tabs name="fate" label="Runs by status" now={only} tabs={[{ value: "", label: "All" }, ...Object.keys(fates).map((f) => ({ value: f, label: <FateBadge fate={fateOf(f)} /> }))]} />
       <Loading of={list.read} wrong={wrong}>
         {() => (list.rows.length === 0 && !list.next
           ? <p class="body muted">{only ? <>No time {fate === "FATE_FAILED" ? "failed to start" : `was ${only}`}. <a href={withQuery({ fate: null, page: null })}>Show all</a></> : "It has not run yet."}</p>

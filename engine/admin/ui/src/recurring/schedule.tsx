@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { isOperator, me } from "../access.ts";
 import { now, thisInstant } from "../clock.ts";
-import { ActionBar } from "../components/actions.tsx";
+import { ActionBar, More } from "../components/actions.tsx";
 import { JsonView } from "../components/json.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
 import { Ago, At } from "../components/time.tsx";
@@ -12,7 +12,7 @@ import type { NextTime, Schedule, ScheduleView } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { href, param } from "../router.ts";
 import { call } from "../rpc.ts";
-import { scheduleActions } from "./actions.ts";
+import { scheduleActions, stopBackfill } from "./actions.ts";
 import { Backfill, type PastSpan } from "./backfill.tsx";
 import { legible } from "./draft.ts";
 import { Paused, When, Words } from "./parts.tsx";
@@ -40,6 +40,7 @@ function ScheduleDetails({ name }: { name: string }): JSX.Element {
     <Loading of={read}>
       {(v) => {
         const s = v.schedule ?? {};
+        const actions = scheduleActions(v, () => setPast({ from: thisInstant() - DAY_MS }));
         return (
           <>
             <Crumbs name={name} />
@@ -48,12 +49,20 @@ function ScheduleDetails({ name }: { name: string }): JSX.Element {
               <Paused of={v} />
               <div class="aside row">
                 <a class="button" href={href("/recurring/history", { name })}>History</a>
-                {isOperator.value ? <a class="button" href={href("/recurring/edit", { name })}>Edit</a> : null}
-                <ActionBar actions={scheduleActions(v, () => setPast({ from: thisInstant() - DAY_MS }))} label={`Actions on ${name}`} />
+                <ActionBar actions={actions.filter((a) => !a.effect)} label={`Actions on ${name}`} />
+                {actions.length > 0 ? <More actions={actions.filter((a) => a.effect)} size="" /> : null}
               </div>
             </div>
             {v.pausedAt ? <Notice kind="warn">Paused <Ago at={v.pausedAt} />{v.pausedBy ? <> by <b>{v.pausedBy}</b></> : null}: nothing starts until it is resumed.{v.pauseNote ? <q class="below">{v.pauseNote}</q> : null}</Notice> : null}
             {v.blocked ? <Notice kind="warn"><b>Blocked:</b> {v.blocked}</Notice> : null}
+            {v.backfillLeft ? (
+              <Notice>
+                <div class="row">
+                  <span class="grow"><b>Backfill:</b> {plural(v.backfillLeft, "run")} left to start, from <When at={v.backfillNext} zone={s.zone} /> to <When at={v.backfillLast} zone={s.zone} />.</span>
+                  {isOperator.value ? <button type="button" class="small" onClick={() => void stopBackfill(name)}>Stop backfill</button> : null}
+                </div>
+              </Notice>
+            ) : null}
             <Warnings all={v.warnings} />
             <div class="columns side">
               <FireRecord name={name} zone={s.zone} backfill={setPast} />

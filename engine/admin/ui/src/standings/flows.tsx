@@ -61,7 +61,7 @@ const columns: Column<Job>[] = [
 ];
 
 const openActions: [Bulk, string][] = [["ACTION_POST", "Post a message"], ["ACTION_RUN_NOW", "Run now"], ["ACTION_RETRY_FROM", "Run again from here"], ["ACTION_CANCEL", "Cancel"]];
-const markActions: [Bulk, string][] = [["ACTION_RETRY", "Retry"], ["ACTION_DISMISS_MARK", "Mark as dealt with"]];
+const markActions: [Bulk, string][] = [["ACTION_RETRY", "Retry"], ["ACTION_DISMISS_MARK", "Resolve"]];
 
 /** The actions that would change one of the flows of a row, as the engine counts. */
 function useActions(row: StandingRow): Action[] {

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { faultsOfSubmission } from "../errtext.ts";
-import { argsFault, compact, draftOf, indented, submissionOf } from "./draft.ts";
+import { argsFault, compact, indented } from "../args.ts";
+import { draftOf, submissionOf } from "./draft.ts";
 
 test("arguments pass through the form unchanged", () => {
   for (const json of [`{"n":12345678901234567890,"cents":1.10,"a":[],"o":{},"l":[1,{"x":null}]}`, `"a, {b}: \\"c\\"  [d]\\\\"`, "7", ""]) {

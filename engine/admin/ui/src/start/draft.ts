@@ -1,4 +1,5 @@
 // What the form for a new job holds, and the submission that it makes.
+import { argsFault, compact, indented } from "../args.ts";
 import type { Faults } from "../errtext.ts";
 import type { Job, JobSpec, Submission } from "../gen/api.ts";
 
@@ -16,34 +17,6 @@ export interface Draft {
 }
 
 const FLOW = "flow:";
-
-/** JSON with a line for each value. Numbers keep their digits, which JSON.parse would not. */
-export function indented(json: string): string {
-  let depth = 0;
-  const line = (): string => "\n" + "  ".repeat(depth);
-  return json.replace(/"(?:[^"\\]|\\.)*"|\s+|\{\s*\}|\[\s*\]|[{}[\],:]/g, (t) => {
-    if (t === "{" || t === "[") depth++;
-    if (t === "}" || t === "]") depth--;
-    if (t === "{" || t === "[" || t === ",") return t + line();
-    if (t === "}" || t === "]") return line() + t;
-    return t === ":" ? ": " : t.trim();
-  });
-}
-
-/** The same without blanks between its parts. */
-export function compact(json: string): string {
-  return json.replace(/("(?:[^"\\]|\\.)*")|\s+/g, "$1");
-}
-
-/** What is wrong with arguments; undefined if they are JSON, or empty. */
-export function argsFault(text: string): string | undefined {
-  try {
-    JSON.parse(text.trim() || "null");
-    return undefined;
-  } catch (e) {
-    return `This is not JSON: ${e instanceof Error ? e.message : ""}`;
-  }
-}
 
 /** A job's own values, without its unique key: that would only join the old run. */
 export function draftOf(j: Job): Draft {

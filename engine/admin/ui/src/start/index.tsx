@@ -2,6 +2,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
+import { argsFault, compact, indented } from "../args.ts";
 import { thisInstant } from "../clock.ts";
 import { PlanNotes } from "../components/dialog.tsx";
 import { Field } from "../components/field.tsx";
@@ -18,7 +19,7 @@ import { go, href, param } from "../router.ts";
 import { call, explain } from "../rpc.ts";
 import { flowKindName } from "../standing.ts";
 import { uuidv7 } from "../uuid.ts";
-import { argsFault, compact, draftOf, indented, submissionOf, type Draft } from "./draft.ts";
+import { draftOf, submissionOf, type Draft } from "./draft.ts";
 
 export function Page(): JSX.Element {
   const retry = param("retry");

@@ -25,6 +25,11 @@ const MAX_LIVE_NODES = 2000;
 const ROWS_PER_STEP = 50;
 const IN_DOUBT = "in doubt";
 
+/** The label of a status. In a report about emails, "open" would read as an open rate. */
+function statusWord(status: string): string {
+  return status === "open" ? "pending" : status;
+}
+
 export function AccountView({ id, model }: { id: string; model: Model }): JSX.Element {
   const nodes = model.workflow?.nodes ?? 0;
   const isLive = model.running && nodes <= MAX_LIVE_NODES;
@@ -40,15 +45,15 @@ export function AccountView({ id, model }: { id: string; model: Model }): JSX.El
     <div class="wf-view wf-list wf-account">
       {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
       {!account ? (read.error ? null : <p class="loading" role="status">Loading…</p>)
-        : account.unreadable === "hidden" ? <Notice>The rows of this run are hidden from you. An operator can see its account.</Notice>
-        : account.unreadable ? <Notice><p>The rows of this run are encrypted, and the page has no key. For its account, run <code>heddle export {id} --codec-keys FILE</code>.</p></Notice>
+        : account.unreadable === "hidden" ? <Notice>The rows of this run are hidden from you. An operator can see its delivery report.</Notice>
+        : account.unreadable ? <Notice><p>The rows of this run are encrypted, and the page has no key. For its delivery report, run <code>heddle export {id} --codec-keys FILE</code>.</p></Notice>
         : (
           <>
             {!account.isWhole ? <p class="muted num" role="status">Counting: {Math.floor((100 * account.last) / Math.max(nodes, account.last, 1))}% of the run is read.</p>
               : nodes > MAX_LIVE_NODES ? <p class="row muted">A run of this size is counted only when you ask.<button type="button" class="small" disabled={read.loading} onClick={read.reload}>{read.loading ? "Counting…" : "Count again"}</button></p> : null}
             {account.series.map((name) => <Series key={name} name={name} isRow={account.isRowOfSeries} />)}
             {account.letters.length > 0 ? <Letters account={account} /> : null}
-            {account.unread.length > 0 && !account.isRowOfSeries ? <p class="muted">Not read yet, and so not counted: {account.unread.join(", ")}.</p> : null}
+            {account.unread.length > 0 && !account.isRowOfSeries ? <p class="muted">List not loaded yet, and so not counted: {account.unread.join(", ")}.</p> : null}
             {account.adding.length > 0 ? <p class="muted">Not all rows have been added yet: {[...new Set(account.adding)].join(", ")}.</p> : null}
             {account.letters.length > 0 || (account.unread.length > 0 && account.series.length === 0) ? <Rows id={id} account={account} details={details} />
               : account.isWhole && account.series.length === 0 ? <Notice>This run has no list of rows.</Notice> : null}
@@ -63,7 +68,7 @@ function Series({ name, isRow }: { name: string; isRow: boolean }): JSX.Element 
     <Notice>
       <p>
         This run {isRow ? "is one row" : "reads the list"} of the series <b>{name}</b>, in which <a href={href("/workflows", { tag: `series/${name}` })}>each row has its own run</a>.
-        To find a person, type their address or id into the box at the top. For the account of all rows, run <code>heddle export {name}</code>.
+        To find a person, type their address or id into the box at the top. For the delivery report of all rows, run <code>heddle export {name}</code>.
       </p>
     </Notice>
   );
@@ -77,18 +82,18 @@ function Letters({ account }: { account: Account }): JSX.Element {
   }, [account]);
   const figure = (letter: Letter, status: string, n = 0): JSX.Element => (n === 0
     ? <span class="muted">0</span>
-    : <a href={withQuery({ letter: letter.name, status, who: null })} aria-label={`${number(n)} ${status} in ${letter.name}`}>{number(n)}</a>);
+    : <a href={withQuery({ letter: letter.name, status, who: null })} aria-label={`${number(n)} ${statusWord(status)} in ${letter.name}`}>{number(n)}</a>);
   const missing = (letter: Letter): number => statuses.reduce((rest, status) => rest - letter.counts[status], letter.read);
   const isUsual = (status: Status): boolean => ["succeeded", "failed", "left out", "open"].includes(status);
   const columns: Column<Letter>[] = [
-    { head: "Letter", class: "bare whole wide", cell: (letter) => <b>{letter.name}</b> },
+    { head: "Email", class: "bare whole wide", cell: (letter) => <b>{letter.name}</b> },
     { head: "Rows read", class: "num", cell: (letter) => number(letter.read) },
     ...statuses.filter((status) => isUsual(status) || account.letters.some((letter) => letter.counts[status] > 0))
-      .map((status) => ({ head: capital(status), class: "num", cell: (letter: Letter) => figure(letter, status, letter.counts[status]) })),
+      .map((status) => ({ head: capital(statusWord(status)), class: "num", cell: (letter: Letter) => figure(letter, status, letter.counts[status]) })),
   ];
   if (account.isWhole && account.letters.some((letter) => missing(letter) !== 0)) columns.push({ head: "Not in the engine", class: "num", cell: (letter) => number(missing(letter)) });
   if (doubts.size > 0) columns.push({ head: "Of all these, in doubt", class: "num", cell: (letter) => figure(letter, IN_DOUBT, doubts.get(letter)) });
-  return <div class="panel"><Table label="Letters" columns={columns} rows={account.letters} id={(letter) => letter.name} /></div>;
+  return <div class="panel"><Table label="Emails" columns={columns} rows={account.letters} id={(letter) => letter.name} /></div>;
 }
 
 /** Whether a run remembers that somebody is left out. No row shows that before their next letter is read. Only operators may ask. */
@@ -108,7 +113,7 @@ function Rows({ id, account, details }: { id: string; account: Account; details:
     const place = new Map(account.letters.map((each, i) => [each, i]));
     return wanted.sort((a, b) => place.get(a.list.letter)! - place.get(b.list.letter)! || a.row.n - b.row.n);
   }, [found, account, letter, status]);
-  const chips = Object.entries({ letter, status }).filter(([, value]) => value !== "").map(([name, value]) => ({ name, value }));
+  const chips = Object.entries({ letter, status }).filter(([, value]) => value !== "").map(([name, value]) => (name === "letter" ? { name: "email", value } : { name, value: statusWord(value) }));
   const isLeftOut = useIsLeftOut(id, isPerson ? who : "");
   const ask = (): void => {
     setAsking(true);
@@ -118,7 +123,7 @@ function Rows({ id, account, details }: { id: string; account: Account; details:
     <>
       <div class="row">
         <NameFilter name="Find a person" label="Find an address, an id or a name" value={who} set={(text) => setQuery({ who: text, letter: null, status: null })} />
-        <Chips tokens={chips} remove={(chip) => setQuery({ [chip.name]: null })} />
+        <Chips tokens={chips} remove={(chip) => setQuery({ [chip.name === "email" ? "letter" : chip.name]: null })} />
         {isPerson && isOperator.value ? <button type="button" class="danger" disabled={!account.isWhole || isAsking} onClick={ask}>Leave this person out</button> : null}
         {isAsking && account.last > MAX_LIVE_NODES ? <span class="muted" role="status">Reading the run again…</span> : null}
       </div>
@@ -136,8 +141,8 @@ const icons: Partial<Record<Status, StateName>> = { "left out": "skipped", dismi
 
 const columns: Column<Line>[] = [
   { head: "Who", class: "bare whole", cell: (line) => <Who line={line} /> },
-  { head: "Letter", class: "long", cell: ({ list, job }) => (job ? <a href={withQuery({ sel: job.node })}>{list.letter.name}</a> : list.letter.name) },
-  { head: "Status", class: "bare nowrap", cell: ({ status, doubt }) => <><StateBadge state={icons[status] ?? (status as StateName)}>{status}</StateBadge>{doubt ? <> <span class="tag warn">{doubt}</span></> : null}</> },
+  { head: "Email", class: "long", cell: ({ list, job }) => (job ? <a href={withQuery({ sel: job.node })}>{list.letter.name}</a> : list.letter.name) },
+  { head: "Status", class: "bare nowrap", cell: ({ status, doubt }) => <><StateBadge state={icons[status] ?? (status as StateName)}>{statusWord(status)}</StateBadge>{doubt ? <> <span class="tag warn">{doubt}</span></> : null}</> },
   { head: "Why", class: "bare whole wide", cell: ({ status, note }) => <span class={status === "failed" ? "error-line mono" : "muted lines"} title={note}>{firstLine(note)}</span> },
 ];
 

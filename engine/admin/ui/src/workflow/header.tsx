@@ -2,9 +2,9 @@
 import type { JSX } from "preact";
 import { useRef } from "preact/hooks";
 import { workflowActions } from "../actions.ts";
+import { batchLabel } from "../batchrow.tsx";
 import { now } from "../clock.ts";
 import { ActionBar } from "../components/actions.tsx";
-import { firstLine } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
 import { Holds, TimeLeft, useForecast } from "../components/forecast.tsx";
 import { Notice } from "../components/notice.tsx";
@@ -13,18 +13,18 @@ import { Icon } from "../components/icon.tsx";
 import { token } from "../filter.ts";
 import { useCopy, useSubject } from "../frame.tsx";
 import { Ago, Took } from "../components/time.tsx";
-import { keyOfRun, number, perSecondText as paceText, plural } from "../format.ts";
-import type { Workflow } from "../gen/api.ts";
-import { jobLabel } from "../jobrow.tsx";
+import { keyOfRun, number, perSecondText as paceText, plural, scheduledTime } from "../format.ts";
+import type { Batch, Workflow } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { FailedWaiters, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
-import { isOperator } from "../access.ts";
+import { isTolerated } from "../outages.ts";
 import { call } from "../rpc.ts";
 import { href, withQuery } from "../router.ts";
 import { tally } from "../state.ts";
 import { countEnded } from "./status.ts";
-import { useWaits } from "../waits.ts";
 import { WorkflowState } from "../workflowrow.tsx";
+import { areResolved, CauseList, jobsQuery, toleranceText, useCauses, WaitingList, type Causes } from "./causes.tsx";
+import { cardOf } from "./choice.ts";
 import type { Model } from "./model.ts";
 import { RateMeter } from "./rate.ts";
 
@@ -35,12 +35,13 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   const t = tally(w?.jobs);
   const lone = model.scene?.graph.cards.length === 1 ? model.scene.graph.cards[0] : undefined;
   const name = w?.name || (lone?.size === 1 ? lone.label : "") || "workflow";
-  // The workflow is its root batch, which alone knows whether it is open.
-  const root = useLoad(model.running && isOperator.value && w?.name ? `root ${id}` : "", (s) => call("BatchService/Get", { workflowId: id, node: 0 }, s));
-  const open = model.running && (root.data?.batch?.batch?.open ?? false);
+  // The workflow is its root batch, which alone has its tolerance.
+  const root = useLoad(model.state === "failed" && w?.members?.failed && (w.nodes ?? 0) > 1 ? `root ${id} ${w.finishedAt}` : "", (s) => call("BatchService/Get", { workflowId: id, node: 0 }, s));
+  const open = model.running && (w?.open ?? false);
   const forecast = useForecast(id, 0, model.running && t.total > 1);
+  const causes = useCauses(id, model, {}, t.failed > 0);
   const waiters = useWaiters(id, Boolean(w?.finishedAt));
-  const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open }) : [];
+  const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, isResolved: areResolved(causes) }) : [];
   return (
     <header class="wf-head">
       <div class="wf-title">
@@ -48,6 +49,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
         <div class="row">
           <h1 class="clip" title={w?.unique}>{keyOfRun(w) || name}</h1>
           {w?.unique ? <span class="muted clip">{name}</span> : null}
+          {w?.fireTime ? <span class="num nowrap wf-when">{scheduledTime(w)}</span> : null}
           {w ? <WorkflowState of={w} /> : null}
           {w?.forced ? <span class="tag warn" title="The cancel has skipped the jobs that clean up, and the undo functions of flows">forced</span> : null}
           {open ? <span class="tag">open</span> : null}
@@ -55,6 +57,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
         <p class="wf-facts muted">
           <span class="row wf-id"><code class="clip" title={id}>{id}</code><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></span>
           {w?.tags?.map((tag) => <a key={tag} class="tag clip" href={href("/find", { q: token("tag", tag) })}>{tag}</a>)}
+          {w?.schedule ? <span>from <a href={href("/recurring/schedule", { name: w.schedule })}>the schedule {w.schedule}</a></span> : null}
           {w ? <span>submitted <Ago at={w.createdAt} /></span> : null}
           {w ? <span>{model.running ? "open for" : "took"} <Took from={w.createdAt} to={w.finishedAt} /></span> : null}
           {model.running ? <Speed id={id} workflow={w} /> : null}
@@ -63,47 +66,64 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
         </p>
       </div>
       <div class="wf-do"><ActionBar actions={actions} label={`Actions on ${name}`} /></div>
-      {model.state === "failed" ? <Cause id={id} endedAt={w?.finishedAt} /> : null}
+      <Failures model={model} root={model.state === "failed" ? root.data?.batch?.batch : undefined} causes={causes} />
+      <OutOfDate model={model} />
       <div class="wf-counts">
         <StackedBar counts={w?.jobs} class="thick" />
         <div class="row wf-legend">
           <span class="num"><b>{number(countEnded(t))}</b> <span class="muted">of {plural(t.total, "job")}</span></span>
-          <Legend counts={w?.jobs} link={(s) => withQuery({ view: "table", state: s, page: null, ticks: null })} />
+          <Legend counts={w?.jobs} link={(s) => withQuery(jobsQuery({}, { state: s }))} />
         </div>
       </div>
       {waiters ? <Fold name="waiters" class="wf-waiters" summary={waitersTitle(waiters)}><Waiters of={waiters} /></Fold> : null}
       {w ? <FailedWaiters of={w} /> : null}
-      <Holds of={forecast} few={1} lead="Held back by " />
-      {model.running && !w?.paused && t.running === 0 && t.available > 0 ? <Stalled id={id} /> : null}
+      {w?.paused ? null : <WaitingList id={id} of={forecast?.waiting} few={ROWS_SHOWN} />}
+      <Holds of={forecast} few={1} lead="Held back by " onlyNow />
     </header>
   );
 }
 
-/** The error at the cause of a workflow's failure, and the way to the job that had it. */
-function Cause({ id, endedAt }: { id: string; endedAt: string | undefined }): JSX.Element | null {
-  // Live data leave the error out.
-  const w = useLoad(`cause ${id} ${endedAt}`, (s) => call("WorkflowService/Get", { workflowId: id }, s)).data?.workflow;
-  const job = useLoad(w?.errorJob ?? "", (s) => call("JobService/Get", { id: w?.errorJob ?? "" }, s)).data?.job;
-  if (!w?.error) return null;
+/** The causes and the waiting jobs that the header has room for. */
+const ROWS_SHOWN = 3;
+
+/** The failures of a run by cause, under the verdict of its batches. Those of a run that has succeeded take one line. */
+function Failures({ model, root, causes }: { model: Model; root: Batch | undefined; causes: Causes }): JSX.Element | null {
+  const failed = Number(model.workflow?.jobs?.failed ?? 0);
+  const hasFailed = model.state === "failed";
+  const groups = causes?.groups ?? [];
+  if (!causes) return null;
+  if (!hasFailed && groups.every(isTolerated)) {
+    const tolerated = groups.length > 0 ? failed - Number(causes.resolved ?? 0) : 0;
+    return tolerated > 0 ? <Fold name="tolerated" class="fold wf-waiters" summary={plural(tolerated, "tolerated failure")}><CauseList of={causes} part={{}} few={ROWS_SHOWN} /></Fold> : null;
+  }
+  const batches = [...(root ? [root] : []), ...(model.workflow?.batches ?? [])];
+  const judged = batches.filter((b) => (b.toleranceCount || b.tolerancePercent || b.failedFast) && Number(b.members?.failed ?? 0) > 0 && b.state !== "STATE_SUCCEEDED");
   return (
-    <Notice kind="error">
+    <Notice kind={hasFailed ? "error" : "warn"}>
       <p>
-        <b>The workflow failed{job ? " at " : ""}</b>{job ? <a href={withQuery({ sel: job.node })}>{jobLabel(job)}</a> : null}.
-        {isOperator.value ? " When the cause is fixed, a retry goes on from there." : ""}
+        <b>{hasFailed ? "The workflow failed." : `${plural(failed, "job")} failed${model.running ? " so far" : ""}.`}</b>
+        {judged.slice(0, ROWS_SHOWN).map((b) => (
+          <> {b.node ? <a href={withQuery({ sel: b.node, fold: null })}>{batchLabel(b)}</a> : "The run"}: {toleranceText(b)}{b.stopped ? `, ${number(b.stopped)} stopped` : ""}{b.failedProducers ? ", and its producer did not succeed" : ""}.</>
+        ))}
       </p>
-      <pre class="code wrap error-text" tabIndex={0} aria-label="Error at the cause">{firstLine(w.error)}</pre>
+      <CauseList of={causes} part={{}} few={ROWS_SHOWN} />
     </Notice>
   );
 }
 
-/** Says why none of a workflow's due jobs is running, if that will not pass by itself. */
-function Stalled({ id }: { id: string }): JSX.Element | null {
-  const availableJobs = useLoad(`due ${id}`, (s) => call("JobService/List", { filter: { workflowId: id, states: ["STATE_AVAILABLE"] }, pageSize: 100 }, s), 5000);
-  const jobs = availableJobs.data?.jobs ?? [];
-  const waits = useWaits(jobs);
-  const reasons = [...new Set(jobs.map(waits))].filter((r) => r !== "");
-  if (reasons.length === 0) return null;
-  return <Notice kind="warn">No job is running: {reasons.slice(0, 3).join("; ")}{reasons.length > 3 ? `; and ${reasons.length - 3} more reasons` : ""}.</Notice>;
+/** Names the continuations whose input was repeated after they ran. A rerun is only offered, since they may have sent emails. */
+function OutOfDate({ model }: { model: Model }): JSX.Element | null {
+  const nodes = model.workflow?.outOfDate ?? [];
+  if (nodes.length === 0) return null;
+  const labelOf = (node: number): string => (model.scene && cardOf(model.scene.graph, { node })?.label) || `node ${node}`;
+  return (
+    <Notice kind="warn">
+      <p>
+        <b>Out of date:</b> {nodes.slice(0, ROWS_SHOWN).map((node, i) => <>{i > 0 ? ", " : ""}<a href={withQuery({ sel: node, fold: null })}>{labelOf(node)}</a></>)}
+        {nodes.length > ROWS_SHOWN ? ", and others" : ""}. The input was repeated afterwards. If repeating is safe, select it and choose Rerun from here.
+      </p>
+    </Notice>
+  );
 }
 
 /** Jobs ended per second, as long as that is to be seen. */

@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Failure, Notice } from "../components/notice.tsx";
 import { StateIcon } from "../components/state.tsx";
-import { clock, dateTime, day, duration, millis, number, plural } from "../format.ts";
+import { clock, dateTime, day, duration, millis, number, plural, short } from "../format.ts";
 import { useSubject } from "../frame.tsx";
 import { useLoad } from "../load.ts";
 import { href } from "../router.ts";
@@ -11,7 +11,7 @@ import { call, RpcError } from "../rpc.ts";
 import { ended, stateName, wordOf, type StateName } from "../state.ts";
 import { MAX_CARDS } from "./model.ts";
 import { withoutShared } from "./names.ts";
-import { cellsOf, cellsOfCalls, changeOf, rowsOfRuns, stateOfCell, durationOfCell, summaryOfRun, type Cell, type Change } from "./runs.ts";
+import { cellsOf, cellsOfCalls, changeOf, rowsOfRuns, stateOfCell, durationOfCell, summaryOfRun, type Cell, type Change, type Result } from "./runs.ts";
 
 const MAX_RUNS = 20;
 /** With more rows than this, those that have changed are also named above the grid. */
@@ -67,7 +67,8 @@ export function History({ of, current }: { of: Source; current?: string }): JSX.
 async function listRuns(of: Source, signal: AbortSignal): Promise<Run[]> {
   if ("name" in of) {
     const { workflows = [] } = await call("WorkflowService/List", { name: of.name, pageSize: MAX_RUNS, wholeFlows: true }, signal);
-    return workflows.map((w) => ({ id: w.id ?? "", at: millis(w.createdAt) ?? 0, state: stateName(w.state), version: `${w.state} ${w.finishedAt}` }));
+    return workflows.map((w) => ({ id: w.id ?? "", at: millis(w.fireTime ?? w.createdAt) ?? 0, state: stateName(w.state), version: `${w.state} ${w.finishedAt}` }))
+      .sort((a, b) => b.at - a.at); // a backfill starts its runs late
   }
   const { fires = [] } = await call("ScheduleService/Runs", { name: of.schedule, fates: ["FATE_STARTED"], pageSize: MAX_RUNS }, signal);
   return fires.filter((f) => f.workflowId && f.state).map((f) => ({ id: f.workflowId!, at: millis(f.at) ?? 0, state: stateName(f.state), version: f.state! }));
@@ -104,18 +105,18 @@ async function readRuns(of: Source, known: Map<string, Run>, signal: AbortSignal
 async function readRun(run: Run, signal: AbortSignal): Promise<Run> {
   const began = performance.now();
   const request = { workflowId: run.id, maxCards: MAX_CARDS };
-  const [graph, timeline] = await Promise.all([call("WorkflowService/Graph", request, signal), call("WorkflowService/Timeline", { ...request, buckets: 10 }, signal)]);
+  const [graph, timeline] = await Promise.all([call("WorkflowService/Graph", request, signal), call("WorkflowService/Timeline", { ...request, buckets: 10, withRunTimes: true }, signal)]);
   const isFlow = graph.cards?.length === 1 && graph.cards[0]!.node === 1 && graph.cards[0]!.kind?.startsWith("flow:");
   const calls = isFlow ? (await call("FlowService/Get", { id: `${run.id}/1`, maxCalls: MAX_CARDS, maxMessages: 1 }, signal)).calls : undefined;
-  const cells = cellsOf(graph, timeline);
+  const cells = cellsOf(graph, timeline, run.state);
   const rereadAt = ended(run.state) ? Infinity : began + REREAD_DELAY_FACTOR * (performance.now() - began);
   return { ...run, ...summaryOfRun(run.state, cells, timeline), cells: calls ? cellsOfCalls(calls) : cells, rereadAt };
 }
 
 /** What the grid shows of a card, or of a whole run, in one run. */
-interface Mark {
-  state: StateName | undefined;
-  took: number | undefined;
+interface Mark extends Result {
+  /** How many failures its batch has tolerated. */
+  tolerated?: number;
   /** The same in words. */
   text: string;
   sel?: string | null;
@@ -126,8 +127,20 @@ function markOf(cell: Cell | undefined, run: Run): Mark {
   const { counts } = cell.status;
   const state = stateOfCell(cell);
   const took = durationOfCell(cell);
-  const outcome = counts.total > 1 && counts.failed > 0 ? `${number(counts.failed)} of ${number(counts.total)} failed` : wordOf(state);
-  return { state, took, text: took === undefined ? outcome : `${outcome}, ${duration(took)}`, sel: cell.sel };
+  const [retries, tolerated] = [cell.retries ?? 0, state === "succeeded" ? counts.failed : 0];
+  const outcome = tolerated > 0 ? `succeeded with ${plural(tolerated, "tolerated failure")}`
+    : counts.total > 1 && counts.failed > 0 ? `${number(counts.failed)} of ${number(counts.total)} failed` : wordOf(state);
+  return { state, took, retries, tolerated, includesRetries: retries > 0 && cell.runTime === undefined, text: textOf(outcome, took, retries), sel: cell.sel };
+}
+
+/** The mark of a whole run. Its time is that from its submission to its end. */
+function markOfRun({ state, took, cells = [] }: Run): Mark {
+  const retries = cells.reduce((sum, cell) => sum + (cell.retries ?? 0), 0);
+  return { state, took, includesRetries: retries > 0, text: textOf(wordOf(state), took, retries) };
+}
+
+function textOf(outcome: string, took: number | undefined, retries: number): string {
+  return [outcome, took !== undefined && duration(took), retries > 0 && `after ${plural(retries, "failed attempt")}`].filter(Boolean).join(", ");
 }
 
 const moves: Record<string, [rows: number, columns: number]> = { ArrowUp: [-1, 0], ArrowDown: [1, 0], ArrowLeft: [0, -1], ArrowRight: [0, 1], Home: [0, -MAX_RUNS], End: [0, MAX_RUNS] };
@@ -136,9 +149,8 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
   const rows = useMemo(() => {
     const cards = rowsOfRuns(runs.map((run) => run.cells ?? []));
     const labels = withoutShared(cards.map((row) => row.name));
-    const whole = runs.map((run): Mark => ({ state: run.state, took: run.took, text: run.took === undefined ? wordOf(run.state) : `${run.state}, ${duration(run.took)}` }));
     return [
-      { name: "Whole run", label: "Whole run", marks: whole },
+      { name: "Whole run", label: "Whole run", marks: runs.map(markOfRun) },
       ...cards.map((row, i) => ({ name: row.name, label: labels[i]!, marks: row.cells.map((cell, at) => markOf(cell, runs[at]!)) })),
     ];
   }, [runs]);
@@ -167,7 +179,7 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
           {changed.length > 5 ? <span class="muted">and {number(changed.length - 5)} more</span> : null}
         </p>
       ) : null}
-      <p class="muted num wf-pointed">{pointed || `The last ${plural(runs.length, "run")}. A higher bar took longer.`}</p>
+      <p class="muted num wf-pointed">{pointed || `The last ${plural(runs.length, "run")}. A higher bar ran longer. ↻ marks retries, and a number counts tolerated failures.`}</p>
       <div class="wf-history" ref={box} aria-busy={loading} onKeyDown={onKey} onPointerLeave={() => setPointed("")}>
         <table aria-label="Cards by run. Use the arrow keys to move between them.">
           <thead>
@@ -179,7 +191,7 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
                   <span class="num">{clock(run.at).slice(0, 5)}</span>
                 </th>
               ))}
-              <th scope="col" class="last">Last took</th>
+              <th scope="col" class="last">Last duration</th>
             </tr>
           </thead>
           <tbody>
@@ -199,6 +211,7 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
                         >
                           {mark.took === undefined ? null : <i style={{ height: `${Math.max(8, (100 * mark.took) / longest)}%` }} />}
                           {mark.state && (mark.state !== "succeeded" || mark.took === undefined) ? <StateIcon state={mark.state} /> : null}
+                          {mark.retries || mark.tolerated ? <span class="wf-sign num" aria-hidden="true">{mark.tolerated ? short(mark.tolerated) : ""}{mark.retries ? "↻" : ""}</span> : null}
                         </a>
                       </td>
                     );
@@ -219,5 +232,6 @@ function Verdict({ change, runs }: { change: Change | undefined; runs: readonly 
   const { at } = runs[change.since]!;
   const since = `since ${day(at).slice(5)} ${clock(at).slice(0, 5)}`;
   if (change.what === "slower") return <small class="slower">{change.factor.toFixed(1)}× slower {since}</small>;
-  return <small class="fails">{change.always ? "has not succeeded in these runs" : `fails ${since}`}</small>;
+  if (change.what === "retried") return <small class="slower">needs retries {since}</small>;
+  return <small class="fails">{change.always ? "has not succeeded in these runs" : `failing ${since}`}</small>;
 }

@@ -11,12 +11,12 @@ import { GraphView } from "./graphview.tsx";
 import { Header } from "./header.tsx";
 import { History, ScheduleHistory } from "./history.tsx";
 import { Inspector } from "./inspector.tsx";
+import { JobsView } from "./jobs.tsx";
 import { useModel } from "./model.ts";
-import { NodesView } from "./nodes.tsx";
 import { hasAccount } from "./records.ts";
 import { TimelineView } from "./timeline.tsx";
 
-const views = [["", "Graph"], ["account", "Account"], ["timeline", "Timeline"], ["table", "Table"], ["events", "Events"], ["history", "History"]] as const;
+const views = [["", "Graph"], ["table", "Jobs"], ["account", "Delivery report"], ["timeline", "Timeline"], ["events", "Events"], ["history", "History"]] as const;
 
 /** The workflow with an id, or else the history of a schedule. */
 export function Page({ subpath }: { subpath?: string | undefined }): JSX.Element {
@@ -43,7 +43,7 @@ function WorkflowPage({ id }: { id: string }): JSX.Element {
     <div class={chosen() ? "wf-body with-inspector" : "wf-body"}>
       {view === "timeline" ? <TimelineView id={id} model={model} />
         : view === "account" ? <AccountView id={id} model={model} />
-        : view === "table" ? <NodesView id={id} model={model} />
+        : view === "table" ? <JobsView id={id} model={model} />
         : view === "events" ? <EventsView id={id} model={model} />
         : view === "history" ? name ? <History of={{ name }} current={id} /> : null
         : <GraphView id={id} model={model} />}

@@ -1,19 +1,19 @@
 import type { JSX } from "preact";
 import { batchActions } from "../actions.ts";
-import { BatchTags, batchLabel, blockersTitle, pausedBatch } from "../batchrow.tsx";
+import { BatchTags, batchLabel, pausedBatch } from "../batchrow.tsx";
 import { ActionBar } from "../components/actions.tsx";
-import { firstLine } from "../components/failure.tsx";
 import { Holds, TimeLeft, useForecast } from "../components/forecast.tsx";
-import { Icon } from "../components/icon.tsx";
 import { Failure } from "../components/notice.tsx";
 import { Legend, StackedBar, StateBadge, StateIcon } from "../components/state.tsx";
 import { At, Took } from "../components/time.tsx";
-import { nodeLabel, number, perSecondText } from "../format.ts";
+import { number, perSecondText, plural } from "../format.ts";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
-import { href, withQuery } from "../router.ts";
+import { param, withQuery } from "../router.ts";
 import { stateName, tally } from "../state.ts";
 import { ProgressAndLog } from "../told.tsx";
+import { areResolved, CauseList, jobsQuery, toleranceText, useCauses, WaitingList } from "./causes.tsx";
+import { FirstJobs } from "./jobs.tsx";
 import { RelativeList, Isolate, NodeLink, InspectorSection } from "./inspect_parts.tsx";
 import { countEnded } from "./status.ts";
 import { shownBatch, type Model } from "./model.ts";
@@ -23,46 +23,41 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
   const data = read.data;
   const b = data?.batch?.batch && shownBatch(model, data.batch.batch);
   const forecast = useForecast(id, node, b?.state === "STATE_RUNNING");
+  const part = { batch: node };
+  const causes = useCauses(id, model, part, Number(b?.members?.failed ?? 0) > 0 || Number(model.workflow?.jobs?.failed ?? 0) > 0);
   if (!data || !b) return read.error ? <Failure error={read.error} retry={read.reload} /> : <p class="loading" role="status">Loading…</p>;
   const state = stateName(b.state);
   const t = tally(b.members);
   const label = batchLabel(b);
   const held = (b.hold ?? false) && state === "failed" && (data.after ?? []).some((r) => !r.fired && !r.died);
-  const blockers = data.blockers ?? [];
   return (
     <>
       <div class="wf-what">
         <h2>{b.name || label}</h2>
-        <p class="row"><StateBadge state={b.state} paused={pausedBatch(data.batch)} /><BatchTags b={b} />{held ? <span class="tag warn">held</span> : null}</p>
+        <p class="row"><StateBadge state={b.state} paused={pausedBatch(data.batch)} /><BatchTags b={b} />{held ? <span class="tag warn">held</span> : null}{model.workflow?.outOfDate?.includes(node) ? <span class="tag">out of date</span> : null}</p>
         {b.path && b.path !== b.name ? <p class="wf-inside muted">{b.path}</p> : null}
       </div>
       <div class="row">
-        <ActionBar small label={`Actions on ${label}`} actions={batchActions({ workflowId: id, node, label, state, failed: t.failed, cancelled: t.cancelled, open: b.open ?? false, held })} />
+        <ActionBar small label={`Actions on ${label}`} actions={batchActions({ workflowId: id, node, label, state, failed: t.failed, cancelled: t.cancelled, open: b.open ?? false, held, isResolved: areResolved(causes) })} />
         <Isolate node={node} />
-        <a class="button small" href={href(`/batches/${id}/${node}`)}>Batch page<Icon name="out" /></a>
       </div>
       <InspectorSection title="Members" count={`${number(countEnded(t))} of ${number(t.total)}`}>
         <StackedBar counts={b.members} />
-        <Legend counts={b.members} link={(s) => withQuery({ view: "table", state: s, batch: model.lists.has(node) ? null : b.path || node, page: null })} />
+        <Legend counts={b.members} link={(s) => withQuery(jobsQuery(part, { state: s }))} />
         <p class="row muted">{data.rate ? <span class="num">{perSecondText(data.rate)} per second</span> : null}<TimeLeft of={forecast} /></p>
       </InspectorSection>
+      {forecast?.waiting?.length ? <InspectorSection title="Why jobs are waiting"><WaitingList id={id} of={forecast.waiting} few={5} /></InspectorSection> : null}
       {forecast?.holds?.length ? <InspectorSection title="Holding it up"><Holds of={forecast} few={5} /></InspectorSection> : null}
       <ProgressAndLog workflowId={id} node={node} running={state === "running"} />
-      {blockers.length > 0 ? (
-        <InspectorSection title={blockersTitle(blockers)}>
-          <ul class="wf-nodes">
-            {blockers.map((j) => (
-              <li key={j.node}>
-                <StateIcon state={j.state} />
-                <NodeLink node={j.node ?? 0}>{nodeLabel(j)}</NodeLink>
-                {j.error ? <span class="clip muted mono wf-err" title={j.error}>{firstLine(j.error)}</span> : null}
-              </li>
-            ))}
-          </ul>
-        </InspectorSection>
-      ) : null}
+      {causes?.groups?.length || areResolved(causes) ? <InspectorSection title="Failures"><CauseList of={causes} part={part} few={5} /></InspectorSection> : null}
+      {param("view") === "table" ? null : <InspectorSection title="Jobs"><FirstJobs id={id} model={model} part={part} /></InspectorSection>}
       <dl class="facts">
-        <dt>Tolerates</dt><dd>{b.toleranceCount ? `${number(b.toleranceCount)} failures` : b.tolerancePercent ? `${b.tolerancePercent} % failures` : "no failures"}</dd>
+        <dt>Tolerates</dt><dd>{b.toleranceCount ? `${number(b.toleranceCount)} failures` : b.tolerancePercent ? `${b.tolerancePercent} % failures` : "no failures"}{t.failed > 0 && (b.toleranceCount || b.tolerancePercent) ? `: ${toleranceText(b)}` : ""}</dd>
+        {b.producers ? <><dt>Filled by</dt><dd>{plural(b.producers, "producer")}{b.failedProducers ? `; ${number(b.failedProducers)} did not succeed, which the tolerance does not cover` : ""}</dd></> : null}
+        {b.incoming ? <><dt>Being added</dt><dd>{plural(b.incoming, "more job")}</dd></> : null}
+        {b.concurrency ? <><dt>Concurrency</dt><dd>{number(b.concurrency)} at a time{b.waitingForPlace ? `; ${number(b.waitingForPlace)} waiting for a place` : ""}</dd></> : null}
+        {b.failFast ? <><dt>Fails fast</dt><dd>{b.stopped ? `has stopped ${plural(b.stopped, "member")}; they continue when the failures are retried` : "stops its members once the failures exceed the tolerance"}</dd></> : null}
+        {b.replaced ? <><dt>Replaced</dt><dd>{plural(b.replaced, "member")}, which no longer count</dd></> : null}
         {b.open ? <><dt>Open</dt><dd>does not end until it is sealed</dd></> : null}
         {b.hold ? <><dt>Holds</dt><dd>if it fails, nodes that would be skipped wait for a decision</dd></> : null}
         {b.startedAt ? <><dt>Started</dt><dd><At at={b.startedAt} /></dd><dt>{b.finishedAt ? "Took" : "Running for"}</dt><dd><Took from={b.startedAt} to={b.finishedAt} /></dd></> : null}
@@ -77,7 +72,7 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
         </InspectorSection>
       ) : null}
       <RelativeList title="Comes after" list={data.before} total={data.beforeTotal ?? 0} />
-      <RelativeList title="Continues with" list={data.after} total={data.afterTotal ?? 0} />
+      <RelativeList title="Continues with" parent={b.state} list={data.after} total={data.afterTotal ?? 0} />
     </>
   );
 }

@@ -11,7 +11,7 @@ import { Failure } from "../components/notice.tsx";
 import { Sentence } from "../components/time.tsx";
 import { token } from "../filter.ts";
 import { duration, keyOfRun, kindLabel, millis, nodeLabel } from "../format.ts";
-import type { Job } from "../gen/api.ts";
+import type { Job, Relative } from "../gen/api.ts";
 import { isFlow, jobHref, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { TargetFact } from "../otherruns.tsx";
@@ -34,9 +34,10 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   const explanation = useLoad(isWaiting ? `explain ${name} ${state}` : "", (s) => call("JobService/Explain", { id: name }, s), 4000);
   const label = !job ? "" : card && card.node === 0 ? nodeLabel(job) : jobLabel(job);
   const isHeld = state === "failed" && (relatives.data?.after ?? []).some((r) => !r.fired && !r.died);
+  const isInFlow = Boolean(model.workflow?.flow) || (relatives.data?.around ?? []).some((b) => b.flow);
   const actions = useOffered(
-    state ? jobActions({ workflowId: id, node, label: keyedLabel(label, keyOfRun(model.workflow)), state, held: isHeld, kind: job.kind, trouble: job }) : [],
-    isFlow(job?.kind) || model.workflow?.flow || (relatives.data?.around ?? []).some((b) => b.flow),
+    state ? jobActions({ workflowId: id, node, label: keyedLabel(label, keyOfRun(model.workflow)), state, held: isHeld, kind: job.kind, trouble: job, inGraph: !isInFlow }) : [],
+    isFlow(job?.kind) || isInFlow,
   );
   if (read.error?.code === "not_found" && !job) return <InspectBatch id={id} node={node} model={model} />;
   if (!job || !state) return read.error ? <Failure error={read.error} retry={read.reload} /> : <p class="loading" role="status">Loading…</p>;
@@ -51,7 +52,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
         <EnclosingBatches around={relatives.data?.around} />
         <Dismissal job={job} />
       </div>
-      {shownError ? <ErrorText text={shownError} /> : null}
+      {state === "skipped" && !job.leftOut && !job.replaced ? <WhySkipped reason={shownError} parents={relatives.data?.before} /> : shownError ? <ErrorText text={shownError} /> : null}
       <div class="row wf-acts">
         {relatives.data || relatives.error ? ( // one that came later would move the others
           <>
@@ -82,9 +83,23 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
       <InspectorSection title="What happened"><JobHistory job={shownError ? { ...job, error: "" } : job} /></InspectorSection>
       <ProgressAndLog workflowId={id} node={node} running={state === "running"} job={job} />
       <RelativeList title="Comes after" list={relatives.data?.before} total={relatives.data?.beforeTotal ?? 0} />
-      <RelativeList title="Continues with" list={relatives.data?.after} total={relatives.data?.afterTotal ?? 0} />
+      <RelativeList title="Continues with" parent={job.state} list={relatives.data?.after} total={relatives.data?.afterTotal ?? 0} />
       {me.value?.payloadsHidden ? <p class="muted">You are not allowed to see arguments and results.</p> : <Payloads job={job} over={ended(state)} />}
     </>
+  );
+}
+
+/** Says why a job was skipped: it has skipped itself for a reason, a parent has ended otherwise than it needs, or its batch was skipped. */
+function WhySkipped({ reason, parents }: { reason: string | undefined; parents: Relative[] | undefined }): JSX.Element {
+  const parent = parents?.find((r) => r.died);
+  return (
+    <InspectorSection title="Why it was skipped">
+      <p>
+        {reason || (parent
+          ? <><NodeLink node={parent.node ?? 0}>{nodeLabel(parent)}</NodeLink> ended as {stateName(parent.state)}, so the condition of this job was not met.</>
+          : "It has skipped itself, or a batch around it was skipped.")}
+      </p>
+    </InspectorSection>
   );
 }
 

@@ -1,9 +1,9 @@
 // Pieces that the inspector is made of.
 import type { ComponentChildren, JSX } from "preact";
-import { conditionText } from "../components/relatives.tsx";
+import { conditionText, DeadEdgeTag } from "../components/relatives.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { kindLabel, number } from "../format.ts";
-import type { BatchName, Relative } from "../gen/api.ts";
+import type { BatchName, Relative, State } from "../gen/api.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { isInternal } from "./records.ts";
 
@@ -21,8 +21,8 @@ export function NodeLink({ node, children }: { node: number; children: Component
   return <a class="clip" href={withQuery({ fold: null, sel: node })}>{children}</a>;
 }
 
-/** Lists the nodes that come directly before or after a node. */
-export function RelativeList({ title, list: all = [], total: ofAll }: { title: string; list: Relative[] | undefined; total: number }): JSX.Element | null {
+/** Lists the nodes that come directly before or after a node. If they come after it, parent is its state. */
+export function RelativeList({ title, list: all = [], total: ofAll, parent }: { title: string; parent?: State | undefined; list: Relative[] | undefined; total: number }): JSX.Element | null {
   const list = all.filter((r) => !isInternal(r));
   const total = ofAll - (all.length - list.length);
   if (list.length === 0) return null;
@@ -34,7 +34,7 @@ export function RelativeList({ title, list: all = [], total: ofAll }: { title: s
             <StateIcon state={r.state} />
             <NodeLink node={r.node ?? 0}>{r.name || kindLabel(r.kind) || `batch ${r.node}`}</NodeLink>
             {conditionText(r.on) ? <span class="tag">{conditionText(r.on)}</span> : null}
-            {r.died ? <span class="tag" title="This edge can no longer fire">died</span> : null}
+            {r.died ? <DeadEdgeTag parent={parent ?? r.state} /> : null}
           </li>
         ))}
       </ul>

@@ -27,7 +27,7 @@ export function Inspector({ id, model }: { id: string; model: Model }): JSX.Elem
       {sel.node !== undefined && !model.scene && !model.workflow ? <p class="loading" role="status">Loading…</p>
         : sel.node !== undefined
         ? isBatch ? <InspectBatch key={key} id={id} node={sel.node} model={model} /> : <InspectJob key={key} id={id} node={sel.node} model={model} card={card} />
-        : card && model.scene ? <InspectCard key={key} id={id} card={card} scene={model.scene} />
+        : card && model.scene ? <InspectCard key={key} id={id} card={card} model={model} scene={model.scene} />
         : model.scene ? <p class="muted">This card is no longer in the graph.</p> : null}
     </aside>
   );

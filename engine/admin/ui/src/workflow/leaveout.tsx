@@ -32,7 +32,7 @@ export async function leaveOut(workflowId: string, details: JobCache, typed: str
           {sent.length > 0 ? <li>Already sent: {listMailNames(sent)}.</li> : null}
           {[...found.problems, ...found.warnings].map((text) => <li key={text} class="warn-text">{text}</li>)}
         </ul>
-        <p>Invoices and receipts are stopped like any other letter, and you cannot take it back. Other runs know nothing of it, so also add the address to your <code>except</code> file.</p>
+        <p>Invoices and receipts are stopped like any other email, and you cannot revert this. Other runs know nothing of it, so also add the address to your <code>except</code> file.</p>
       </div>
     ),
     action: "Leave out",

@@ -16,6 +16,19 @@ test("a failure shows while other jobs wait, unless its batch decides", () => {
   assert.equal(stateOfCell({ ...cell("load"), status: { state: "running", counts, own: "running" } }), "running");
 });
 
+test("tolerated failures are no failure, unless no job has succeeded", () => {
+  const withCounts = (failed: number, isInSuccess: boolean): Cell => {
+    return { ...cell("send"), isInSuccess, status: { state: "failed", counts: tally({ total: "50", failed: String(failed), succeeded: String(50 - failed) }), own: undefined } };
+  };
+  assert.deepEqual([withCounts(1, true), withCounts(25, false), withCounts(50, true)].map(stateOfCell), ["succeeded", "failed", "failed"]);
+});
+
+test("retries are reported as such, and never as a slowdown", () => {
+  const [clean, retried] = [{ state: "succeeded", took: 200 }, { state: "succeeded", took: 2_000_000, retries: 1, includesRetries: true }] as const;
+  assert.deepEqual(changeOf([clean, clean, clean, retried, retried]), { what: "retried", since: 3 });
+  assert.equal(changeOf([clean, clean, clean, retried]), undefined);
+});
+
 test("only a run that has ended has taken a time", () => {
   const timeline = { from: "2026-03-01T00:00:00Z", to: "2026-03-01T00:00:05Z" };
   const busy: Cell = { ...cell("load"), status: { state: "running", counts: tally(undefined), own: undefined } };

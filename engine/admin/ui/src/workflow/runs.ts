@@ -1,5 +1,5 @@
 // The same cards in several runs: the rows of the history, and what has changed in each.
-import { isLockKind, millis } from "../format.ts";
+import { durationMillis, isLockKind, millis } from "../format.ts";
 import type { FlowCall, GraphResponse, TimelineResponse } from "../gen/api.ts";
 import { ended, stateName, tally, type StateName } from "../state.ts";
 import { choiceOf, writeChoice } from "./choice.ts";
@@ -17,19 +17,32 @@ export interface Cell {
   /** From the first start of its jobs to their last end. Undefined: they have not run, or have not ended. */
   from: number | undefined;
   to: number | undefined;
+  /** For how long its jobs were running. Undefined: only from and to are known, as for a flow. */
+  runTime?: number | undefined;
+  /** How many of its attempts have failed and were repeated. */
+  retries?: number;
+  /** A batch around it, or the run, has succeeded. */
+  isInSuccess?: boolean;
   /** What selects it on the page of its run. */
   sel: string | null;
 }
 
-export function cellsOf(answer: GraphResponse, timeline: TimelineResponse): Cell[] {
+export function cellsOf(answer: GraphResponse, timeline: TimelineResponse, run: StateName): Cell[] {
   const g = hideRecords(graphOf(answer), answer);
   const times = new Map((timeline.rows ?? []).map((row) => [row.group ?? 0, row]));
   const nameOf = (n: number): string => (g.cards[n]!.box < 0 ? "" : `${nameOf(g.cards[n]!.box)} / `) + g.cards[n]!.label;
+  const isInSuccess = (n: number): boolean => {
+    const { box } = g.cards[n]!;
+    return box < 0 ? run === "succeeded" : answer.cards?.[box]?.state === "STATE_SUCCEEDED" || isInSuccess(box);
+  };
   return cardsInRowOrder(g).filter(({ group }) => !g.cards[group]!.isBox).map(({ group }) => ({
     name: nameOf(group),
     status: cardStatusOf(g.cards[group]!, answer.cards?.[group]?.counts, answer.cards?.[group]?.state),
     from: millis(times.get(group)?.firstStart),
     to: millis(times.get(group)?.lastEnd),
+    runTime: durationMillis(times.get(group)?.runTime),
+    retries: times.get(group)?.failedAttempts ?? 0,
+    isInSuccess: isInSuccess(group),
     sel: writeChoice(choiceOf(g.cards[group]!)),
   }));
 }
@@ -46,9 +59,13 @@ export function cellsOfCalls(calls: readonly FlowCall[]): Cell[] {
   }));
 }
 
-/** The state of a cell in the history. A failure counts at once, even while other jobs of the cell are open. */
-export function stateOfCell({ status }: Cell): StateName {
-  return !status.own && status.counts.failed > 0 ? "failed" : status.state;
+/**
+ * The state of a cell in the history. A failure counts at once, even while other jobs of the cell are open. It does not count
+ * if its batch has tolerated it, unless no job of the cell has succeeded.
+ */
+export function stateOfCell({ status, isInSuccess }: Cell): StateName {
+  if (status.own || status.counts.failed === 0) return status.state;
+  return isInSuccess && status.counts.succeeded > 0 ? "succeeded" : "failed";
 }
 
 /** The state and the duration of a whole run. An open one has no duration yet, and is waiting while none of its jobs is running. */
@@ -59,7 +76,7 @@ export function summaryOfRun(state: StateName, cells: readonly Cell[], timeline:
 }
 
 export function durationOfCell(cell: Cell | undefined): number | undefined {
-  return cell?.from === undefined || cell.to === undefined || !ended(cell.status.state) ? undefined : cell.to - cell.from;
+  return cell?.from === undefined || cell.to === undefined || !ended(cell.status.state) ? undefined : cell.runTime ?? cell.to - cell.from;
 }
 
 export interface Row {
@@ -100,6 +117,9 @@ function mergeCells(cells: readonly Cell[]): Cell | undefined {
     status: combinedStatusOf(cells.map((cell) => cell.status)),
     from: starts.length > 0 ? Math.min(...starts) : undefined,
     to: ends.length > 0 ? Math.max(...ends) : undefined,
+    runTime: cells.some((cell) => cell.runTime !== undefined) ? cells.reduce((sum, cell) => sum + (cell.runTime ?? 0), 0) : undefined,
+    retries: cells.reduce((sum, cell) => sum + (cell.retries ?? 0), 0),
+    isInSuccess: cells.every((cell) => cell.isInSuccess),
   };
 }
 
@@ -107,15 +127,25 @@ function mergeCells(cells: readonly Cell[]): Cell | undefined {
 const SLOWER_FACTOR = 1.5;
 const NOTICEABLE_MS = 250;
 
-export type Change = { what: "fails"; since: number; always: boolean } | { what: "slower"; since: number; factor: number };
+/** What is known of a card, or of a whole run, in one run. */
+export interface Result {
+  state: StateName | undefined;
+  took: number | undefined;
+  /** How many attempts have failed and were repeated. */
+  retries?: number;
+  /** took includes the time until a retry, so it says nothing about speed. */
+  includesRetries?: boolean;
+}
 
-/** From which run on a card fails or takes longer, up to the last one in which it ran. */
-export function changeOf(runs: readonly { state: StateName | undefined; took: number | undefined }[]): Change | undefined {
+export type Change = { what: "fails"; since: number; always: boolean } | { what: "slower"; since: number; factor: number } | { what: "retried"; since: number };
+
+/** From which run on a card fails, takes longer or needs retries, up to the last one in which it ran. */
+export function changeOf(runs: readonly Result[]): Change | undefined {
   const ran = [...runs.keys()].filter((i) => runs[i]!.state === "succeeded" || runs[i]!.state === "failed");
   const good = ran.filter((i) => runs[i]!.state === "succeeded");
   const failing = ran.filter((i) => i > (good.at(-1) ?? -1));
   if (failing.length > 0) return { what: "fails", since: failing[0]!, always: good.length === 0 };
-  const timed = good.filter((i) => runs[i]!.took !== undefined);
+  const timed = good.filter((i) => runs[i]!.took !== undefined && !runs[i]!.includesRetries);
   const times = timed.map((i) => runs[i]!.took!);
   // One slow run is no change, and fewer than three say too little about what is usual.
   for (let split = 3; split <= times.length - 2; split++) {
@@ -123,7 +153,9 @@ export function changeOf(runs: readonly { state: StateName | undefined; took: nu
     const later = times.slice(split);
     if (Math.min(...later) >= Math.max(SLOWER_FACTOR * usual, usual + NOTICEABLE_MS)) return { what: "slower", since: timed[split]!, factor: median(later) / Math.max(1, usual) };
   }
-  return undefined;
+  const lastClean = good.findLast((i) => !runs[i]!.retries) ?? -1;
+  const retried = good.filter((i) => i > lastClean);
+  return retried.length >= 2 ? { what: "retried", since: retried[0]! } : undefined;
 }
 
 function median(values: readonly number[]): number {

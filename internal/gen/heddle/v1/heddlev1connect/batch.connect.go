@@ -39,6 +39,8 @@ const (
 	BatchServiceGetProcedure = "/heddle.v1.BatchService/Get"
 	// BatchServiceForecastProcedure is the fully-qualified name of the BatchService's Forecast RPC.
 	BatchServiceForecastProcedure = "/heddle.v1.BatchService/Forecast"
+	// BatchServiceFailuresProcedure is the fully-qualified name of the BatchService's Failures RPC.
+	BatchServiceFailuresProcedure = "/heddle.v1.BatchService/Failures"
 )
 
 // BatchServiceClient is a client for the heddle.v1.BatchService service.
@@ -52,6 +54,8 @@ type BatchServiceClient interface {
 	// Forecast says when a batch or a workflow will end, and which resources hold its jobs back. It assumes
 	// that all open jobs run, and that no further attempt fails.
 	Forecast(context.Context, *connect.Request[v1.BatchServiceForecastRequest]) (*connect.Response[v1.BatchServiceForecastResponse], error)
+	// Groups the failed jobs of a batch, a workflow or a card by kind and error.
+	Failures(context.Context, *connect.Request[v1.BatchServiceFailuresRequest]) (*connect.Response[v1.BatchServiceFailuresResponse], error)
 }
 
 // NewBatchServiceClient constructs a client for the heddle.v1.BatchService service. By default, it
@@ -86,6 +90,13 @@ func NewBatchServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		failures: connect.NewClient[v1.BatchServiceFailuresRequest, v1.BatchServiceFailuresResponse](
+			httpClient,
+			baseURL+BatchServiceFailuresProcedure,
+			connect.WithSchema(batchServiceMethods.ByName("Failures")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -94,6 +105,7 @@ type batchServiceClient struct {
 	list     *connect.Client[v1.BatchServiceListRequest, v1.BatchServiceListResponse]
 	get      *connect.Client[v1.BatchServiceGetRequest, v1.BatchServiceGetResponse]
 	forecast *connect.Client[v1.BatchServiceForecastRequest, v1.BatchServiceForecastResponse]
+	failures *connect.Client[v1.BatchServiceFailuresRequest, v1.BatchServiceFailuresResponse]
 }
 
 // List calls heddle.v1.BatchService.List.
@@ -111,6 +123,11 @@ func (c *batchServiceClient) Forecast(ctx context.Context, req *connect.Request[
 	return c.forecast.CallUnary(ctx, req)
 }
 
+// Failures calls heddle.v1.BatchService.Failures.
+func (c *batchServiceClient) Failures(ctx context.Context, req *connect.Request[v1.BatchServiceFailuresRequest]) (*connect.Response[v1.BatchServiceFailuresResponse], error) {
+	return c.failures.CallUnary(ctx, req)
+}
+
 // BatchServiceHandler is an implementation of the heddle.v1.BatchService service.
 type BatchServiceHandler interface {
 	// List returns batches page by page, newest workflow first. The counts
@@ -122,6 +139,8 @@ type BatchServiceHandler interface {
 	// Forecast says when a batch or a workflow will end, and which resources hold its jobs back. It assumes
 	// that all open jobs run, and that no further attempt fails.
 	Forecast(context.Context, *connect.Request[v1.BatchServiceForecastRequest]) (*connect.Response[v1.BatchServiceForecastResponse], error)
+	// Groups the failed jobs of a batch, a workflow or a card by kind and error.
+	Failures(context.Context, *connect.Request[v1.BatchServiceFailuresRequest]) (*connect.Response[v1.BatchServiceFailuresResponse], error)
 }
 
 // NewBatchServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -152,6 +171,13 @@ func NewBatchServiceHandler(svc BatchServiceHandler, opts ...connect.HandlerOpti
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	batchServiceFailuresHandler := connect.NewUnaryHandler(
+		BatchServiceFailuresProcedure,
+		svc.Failures,
+		connect.WithSchema(batchServiceMethods.ByName("Failures")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/heddle.v1.BatchService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case BatchServiceListProcedure:
@@ -160,6 +186,8 @@ func NewBatchServiceHandler(svc BatchServiceHandler, opts ...connect.HandlerOpti
 			batchServiceGetHandler.ServeHTTP(w, r)
 		case BatchServiceForecastProcedure:
 			batchServiceForecastHandler.ServeHTTP(w, r)
+		case BatchServiceFailuresProcedure:
+			batchServiceFailuresHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -179,4 +207,8 @@ func (UnimplementedBatchServiceHandler) Get(context.Context, *connect.Request[v1
 
 func (UnimplementedBatchServiceHandler) Forecast(context.Context, *connect.Request[v1.BatchServiceForecastRequest]) (*connect.Response[v1.BatchServiceForecastResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.BatchService.Forecast is not implemented"))
+}
+
+func (UnimplementedBatchServiceHandler) Failures(context.Context, *connect.Request[v1.BatchServiceFailuresRequest]) (*connect.Response[v1.BatchServiceFailuresResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.BatchService.Failures is not implemented"))
 }

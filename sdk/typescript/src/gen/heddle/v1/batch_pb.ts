@@ -8,7 +8,9 @@ import type { Duration, Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_duration, file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import type { Job, State } from "./common_pb.js";
 import { file_heddle_v1_common } from "./common_pb.js";
-import type { Relative } from "./queue_pb.js";
+import type { FailureGroup } from "./live_pb.js";
+import { file_heddle_v1_live } from "./live_pb.js";
+import type { Reason, Relative } from "./queue_pb.js";
 import { file_heddle_v1_queue } from "./queue_pb.js";
 import type { Batch } from "./workflow_pb.js";
 import { file_heddle_v1_workflow } from "./workflow_pb.js";
@@ -18,7 +20,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file heddle/v1/batch.proto.
  */
 export const file_heddle_v1_batch: GenFile = /*@__PURE__*/
-  fileDesc("ChVoZWRkbGUvdjEvYmF0Y2gucHJvdG8SCWhlZGRsZS52MSKaAQoHQmF0Y2hPZhITCgt3b3JrZmxvd19pZBgBIAEoCRIQCgh3b3JrZmxvdxgCIAEoCRIuCgpjcmVhdGVkX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIfCgViYXRjaBgEIAEoCzIQLmhlZGRsZS52MS5CYXRjaBIXCg93b3JrZmxvd19wYXVzZWQYBSABKAgihQEKF0JhdGNoU2VydmljZUxpc3RSZXF1ZXN0EiAKBnN0YXRlcxgBIAMoDjIQLmhlZGRsZS52MS5TdGF0ZRIMCgRuYW1lGAIgASgJEhMKC3dvcmtmbG93X2lkGAMgASgJEhEKCXBhZ2Vfc2l6ZRgEIAEoBRISCgpwYWdlX3Rva2VuGAUgASgJIo4BChhCYXRjaFNlcnZpY2VMaXN0UmVzcG9uc2USIwoHYmF0Y2hlcxgBIAMoCzISLmhlZGRsZS52MS5CYXRjaE9mEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRI0ChBzZWFyY2hlZF9iYWNrX3RvGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCI7ChZCYXRjaFNlcnZpY2VHZXRSZXF1ZXN0EhMKC3dvcmtmbG93X2lkGAEgASgJEgwKBG5vZGUYAiABKAUiqwIKF0JhdGNoU2VydmljZUdldFJlc3BvbnNlEiEKBWJhdGNoGAEgASgLMhIuaGVkZGxlLnYxLkJhdGNoT2YSDAoEcmF0ZRgCIAEoARInCgRsZWZ0GAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiAKBm5lc3RlZBgEIAMoCzIQLmhlZGRsZS52MS5CYXRjaBIjCgZiZWZvcmUYBSADKAsyEy5oZWRkbGUudjEuUmVsYXRpdmUSIgoFYWZ0ZXIYBiADKAsyEy5oZWRkbGUudjEuUmVsYXRpdmUSFAoMYmVmb3JlX3RvdGFsGAggASgFEhMKC2FmdGVyX3RvdGFsGAkgASgFEiAKCGJsb2NrZXJzGAcgAygLMg4uaGVkZGxlLnYxLkpvYiJAChtCYXRjaFNlcnZpY2VGb3JlY2FzdFJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEbm9kZRgCIAEoBSK3AQocQmF0Y2hTZXJ2aWNlRm9yZWNhc3RSZXNwb25zZRIoCgVsZWFzdBgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhInCgRtb3N0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg8KB3Vua25vd24YAyABKAkSHgoFaG9sZHMYBCADKAsyDy5oZWRkbGUudjEuSG9sZBITCgtob2xkc190b3RhbBgFIAEoBSKrAQoESG9sZBIQCghyZXNvdXJjZRgBIAEoCRIMCgRqb2JzGAIgASgDEgsKA2R1ZRgDIAEoAxIoCgVsZWFzdBgEIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIMCgR0ZXh0GAUgASgJEgwKBGZ1bGwYBiABKAgSMAoMY2xvc2VkX3VudGlsGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcDKZAgoMQmF0Y2hTZXJ2aWNlElQKBExpc3QSIi5oZWRkbGUudjEuQmF0Y2hTZXJ2aWNlTGlzdFJlcXVlc3QaIy5oZWRkbGUudjEuQmF0Y2hTZXJ2aWNlTGlzdFJlc3BvbnNlIgOQAgESUQoDR2V0EiEuaGVkZGxlLnYxLkJhdGNoU2VydmljZUdldFJlcXVlc3QaIi5oZWRkbGUudjEuQmF0Y2hTZXJ2aWNlR2V0UmVzcG9uc2UiA5ACARJgCghGb3JlY2FzdBImLmhlZGRsZS52MS5CYXRjaFNlcnZpY2VGb3JlY2FzdFJlcXVlc3QaJy5oZWRkbGUudjEuQmF0Y2hTZXJ2aWNlRm9yZWNhc3RSZXNwb25zZSIDkAIBQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_queue, file_heddle_v1_workflow]);
+  fileDesc("ChVoZWRkbGUvdjEvYmF0Y2gucHJvdG8SCWhlZGRsZS52MSKaAQoHQmF0Y2hPZhITCgt3b3JrZmxvd19pZBgBIAEoCRIQCgh3b3JrZmxvdxgCIAEoCRIuCgpjcmVhdGVkX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIfCgViYXRjaBgEIAEoCzIQLmhlZGRsZS52MS5CYXRjaBIXCg93b3JrZmxvd19wYXVzZWQYBSABKAgihQEKF0JhdGNoU2VydmljZUxpc3RSZXF1ZXN0EiAKBnN0YXRlcxgBIAMoDjIQLmhlZGRsZS52MS5TdGF0ZRIMCgRuYW1lGAIgASgJEhMKC3dvcmtmbG93X2lkGAMgASgJEhEKCXBhZ2Vfc2l6ZRgEIAEoBRISCgpwYWdlX3Rva2VuGAUgASgJIo4BChhCYXRjaFNlcnZpY2VMaXN0UmVzcG9uc2USIwoHYmF0Y2hlcxgBIAMoCzISLmhlZGRsZS52MS5CYXRjaE9mEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRI0ChBzZWFyY2hlZF9iYWNrX3RvGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCI7ChZCYXRjaFNlcnZpY2VHZXRSZXF1ZXN0EhMKC3dvcmtmbG93X2lkGAEgASgJEgwKBG5vZGUYAiABKAUiqwIKF0JhdGNoU2VydmljZUdldFJlc3BvbnNlEiEKBWJhdGNoGAEgASgLMhIuaGVkZGxlLnYxLkJhdGNoT2YSDAoEcmF0ZRgCIAEoARInCgRsZWZ0GAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiAKBm5lc3RlZBgEIAMoCzIQLmhlZGRsZS52MS5CYXRjaBIjCgZiZWZvcmUYBSADKAsyEy5oZWRkbGUudjEuUmVsYXRpdmUSIgoFYWZ0ZXIYBiADKAsyEy5oZWRkbGUudjEuUmVsYXRpdmUSFAoMYmVmb3JlX3RvdGFsGAggASgFEhMKC2FmdGVyX3RvdGFsGAkgASgFEiAKCGJsb2NrZXJzGAcgAygLMg4uaGVkZGxlLnYxLkpvYiJAChtCYXRjaFNlcnZpY2VGb3JlY2FzdFJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEbm9kZRgCIAEoBSLgAQocQmF0Y2hTZXJ2aWNlRm9yZWNhc3RSZXNwb25zZRIoCgVsZWFzdBgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhInCgRtb3N0GAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg8KB3Vua25vd24YAyABKAkSHgoFaG9sZHMYBCADKAsyDy5oZWRkbGUudjEuSG9sZBITCgtob2xkc190b3RhbBgFIAEoBRInCgd3YWl0aW5nGAYgAygLMhYuaGVkZGxlLnYxLldhaXRpbmdKb2JzIqsBCgRIb2xkEhAKCHJlc291cmNlGAEgASgJEgwKBGpvYnMYAiABKAMSCwoDZHVlGAMgASgDEigKBWxlYXN0GAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEgwKBHRleHQYBSABKAkSDAoEZnVsbBgGIAEoCBIwCgxjbG9zZWRfdW50aWwYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInwKC1dhaXRpbmdKb2JzEgwKBGtpbmQYASABKAkSDAoEam9icxgCIAEoAxIMCgRub2RlGAMgASgFEh8KBXN0YXRlGAQgASgOMhAuaGVkZGxlLnYxLlN0YXRlEiIKB3JlYXNvbnMYBSADKAsyES5oZWRkbGUudjEuUmVhc29uIlwKG0JhdGNoU2VydmljZUZhaWx1cmVzUmVxdWVzdBITCgt3b3JrZmxvd19pZBgBIAEoCRIMCgRub2RlGAIgASgFEhEKBGNhcmQYAyABKAVIAIgBAUIHCgVfY2FyZCJvChxCYXRjaFNlcnZpY2VGYWlsdXJlc1Jlc3BvbnNlEicKBmdyb3VwcxgBIAMoCzIXLmhlZGRsZS52MS5GYWlsdXJlR3JvdXASFAoMZ3JvdXBzX3RvdGFsGAIgASgFEhAKCHJlc29sdmVkGAMgASgDMvsCCgxCYXRjaFNlcnZpY2USVAoETGlzdBIiLmhlZGRsZS52MS5CYXRjaFNlcnZpY2VMaXN0UmVxdWVzdBojLmhlZGRsZS52MS5CYXRjaFNlcnZpY2VMaXN0UmVzcG9uc2UiA5ACARJRCgNHZXQSIS5oZWRkbGUudjEuQmF0Y2hTZXJ2aWNlR2V0UmVxdWVzdBoiLmhlZGRsZS52MS5CYXRjaFNlcnZpY2VHZXRSZXNwb25zZSIDkAIBEmAKCEZvcmVjYXN0EiYuaGVkZGxlLnYxLkJhdGNoU2VydmljZUZvcmVjYXN0UmVxdWVzdBonLmhlZGRsZS52MS5CYXRjaFNlcnZpY2VGb3JlY2FzdFJlc3BvbnNlIgOQAgESYAoIRmFpbHVyZXMSJi5oZWRkbGUudjEuQmF0Y2hTZXJ2aWNlRmFpbHVyZXNSZXF1ZXN0GicuaGVkZGxlLnYxLkJhdGNoU2VydmljZUZhaWx1cmVzUmVzcG9uc2UiA5ACAUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_live, file_heddle_v1_queue, file_heddle_v1_workflow]);
 
 /**
  * @generated from message heddle.v1.BatchOf
@@ -280,6 +282,13 @@ export type BatchServiceForecastResponse = Message<"heddle.v1.BatchServiceForeca
    * @generated from field: int32 holds_total = 5;
    */
   holdsTotal: number;
+
+  /**
+   * Why jobs are not running; at most 5. Those that wait for a person come first, and then the largest groups.
+   *
+   * @generated from field: repeated heddle.v1.WaitingJobs waiting = 6;
+   */
+  waiting: WaitingJobs[];
 };
 
 /**
@@ -347,6 +356,110 @@ export const HoldSchema: GenMessage<Hold> = /*@__PURE__*/
   messageDesc(file_heddle_v1_batch, 7);
 
 /**
+ * WaitingJobs are jobs of one queue and kind that do not wait for other jobs, and are not running.
+ *
+ * @generated from message heddle.v1.WaitingJobs
+ */
+export type WaitingJobs = Message<"heddle.v1.WaitingJobs"> & {
+  /**
+   * @generated from field: string kind = 1;
+   */
+  kind: string;
+
+  /**
+   * @generated from field: int64 jobs = 2;
+   */
+  jobs: bigint;
+
+  /**
+   * One of them, with its state and what JobService.Explain says about it.
+   *
+   * @generated from field: int32 node = 3;
+   */
+  node: number;
+
+  /**
+   * @generated from field: heddle.v1.State state = 4;
+   */
+  state: State;
+
+  /**
+   * @generated from field: repeated heddle.v1.Reason reasons = 5;
+   */
+  reasons: Reason[];
+};
+
+/**
+ * Describes the message heddle.v1.WaitingJobs.
+ * Use `create(WaitingJobsSchema)` to create a new message.
+ */
+export const WaitingJobsSchema: GenMessage<WaitingJobs> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_batch, 8);
+
+/**
+ * @generated from message heddle.v1.BatchServiceFailuresRequest
+ */
+export type BatchServiceFailuresRequest = Message<"heddle.v1.BatchServiceFailuresRequest"> & {
+  /**
+   * @generated from field: string workflow_id = 1;
+   */
+  workflowId: string;
+
+  /**
+   * The batch; 0 is the workflow. Its inner batches are included, and the calls of its flows are not.
+   *
+   * @generated from field: int32 node = 2;
+   */
+  node: number;
+
+  /**
+   * As in JobFilter.
+   *
+   * @generated from field: optional int32 card = 3;
+   */
+  card?: number | undefined;
+};
+
+/**
+ * Describes the message heddle.v1.BatchServiceFailuresRequest.
+ * Use `create(BatchServiceFailuresRequestSchema)` to create a new message.
+ */
+export const BatchServiceFailuresRequestSchema: GenMessage<BatchServiceFailuresRequest> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_batch, 9);
+
+/**
+ * @generated from message heddle.v1.BatchServiceFailuresResponse
+ */
+export type BatchServiceFailuresResponse = Message<"heddle.v1.BatchServiceFailuresResponse"> & {
+  /**
+   * The causes of the first 10,000 failed jobs, without the resolved ones; at most 50. The cause with the most failures
+   * that were not tolerated comes first.
+   *
+   * @generated from field: repeated heddle.v1.FailureGroup groups = 1;
+   */
+  groups: FailureGroup[];
+
+  /**
+   * @generated from field: int32 groups_total = 2;
+   */
+  groupsTotal: number;
+
+  /**
+   * How many of those jobs a person has resolved.
+   *
+   * @generated from field: int64 resolved = 3;
+   */
+  resolved: bigint;
+};
+
+/**
+ * Describes the message heddle.v1.BatchServiceFailuresResponse.
+ * Use `create(BatchServiceFailuresResponseSchema)` to create a new message.
+ */
+export const BatchServiceFailuresResponseSchema: GenMessage<BatchServiceFailuresResponse> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_batch, 10);
+
+/**
  * BatchService shows the batches of all workflows, except their root batches.
  *
  * @generated from service heddle.v1.BatchService
@@ -383,6 +496,16 @@ export const BatchService: GenService<{
     methodKind: "unary";
     input: typeof BatchServiceForecastRequestSchema;
     output: typeof BatchServiceForecastResponseSchema;
+  },
+  /**
+   * Groups the failed jobs of a batch, a workflow or a card by kind and error.
+   *
+   * @generated from rpc heddle.v1.BatchService.Failures
+   */
+  failures: {
+    methodKind: "unary";
+    input: typeof BatchServiceFailuresRequestSchema;
+    output: typeof BatchServiceFailuresResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_heddle_v1_batch, 0);

@@ -1,0 +1,177 @@
+// The list of the jobs of a run, a batch or a card: as a view of the page, and shortened for the inspector.
+import type { JSX } from "preact";
+import { isOperator, me } from "../access.ts";
+import { distinctFields, searchTextOf } from "../args.ts";
+import { BulkBar, tickableRowsOf, tickedOf } from "../components/bulk.tsx";
+import { NameFilter } from "../components/namefilter.tsx";
+import { Failure, Loading } from "../components/notice.tsx";
+import { NewRowsButton, Pager } from "../components/pager.tsx";
+import { Chips } from "../components/search.tsx";
+import { StateIcon } from "../components/state.tsx";
+import { Table, type Column } from "../components/table.tsx";
+import { Took } from "../components/time.tsx";
+import { Export } from "../export.tsx";
+import { statesOf, type Token } from "../filter.ts";
+import { kindLabel, nodeLabel, unescaped } from "../format.ts";
+import type { Job, JobFilter, JobOrder } from "../gen/api.ts";
+import { ErrorOrWorker, hasRunTime, JobName, JobState, JobSummary, JobTime, shownArgs, triesText } from "../jobrow.tsx";
+import { useLoad } from "../load.ts";
+import { useList, type PageOf } from "../page.ts";
+import { param, setQuery, withQuery } from "../router.ts";
+import { call } from "../rpc.ts";
+import { choiceWord, stateOf, states, tally } from "../state.ts";
+import { useTicks } from "../ticks.ts";
+import { useWaits } from "../waits.ts";
+import { CauseList, jobsQuery, rescanMs, useCauses, type Part } from "./causes.tsx";
+import { cardOf, chosen } from "./choice.ts";
+import type { Model } from "./model.ts";
+import { chosenStates, toggleState } from "./opened.tsx";
+
+/** The causes above the list, and the jobs in the inspector. */
+const [CAUSES_SHOWN, JOBS_IN_INSPECTOR] = [10, 8];
+
+/** What a change of the filter resets. */
+const firstPage = { page: null, ticks: null };
+
+function filterOfPart(id: string, { batch, card }: Part): JobFilter {
+  return { workflowId: id, ...(batch ? { within: batch } : {}), ...(card === undefined ? {} : { card }) };
+}
+
+async function readJobs(filter: JobFilter, order: JobOrder, page: { pageSize: number; pageToken?: string }, signal: AbortSignal): Promise<PageOf<Job>> {
+  const answer = await call("JobService/List", { ...page, filter, order, hideInternals: true }, signal);
+  return { rows: answer.jobs ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
+}
+
+/** For each job, those of its arguments that tell it from the other jobs of its kind. */
+function distinctArgs(jobs: readonly Job[]): Map<Job, string> {
+  const texts = new Map<Job, string>();
+  for (const kind of new Set(jobs.map((j) => j.kind))) {
+    const similar = jobs.filter((j) => j.kind === kind);
+    distinctFields(similar.map(shownArgs)).forEach((text, i) => texts.set(similar[i]!, text));
+  }
+  return texts;
+}
+
+/** The part that the address names, or what is wrong with it. It is undefined until the batches of the run are known. */
+function partInAddress(model: Model): Part | string | undefined {
+  const [batch, card] = [param("batch"), param("card")];
+  const isNumber = (text: string): boolean => /^\d{1,9}$/.test(text);
+  if (card && !isNumber(card)) return `"${card}" is not the number of a node.`;
+  const node = model.workflow?.batches?.find((b) => b.path === batch)?.node ?? (isNumber(batch) ? Number(batch) : undefined);
+  if (batch && node === undefined) return model.workflow && `This run has no batch "${batch}".`;
+  return { batch: batch ? node : undefined, card: card ? Number(card) : undefined };
+}
+
+export function JobsView({ id, model }: { id: string; model: Model }): JSX.Element {
+  const [args, kind, like, isBySlowest] = [param("args"), param("kind"), param("like"), param("order") === "slowest"];
+  const asked = statesOf(param("state"));
+  const found = partInAddress(model);
+  const part = typeof found === "object" ? found : undefined;
+  const wrong = asked.wrong ?? (typeof found === "string" ? found : undefined);
+  // The list of a cause has the jobs that the cause has counted, so it omits the resolved ones.
+  const filter: JobFilter | undefined = wrong || !part ? undefined
+    : { ...filterOfPart(id, part), states: asked.states, ...(args ? { args: searchTextOf(args) } : {}), ...(kind ? { kind } : {}), ...(like ? { errorGroup: like, resolved: false } : {}) };
+  const order = isBySlowest ? "JOB_ORDER_SLOWEST_FIRST" : "JOB_ORDER_FAILED_FIRST";
+  const list = useList<Job>(filter ? `jobs ${JSON.stringify(filter)} ${order}` : "", (page, signal) => readJobs(filter!, order, page, signal), (j) => j.id ?? "", rescanMs(model), "all");
+  const jobs = list.rows.map((r) => r.row);
+  const waits = useWaits(jobs);
+  const ticks = useTicks();
+  const tickable = tickableRowsOf(list, (j) => j.id ?? "");
+  const shown = chosenStates();
+  const counts = tally(model.workflow?.jobs);
+  const batches = model.workflow?.batches ?? [];
+  // The header has the first causes of the whole run.
+  const showsCauses = part !== undefined && !like && !args && (shown.size === 0 ? Boolean(part.batch || part.card) : shown.has("failed"));
+  const causes = useCauses(id, model, part ?? {}, showsCauses && counts.failed > 0);
+  const cardLabel = part?.card === undefined ? "" : (model.scene && cardOf(model.scene.graph, { card: part.card })?.label) || String(part.card);
+  const chips: Token[] = [{ name: "card", value: cardLabel }, { name: "kind", value: kind }, { name: "like", value: like }].filter((chip) => chip.value);
+  return (
+    <div class="wf-view wf-list">
+      <div class="row">
+        {me.value?.payloadsHidden ? null : <NameFilter name="Find jobs" label="Find in the arguments: an address, or customer: 33" value={args} set={(text) => setQuery({ args: text, ...firstPage })} />}
+        <Chips tokens={chips} remove={(chip) => setQuery({ [chip.name]: null, ...firstPage })} />
+        <span class="grow" />
+        {batches.length > 0 ? (
+          <label class="row muted">Batch
+            <select value={batches.find((b) => b.node === part?.batch)?.node ?? ""} onChange={(e) => setQuery({ batch: e.currentTarget.value, card: null, ...firstPage })}>
+              <option value="">all</option>
+              {batches.map((b) => <option key={b.node} value={b.node}>{b.path}</option>)}
+            </select>
+          </label>
+        ) : null}
+        <span class="segments" role="group" aria-label="Order">
+          <a href={withQuery({ order: null, page: null })} aria-current={isBySlowest ? undefined : "true"}>Failures first</a>
+          <a href={withQuery({ order: "slowest", page: null })} aria-current={isBySlowest ? "true" : undefined}>Slowest first</a>
+        </span>
+        {filter ? <Export name={model.workflow?.name || "jobs"} from={{ jobs: filter }} /> : null}
+      </div>
+      <div class="row">
+        <div class="wf-states" role="group" aria-label="Show only">
+          {states.filter((s) => counts[s] > 0 || shown.has(s)).map((s) => (
+            <button key={s} type="button" class={shown.has(s) ? "small on" : "small"} aria-pressed={shown.has(s)} onClick={() => toggleState(s)}><StateIcon state={s} />{choiceWord(s)}</button>
+          ))}
+          {shown.size > 0 ? <button type="button" class="small quiet" onClick={() => setQuery({ state: null, ...firstPage }, { replace: true })}>All states</button> : null}
+        </div>
+        <NewRowsButton list={list} word="job" />
+      </div>
+      {causes?.groups?.length ? <div class="panel"><div class="body"><CauseList of={causes} part={part ?? {}} few={CAUSES_SHOWN} /></div></div> : null}
+      <Loading of={list.read} wrong={wrong}>
+        {() => (
+          <div class="panel">
+            {jobs.length === 0 ? <p class="empty muted">{list.next ? "No job matches so far." : "No job matches."}</p> : (
+              <Table<Job>
+                label="Jobs" columns={columnsOf(model, args ? new Map() : distinctArgs(jobs), waits)} rows={list.rows} id={(j) => j.id ?? ""}
+                link={(j) => withQuery({ fold: null, sel: j.node })} now={(j) => j.node === chosen()?.node} choice={isOperator.value ? tickedOf<Job>(ticks, tickable) : undefined}
+              />
+            )}
+            <Pager list={list} words={["First", "Previous", "Next"]} />
+          </div>
+        )}
+      </Loading>
+      <BulkBar ticks={ticks} list={tickable} filter={filter} states={[...shown]} />
+    </div>
+  );
+}
+
+function columnsOf(model: Model, args: ReadonlyMap<Job, string>, waits: (j: Job) => string): Column<Job>[] {
+  const paths = new Map((model.workflow?.batches ?? []).map((b) => [b.node, b.path]));
+  const name = (j: Job): JSX.Element => (j.name ? <><b>{j.name}</b>{j.name === j.kind ? null : <span class="muted"> {kindLabel(j.kind)}</span>}</> : <JobName job={j} />);
+  return [
+    {
+      head: "Job", class: "bare whole",
+      cell: (j) => <><span class="muted num wf-number">{j.node}</span> {name(j)}{paths.has(j.batch) ? <span class="muted"> in {paths.get(j.batch)}</span> : null}<JobSummary job={j} args={args.get(j)} /></>,
+    },
+    { head: "State", class: "bare", cell: (j) => <JobState job={j} inRow /> },
+    { head: "Attempt", class: "num wf-apart", cell: triesText },
+    { head: "Duration", class: "bare nowrap", cell: (j) => (hasRunTime(j) ? <Took from={j.startedAt} to={j.finishedAt} /> : <JobTime job={j} />) },
+    { head: "Details", class: "bare whole wide", cell: (j) => <ErrorOrWorker job={j} waits={waits} /> },
+  ];
+}
+
+/** The first jobs of a part in the chosen states, with links to the whole list. */
+export function FirstJobs({ id, model, part }: { id: string; model: Model; part: Part }): JSX.Element {
+  const filter = { ...filterOfPart(id, part), states: [...chosenStates()].flatMap((s) => stateOf(s) ?? []) };
+  const read = useLoad(`first jobs ${JSON.stringify(filter)} ${model.running}`, (signal) => readJobs(filter, "JOB_ORDER_FAILED_FIRST", { pageSize: JOBS_IN_INSPECTOR }, signal), rescanMs(model));
+  const jobs = read.data?.rows ?? [];
+  const args = distinctArgs(jobs);
+  const state = param("state");
+  return (
+    <>
+      {read.error ? <Failure error={read.error} retry={read.reload} /> : read.data ? null : <p class="loading" role="status">Loading…</p>}
+      {read.data && jobs.length === 0 && !read.data.next ? <p class="muted">No job matches.</p> : null}
+      <ul class="wf-nodes">
+        {jobs.map((j) => (
+          <li key={j.node}>
+            <StateIcon state={j.state} />
+            <a class="clip" title={nodeLabel(j)} href={withQuery({ fold: null, sel: part.card === undefined ? j.node : `c${part.card}.${j.node}` })}>{j.name || unescaped(args.get(j) ?? "") || nodeLabel(j)}</a>
+            {j.producer ? <span class="tag">producer</span> : null}
+          </li>
+        ))}
+      </ul>
+      <p class="row">
+        <a href={withQuery(jobsQuery(part, { state, order: null }))}>List all jobs</a>
+        <a href={withQuery(jobsQuery(part, { state, order: "slowest" }))}>Slowest first</a>
+      </p>
+    </>
+  );
+}

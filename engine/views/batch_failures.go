@@ -1,0 +1,82 @@
+package views
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// batchFailuresBudget is how long the failures of one batch may be read. It is generous, because a sample would misstate the causes.
+const batchFailuresBudget = 25 * paging.Budget
+
+// BatchFailures groups the failed jobs of a batch, a workflow or a card by their causes, as the overview does for all runs.
+func (v *Views) BatchFailures(ctx context.Context, id uid.Workflow, req *heddlev1.BatchServiceFailuresRequest) (*heddlev1.BatchServiceFailuresResponse, error) {
+	if _, err := v.nodeCount(ctx, id); err != nil {
+		return nil, err
+	}
+	part := &heddlev1.JobFilter{WorkflowId: new(id.String()), Within: new(req.GetNode()), Card: req.Card}
+	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{
+		Filter: part,
+		States: []heddlev1.State{heddlev1.State_STATE_FAILED},
+		Order:  heddlev1.JobOrder_JOB_ORDER_FAILED_FIRST,
+	})
+	if err != nil {
+		return nil, err
+	}
+	found, err := v.readFailuresOfPart(ctx, f)
+	if err != nil {
+		return nil, fmt.Errorf("failures of workflow %s: %w", id, err)
+	}
+	causes, err := v.groupByCause(ctx, found)
+	if err != nil {
+		return nil, fmt.Errorf("failures of workflow %s: %w", id, err)
+	}
+	for _, c := range causes {
+		c.setFilter(part)
+	}
+	groups := mostFrequent(causes)
+	notTolerated := func(g *heddlev1.FailureGroup) int64 { return g.GetJobs().GetN() - g.GetTolerated() }
+	slices.SortStableFunc(groups, func(a, b *heddlev1.FailureGroup) int { return cmp.Compare(notTolerated(b), notTolerated(a)) })
+	return &heddlev1.BatchServiceFailuresResponse{Groups: groups[:min(len(groups), defaultGroups)], GroupsTotal: int32(len(groups)), Resolved: found.resolved}, nil
+}
+
+// readFailuresOfPart reads the failed jobs that match a filter for one workflow, and applies people's decisions to them.
+func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures, error) {
+	v, done, err := v.beginSnapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	f.deadline = time.Now().Add(batchFailuresBudget)
+	jobs, err := v.findJobs(ctx, f, "", maxGroupedRows)
+	if err != nil {
+		return nil, err
+	}
+	found := &failures{}
+	if jobs.token != "" {
+		found.failedSearchedTo = jobs.searchedBackTo
+	}
+	nodes := make(map[uid.Job]nestedNode, len(jobs.rows))
+	for i := range jobs.rows {
+		r := &jobs.rows[i]
+		if r.Flags&tables.FlagReplaced != 0 {
+			continue
+		}
+		nodes[jobIDOf(r)] = nestedNodeOf(r)
+		found.all = append(found.all, failure{
+			job: jobIDOf(r), node: nestedNodeOf(r), route: r.Route, key: r.Key, error: r.Error, first: r.FinishedAt.Time, last: r.FinishedAt.Time,
+		})
+	}
+	found.around, err = readContainers(ctx, v.readDB, nodes)
+	if err != nil {
+		return nil, err
+	}
+	return found, found.applyDecisions(ctx, v.readDB)
+}

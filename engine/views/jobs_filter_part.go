@@ -1,0 +1,95 @@
+package views
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// partFilter has the conditions on the part of a workflow that a job is in: a batch with its inner batches, or a card.
+type partFilter struct {
+	// batchesWithin is nil unless a job must be a direct member of one of these batches.
+	batchesWithin map[int32]bool
+	// cards is nil unless a job must be on the card with the index card.
+	cards *cardSet
+	card  int32
+}
+
+// isInPart reports whether a job is in the part of the workflow that the filter asks for.
+func (f *partFilter) isInPart(r *jobRow) bool {
+	return f.isOnCard(r.Node) && (f.batchesWithin == nil || f.batchesWithin[max(r.Batch, 0)])
+}
+
+func (f *partFilter) isOnCard(node int32) bool {
+	return f.cards == nil || node <= f.cards.lastNode && f.cards.cardOf(node) == f.card
+}
+
+// narrowToPart applies the conditions within and card. A batch or node that does not exist has no jobs.
+func (f *jobFilter) narrowToPart(ctx context.Context, v *Views, asked *heddlev1.JobFilter) error {
+	if asked == nil {
+		return nil
+	}
+	for _, condition := range []struct {
+		field  string
+		node   *int32
+		narrow func(context.Context, *Views, int32) error
+	}{{"filter.within", asked.Within, f.narrowToBatchesWithin}, {"filter.card", asked.Card, f.narrowToCard}} {
+		switch {
+		case condition.node == nil:
+			continue
+		case f.workflow == nil:
+			return tables.Invalid("%s is %d without a workflow_id; name the workflow too", condition.field, *condition.node)
+		case *condition.node < 0:
+			return tables.Invalid("%s is %d, which is not the number of a node", condition.field, *condition.node)
+		}
+		if err := condition.narrow(ctx, v, *condition.node); errors.Is(err, model.ErrNotFound) {
+			f.matchesNothing = true
+		} else if err != nil {
+			return fmt.Errorf("list jobs: %w", err)
+		}
+	}
+	return nil
+}
+
+func (f *jobFilter) narrowToBatchesWithin(ctx context.Context, v *Views, batch int32) error {
+	params := db.BatchesWithinParams{WorkflowID: *f.workflow, Batch: batch, Lo: 1, Hi: maxNode - 1}
+	if batch > 0 {
+		_, row, err := v.readBatchRow(ctx, *f.workflow, batch)
+		if err != nil {
+			return err
+		}
+		params.Lo, params.Hi = row.Lo, row.Hi
+	}
+	f.narrowToNodes(params.Lo, params.Hi)
+	batches, err := v.readDB.BatchesWithin(ctx, params)
+	f.batchesWithin = make(map[int32]bool, len(batches))
+	for _, node := range batches {
+		f.batchesWithin[node] = true
+	}
+	return err
+}
+
+func (f *jobFilter) narrowToCard(ctx context.Context, v *Views, node int32) error {
+	shown, err := v.loadCards(ctx, *f.workflow, defaultCards)
+	if err != nil {
+		return err
+	}
+	f.cards, f.card = shown.cardSet, shown.cardSet.cardOf(node)
+	if f.card == noCard || node > f.cards.lastNode {
+		return model.ErrNotFound
+	}
+	spans := f.cards.spansOfCard(f.card, 1)
+	f.narrowToNodes(spans[0].lo, spans[len(spans)-1].hi)
+	return nil
+}
+
+// narrowToNodes narrows floor and top to a range of the workflow's nodes, which includes both of its ends.
+func (f *jobFilter) narrowToNodes(lo, hi int32) {
+	f.floor.Node = max(f.floor.Node, lo)
+	f.top.Node = min(f.top.Node, hi+1)
+}
