@@ -58,9 +58,9 @@ func (term terminal) heddle(args ...string) string {
 const accountOnThePage = `[
 	...[...document.querySelectorAll("table[aria-label=Rows] tbody tr")].map((row) =>
 		[row.cells[1], row.querySelector("b"), row.cells[2]].map((cell) => cell.textContent).join(" ")),
-	...[...document.querySelectorAll("table[aria-label=Letters] td.num")].filter((cell) => cell.textContent !== "0").map((cell) =>
+	...[...document.querySelectorAll("table[aria-label=Emails] td.num")].filter((cell) => cell.textContent !== "0").map((cell) =>
 		[cell.parentNode.cells[0].textContent, cell.dataset.head.toLowerCase() + ":", cell.textContent].join(" ")),
-].sort().join("\n")`
+].map((line) => line.replace(/ pending\b/, " open")).sort().join("\n")`
 
 // account returns the same lines from the export of a run.
 func (term terminal) account(id string) string {
@@ -182,12 +182,12 @@ jobs:
 		p.visit("/workflows/" + id + "?view=account")
 		p.until(fmt.Sprintf("%s === %q", accountOnThePage, account))
 	}
-	internals := []string{builtin.TemplateName, builtin.LeftOutPrefix, "blocked", "scheduled"}
+	internals := []string{builtin.TemplateName, builtin.LeftOutPrefix, "blocked"}
 	for _, kind := range builtin.Kinds {
 		internals = append(internals, kind.Name)
 	}
 	for _, view := range []string{"Timeline", "Jobs", "Events", "History", "Graph"} {
-		p.click(view)
+		p.view(view)
 		p.sees("rows")
 		p.idle()
 		p.misses(internals...)

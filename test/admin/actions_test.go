@@ -82,7 +82,7 @@ func TestInspector(t *testing.T) {
 	}
 	c.ways(nil)
 	p.click("All of mail.send")
-	p.click("Retry all 3 that failed")
+	p.actInInspector("Retry 3")
 	p.agree("Retry 3 jobs?")
 	p.sees("63 succeeded")
 	s.ended(r, heddle.Succeeded)
@@ -192,7 +192,7 @@ func TestBatchActions(t *testing.T) {
 	p := open(t, s.url, "/batches/"+failed.ID()+"/2", wide)
 	p.sees("mails", "1 failed")
 	c.ways(nil)
-	p.click("Retry failed")
+	p.actInInspector("Retry failed")
 	p.agree("Retry everything that failed in mails?")
 	p.sees("will run again", "5 succeeded")
 	s.ended(failed, heddle.Succeeded)

@@ -78,7 +78,7 @@ func TestHundredThousand(t *testing.T) {
 	p.settled()
 	p.picture("timeline-100k")
 	p.zoomsIn()
-	p.click("Jobs")
+	p.view("Jobs")
 	p.sees("letter.render")
 	p.click("Events")
 	p.sees("newsletter succeeded", "report succeeded on mailer")

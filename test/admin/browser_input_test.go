@@ -21,6 +21,18 @@ func (p *page) act(text string) {
 	p.clickHereOrUnderMore(fmt.Sprintf(`[...document.querySelectorAll("main button")].find((b) => b.innerText === %q)`, text), text)
 }
 
+// view chooses a tab of a run's page.
+func (p *page) view(label string) {
+	p.t.Helper()
+	p.clickAt(fmt.Sprintf(`[...document.querySelectorAll(".wf-tabs a")].find((a) => a.innerText === %q)`, label))
+}
+
+// actInInspector clicks a button for the selected node. The run has buttons of the same names.
+func (p *page) actInInspector(text string) {
+	p.t.Helper()
+	p.clickAt(fmt.Sprintf(`[...document.querySelectorAll(".wf-inspector button")].find((b) => b.innerText === %q)`, text))
+}
+
 // clickHereOrUnderMore clicks an element. If an action under "More" has exactly the label, and the element has not, it chooses that action.
 func (p *page) clickHereOrUnderMore(element, label string) {
 	p.t.Helper()

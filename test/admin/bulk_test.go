@@ -108,7 +108,7 @@ func TestBatchCancel(t *testing.T) {
 	await.Until(t, "one job is cancelled", func() bool { return cancelled() == 1 })
 	p.visit("/batches/" + r.ID() + "/1")
 	p.sees("1 of 5")
-	p.click("Cancel")
+	p.actInInspector("Cancel")
 	p.agree("Cancel the batch mails?")
 	await.Until(t, "all are cancelled", func() bool { return cancelled() == 5 })
 	s.ended(r, heddle.Cancelled)

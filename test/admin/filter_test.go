@@ -27,7 +27,7 @@ func TestFiltersNarrowOrAreRefused(t *testing.T) {
 	}
 	rows(1)
 	p.until(fmt.Sprintf(`document.querySelector("tbody a[href*='%s']") !== null`, ids[1]))
-	tab := `[...document.querySelectorAll(".tabs a")].find((a) => a.innerText.includes("waiting for time")).innerText.replace(/\D/g, "")`
+	tab := `[...document.querySelectorAll(".tabs a")].find((a) => a.innerText.includes("scheduled")).innerText.replace(/\D/g, "")`
 	p.until(tab + ` === "1"`)
 	p.visit("/jobs?q=kind:card.charge")
 	rows(3)
@@ -150,7 +150,7 @@ func TestWhatWaitsSaysWhy(t *testing.T) {
 	p := open(t, s.url, "/jobs", wide)
 	p.sees(why)
 	p.visit("/workflows/" + r.ID())
-	p.sees("waiting", "No job is running: "+why)
+	p.sees("waiting", "1 × mail.send "+why)
 	if ask[bool](p, `[...document.querySelectorAll(".tabs")].some((t) => t.scrollHeight > t.clientHeight)`) {
 		t.Error("the row of tabs scrolls up and down")
 	}
@@ -163,5 +163,5 @@ func TestWhatWaitsSaysWhy(t *testing.T) {
 	p.visit("/batches")
 	p.until(`document.querySelector("tbody tr")?.innerText.includes("paused")`)
 	p.visit("/batches/" + r.ID() + "/1")
-	p.until(`document.querySelector(".heading")?.innerText.includes("paused")`)
+	p.until(`document.querySelector(".wf-inspector")?.innerText.includes("paused")`)
 }

@@ -80,7 +80,7 @@ func TestOneBoxFindsTheCustomer(t *testing.T) {
 
 	p.looksFor("christ")
 	p.click("emails")
-	p.press(`.tabs a[href*="succeeded"]`)
+	p.press(`.wf-inspector .legend a[href*="succeeded"]`)
 	p.until(`location.search.includes("succeeded")`)
 	rows := p.exported()
 	to, note := slices.Index(rows[0], "args.to"), slices.Index(rows[0], "args.note")

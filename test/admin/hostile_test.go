@@ -199,8 +199,8 @@ func TestCameraInAddress(t *testing.T) {
 	same := fmt.Sprintf(`document.querySelector("svg .card") !== null && %s.every((v, i) => Math.abs(v - [%v, %v, %v][i]) < 2)`, card, there[0], there[1], there[2])
 	again := open(t, s.url, address, wide)
 	again.until(same)
-	again.click("Jobs")
-	again.sees("Error or worker")
+	again.view("Jobs")
+	again.sees("Slowest first")
 	again.run(chromedp.NavigateBack())
 	again.until(same)
 }

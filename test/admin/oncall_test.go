@@ -82,6 +82,32 @@ func TestNoRetryButtonRepeatsWhatIsResolved(t *testing.T) {
 	}
 }
 
+// Resuming a cancelled run leaves out the job that somebody had cancelled by itself.
+func TestResumingACancelledRunKeepsWhatIsResolved(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	wf := heddle.NewWorkflow("billing")
+	for n := range 3 {
+		wf.Add(charge.Job(n, heddle.JobOptions{Name: fmt.Sprint("customer ", n)}))
+	}
+	run := s.submit(wf)
+	if err := errors.Join(run.Cancel(t.Context(), "customer 1"), run.Cancel(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	s.ended(run, heddle.Cancelled)
+	var charged ledger
+	s.crew("cashier", 10).ways(func(_ string, n int) error { charged.add(fmt.Sprint(n)); return nil })
+
+	p := open(t, s.url, "/workflows/"+run.ID(), wide)
+	p.act("Resume cancelled work")
+	p.agree("except for 1 job that somebody has resolved")
+	p.sees("2 succeeded")
+	s.ended(run, heddle.Cancelled)
+	if got := charged.sorted(); !slices.Equal(got, []string{"0", "2"}) {
+		t.Errorf("the customers %v were charged", got)
+	}
+}
+
 type reminder struct{ Campaign, To string }
 
 // The page of a run says why it has failed, which jobs were slowest, and what became of one person's email.
@@ -115,7 +141,7 @@ func TestCausesAndJobsOfARun(t *testing.T) {
 	}
 
 	p.sees("reminders: 18 failed, 2 allowed", "17 × remind", "the server is down", "1 × remind", "no such user")
-	p.press(`.wf-tabs a[href*="view=table"]`)
+	p.view("Jobs")
 	rowHas(0, "To: bounce@example.com")
 	rowHas(18, "To: ann@example.com")
 	p.misses("Campaign: winter")

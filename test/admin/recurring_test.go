@@ -251,5 +251,5 @@ func TestLatestTimes(t *testing.T) {
 	p.visit("/recurring/schedule?name=close-books&fate=skipped")
 	p.until(`document.querySelectorAll("tbody tr").length === 1`)
 	p.visit("/recurring/schedule?name=close-books&fate=lost")
-	p.sees(`"lost" is not a fate of this list`)
+	p.sees(`"lost" is not a status of this list`)
 }

@@ -40,7 +40,7 @@ func TestRemediesForFailedSagas(t *testing.T) {
 	p.remedy("flow:sell fails", "Resolve")
 	p.sees("They stay failed")
 	p.looked("remedies-give-up")
-	p.agree("Take 1 flow off the overview?")
+	p.agree("Resolve 1 flow?")
 	p.misses("flow:sell fails")
 	s.ended(undone, heddle.Failed)
 
@@ -51,7 +51,7 @@ func TestRemediesForFailedSagas(t *testing.T) {
 	s.ended(owing, heddle.Failed)
 	s.did("refund order-island-bank", 1)
 	p.remedy("flow:sell fails", "Resolve")
-	p.agree("Take 1 flow off the overview?")
+	p.agree("Resolve 1 flow?")
 	p.sees("Nothing is failing")
 	s.did("refund order-island", 1)
 }

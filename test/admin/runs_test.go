@@ -72,7 +72,7 @@ func TestHistoryOfRuns(t *testing.T) {
 	showsGrid := func() {
 		t.Helper()
 		p.click("History")
-		p.sees("The last 3 runs", "fails since")
+		p.sees("The last 3 runs", "failing since")
 		got := ask[[]string](p, `[...document.querySelectorAll(".wf-history tbody tr")].map((row) =>
 			[row.querySelector("th").title, ...[...row.querySelectorAll("a")].map((a) => a.dataset.state)].join(" "))`)
 		want := []string{"Whole run succeeded failed failed", "invoice succeeded succeeded succeeded", "charge succeeded failed failed"}

@@ -98,8 +98,8 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.sees("whose work may not be undone")
 	p.press(`dialog[open] .actions button[type=button]`)
 	p.act("Resolve")
-	p.agree("Mark sell as dealt with?")
-	p.sees("Marked sell as dealt with")
+	p.agree("Resolve sell?")
+	p.sees("Resolved sell")
 
 	p.visit("/")
 	p.misses("flow:sell is stuck", "2 flows")
@@ -107,6 +107,6 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.sees("undo: failed", "the bank is closed")
 	p.visit("/")
 	p.remedy("undo failed", "Resolve")
-	p.agree("Mark 1 flow as dealt with?")
+	p.agree("Resolve 1 flow?")
 	p.until(`document.body.innerText.split("has the mark").length === 2`)
 }

@@ -10,7 +10,7 @@ import { asksToPassOver } from "./errtext.ts";
 import { capital, plural } from "./format.ts";
 import type { CancelResponse, Job, JobFilter, Plan, PlannedCommand } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
-import { extentOf, forceOption, startBulk } from "./operations.ts";
+import { extentOf, forceOption, listJobs, startBulk } from "./operations.ts";
 import { planOf } from "./plan.ts";
 import { refresh } from "./live.ts";
 import { explain } from "./rpc.ts";
@@ -243,12 +243,29 @@ function retry(t: Target & Partial<GroupTarget>, word: "job" | "batch" | "workfl
  * is used only if there are none, or no others. Its question then says how many are resolved.
  */
 async function retryUnresolved(t: Target, plain: Action): Promise<void> {
-  const filter: JobFilter = { workflowId: t.workflowId, within: t.node, states: ["STATE_FAILED", "STATE_CANCELLED"] };
+  const filterOf = (resolved: boolean): JobFilter => ({ workflowId: t.workflowId, within: t.node, states: ["STATE_FAILED", "STATE_CANCELLED"], resolved });
+  const exists = async (resolved: boolean): Promise<boolean> => (await listJobs(filterOf(resolved), 1)).length > 0;
   const plan = await planOf({ retry: nodeAddress(t) });
-  const hasResolved = Number(plan.resolved ?? 0) > 0 || (plan.more && (await extentOf("ACTION_RETRY", { filter: { ...filter, resolved: true } })).mayHaveJobs);
-  const unresolved = { filter: { ...filter, resolved: false } };
-  if (hasResolved && (await extentOf("ACTION_RETRY", unresolved)).mayHaveJobs) await startBulk("ACTION_RETRY", unresolved);
-  else plain.run();
+  const hasResolved = Number(plan.resolved ?? 0) > 0 || (plan.more && await exists(true));
+  if (!hasResolved || !await exists(false)) plain.run();
+  else if (t.state === "cancelled") resumeExcept(t, await listJobs(filterOf(true), MAX_EXCEPTED_JOBS + 1)).run(); // an operation skips cancelled work
+  else await startBulk("ACTION_RETRY", { filter: filterOf(false) });
+}
+
+/** The engine refuses a retry that excepts more jobs. */
+const MAX_EXCEPTED_JOBS = 10_000;
+
+function resumeExcept(t: Target, resolved: readonly Job[]): Action {
+  const request = { ...nodeAddress(t), except: resolved.filter((j) => !j.replaced).map((j) => j.node ?? 0) };
+  return actionWithQuestion(takeBack, {
+    title: `Resume the cancelled work of ${t.label}?`,
+    text: `Its failed and cancelled jobs run again, except for ${plural(request.except.length, "job")} that somebody has resolved. Those end as cancelled.`,
+    action: takeBack.label,
+    note: true,
+  }, async (a) => {
+    const { jobs = 0 } = await call("WorkflowService/Retry", { ...request, ...noteIn(a) });
+    return `${plural(jobs, "job")} of ${t.label} will run again`;
+  }, () => ({ retry: request }));
 }
 
 /** Repeats a node with everything inside and after it. The arguments of a job can be changed first. */

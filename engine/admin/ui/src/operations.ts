@@ -6,7 +6,7 @@ import { confirm, type Answer, type Question } from "./components/dialog.tsx";
 import { parseJson } from "./components/json.tsx";
 import { amendToast, toast } from "./components/toast.tsx";
 import { number, plural } from "./format.ts";
-import type { Action as Bulk, JobFilter, Operation, OperationServiceCountRequest, Selection } from "./gen/api.ts";
+import type { Action as Bulk, Job, JobFilter, Operation, OperationServiceCountRequest, Selection } from "./gen/api.ts";
 import { refresh } from "./live.ts";
 import { startedNotes } from "./plan.ts";
 import { href } from "./router.ts";
@@ -85,8 +85,6 @@ const JOBS_TRIED_FIRST = 10;
 /** What an action would change, as the engine counts it. */
 export interface Extent {
   jobs: number;
-  /** It has found jobs, or has not searched everywhere. */
-  mayHaveJobs: boolean;
   /** Workflows that it takes because of their own tag. */
   tagged: number;
   /** Jobs that a cancel leaves alone without force. */
@@ -110,6 +108,21 @@ async function deletesWholeFlows(): Promise<boolean> {
   return allHaveLevel(members, WHOLE_FLOWS);
 }
 
+/** The largest page of a list. */
+const MAX_PAGE_SIZE = 500;
+
+/** Reads the first jobs that match a filter, however many pages that takes. */
+export async function listJobs(filter: JobFilter, most: number): Promise<Job[]> {
+  const jobs: Job[] = [];
+  let pageToken = "";
+  do {
+    const page = await call("JobService/List", { filter, pageSize: Math.min(most - jobs.length, MAX_PAGE_SIZE), pageToken });
+    jobs.push(...(page.jobs ?? []));
+    pageToken = page.nextPageToken ?? "";
+  } while (pageToken && jobs.length < most);
+  return jobs;
+}
+
 /** Counts what an action would change. */
 export async function extentOf(action: Bulk, selection: Selection, how: Counted = {}, signal?: AbortSignal): Promise<Extent> {
   const counted = await call("OperationService/Count", { action, selection, ...how }, signal);
@@ -119,7 +132,6 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
   const tagged = Number(counted.taggedWorkflows ?? 0);
   return {
     jobs,
-    mayHaveJobs: jobs > 0 || Boolean(counted.more),
     tagged,
     notes: [...(tagged > 0 ? [`This includes ${countText(tagged, "workflow")} with that tag.`] : []), ...(counted.notes ?? []), ...startedNotes(counted.startedRuns)],
     spared: Number(counted.spared ?? 0),

@@ -12,7 +12,7 @@ import { count, kindLabel, number, plural } from "../format.ts";
 import type { Job, JobFilter, Overview, Plan, Problem } from "../gen/api.ts";
 import { isFlow } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
-import { extentOf, startBulk, verb, type Bulk } from "../operations.ts";
+import { extentOf, listJobs, startBulk, verb, type Bulk } from "../operations.ts";
 import { failedOf, isTolerated, outages, type Outage } from "../outages.ts";
 import { plansOf } from "../plan.ts";
 import { href, param, withQuery } from "../router.ts";
@@ -143,6 +143,9 @@ function Remedy({ p }: { p: Problem }): JSX.Element | null {
 /** The most failures that are given up from the overview. The engine has no operation for that, so each takes a call. */
 const MAX_GIVEN_UP = 500;
 
+/** The filter of a cause also finds the failures that flows have handled, so more jobs are read. */
+const MAX_LISTED_TO_GIVE_UP = 10_000;
+
 /** The commands that the engine plans in one call. */
 const MAX_PLANNED_COMMANDS = 10;
 
@@ -158,13 +161,7 @@ async function planOfGivingUp(jobs: readonly Job[], signal: AbortSignal): Promis
 /** Asks about giving up the failures that a filter finds. */
 async function giveUpAll(filter: JobFilter, noun: string): Promise<void> {
   await perform(async () => {
-    const jobs: Job[] = [];
-    let pageToken = "";
-    do {
-      const page = await call("JobService/List", { filter, pageSize: MAX_GIVEN_UP - jobs.length, pageToken });
-      jobs.push(...(page.jobs ?? []).filter((j) => !j.handled));
-      pageToken = page.nextPageToken ?? "";
-    } while (pageToken && jobs.length < MAX_GIVEN_UP);
+    const jobs = (await listJobs(filter, MAX_LISTED_TO_GIVE_UP)).filter((j) => !j.handled).slice(0, MAX_GIVEN_UP);
     const areWholeRuns = jobs.every((j) => j.unique); // only a job that was submitted alone has a key of its own
     const answer = await confirm({
       title: `Resolve ${plural(jobs.length, noun)}?`,

@@ -38,7 +38,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   // The workflow is its root batch, which alone has its tolerance.
   const root = useLoad(model.state === "failed" && w?.members?.failed && (w.nodes ?? 0) > 1 ? `root ${id} ${w.finishedAt}` : "", (s) => call("BatchService/Get", { workflowId: id, node: 0 }, s));
   const open = model.running && (w?.open ?? false);
-  const forecast = useForecast(id, 0, model.running && t.total > 1);
+  const forecast = useForecast(id, 0, model.running && ((w?.nodes ?? 0) > 1 || Boolean(w?.name))); // a lone job has no batch;
   const causes = useCauses(id, model, {}, t.failed > 0);
   const waiters = useWaiters(id, Boolean(w?.finishedAt));
   const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, isResolved: areResolved(causes) }) : [];
