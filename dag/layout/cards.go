@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -8,13 +9,14 @@ import (
 )
 
 // newPicture makes a card for each class, in the order of their first nodes.
-func newPicture(s Structure, classes []int32, out *adjacency, r *ranks) *Picture {
+func newPicture(s Structure, classes []int32, out, in *adjacency, r *ranks) *Picture {
 	const noCard = -1
 	p := &Picture{}
 	cardOfClass := slices.Repeat([]int32{noCard}, int(slices.Max(classes))+1)
 	cardOfNode := make([]int32, len(classes))
 	cardOfNode[dag.Root] = noBox
-	var names []commonName // by card
+	var names []commonName   // by card
+	var shared []sharedWords // by card; only of jobs with edges, as in splitByFirstWords
 	for id := int32(1); int(id) < len(classes); id++ {
 		node := dag.ID(id)
 		card := cardOfClass[classes[id]]
@@ -27,10 +29,14 @@ func newPicture(s Structure, classes []int32, out *adjacency, r *ranks) *Picture
 				Node: node, First: node, Rank: r.start[id], LastRank: r.end[id],
 			})
 			names = append(names, commonName{})
+			shared = append(shared, sharedWords{})
 		}
 		p.Cards[card].Size++
 		p.Cards[card].Last = node
 		names[card].add(s.Name(node))
+		if hasEdges(out, in, id) {
+			shared[card].add(s.Name(node))
+		}
 		cardOfNode[id] = card
 		if card != cardOfNode[id-1] { // a new range of nodes begins
 			p.Los = append(p.Los, node)
@@ -39,7 +45,7 @@ func newPicture(s Structure, classes []int32, out *adjacency, r *ranks) *Picture
 	}
 	for i := range p.Cards {
 		c := &p.Cards[i]
-		c.Label = cardLabel(c, names[i].text())
+		c.Label = cardLabel(c, cmp.Or(names[i].text(), shared[i].label()))
 		if c.Size > 1 {
 			c.Node = 0
 		}

@@ -18,9 +18,9 @@ const (
 // no positions yet; see Place.
 //
 // Jobs are similar if they have the same batch and kind, and their parents and children are in the same
-// groups. But if such jobs have a few different names, each name gets a group. If all this makes very
-// many groups, those with the same name, kind, batch and rank are joined again. A batch is always a
-// group of its own, and is drawn as a box around the cards of its members.
+// groups. But if such jobs have a few different names, or names with a few different first words, each
+// gets a group. If all this makes very many groups, those with the same name, kind, batch and rank are
+// joined again. A batch is always a group of its own, and is drawn as a box around the cards of its members.
 func Group(s Structure) *Picture {
 	out, in := adjacencies(s)
 	r := computeRanks(s, &out, &in)
@@ -28,13 +28,14 @@ func Group(s Structure) *Picture {
 	classes := initialClasses(s, &out, &in, &r)
 	refineByNeighbours(s, &out, &in, classes)
 	for range maxNameSplits {
-		if !splitByNames(s, classes) {
+		byWords := splitByFirstWords(s, &out, &in, classes)
+		if byNames := splitByNames(s, classes); !byNames && !byWords {
 			break
 		}
 		refineByNeighbours(s, &out, &in, classes)
 	}
 	joinByNames(s, classes, &r)
-	return newPicture(s, classes, &out, &r)
+	return newPicture(s, classes, &out, &in, &r)
 }
 
 // initialClasses gives each batch a class of its own, and sorts the jobs into classes by their batch,

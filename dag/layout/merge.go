@@ -2,12 +2,16 @@ package layout
 
 import "strconv"
 
+// maxWordsCompared is the largest number of words in which Merge requires labels to agree.
+const maxWordsCompared = 6
+
 // Merge returns a picture with at most limit cards, and for each card of p, the index of the card that
 // it has become. If p is small enough, it returns p itself. Otherwise the new picture still needs Place.
 //
-// Merge first tries to join the cards that have the same rank and kind and are in the same box, or in boxes
-// that it has joined. If that is not enough, it joins all cards of a rank, or of several ranks next to
-// each other. Picture.Merged says which it did.
+// Merge joins by batch, then by name. It first tries to join the cards that have the same rank and kind, are
+// in the same box or in boxes that it has joined, and whose labels begin with the same words: as many words
+// as possible, and in the end none. If that is not enough, it joins all cards of a rank, or of several ranks
+// next to each other. Even then it keeps the boxes if the limit allows it. Picture.Merged says which it did.
 func (p *Picture) Merge(limit int) (*Picture, []int32) {
 	limit = max(limit, 1)
 	if len(p.Cards) <= limit {
@@ -17,48 +21,93 @@ func (p *Picture) Merge(limit int) (*Picture, []int32) {
 		}
 		return p, identity
 	}
-	if targets, numTargets := p.targetsByRankAndKind(); numTargets <= limit {
-		return p.mergeInto(targets, numTargets, ByRankAndKind), targets
+	targets := make([]int32, len(p.Cards))
+	for words := maxWordsCompared; words >= 0; words-- {
+		if numTargets := p.targetsByRankAndKind(targets, words, limit); numTargets <= limit {
+			return p.mergeInto(targets, numTargets, ByRankAndKind, true), targets
+		}
 	}
-	targets, numTargets := p.targetsByRank(limit)
-	return p.mergeInto(targets, numTargets, ByRank), targets
+	numRanks := int32(1)
+	for i := range p.Cards {
+		numRanks = max(numRanks, p.Cards[i].Rank+1, p.Cards[i].LastRank+1)
+	}
+	fewestRanks := (numRanks + int32(limit) - 1) / int32(limit)
+	for ranksPerCard := fewestRanks; ranksPerCard < 2*numRanks; ranksPerCard *= 2 {
+		if numTargets := p.targetsByBoxAndRank(targets, p.rankBands(numRanks, ranksPerCard), limit); numTargets <= limit {
+			return p.mergeInto(targets, numTargets, ByRank, true), targets
+		}
+	}
+	return p.mergeInto(targets, p.targetsByRank(targets, fewestRanks), ByRank, false), targets
 }
 
-// targetsByRankAndKind returns the index of each card in a picture that is merged ByRankAndKind.
+// targetsByRankAndKind sets the index of each card in a picture that is merged ByRankAndKind, and returns the
+// number of cards there. Only cards whose labels begin with the same words are joined. It stops above limit.
 // A box comes before the cards in it, so its target is known by the time that they need it.
-func (p *Picture) targetsByRankAndKind() (targets []int32, numTargets int) {
+func (p *Picture) targetsByRankAndKind(targets []int32, words, limit int) (numTargets int) {
 	type key struct {
 		box     int32
 		rank    int32
 		isBatch bool
 		kind    string
+		words   uint64
 	}
-	targets = make([]int32, len(p.Cards))
 	numbers := make(map[key]int32)
-	for i := range p.Cards {
+	for i := 0; i < len(p.Cards) && len(numbers) <= limit; i++ {
 		c := &p.Cards[i]
-		k := key{box: noBox, rank: c.Rank, isBatch: c.IsBatch, kind: c.Kind}
+		k := key{box: noBox, rank: c.Rank, isBatch: c.IsBatch, kind: c.Kind, words: hashWithoutNumbers(firstWords(c.Label, words))}
 		if c.Box >= 0 {
 			k.box = targets[c.Box]
 		}
 		targets[i] = numberFor(numbers, k)
 	}
-	return targets, len(numbers)
+	return len(numbers)
 }
 
-// targetsByRank returns the index of each card in a picture that is merged ByRank into at most limit cards.
-func (p *Picture) targetsByRank(limit int) (targets []int32, numTargets int) {
-	numRanks := int32(1)
+// rankBands returns the band of each rank. A band has at most ranksPerCard ranks. A new one begins wherever
+// a batch begins or ends, so that no band has cards both before and after a batch.
+func (p *Picture) rankBands(numRanks, ranksPerCard int32) []int32 {
+	beginsBand := make([]bool, numRanks+1)
 	for i := range p.Cards {
-		numRanks = max(numRanks, p.Cards[i].Rank+1)
+		if c := &p.Cards[i]; c.IsBatch {
+			beginsBand[c.Rank] = true
+			beginsBand[max(c.Rank, c.LastRank)+1] = true
+		}
 	}
-	ranksPerCard := (numRanks + int32(limit) - 1) / int32(limit)
-	targets = make([]int32, len(p.Cards))
+	bands := make([]int32, numRanks)
+	for rank := int32(1); rank < numRanks; rank++ {
+		bands[rank] = bands[rank-1]
+		if beginsBand[rank] || rank%ranksPerCard == 0 {
+			bands[rank]++
+		}
+	}
+	return bands
+}
+
+// targetsByBoxAndRank is like targetsByRankAndKind, but keeps every batch, and joins its jobs in each band of ranks.
+func (p *Picture) targetsByBoxAndRank(targets, bands []int32, limit int) (numTargets int) {
+	type key struct {
+		box, band int32
+		batch     int // the index of the card plus 1, if it is a batch
+	}
+	numbers := make(map[key]int32)
+	for i := 0; i < len(p.Cards) && len(numbers) <= limit; i++ {
+		c := &p.Cards[i]
+		k := key{box: c.Box, band: bands[c.Rank]}
+		if c.IsBatch {
+			k.batch = i + 1
+		}
+		targets[i] = numberFor(numbers, k)
+	}
+	return len(numbers)
+}
+
+// targetsByRank joins all cards of ranksPerCard ranks, whatever boxes they are in.
+func (p *Picture) targetsByRank(targets []int32, ranksPerCard int32) (numTargets int) {
 	numbers := make(map[int32]int32)
 	for i := range p.Cards {
 		targets[i] = numberFor(numbers, p.Cards[i].Rank/ranksPerCard)
 	}
-	return targets, len(numbers)
+	return len(numbers)
 }
 
 // numberFor numbers keys from 0, in the order in which they first occur.
@@ -73,20 +122,22 @@ func numberFor[K comparable](numbers map[K]int32, key K) int32 {
 
 // mergeInto returns a picture in which card i of p is part of card targets[i].
 // The ranks of the new cards may have gaps, which Place closes.
-func (p *Picture) mergeInto(targets []int32, numTargets int, how Merged) *Picture {
+func (p *Picture) mergeInto(targets []int32, numTargets int, how Merged, keepBoxes bool) *Picture {
 	merged := &Picture{Cards: make([]Card, numTargets), Groups: len(p.Cards), Merged: how}
 	numSources := make([]int, numTargets)
+	labels := make([]sharedWords, numTargets)
 	for i := range p.Cards {
 		source := &p.Cards[i]
 		target := &merged.Cards[targets[i]]
 		numSources[targets[i]]++
+		labels[targets[i]].add(source.Label)
 		if numSources[targets[i]] > 1 {
 			target.absorb(source)
 			continue
 		}
 		*target = *source
 		target.X, target.Y, target.Width, target.Height = 0, 0, 0, 0
-		if how == ByRank { // such a picture has no boxes
+		if !keepBoxes {
 			target.Box = noBox
 			target.Batch = 0
 		} else if source.Box >= 0 {
@@ -95,7 +146,7 @@ func (p *Picture) mergeInto(targets []int32, numTargets int, how Merged) *Pictur
 	}
 	for i := range merged.Cards {
 		if c := &merged.Cards[i]; numSources[i] > 1 {
-			c.Label = mergedLabel(c)
+			c.Label = mergedLabel(c, labels[i].label())
 			if how == ByRank {
 				c.IsBatch = false
 				c.LastRank = c.Rank
@@ -120,9 +171,11 @@ func (c *Card) absorb(other *Card) {
 	c.IsBatch = c.IsBatch && other.IsBatch
 }
 
-// mergedLabel returns the label of a card that was merged from several.
-func mergedLabel(c *Card) string {
+// mergedLabel returns the label of a card that was merged from several, whose labels begin with shared.
+func mergedLabel(c *Card, shared string) string {
 	switch {
+	case shared != "" && shared != "batch…": // cardLabel calls a batch without a name "batch 7"
+		return shared
 	case c.IsBatch:
 		return strconv.Itoa(int(c.Size)) + " batches"
 	case c.Kind != "":

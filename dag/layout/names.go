@@ -18,14 +18,42 @@ const (
 
 // splitByNames splits the classes whose jobs have a few different names, and reports whether there were any.
 // Names that differ only in their numbers, such as "part 1" and "part 27", count as one.
-func splitByNames(s Structure, classes []int32) (split bool) {
+func splitByNames(s Structure, classes []int32) bool {
+	return splitByHash(s, classes, func(id dag.ID) uint64 { return hashWithoutNumbers(s.Name(id)) })
+}
+
+// splitByFirstWords splits a class if the first word in which its names differ has only a few values,
+// however many names there are. It separates "stg_stripe__refunds" from "stg_shop__orders".
+// It leaves jobs without edges alone, since the names of a batch's plain members are data.
+func splitByFirstWords(s Structure, out, in *adjacency, classes []int32) bool {
+	shared := make([]sharedWords, slices.Max(classes)+1)
+	for id := int32(1); int(id) < len(classes); id++ {
+		if hasEdges(out, in, id) {
+			shared[classes[id]].add(s.Name(dag.ID(id)))
+		}
+	}
+	return splitByHash(s, classes, func(id dag.ID) uint64 {
+		if !hasEdges(out, in, int32(id)) {
+			return 0
+		}
+		name := s.Name(id)
+		if strings.Contains(name, "@") { // an email address
+			return 0
+		}
+		rest := strings.TrimLeft(name[len(shared[classes[id]].words):], wordSeparators)
+		return hashWithoutNumbers(firstWords(rest, 1))
+	})
+}
+
+// splitByHash splits the classes whose jobs have 2 to maxDistinctNames different hashes, and reports whether there were any.
+func splitByHash(s Structure, classes []int32, hashOf func(dag.ID) uint64) (split bool) {
 	namesOfClass := make([][]uint64, slices.Max(classes)+1)
 	for id := 1; id < len(classes); id++ {
 		names := &namesOfClass[classes[id]]
 		if s.IsBatch(dag.ID(id)) || len(*names) > maxDistinctNames {
 			continue
 		}
-		if name := hashWithoutNumbers(s.Name(dag.ID(id))); !slices.Contains(*names, name) {
+		if name := hashOf(dag.ID(id)); !slices.Contains(*names, name) {
 			*names = append(*names, name)
 		}
 	}
@@ -47,7 +75,7 @@ func splitByNames(s Structure, classes []int32) (split bool) {
 		if firstNewClass[class] == 0 {
 			continue
 		}
-		if i := slices.Index(namesOfClass[class], hashWithoutNumbers(s.Name(dag.ID(id)))); i > 0 {
+		if i := slices.Index(namesOfClass[class], hashOf(dag.ID(id))); i > 0 {
 			classes[id] = firstNewClass[class] + int32(i) - 1
 		}
 	}
