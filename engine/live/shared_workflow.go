@@ -76,7 +76,7 @@ func nextState(previous *workflowState, workflow *heddlev1.Workflow, graph *hedd
 		changed = !proto.Equal(previous.workflow, workflow) || len(previous.cards) != len(graph.GetCards())
 	}
 	for i, c := range graph.GetCards() {
-		card := &heddlev1.CardCounts{Group: c.GetGroup(), Counts: c.GetCounts(), State: c.GetState()}
+		card := &heddlev1.CardCounts{Group: c.GetGroup(), Counts: c.GetCounts(), State: c.GetState(), StartedAt: c.GetStartedAt(), FinishedAt: c.GetFinishedAt()}
 		next.cards = append(next.cards, card)
 		next.changedAt[i] = next.cursor
 		// In another version of the graph, a card may stand for other nodes, so all cards count as changed.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/layout"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -58,6 +60,9 @@ func (v *Views) WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int
 	cs, now := shown.cardSet, shown.now // nodes that were appended since appear in the next response
 	resp := cs.response()
 	if err := v.countJobsOnCards(ctx, id, resp, cs, now); err != nil {
+		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
+	}
+	if err := v.showFlowStartsOnCards(ctx, id, resp, cs); err != nil {
 		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
 	}
 	if err := v.showBatchesOnCards(ctx, id, resp, cs, w); err != nil {
@@ -137,7 +142,8 @@ func cardFromLayout(group int32, c *layout.Card) *heddlev1.Card {
 	}
 }
 
-// countJobsOnCards counts the jobs on each card by state. A card with a single job also gets that job's state.
+// countJobsOnCards counts the jobs on each card by state, and sets the period in which they ran.
+// A card with a single job also gets that job's state.
 func (v *Views) countJobsOnCards(ctx context.Context, id uid.Workflow, resp *heddlev1.GraphResponse, cs *cardSet, now time.Time) error {
 	counts, err := v.readDB.GroupCounts(ctx, db.GroupCountsParams{
 		WorkflowID: id,
@@ -167,8 +173,40 @@ func (v *Views) countJobsOnCards(ctx context.Context, id uid.Workflow, resp *hed
 		if card.Node != 0 {
 			card.State = state
 		}
+		widenCardPeriod(card, c.FirstStart, c.LastEnd)
+	}
+	for _, lease := range v.leases().Leased(id) {
+		if at := cs.cardOf(lease.Job.Node); at >= 0 && resp.Cards[at].GetCounts().GetRunning() > 0 {
+			widenCardPeriod(resp.Cards[at], tables.TimeParam(time.UnixMicro(lease.GrantedAt)), pgtype.Timestamptz{})
+		}
 	}
 	return nil
+}
+
+// showFlowStartsOnCards lets the period of a card with flows begin at their first call, since the row of a flow has
+// only the times of its last round. It reads no more flows than there can be cards.
+func (v *Views) showFlowStartsOnCards(ctx context.Context, id uid.Workflow, resp *heddlev1.GraphResponse, cs *cardSet) error {
+	if !cs.hasCalls {
+		return nil
+	}
+	rows, err := v.readDB.FlowStarts(ctx, db.FlowStartsParams{WorkflowID: id, Lo: 1, Hi: cs.lastNode, MaxRows: maxCardLimit})
+	for _, r := range rows {
+		began, ok := readCallTime(r.Head)
+		if at := cs.cardOf(r.Node); ok && at >= 0 {
+			widenCardPeriod(resp.Cards[at], tables.TimeParam(began), r.FinishedAt)
+		}
+	}
+	return err
+}
+
+// widenCardPeriod widens the period of a card to include first and last. Either may be null.
+func widenCardPeriod(card *heddlev1.Card, first, last pgtype.Timestamptz) {
+	if first.Valid && (card.StartedAt == nil || first.Time.Before(card.StartedAt.AsTime())) {
+		card.StartedAt = tables.ProtoTimeOfColumn(first)
+	}
+	if last.Valid && (card.FinishedAt == nil || last.Time.After(card.FinishedAt.AsTime())) {
+		card.FinishedAt = tables.ProtoTimeOfColumn(last)
+	}
 }
 
 // showBatchesOnCards gives each card with a single batch the state of that batch and the counts of its
@@ -197,6 +235,8 @@ func (v *Views) showBatchesOnCards(ctx context.Context, id uid.Workflow, resp *h
 		if b := byNode[c.Node]; b != nil {
 			c.State = b.State
 			c.Counts = b.Members
+			c.StartedAt = b.StartedAt
+			c.FinishedAt = b.FinishedAt
 			c.IsBatch = true
 		}
 	}

@@ -216,7 +216,7 @@ func (l *lineage) response() *heddlev1.LineageResponse {
 	x, y := placeLineage(l.order, l.distance, resp.Edges)
 	for _, n := range l.order {
 		summary := l.summaries[n]
-		resp.Nodes = append(resp.Nodes, &heddlev1.LineageNode{
+		node := &heddlev1.LineageNode{
 			Node:     n,
 			Name:     summary.Name,
 			Kind:     summary.kind,
@@ -225,7 +225,12 @@ func (l *lineage) response() *heddlev1.LineageResponse {
 			Distance: l.distance[n],
 			X:        x[n],
 			Y:        y[n],
-		})
+		}
+		if summary.StartedAt.Valid && summary.Flags&tables.FlagFlow == 0 { // a flow has only the times of its last round
+			node.StartedAt = tables.ProtoTimeOfColumn(summary.StartedAt)
+			node.FinishedAt = tables.ProtoTimeOfColumn(summary.FinishedAt)
+		}
+		resp.Nodes = append(resp.Nodes, node)
 	}
 	return resp
 }
