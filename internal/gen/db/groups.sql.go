@@ -123,10 +123,10 @@ func (q *Queries) GroupBatchCounts(ctx context.Context, arg GroupBatchCountsPara
 const groupCounts = `-- name: GroupCounts :many
 SELECT width_bucket(j.node, $1::int4[]) AS range,
        (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY($2::int4[]) THEN 4 WHEN j.run_at <= $3::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
-       count(*) AS jobs
+       count(*) AS jobs, NULL::timestamptz AS first_start, NULL::timestamptz AS last_end
   FROM jobs j WHERE j.workflow_id = $4 AND j.node <= $5::int4 GROUP BY 1, 2
 UNION ALL
-SELECT width_bucket(f.node, $1::int4[]), (10 + f.outcome)::int4, count(*)
+SELECT width_bucket(f.node, $1::int4[]), (10 + f.outcome)::int4, count(*), min(f.started_at), max(f.finished_at) FILTER (WHERE f.started_at IS NOT NULL)
   FROM finished_jobs f WHERE f.workflow_id = $4 AND f.node <= $5::int4 GROUP BY 1, 2
 `
 
@@ -139,14 +139,16 @@ type GroupCountsParams struct {
 }
 
 type GroupCountsRow struct {
-	Range int32
-	State int32
-	Jobs  int64
+	Range      int32
+	State      int32
+	Jobs       int64
+	FirstStart pgtype.Timestamptz
+	LastEnd    pgtype.Timestamptz
 }
 
 // Jobs of a workflow up to a number, by range of numbers (1: from los[1] on) and by state: 1 to
 // 5 as in heddle.v1.State for open ones, of which those in @leased run;
-// 10 + outcome for ended ones.
+// 10 + outcome for ended ones. The times are those of the ended jobs that have run.
 func (q *Queries) GroupCounts(ctx context.Context, arg GroupCountsParams) ([]GroupCountsRow, error) {
 	rows, err := q.db.Query(ctx, groupCounts,
 		arg.Los,
@@ -162,7 +164,13 @@ func (q *Queries) GroupCounts(ctx context.Context, arg GroupCountsParams) ([]Gro
 	var items []GroupCountsRow
 	for rows.Next() {
 		var i GroupCountsRow
-		if err := rows.Scan(&i.Range, &i.State, &i.Jobs); err != nil {
+		if err := rows.Scan(
+			&i.Range,
+			&i.State,
+			&i.Jobs,
+			&i.FirstStart,
+			&i.LastEnd,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

@@ -1523,10 +1523,13 @@ func (x *WorkflowSight) GetGraphVersion() int32 {
 }
 
 type CardCounts struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         int32                  `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Counts        *Counts                `protobuf:"bytes,2,opt,name=counts,proto3" json:"counts,omitempty"`
-	State         State                  `protobuf:"varint,3,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Group  int32                  `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Counts *Counts                `protobuf:"bytes,2,opt,name=counts,proto3" json:"counts,omitempty"`
+	State  State                  `protobuf:"varint,3,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	// As in Card.
+	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1580,6 +1583,20 @@ func (x *CardCounts) GetState() State {
 		return x.State
 	}
 	return State_STATE_UNSPECIFIED
+}
+
+func (x *CardCounts) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *CardCounts) GetFinishedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FinishedAt
+	}
+	return nil
 }
 
 var File_heddle_v1_live_proto protoreflect.FileDescriptor
@@ -1706,12 +1723,16 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\rWorkflowSight\x12/\n" +
 	"\bworkflow\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\bworkflow\x12+\n" +
 	"\x05cards\x18\x02 \x03(\v2\x15.heddle.v1.CardCountsR\x05cards\x12#\n" +
-	"\rgraph_version\x18\x03 \x01(\x05R\fgraphVersion\"u\n" +
+	"\rgraph_version\x18\x03 \x01(\x05R\fgraphVersion\"\xed\x01\n" +
 	"\n" +
 	"CardCounts\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12)\n" +
 	"\x06counts\x18\x02 \x01(\v2\x11.heddle.v1.CountsR\x06counts\x12&\n" +
-	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state*\xb0\x03\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x129\n" +
+	"\n" +
+	"started_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
+	"\vfinished_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"finishedAt*\xb0\x03\n" +
 	"\vProblemType\x12\x1c\n" +
 	"\x18PROBLEM_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15PROBLEM_TYPE_FAILURES\x10\x01\x12\x17\n" +
@@ -1821,15 +1842,17 @@ var file_heddle_v1_live_proto_depIdxs = []int32{
 	17, // 43: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
 	23, // 44: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
 	24, // 45: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
-	2,  // 46: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
-	4,  // 47: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
-	3,  // 48: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
-	5,  // 49: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
-	48, // [48:50] is the sub-list for method output_type
-	46, // [46:48] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	18, // 46: heddle.v1.CardCounts.started_at:type_name -> google.protobuf.Timestamp
+	18, // 47: heddle.v1.CardCounts.finished_at:type_name -> google.protobuf.Timestamp
+	2,  // 48: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
+	4,  // 49: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
+	3,  // 50: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
+	5,  // 51: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
+	50, // [50:52] is the sub-list for method output_type
+	48, // [48:50] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_live_proto_init() }

@@ -102,6 +102,10 @@ type Card struct {
 	Height float64 `protobuf:"fixed64,16,opt,name=height,proto3" json:"height,omitempty"`
 	// The group of the batch card that contains this card, or -1 if there is none.
 	Box int32 `protobuf:"varint,17,opt,name=box,proto3" json:"box,omitempty"`
+	// When the first of its nodes started, and when the last one finished so far. Of a job, only the latest attempt
+	// counts. Unset: none has.
+	StartedAt  *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,19,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	// Of a card that shows a single wait for another run.
 	Target        *Target `protobuf:"bytes,40,opt,name=target,proto3" json:"target,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -255,6 +259,20 @@ func (x *Card) GetBox() int32 {
 		return x.Box
 	}
 	return 0
+}
+
+func (x *Card) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *Card) GetFinishedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FinishedAt
+	}
+	return nil
 }
 
 func (x *Card) GetTarget() *Target {
@@ -613,9 +631,12 @@ type LineageNode struct {
 	IsBatch bool                   `protobuf:"varint,4,opt,name=is_batch,json=isBatch,proto3" json:"is_batch,omitempty"`
 	State   State                  `protobuf:"varint,5,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	// Negative for edges before the node asked for, positive for edges after it.
-	Distance      int32   `protobuf:"varint,6,opt,name=distance,proto3" json:"distance,omitempty"`
-	X             float64 `protobuf:"fixed64,7,opt,name=x,proto3" json:"x,omitempty"`
-	Y             float64 `protobuf:"fixed64,8,opt,name=y,proto3" json:"y,omitempty"`
+	Distance int32   `protobuf:"varint,6,opt,name=distance,proto3" json:"distance,omitempty"`
+	X        float64 `protobuf:"fixed64,7,opt,name=x,proto3" json:"x,omitempty"`
+	Y        float64 `protobuf:"fixed64,8,opt,name=y,proto3" json:"y,omitempty"`
+	// As in Card, but unset for a flow.
+	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -704,6 +725,20 @@ func (x *LineageNode) GetY() float64 {
 		return x.Y
 	}
 	return 0
+}
+
+func (x *LineageNode) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *LineageNode) GetFinishedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FinishedAt
+	}
+	return nil
 }
 
 type LineageResponse struct {
@@ -1575,7 +1610,7 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\fGraphRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
-	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\"\xc9\x03\n" +
+	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\"\xc1\x04\n" +
 	"\x04Card\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x05R\x05batch\x12\x14\n" +
@@ -1595,7 +1630,11 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\x05state\x18\x0e \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x14\n" +
 	"\x05width\x18\x0f \x01(\x01R\x05width\x12\x16\n" +
 	"\x06height\x18\x10 \x01(\x01R\x06height\x12\x10\n" +
-	"\x03box\x18\x11 \x01(\x05R\x03box\x12)\n" +
+	"\x03box\x18\x11 \x01(\x05R\x03box\x129\n" +
+	"\n" +
+	"started_at\x18\x12 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
+	"\vfinished_at\x18\x13 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"finishedAt\x12)\n" +
 	"\x06target\x18( \x01(\v2\x11.heddle.v1.TargetR\x06target\"R\n" +
 	"\bCardEdge\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x05R\x04from\x12\x0e\n" +
@@ -1622,7 +1661,7 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\x05R\x04node\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\x05R\x05limit\"\xc4\x01\n" +
+	"\x05limit\x18\x03 \x01(\x05R\x05limit\"\xbc\x02\n" +
 	"\vLineageNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1631,7 +1670,12 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\x05state\x18\x05 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x1a\n" +
 	"\bdistance\x18\x06 \x01(\x05R\bdistance\x12\f\n" +
 	"\x01x\x18\a \x01(\x01R\x01x\x12\f\n" +
-	"\x01y\x18\b \x01(\x01R\x01y\"z\n" +
+	"\x01y\x18\b \x01(\x01R\x01y\x129\n" +
+	"\n" +
+	"started_at\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
+	"\vfinished_at\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"finishedAt\"z\n" +
 	"\x0fLineageResponse\x12,\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x16.heddle.v1.LineageNodeR\x05nodes\x12%\n" +
 	"\x05edges\x18\x02 \x03(\v2\x0f.heddle.v1.EdgeR\x05edges\x12\x12\n" +
@@ -1745,45 +1789,49 @@ var file_heddle_v1_picture_proto_goTypes = []any{
 	(*EventsResponse)(nil),        // 18: heddle.v1.EventsResponse
 	(*Counts)(nil),                // 19: heddle.v1.Counts
 	(State)(0),                    // 20: heddle.v1.State
-	(*Target)(nil),                // 21: heddle.v1.Target
-	(*Edge)(nil),                  // 22: heddle.v1.Edge
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
+	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
+	(*Target)(nil),                // 22: heddle.v1.Target
+	(*Edge)(nil),                  // 23: heddle.v1.Edge
 	(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
 	(*Event)(nil),                 // 25: heddle.v1.Event
 }
 var file_heddle_v1_picture_proto_depIdxs = []int32{
 	19, // 0: heddle.v1.Card.counts:type_name -> heddle.v1.Counts
 	20, // 1: heddle.v1.Card.state:type_name -> heddle.v1.State
-	21, // 2: heddle.v1.Card.target:type_name -> heddle.v1.Target
-	1,  // 3: heddle.v1.GraphResponse.cards:type_name -> heddle.v1.Card
-	2,  // 4: heddle.v1.GraphResponse.edges:type_name -> heddle.v1.CardEdge
-	20, // 5: heddle.v1.LineageNode.state:type_name -> heddle.v1.State
-	7,  // 6: heddle.v1.LineageResponse.nodes:type_name -> heddle.v1.LineageNode
-	22, // 7: heddle.v1.LineageResponse.edges:type_name -> heddle.v1.Edge
-	20, // 8: heddle.v1.PathStep.state:type_name -> heddle.v1.State
-	23, // 9: heddle.v1.PathStep.released_at:type_name -> google.protobuf.Timestamp
-	23, // 10: heddle.v1.PathStep.started_at:type_name -> google.protobuf.Timestamp
-	23, // 11: heddle.v1.PathStep.finished_at:type_name -> google.protobuf.Timestamp
-	10, // 12: heddle.v1.CriticalPathResponse.steps:type_name -> heddle.v1.PathStep
-	23, // 13: heddle.v1.TimelineRequest.from:type_name -> google.protobuf.Timestamp
-	23, // 14: heddle.v1.TimelineRequest.to:type_name -> google.protobuf.Timestamp
-	23, // 15: heddle.v1.TimelineRow.first_start:type_name -> google.protobuf.Timestamp
-	23, // 16: heddle.v1.TimelineRow.last_end:type_name -> google.protobuf.Timestamp
-	24, // 17: heddle.v1.TimelineRow.run_time:type_name -> google.protobuf.Duration
-	23, // 18: heddle.v1.Span.from:type_name -> google.protobuf.Timestamp
-	23, // 19: heddle.v1.Span.to:type_name -> google.protobuf.Timestamp
-	20, // 20: heddle.v1.TimelineJob.state:type_name -> heddle.v1.State
-	14, // 21: heddle.v1.TimelineJob.spans:type_name -> heddle.v1.Span
-	23, // 22: heddle.v1.TimelineResponse.from:type_name -> google.protobuf.Timestamp
-	23, // 23: heddle.v1.TimelineResponse.to:type_name -> google.protobuf.Timestamp
-	13, // 24: heddle.v1.TimelineResponse.rows:type_name -> heddle.v1.TimelineRow
-	15, // 25: heddle.v1.TimelineResponse.jobs:type_name -> heddle.v1.TimelineJob
-	25, // 26: heddle.v1.EventsResponse.events:type_name -> heddle.v1.Event
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	21, // 2: heddle.v1.Card.started_at:type_name -> google.protobuf.Timestamp
+	21, // 3: heddle.v1.Card.finished_at:type_name -> google.protobuf.Timestamp
+	22, // 4: heddle.v1.Card.target:type_name -> heddle.v1.Target
+	1,  // 5: heddle.v1.GraphResponse.cards:type_name -> heddle.v1.Card
+	2,  // 6: heddle.v1.GraphResponse.edges:type_name -> heddle.v1.CardEdge
+	20, // 7: heddle.v1.LineageNode.state:type_name -> heddle.v1.State
+	21, // 8: heddle.v1.LineageNode.started_at:type_name -> google.protobuf.Timestamp
+	21, // 9: heddle.v1.LineageNode.finished_at:type_name -> google.protobuf.Timestamp
+	7,  // 10: heddle.v1.LineageResponse.nodes:type_name -> heddle.v1.LineageNode
+	23, // 11: heddle.v1.LineageResponse.edges:type_name -> heddle.v1.Edge
+	20, // 12: heddle.v1.PathStep.state:type_name -> heddle.v1.State
+	21, // 13: heddle.v1.PathStep.released_at:type_name -> google.protobuf.Timestamp
+	21, // 14: heddle.v1.PathStep.started_at:type_name -> google.protobuf.Timestamp
+	21, // 15: heddle.v1.PathStep.finished_at:type_name -> google.protobuf.Timestamp
+	10, // 16: heddle.v1.CriticalPathResponse.steps:type_name -> heddle.v1.PathStep
+	21, // 17: heddle.v1.TimelineRequest.from:type_name -> google.protobuf.Timestamp
+	21, // 18: heddle.v1.TimelineRequest.to:type_name -> google.protobuf.Timestamp
+	21, // 19: heddle.v1.TimelineRow.first_start:type_name -> google.protobuf.Timestamp
+	21, // 20: heddle.v1.TimelineRow.last_end:type_name -> google.protobuf.Timestamp
+	24, // 21: heddle.v1.TimelineRow.run_time:type_name -> google.protobuf.Duration
+	21, // 22: heddle.v1.Span.from:type_name -> google.protobuf.Timestamp
+	21, // 23: heddle.v1.Span.to:type_name -> google.protobuf.Timestamp
+	20, // 24: heddle.v1.TimelineJob.state:type_name -> heddle.v1.State
+	14, // 25: heddle.v1.TimelineJob.spans:type_name -> heddle.v1.Span
+	21, // 26: heddle.v1.TimelineResponse.from:type_name -> google.protobuf.Timestamp
+	21, // 27: heddle.v1.TimelineResponse.to:type_name -> google.protobuf.Timestamp
+	13, // 28: heddle.v1.TimelineResponse.rows:type_name -> heddle.v1.TimelineRow
+	15, // 29: heddle.v1.TimelineResponse.jobs:type_name -> heddle.v1.TimelineJob
+	25, // 30: heddle.v1.EventsResponse.events:type_name -> heddle.v1.Event
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_picture_proto_init() }

@@ -1094,6 +1094,12 @@ export interface Card {
   height?: number;
   /** The group of the batch card that contains this card, or -1 if there is none. */
   box?: number;
+  /**
+   * When the first of its nodes started, and when the last one finished so far. Of a job, only the latest attempt
+   * counts. Unset: none has.
+   */
+  startedAt?: Timestamp;
+  finishedAt?: Timestamp;
   /** Of a card that shows a single wait for another run. */
   target?: Target;
 }
@@ -1153,6 +1159,9 @@ export interface LineageNode {
   distance?: number;
   x?: number;
   y?: number;
+  /** As in Card, but unset for a flow. */
+  startedAt?: Timestamp;
+  finishedAt?: Timestamp;
 }
 
 export interface LineageResponse {
@@ -2333,6 +2342,9 @@ export interface CardCounts {
   group?: number;
   counts?: Counts;
   state?: State;
+  /** As in Card. */
+  startedAt?: Timestamp;
+  finishedAt?: Timestamp;
 }
 
 export interface BatchOf {
