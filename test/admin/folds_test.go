@@ -12,7 +12,6 @@ import (
 )
 
 // pipeline has the shape of a laboratory's workflow: long dotted names, and each tool once for each sample.
-// The stage PREPARE_GENOME has work before and after ALIGN_STAR, so a fold of all of it would make a circle.
 func pipeline() *heddle.Workflow {
 	wf := heddle.NewWorkflow("sequencing")
 	add := func(name string) *heddle.Node {
@@ -24,7 +23,7 @@ func pipeline() *heddle.Workflow {
 		last := index
 		for _, tool := range []string{
 			"FASTQ_TRIM.FASTQC", "FASTQ_TRIM.TRIMGALORE", "ALIGN_STAR.ALIGN", "ALIGN_STAR.SORT", "ALIGN_STAR.INDEX",
-			"PREPARE_GENOME.CHROMSIZES", "PREPARE_GENOME.GTF2BED", "BAM_MARKDUPLICATES.PICARD", "BAM_MARKDUPLICATES.INDEX",
+			"ALIGN_STAR.STATS", "ALIGN_STAR.FLAGSTAT", "BAM_MARKDUPLICATES.PICARD", "BAM_MARKDUPLICATES.INDEX", "BAM_MARKDUPLICATES.STATS",
 		} {
 			last = add(fmt.Sprintf("%s %d", tool, sample)).After(last)
 		}
@@ -73,16 +72,16 @@ func TestFolds(t *testing.T) {
 		}
 	}
 	p.sees("Whole graph")
-	shows("PREPARE_GENOME(1)", "FASTQ_TRIM", "ALIGN_STAR", "PREPARE_GENOME(2)", "BAM_MARKDUPLICATES",
+	shows("PREPARE_GENOME", "FASTQ_TRIM", "ALIGN_STAR", "BAM_MARKDUPLICATES",
 		"BAM_RSEQC", "QUANTIFY_SALMON", "BEDGRAPH_FORWARD", "BEDGRAPH_REVERSE", "MULTIQC")
 	p.accessible()
 	p.picture("folds")
 
 	p.clickAt(cardNamed("ALIGN_STAR"))
 	p.until(cardNamed("ALIGN_STAR.SORT"))
-	shows("ALIGN", "SORT", "INDEX")
+	shows("ALIGN", "SORT", "INDEX", "STATS", "FLAGSTAT")
 	p.visit(p.address())
-	shows("ALIGN", "SORT", "INDEX")
+	shows("ALIGN", "SORT", "INDEX", "STATS", "FLAGSTAT")
 
 	// Escape closes the fold, an arrow leads to its neighbour, and Enter opens it.
 	p.types(escape)
@@ -93,7 +92,7 @@ func TestFolds(t *testing.T) {
 	p.until(cardNamed("FASTQ_TRIM.TRIMGALORE"))
 	shows("FASTQC", "TRIMGALORE")
 
-	// The job is in another fold, on a card whose nodes alternate with those of others.
+	// The job is in another fold, on a card whose nodes alternate with those of others. It opens isolated.
 	p.press(".wf-find input")
 	p.types("salmon junctions 3")
 	p.until(`document.querySelectorAll(".wf-matches li").length === 1`)
@@ -102,13 +101,18 @@ func TestFolds(t *testing.T) {
 	p.until(`document.querySelector("#wf-inspector h2")?.innerText.endsWith("QUANTIFY_SALMON.JUNCTIONS 3")`)
 	p.until(cardNamed("QUANTIFY_SALMON.JUNCTIONS") + `?.classList.contains("chosen")`)
 
-	p.act("Isolate")
+	p.sees("with everything before and after it")
 	p.act("What follows")
 	p.sees("with everything after it")
 	shows("QUANTIFY_SALMON.JUNCTIONS3", "MULTIQC")
 	p.act("What leads to it")
-	p.until(cardNamed("FASTQ_TRIM"))
+	p.until(cardNamed("BAM_MARKDUPLICATES"))
 	p.until(`!` + cardNamed("MULTIQC") + ` && !` + cardNamed("BAM_RSEQC"))
+
+	// A link of an earlier release highlights what is before PREPARE_GENOME.INDEX.
+	p.visit(path + "?sel=1&up=1")
+	p.sees("with everything before it")
+	shows("GUNZIP", "INDEX")
 
 	p.visit(path)
 	p.click("Unfold all")
@@ -119,4 +123,41 @@ func TestFolds(t *testing.T) {
 	if names := ask[string](p, `document.querySelector(".wf-names").innerText`); strings.Contains(names, "LAB_RNASEQ") {
 		t.Errorf("the timeline repeats what all names begin with:\n%s", names)
 	}
+}
+
+// A collapsed batch keeps its one edge for failure, and shows tolerated failures as a success with a count.
+func TestBatchesCollapse(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.crew("mailer", 8).ways(func(kind string, n int) error {
+		if kind == "card.charge" && n == 0 {
+			return errRefused
+		}
+		return nil
+	})
+	wf := heddle.NewWorkflow("billing")
+	shops := wf.Batch("shops")
+	for i := range 13 {
+		shop := shops.Batch(fmt.Sprintf("shop %d", i), heddle.BatchOptions{Tolerance: heddle.Percent(50)})
+		letter := shop.Add(render.Job("invoice", heddle.JobOptions{Name: "invoice"}))
+		shop.Add(charge.Job(i)).After(letter)
+		shop.Add(charge.Job(100 + i)).After(letter)
+	}
+	wf.Add(report.Job("alarm", heddle.JobOptions{Name: "alarm"})).After(shops.On(heddle.Failed))
+	r := s.submit(wf)
+	s.ended(r, heddle.Succeeded)
+
+	p := open(t, s.url, "/workflows/"+r.ID(), wide)
+	for _, name := range []string{"shops, collapsed batch", "shop 0, collapsed batch", "card.charge"} {
+		card := cardNamed(name)
+		p.until(card + `?.dataset.state === "succeeded"`)
+		p.until(card + `.querySelector(".note").textContent === "1 failed"`)
+		p.until(`/\d m?s$/.test(` + card + `.querySelector(".took").textContent)`)
+		if strings.HasPrefix(name, "shops") {
+			p.until(`[...document.querySelectorAll(".wf-svg .on text")].map((e) => e.textContent).join() === "if failed"`)
+			p.accessible()
+		}
+		p.clickAt(card)
+	}
+	p.until(`[...document.querySelectorAll(".wf-svg .box-label")].map((e) => e.textContent).join() === "shops,shop 0"`)
 }

@@ -1,13 +1,13 @@
 // Cards and boxes as SVG. Each reads its own status, so that a change of state redraws only one card.
 import type { Signal } from "@preact/signals";
 import type { JSX } from "preact";
-import { short } from "../format.ts";
+import { now } from "../clock.ts";
+import { duration, short } from "../format.ts";
 import { targetHref, targetRun } from "../otherruns.tsx";
 import { stateIcons, wordOf, type StateName } from "../state.ts";
-import { CARD_PADDING_PX } from "./fold.ts";
+import { CARD_PADDING_PX, FOLD_ARROW_PX } from "./arrange.ts";
 import { CARD_H, CARD_W, type Card, type Rect } from "./graph.ts";
-import { othersText } from "./level.ts";
-import { describeCard, countEnded, stateShares, compactStatusText, subtitle, type CardStatus } from "./status.ts";
+import { contentsText, describeCard, durationOfCard, hasEnded, markOf, stateShares, statusNotes, type CardStatus } from "./status.ts";
 import type { Detail } from "./plane.ts";
 import type { Difference } from "./names.ts";
 import { cutToWidth, measureText, wrapToWidth } from "./text.ts";
@@ -33,11 +33,10 @@ export function CardView(p: Props): JSX.Element {
 }
 
 /** The link from a wait to its run. It lies over the card and not in it, since a button must not contain a link. */
-function OtherRun({ card, rect, status }: Props): JSX.Element {
-  const x = card.compact ? 27 : 37 + measureText(subtitle(card, status.value), 11.5);
+function OtherRun({ card, rect }: Props): JSX.Element {
   return (
     <a href={targetHref(card.target!)} aria-label={`Open ${targetRun(card.target!)}`} tabindex={-1} data-still>
-      <text class="sub" x={round(rect.x + x)} y={round(rect.y + (card.compact ? STATUS_LINE_Y : 39))}>{cutToWidth(targetRun(card.target!), rect.w - x - 11, 11.5)}</text>
+      <text class="sub" x={round(rect.x + STATUS_LINE.x)} y={round(rect.y + STATUS_LINE.y)}>{cutToWidth(targetRun(card.target!), rect.w - STATUS_LINE.x - CARD_PADDING_PX, SUB_PX)}</text>
     </a>
   );
 }
@@ -45,13 +44,13 @@ function OtherRun({ card, rect, status }: Props): JSX.Element {
 function CardButton(p: Props): JSX.Element {
   const { card, rect, detail } = p;
   const status = p.status.value;
-  const isStacked = card.size > 1;
+  const isStacked = card.size > 1 || card.folded;
   const kind = card.isBox ? "box" : "card";
   return (
     <g
-      class={`${kind}${card.others ? " folded" : ""}${p.chosen ? " chosen" : ""}${p.dim ? " dim" : ""}${p.critical ? " critical" : ""}${p.open ? " open" : ""}`}
+      class={`${kind}${card.folded ? " folded" : ""}${p.chosen ? " chosen" : ""}${p.dim ? " dim" : ""}${p.critical ? " critical" : ""}${p.open ? " open" : ""}`}
       data-group={card.index} data-state={status.state} transform={`translate(${round(rect.x)} ${round(rect.y)})`}
-      role="button" tabindex={p.isTabStop ? 0 : -1} aria-pressed={card.others ? undefined : p.chosen}
+      role="button" tabindex={p.isTabStop ? 0 : -1} aria-pressed={card.folded ? undefined : p.chosen}
     >
       <title>{describeCard(card, status, p.parentLabels)}</title>
       {isStacked && !card.isBox && detail !== "far" && !p.open ? (
@@ -66,56 +65,56 @@ function CardButton(p: Props): JSX.Element {
   );
 }
 
+/** The size of the smaller texts, and where the line with the state begins. */
+const SUB_PX = 11.5;
+const STATUS_LINE = { x: 27, y: 50 };
+
 function Face({ card, w, status, detail }: { card: Card; w: number; status: CardStatus; detail: Detail }): JSX.Element {
-  const size = card.size > 1 ? `×${short(card.size)}` : "";
-  if (detail === "far") {
-    return <Bar status={status} x={3} y={3} w={w - 6} h={CARD_H - 6} />;
-  }
-  if (detail === "mid" && w >= CARD_W - 1) return <DistantFace card={card} w={w} status={status} />;
-  if (card.compact) return <CompactFace card={card} w={w} status={status} />;
-  const room = w - 46 - (size ? measureText(size, 12) + 8 : 0);
-  return (
-    <>
-      <StateMark state={status.state} x={10} y={9} size={16} />
-      <text class="label" x="33" y="22">{cutToWidth(card.label, room, 13, 600, card.differs)}</text>
-      {size ? <text class="size" x={w - 11} y="22">{size}</text> : null}
-      <text class="sub" x="33" y="39">{cutToWidth(subtitle(card, status), w - 44, 11.5)}</text>
-      <Bar status={status} x={11} y={CARD_H - 15} w={w - 22} h={5} />
-    </>
-  );
-}
-
-/** From a distance the label is larger, and takes all the room but for the icon. */
-function DistantFace({ card, w, status }: { card: Card; w: number; status: CardStatus }): JSX.Element {
-  const lines = wrapToWidth(card.label, w - 42, 17, 600, card.differs);
-  const size = card.size > 1 ? `×${short(card.size)}` : "";
-  return (
-    <>
-      <StateMark state={status.state} x={8} y={14} size={22} />
-      {lines.map((line, i) => <text key={i} class="label distant" x="35" y={lines.length === 1 ? 31 : 21 + 19 * i}>{line}</text>)}
-      {size ? <text class="size big" x={w - 8} y={CARD_H - 6}>{size}</text> : null}
-      <Bar status={status} x={10} y={CARD_H - 16} w={w - 20 - (size ? measureText(size, 16) + 4 : 0)} h={9} />
-    </>
-  );
-}
-
-const STATUS_LINE_Y = 50;
-
-function CompactFace({ card, w, status }: { card: Card; w: number; status: CardStatus }): JSX.Element {
+  if (detail === "far") return <Bar status={status} x={3} y={3} w={w - 6} h={CARD_H - 6} />;
+  if (detail === "mid") return <DistantFace card={card} w={w} status={status} />;
   const room = w - 2 * CARD_PADDING_PX;
-  const lines = wrapToWidth(card.label, room, 12, 500, card.differs);
-  // What else a fold has is on the second line if that is free, by name if that fits.
-  const byName = `+ ${card.others?.join(" + ")}`;
-  const others = card.others?.length && lines.length === 1 && measureText(byName, 11.5) <= room ? byName : othersText(card);
-  const below = others && lines.length > 1 && status.counts.failed === 0 ? others : compactStatusText(card, status);
+  const lines = wrapToWidth(card.label, room - (card.folded ? FOLD_ARROW_PX : 0), 12, 600, card.differs);
+  const notes = statusNotes(card, status);
+  // A label on two lines leaves no line for the number of jobs.
+  if (lines.length > 1 && card.size > 1 && hasEnded(status)) notes.push(card.folded ? `${short(card.size)} jobs` : `×${short(card.size)}`);
   return (
     <>
-      {lines.map((line, i) => <text key={i} class="label compact" x={CARD_PADDING_PX} y={lines.length === 1 && !others ? 25 : 17 + 15 * i}>{line}</text>)}
-      {others && lines.length === 1 ? <text class="sub" x={CARD_PADDING_PX} y="32">{others}</text> : null}
-      <StateMark state={status.state} x={CARD_PADDING_PX} y={STATUS_LINE_Y - 11} size={14} />
-      <text class="sub" x="27" y={STATUS_LINE_Y}>{cutToWidth(below, w - (card.others ? 42 : 32), 11.5)}</text>
-      {card.others ? <path class="enter" d={`M${w - 13} ${STATUS_LINE_Y - 8}l4 4-4 4`} /> : null}
+      {lines.map((line, i) => <text key={i} class="label" x={CARD_PADDING_PX} y={17 + 15 * i}>{line}</text>)}
+      {lines.length === 1 ? <text class="sub" x={CARD_PADDING_PX} y="32">{cutToWidth(contentsText(card), room, SUB_PX)}</text> : null}
+      {card.folded ? <path class="enter" d={`M${w - 13} 9l4 4-4 4`} /> : null}
+      <StateMark state={markOf(status)} x={CARD_PADDING_PX} y={STATUS_LINE.y - 11} size={14} />
+      {card.target ? null : <StatusLine notes={notes} status={status} x={STATUS_LINE.x} y={STATUS_LINE.y} right={w - CARD_PADDING_PX} />}
       <Bar status={status} x={CARD_PADDING_PX} y={CARD_H - 9} w={room} h={4} />
+    </>
+  );
+}
+
+/** The notes on a state, and the duration at the right end. The first note has priority, then the duration, then the other notes. */
+function StatusLine({ notes, status, x, y, right }: { notes: readonly string[]; status: CardStatus; x: number; y: number; right: number }): JSX.Element {
+  const took = durationOfCard(status, () => now.value);
+  const time = took === undefined ? "" : duration(took);
+  const roomBesideTime = right - x - (time ? measureText(time, SUB_PX) + 5 : 0);
+  const showsTime = time !== "" && measureText(notes[0] ?? "", SUB_PX) <= roomBesideTime;
+  const room = showsTime ? roomBesideTime : right - x;
+  const text = notes.map((_, i) => notes.slice(0, i + 1).join(" · ")).findLast((joined) => measureText(joined, SUB_PX) <= room) ?? "";
+  return (
+    <>
+      {text ? <text class="sub note" x={x} y={y}>{text}</text> : null}
+      {showsTime ? <text class="sub took" x={right} y={y}>{time}</text> : null}
+    </>
+  );
+}
+
+/** From a distance the label is larger, and takes all the room but for the icon and the bar. */
+function DistantFace({ card, w, status }: { card: Card; w: number; status: CardStatus }): JSX.Element {
+  const lines = wrapToWidth(card.label, w - 14, 17, 600, card.differs);
+  const size = card.size > 1 ? `×${short(card.size)}` : "";
+  return (
+    <>
+      {lines.map((line, i) => <text key={i} class="label distant" x="7" y={lines.length === 1 ? 29 : 19 + 18 * i}>{line}</text>)}
+      <StateMark state={markOf(status)} x={6} y={CARD_H - 22} size={19} />
+      {size ? <text class="size" x={w - 8} y={CARD_H - 6}>{size}</text> : null}
+      <Bar status={status} x={29} y={CARD_H - 16} w={w - 38 - (size ? measureText(size, 16) + 4 : 0)} h={9} />
     </>
   );
 }
@@ -123,27 +122,21 @@ function CompactFace({ card, w, status }: { card: Card; w: number; status: CardS
 function BoxTitle({ card, rect, status, detail }: { card: Card; rect: Rect; status: CardStatus; detail: Detail }): JSX.Element | null {
   if (detail === "far") return null;
   const state = status.own ?? status.state;
+  const name = card.size > 1 ? `${card.label} ×${short(card.size)}` : card.label;
   if (detail === "mid") {
     return (
       <>
         <StateMark state={state} x={10} y={6} size={20} />
-        <text class="label big" x="36" y="24">{cutToWidth(card.label, rect.w - 48, 19, 600, card.differs)}</text>
+        <text class="label big" x="36" y="24">{cutToWidth(name, rect.w - 48, 19, 600, card.differs)}</text>
       </>
     );
   }
-  const done = countEnded(status.counts);
-  const count = status.counts.total > 0 ? `${short(done)} of ${short(status.counts.total)}${status.counts.failed > 0 ? ` · ${short(status.counts.failed)} failed` : ""}` : "";
-  const label = cutToWidth(card.label, rect.w - 50, 12.5, 600, card.differs);
-  const taken = 34 + measureText(label, 12.5, 600) + 8;
-  const rest = rect.w - taken - 12;
-  const width = count ? measureText(count, 11.5) : 0;
-  const bar = Math.min(110, rest - width - 16);
+  const label = cutToWidth(name, rect.w - 42, 12.5, 600, card.differs);
   return (
     <>
       <StateMark state={state} x={11} y={8} size={15} />
-      <text class="label box-label" x="33" y="20.5">{label}</text>
-      {width > 0 && width < rest ? <text class="sub" x={taken} y="20.5">{count}</text> : null}
-      {bar > 36 ? <Bar status={status} x={rect.w - bar - 12} y={14} w={bar} h={5} /> : null}
+      <text class="label box-label" x="31" y="20.5">{label}</text>
+      <StatusLine notes={statusNotes(card, status)} status={status} x={39 + measureText(label, 12.5, 600)} y={20.5} right={rect.w - 12} />
     </>
   );
 }

@@ -40,7 +40,7 @@ export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element
   const { matches, pending, partial, gaveUp, error } = useMatches(id, scene, sought, active);
   const listed = matches.slice(0, MAX_LISTED_MATCHES);
   const pick = (match: Match): void => {
-    choose(match.choice, { only: null, side: null, hide: null }, {});
+    choose(match.choice, { only: writeChoice(match.choice), side: null, in: null, cam: null, hide: null }, {});
     setText("");
     field.current?.blur();
   };
@@ -67,7 +67,7 @@ export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element
   return (
     <div class="wf-find">
       <input
-        ref={field} type="text" role="combobox" placeholder="Find a job (s)" aria-label="Find a job in this workflow" autocomplete="off" spellcheck={false} value={text}
+        ref={field} type="text" role="combobox" placeholder="Find a job" aria-label="Find a job in this workflow" autocomplete="off" spellcheck={false} value={text}
         aria-expanded={listed.length > 0} aria-controls="wf-matches" aria-autocomplete="list" aria-activedescendant={listed[place] ? `wf-match-${place}` : undefined}
         onInput={(e) => { setText(e.currentTarget.value); setPlace(0); setEntered(false); }} onFocus={() => setActive(true)} onBlur={() => setActive(false)} onKeyDown={onKey}
       />

@@ -2,7 +2,7 @@
 // It knows nothing of the states of the nodes.
 import { isRecord, kindLabel } from "../format.ts";
 import type { GraphResponse, LineageResponse, Target } from "../gen/api.ts";
-import { differences, noDifference, roughWidth, type Difference } from "./names.ts";
+import { differences, noDifference, type Difference } from "./names.ts";
 
 /** Pixels of a column and a row of the engine's layout, and of a card in them. */
 export const COLUMN_PX = 272;
@@ -48,14 +48,12 @@ export interface Card extends Rect {
   last: number;
   /** Nodes it stands for. */
   size: number;
-  /** Its label has two lines, and its state is below them. */
-  compact?: boolean;
   /** It is not drawn, since its jobs are Heddle's own. */
   hidden?: boolean;
   /** The whole name, if the label may be only a part of it. */
   fullName?: string;
-  /** Only a fold has this: the names in it besides its label. */
-  others?: string[];
+  /** It stands for several cards, and opens a screen with them. With isBatch, it is one collapsed batch. */
+  folded?: boolean;
 }
 
 export interface Edge {
@@ -103,7 +101,7 @@ export function graphOf(answer: GraphResponse): Graph {
     if (!c.isBox) Object.assign(c, rectAround(c.x + c.w / 2, c.y + c.h / 2, CARD_W, CARD_H));
   }
   const edges = (answer.edges ?? []).map((e) => ({ from: e.from ?? 0, to: e.to ?? 0, on: e.on || SUCCEEDED, size: e.size ?? 1 }));
-  return buildGraph(compactIfLong(cards), edges, answer.merged ?? "", answer.groups ?? cards.length);
+  return buildGraph(cards, edges, answer.merged ?? "", answer.groups ?? cards.length);
 }
 
 /** Makes a graph of one node's ancestors and descendants, with a card for each node. */
@@ -124,16 +122,7 @@ export function lineageGraph(answer: LineageResponse): Graph {
     const to = place.get(e.child ?? 0);
     if (from !== undefined && to !== undefined) edges.push({ from, to, on: e.on ?? MEMBER, size: 1 });
   }
-  return buildGraph(compactIfLong(cards), edges, "", cards.length);
-}
-
-/** The room that a label has on the first line of a card, beside the icon. */
-const FIRST_LINE_PX = CARD_W - 46;
-
-/** If one label needs two lines, all cards get them, so that they look alike. */
-function compactIfLong(cards: Card[]): Card[] {
-  const compact = cards.some((c) => !c.isBox && 1.15 * roughWidth(c.label) > FIRST_LINE_PX - (c.size > 1 ? 30 : 0));
-  return compact ? cards.map((c) => ({ ...c, compact })) : cards;
+  return buildGraph(cards, edges, "", cards.length);
 }
 
 function rectAround(cx: number, cy: number, w: number, h: number): Rect {

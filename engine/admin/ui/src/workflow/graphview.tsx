@@ -13,10 +13,11 @@ import { Edges } from "./edges.tsx";
 import { useCriticalPath } from "./critical.tsx";
 import { saveSvg } from "./export.tsx";
 import { Finder } from "./find.tsx";
-import { closeFold, openFold, Trail, useShownLevel, type GraphPart, type ShownLevel } from "./folds.tsx";
+import { closeFold, openFold, Trail, useShownLevel, type ShownLevel } from "./folds.tsx";
 import { initialCamera, readCamera } from "./camera.ts";
 import { useCameraInAddress } from "./cameraaddress.ts";
 import { bounds, reachableCards, cardInDirection, isInBox, type Arrow, type Card, type Edge, type Graph, type Rect } from "./graph.ts";
+import { wholeGraph, type GraphPart } from "./level.ts";
 import { allSucceeded, hasEnded } from "./status.ts";
 import { Minimap } from "./minimap.tsx";
 import { useLineage, type Model, type Scene } from "./model.ts";
@@ -33,14 +34,15 @@ export function GraphView({ id, model }: { id: string; model: Model }): JSX.Elem
   const whole = node > 0 ? lineage.scene : model.scene;
   const centre = whole && cardOf(whole.graph, only);
   const side = param("side");
-  const part = useMemo(() => centre && { cards: sideOf(whole.graph, centre, side, node > 0), kept: centre.index }, [whole, centre, side]);
+  const part = useMemo(() => (centre ? { cards: sideOf(whole.graph, centre, side, node > 0), kept: centre.index } : wholeGraph), [whole, centre, side]);
+  useIsolationForHighlight();
   const g = model.scene?.graph;
   return (
     <div class="wf-view">
-      {node > 0 || centre ? <Isolated label={centre?.label ?? `node ${number(node)}`} more={lineage.more} /> : g?.merged ? (
+      {node > 0 || centre ? <Isolated label={centre?.label ?? `node ${number(node)}`} more={lineage.more} /> : g?.merged === "rank" ? (
         <div class="wf-note" role="note">
           <Icon name="info" />
-          <span>{number(g.groups)} groups are too many to draw: those of the same {g.merged} share a card. Nothing is left out: to see more, open a card or isolate a node.</span>
+          <span>This graph is so long that consecutive jobs share a card. To see a job with its own edges, find it by its name.</span>
         </div>
       ) : null}
       {lineage.read.error ? <Failure error={lineage.read.error} retry={lineage.read.reload} /> : null}
@@ -49,6 +51,17 @@ export function GraphView({ id, model }: { id: string; model: Model }): JSX.Elem
         : <Screen id={id} whole={whole} part={part} model={model} lineage={node > 0} />}
     </div>
   );
+}
+
+/** Earlier releases highlighted what is before or after the selection with the parameters up and down. Such a link now isolates it. */
+function useIsolationForHighlight(): void {
+  const [up, down] = [param("up") === "1", param("down") === "1"];
+  useLayoutEffect(() => {
+    if (!up && !down) return;
+    const sel = chosen();
+    const isolation = sel ? { only: sel.card === undefined ? sel.node : `c${sel.card}`, side: up === down ? null : up ? "before" : "after", in: null, cam: null } : {};
+    setQuery({ up: null, down: null, ...isolation }, { replace: true });
+  }, [up, down]);
 }
 
 /** A card with what is before it, after it, or both. Undefined stands for all cards. */
@@ -87,18 +100,17 @@ interface Props {
 }
 
 /** Each screen has a camera of its own. After a key has led to the next one, the card with the first node toFocus takes the focus. */
-function Screen({ part, ...props }: Props & { part: GraphPart | undefined }): JSX.Element | null {
+function Screen({ part, ...props }: Props & { part: GraphPart }): JSX.Element | null {
   const shown = useShownLevel(props.whole, part);
   const toFocus = useRef(0);
-  return shown ? <Picture key={`${param("only")} ${param("side")} ${shown.path}`} {...props} shown={shown} canUnfold={!part?.cards} toFocus={toFocus} /> : null;
+  return shown ? <Picture key={`${param("only")} ${param("side")} ${shown.path}`} {...props} shown={shown} toFocus={toFocus} /> : null;
 }
 
-function Picture({ id, whole, shown, model, lineage, canUnfold, toFocus }: Props & { shown: ShownLevel; canUnfold: boolean; toFocus: { current: number } }): JSX.Element {
+function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown: ShownLevel; toFocus: { current: number } }): JSX.Element {
   const { scene, level } = shown;
   const { graph, statuses } = scene;
   /** The card of the whole graph that a card shows. The engine knows only those. */
   const sourceCard = (c: Card): Card => whole.graph.cards[level.groupsByCard[c.index]![0]!]!;
-  const cardsHolding = (groups: ReadonlySet<number>): Set<number> => new Set([...level.groupsByCard.keys()].filter((n) => level.groupsByCard[n]!.some((group) => groups.has(group))));
   const stage = useRef<HTMLDivElement>(null);
   const world = useRef<SVGGElement>(null);
   const overlay = useRef<HTMLDivElement>(null);
@@ -106,7 +118,7 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, toFocus }: Props
 
   const sel = chosen();
   const chosenCard = cardOf(whole.graph, sel);
-  const selected = graph.cards.find((c) => !c.others && sourceCard(c) === chosenCard);
+  const selected = graph.cards.find((c) => !c.folded && sourceCard(c) === chosenCard);
   const openParam = lineage ? "" : param("open");
   const open = useMemo(() => {
     const wanted = new Set(openParam.split(",").map(Number));
@@ -121,19 +133,8 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, toFocus }: Props
   }, [scene, hideDone]).value;
   const graphBounds = useMemo(() => bounds(rects), [rects]);
   const shownBounds = hidden.size === 0 || hidden.size === graph.cards.length ? graphBounds : bounds(rects.filter((_, n) => !hidden.has(n)));
-  const up = param("up") === "1";
-  const down = param("down") === "1";
   const critical = useCriticalPath(id, level, param("path") === "1" && !lineage, model.running);
-  const highlighted = useMemo(() => {
-    if (!selected || (!up && !down)) return undefined;
-    const { index: group } = sourceCard(selected);
-    return cardsHolding(new Set([group, ...(up ? reachableCards(whole.graph, group, "up") : []), ...(down ? reachableCards(whole.graph, group, "down") : [])]));
-  }, [graph, selected, up, down]);
-  const isHighlighted = (n: number): boolean => {
-    if (highlighted && !highlighted.has(n)) return false;
-    return critical.groups.size === 0 || critical.groups.has(n) || [...critical.groups].some((c) => isInBox(graph, c, n));
-  };
-  const isDimming = highlighted !== undefined || critical.groups.size > 0;
+  const isDimmed = (n: number): boolean => critical.groups.size > 0 && !critical.groups.has(n) && ![...critical.groups].some((c) => isInBox(graph, c, n));
 
   const cardsShown = (): Rect[] => rects.filter((_, n) => !graph.cards[n]!.isBox && !hidden.has(n));
 
@@ -149,7 +150,7 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, toFocus }: Props
     hasPlacedCamera.current = true;
     const addressCamera = readCamera(camera, plane.screen.value);
     if (addressCamera) plane.set(addressCamera);
-    else plane.showInitialView(shownBounds, cardsShown(), selected ? [rects[selected.index]!] : activeCardRects(scene, rects), shown.path === "all" || param("only") ? undefined : LEGIBLE_ZOOM);
+    else plane.showInitialView(shownBounds, cardsShown(), selected ? [rects[selected.index]!] : activeCardRects(scene, rects), shown.path === "all" ? undefined : LEGIBLE_ZOOM);
   }, [w, h]);
   useLayoutEffect(() => plane.camera.subscribe(({ x, y, k }) => {
     world.current?.setAttribute("transform", `translate(${x} ${y}) scale(${k})`);
@@ -218,8 +219,8 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, toFocus }: Props
     const to = from ? cardInDirection(graph, from.index, key, isCardShown) : graph.cards.find((c) => isCardShown(c.index))?.index;
     if (to === undefined) return undefined;
     // A fold only takes the focus, since there is nothing to inspect.
-    choose(graph.cards[to]!.others ? undefined : choiceOf(graph.cards[to]!));
-    if (graph.cards[to]!.others) plane.reveal(rects[to]!);
+    choose(graph.cards[to]!.folded ? undefined : choiceOf(graph.cards[to]!));
+    if (graph.cards[to]!.folded) plane.reveal(rects[to]!);
     focus(to);
     return undefined;
   };
@@ -247,7 +248,7 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, toFocus }: Props
       if (!graphHasFocus() && !document.activeElement?.closest("#wf-inspector")) return false;
       if (selected && sel?.node !== undefined && sel.card !== undefined) choose({ card: sel.card });
       else if (selected && open.has(selected.index)) toggleNumber("open", selected.first, false);
-      else if (sel) choose(undefined, { up: null, down: null });
+      else if (sel) choose(undefined);
       else if (numbersIn("open").size > 0 && !lineage) setQuery({ open: null }, { replace: true });
       else if (shown.trail.length > 0) {
         toFocus.current = shown.trail.at(-1)!.first;
@@ -276,7 +277,7 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, toFocus }: Props
       choose({ ...(owner ? { card: owner.first } : {}), node: Number(mini.dataset["node"]) });
     } else if (box) {
       const group = Number(box.dataset["group"]);
-      if (graph.cards[group]!.others) return openFold(shown, graph.cards[group]!);
+      if (graph.cards[group]!.folded) return openFold(shown, graph.cards[group]!);
       choose(choiceOf(graph.cards[group]!));
       box.focus({ preventScroll: true });
     } else if (e.target.closest("[data-still], .wf-open") === null) choose(undefined);
@@ -292,26 +293,26 @@ function Picture({ id, whole, shown, model, lineage, canUnfold, toFocus }: Props
   const drawn = graph.cards.filter((c) => !hidden.has(c.index) && (rectsOverlap(rects[c.index]!, window) || c === selected));
   const tabStop = selected && !hidden.has(selected.index) ? selected : drawn.find((c) => !c.isBox) ?? drawn[0];
   const isEdgeShown = (e: Edge): boolean => !hidden.has(e.from) && !hidden.has(e.to);
-  const isEdgeHighlighted = (e: Edge): boolean => highlighted ? highlighted.has(e.from) && highlighted.has(e.to) : selected !== undefined && (e.from === selected.index || e.to === selected.index);
+  const isEdgeHighlighted = (e: Edge): boolean => selected !== undefined && (e.from === selected.index || e.to === selected.index);
   const draw = (c: (typeof drawn)[number]): JSX.Element => (
     <CardView
       key={c.first + (c.isBox ? "b" : "")} card={c} rect={rects[c.index]!} status={statuses[c.index]!} detail={detail} chosen={selected === c} isTabStop={tabStop === c}
-      dim={isDimming && !isHighlighted(c.index)} critical={critical.groups.has(c.index)} open={open.has(c.index)} parentLabels={parentLabels[c.index]!}
+      dim={isDimmed(c.index)} critical={critical.groups.has(c.index)} open={open.has(c.index)} parentLabels={parentLabels[c.index]!}
     />
   );
   const opened = graph.cards.filter((c) => open.has(c.index) && !hidden.has(c.index));
   return (
     <div class="wf-picture">
-      <Toolbar id={id} plane={plane} all={shownBounds} model={model} lineage={lineage} hasChoice={selected !== undefined} anyOpen={open.size > 0}
+      <Toolbar id={id} plane={plane} all={shownBounds} model={model} lineage={lineage} anyOpen={open.size > 0}
         save={() => saveSvg({ scene, rects, ways: edgeRoutes, all: graphBounds, open, label: model.workflow?.name || id, stage: stage.current! })} />
       {critical.summary}
-      <Trail shown={shown} canUnfold={canUnfold} />
+      <Trail shown={shown} />
       <div class={`wf-stage ${detail}`} ref={stage} onClick={onClick} onDblClick={onDouble}>
         <svg class="wf-svg" role="group" aria-label={`Graph of ${number(graph.cards.length)} cards. Use the arrow keys to follow its edges. The table lists the same nodes.`}>
           <Patterns />
           <g ref={world}>
             {drawn.filter((c) => c.isBox).map(draw)}
-            <Edges graph={graph} ways={edgeRoutes} window={window} detail={detail} shown={isEdgeShown} lit={isEdgeHighlighted} dim={isDimming} critical={(e) => critical.edges.has(e)} />
+            <Edges graph={graph} ways={edgeRoutes} window={window} detail={detail} shown={isEdgeShown} lit={isEdgeHighlighted} dim={critical.groups.size > 0} critical={(e) => critical.edges.has(e)} />
             {drawn.filter((c) => !c.isBox).map(draw)}
             {opened.filter((c) => c.size <= MAX_MINI_CARDS).map((c) => <g key={c.first} data-of={c.index}><MiniCards id={id} card={sourceCard(c)} rect={rects[c.index]!} status={statuses[c.index]!} /></g>)}
           </g>
@@ -343,7 +344,7 @@ function isDot(card: Card, sel: Choice | undefined, open: ReadonlyMap<number, Si
 /** A card opens if it stands for several nodes and is no box, which is open by nature. */
 export function canOpen(g: Graph, group: number): boolean {
   const c = g.cards[group];
-  return c !== undefined && c.size > 1 && !c.isBox && !c.others;
+  return c !== undefined && c.size > 1 && !c.isBox && !c.folded;
 }
 
 /** The cards whose nodes have all succeeded, and the boxes that contain only such cards. */
@@ -366,10 +367,10 @@ function activeCardRects({ graph, statuses }: Scene, rects: readonly Rect[]): Re
   return first ? [rects[first.index]!] : [];
 }
 
-function Toolbar({ id, plane, all, model, lineage, hasChoice, anyOpen, save }: { id: string; plane: Plane; all: Rect; model: Model; lineage: boolean; hasChoice: boolean; anyOpen: boolean; save: () => void }): JSX.Element {
-  const toggle = (name: string, label: string, title: string, icon?: IconName, off = false): JSX.Element => (
+function Toolbar({ id, plane, all, model, lineage, anyOpen, save }: { id: string; plane: Plane; all: Rect; model: Model; lineage: boolean; anyOpen: boolean; save: () => void }): JSX.Element {
+  const toggle = (name: string, label: string, title: string, icon?: IconName): JSX.Element => (
     <button
-      type="button" class={param(name) === "1" ? "small on" : "small"} aria-pressed={param(name) === "1"} title={title} disabled={off}
+      type="button" class={param(name) === "1" ? "small on" : "small"} aria-pressed={param(name) === "1"} title={title}
       onClick={() => setQuery({ [name]: param(name) !== "1" }, { replace: true })}
     >{icon ? <Icon name={icon} /> : null}{label}</button>
   );
@@ -388,8 +389,6 @@ function Toolbar({ id, plane, all, model, lineage, hasChoice, anyOpen, save }: {
         {!lineage && model.running ? toggle("follow", "Follow", "Keep running jobs in view", "target") : null}
         {toggle("hide", "Hide succeeded", "Hide cards whose jobs have all succeeded")}
         {lineage ? null : toggle("path", "Critical path", "The chain of nodes that released each other, up to the last one to end")}
-        {toggle("up", "Before", "Highlight everything that the selected card depends on", "left", !hasChoice)}
-        {toggle("down", "After", "Highlight everything that depends on the selected card", "right", !hasChoice)}
         {anyOpen ? <button type="button" class="small" onClick={() => setQuery({ open: null }, { replace: true })}>Close all</button> : null}
         {iconButton("download", "Save as SVG", save)}
       </div>

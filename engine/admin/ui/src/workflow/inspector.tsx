@@ -21,7 +21,7 @@ export function Inspector({ id, model }: { id: string; model: Model }): JSX.Elem
   const isBatch = sel.node !== undefined && ((card?.node === sel.node && card.isBatch) || batches.some((b) => b.node === sel.node));
   return (
     <aside class="wf-inspector" id="wf-inspector" aria-label="Selected node" tabIndex={-1} ref={box}>
-      <button type="button" class="quiet small wf-close" aria-label="Close" title="Close (Esc)" onClick={() => choose(undefined, { up: null, down: null })}><Icon name="close" /></button>
+      <button type="button" class="quiet small wf-close" aria-label="Close" title="Close (Esc)" onClick={() => choose(undefined)}><Icon name="close" /></button>
       {sel.node !== undefined && card && card.node === 0
         ? <button type="button" class="link wf-back" onClick={() => choose({ card: card.first })}><Icon name="left" /><span class="clip">All of {card.label}</span></button> : null}
       {sel.node !== undefined && !model.scene && !model.workflow ? <p class="loading" role="status">Loading…</p>

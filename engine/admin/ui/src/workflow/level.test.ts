@@ -1,119 +1,187 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { linksOf, ROOM } from "./fold.ts";
-import { bounds, FAILED, graphOf, SUCCEEDED, type Graph } from "./graph.ts";
-import { asArranged, openFolds, folded, type Level } from "./level.ts";
+import type { Card as CardMessage, CardEdge } from "../gen/api.ts";
+import { depthsOf } from "./fold.ts";
+import { FAILED, graphOf, isInBox, reachableCards, SUCCEEDED, type Graph, type Rect } from "./graph.ts";
+import { openFolds, topLevel, unfolded, wholeGraph, type Level } from "./level.ts";
 import { campaign } from "./samples.ts";
 
-/** A graph with a card for each name. Edges lead from earlier names to later ones. */
-function graph(names: readonly string[], edges: readonly [number, number][]): Graph {
-  const ranks = names.map(() => 0);
-  for (const [from, to] of [...edges].sort((a, b) => a[1] - b[1])) ranks[to] = Math.max(ranks[to]!, ranks[from]! + 1);
-  return graphOf({
-    cards: names.map((label, i) => ({ group: i, label, node: i + 1, firstNode: i + 1, lastNode: i + 1, size: 1, x: ranks[i]!, y: i, width: 0.74, height: 0.7, box: -1 })),
-    edges: edges.map(([from, to]) => ({ from, to, on: 1, size: 1 })),
-  });
+/** Builds a graph with a column and a row for each card. Cards must be added in the order of their edges, and batch by batch. */
+class Builder {
+  private readonly cards: CardMessage[] = [];
+  private readonly edges: CardEdge[] = [];
+
+  add(label: string, after: readonly number[] = [], more: CardMessage = {}): number {
+    const group = this.cards.length;
+    this.cards.push({ group, label, node: group + 1, firstNode: group + 1, lastNode: group + 1, size: 1, x: group, y: 2 * group, box: -1, ...more });
+    for (const from of after) this.link(from, group, SUCCEEDED);
+    return group;
+  }
+
+  link(from: number, to: number, on: number): void {
+    this.edges.push({ from, to, on, size: 1 });
+  }
+
+  graph(): Graph {
+    return graphOf({ cards: this.cards, edges: this.edges });
+  }
 }
 
 function chain(names: readonly string[]): Graph {
-  return graph(names, names.slice(1).map((_, i) => [i, i + 1]));
+  const b = new Builder();
+  names.forEach((name, i) => b.add(name, i > 0 ? [i - 1] : []));
+  return b.graph();
 }
 
-function top(g: Graph, kept?: number): Level {
-  const links = linksOf(g);
-  return folded(g, links, [...links.keys()], kept);
-}
-
+const top = (g: Graph): Level => topLevel(g, wholeGraph);
 const labels = (level: Level): string[] => level.graph.cards.map((c) => c.label);
+const edgesOf = (level: Level): string[] => level.graph.edges.map((e) => `${labels(level)[e.from]}>${labels(level)[e.to]} ${e.on}`);
 const times = <T>(n: number, make: (i: number) => T): T[] => Array.from({ length: n }, (_, i) => make(i));
-const letters = (i: number): string => [...String(i)].map((digit) => "abcdefghij"[Number(digit)]).join("");
+const letters = (i: number): string => Array.from(String(i), (digit) => "abcdefghij"[Number(digit)]).join("");
+/** The screen after opening the first folds, so many times. */
+const inside = (g: Graph, depth: number): Level => openFolds(g, wholeGraph, top(g), (d) => (d < depth ? g.cards[0] : undefined)).level;
 
-test("a small graph stays as the engine has arranged it", () => {
+test("a small graph keeps its boxes and its edges", () => {
   const g = graphOf(campaign());
-  assert.equal(asArranged(g)?.graph, g);
+  assert.deepEqual(top(g).graph.cards.map((c) => [c.label, c.box]), g.cards.map((c) => [c.label, c.box]));
+  assert.deepEqual(top(g).graph.edges, g.edges);
 });
 
 test("cards fold by the first part in which their names differ", () => {
-  const level = top(chain(["PREPARE", "ALIGN", "REPORT"].flatMap((stage) => times(6, (i) => `LAB.RNA.${stage}.${letters(i)}`))));
-  assert.deepEqual(labels(level), ["PREPARE", "ALIGN", "REPORT"]);
-  assert.equal(level.head, "LAB.RNA");
-  assert.deepEqual(level.graph.edges.map((e) => [e.from, e.to]), [[0, 1], [1, 2]]);
+  const level = top(chain(["BAM_SORT", "BAM_INDEX", "REPORT"].flatMap((stage) => times(9, (i) => `LAB_RNASEQ.RNA.${stage}.${letters(i)}`))));
+  assert.deepEqual(edgesOf(level), ["BAM_SORT>BAM_INDEX 1", "BAM_INDEX>REPORT 1"]);
+  assert.equal(level.head, "LAB_RNASEQ.RNA.");
 });
 
-test("numbers in names do not keep cards apart, and only those that vary are left out", () => {
-  assert.deepEqual(labels(top(chain([...times(9, (i) => `gatk4_ID${i}`), ...times(9, (i) => `sort_ID${10 + i}`), "merge_ID99"]))), ["gatk4", "sort", "merge"]);
+test("numbers in names do not keep cards apart", () => {
+  assert.deepEqual(labels(top(chain([...times(15, (i) => `gatk4_ID${i}`), ...times(15, (i) => `sort_ID${20 + i}`), "merge_ID99"]))), ["gatk4", "sort", "merge"]);
 });
 
-test("a name that would make a circle is split into an earlier and a later fold", () => {
-  const level = top(chain(["db", "app", "db"].flatMap((stage, s) => times(6, (i) => `${stage}.${letters(10 * s + i)}`))));
-  assert.deepEqual(labels(level), ["db (1)", "app", "db (2)"]);
+test("names with nothing in common are not folded", () => {
+  const names = times(40, letters);
+  assert.deepEqual(labels(top(chain(names))), names);
 });
 
-test("batches fold too, and keep their edges", () => {
-  const cards = times(20, (i) => [
-    { group: 3 * i, label: `shop ${i}`, isBatch: true, node: 3 * i + 1, box: -1, x: 0.5, y: 2 * i, width: 2, height: 1.2 },
-    { group: 3 * i + 1, label: "fetch", node: 3 * i + 2, box: 3 * i, x: 0, y: 2 * i },
-    { group: 3 * i + 2, label: "store", node: 3 * i + 3, box: 3 * i, x: 1, y: 2 * i },
-  ]).flat();
-  const edges = times(20, (i) => [{ from: 3 * i + 1, to: 3 * i + 2 }, { from: 3 * i, to: 60 }]).flat();
-  const level = top(graphOf({ cards: [...cards, { group: 60, label: "report", node: 61, box: -1, x: 2, y: 0 }], edges }));
-  assert.deepEqual(labels(level), ["shop", "report"]);
-  assert.deepEqual(level.graph.edges.map((e) => [e.from, e.to]), [[0, 1]]);
+test("a fold that would make a cycle gives way to its parts", () => {
+  const level = top(chain(["db.create", "app.start", "db.seed"].flatMap((stage) => times(9, (i) => `${stage}.${letters(i)}`))));
+  assert.deepEqual(labels(level), ["db.create", "app.start", "db.seed"]);
 });
 
-test("an edge of success stays if the longer way needs a failure", () => {
-  const edges = (on: number): string[] => {
-    const g = chain([...times(12, (i) => `load.${letters(i)}`), "repair", "report"]);
-    const links = new Map([...linksOf(g)].map(([from, after]) => [from, new Map(after)]));
-    links.get(11)!.set(12, on).set(13, SUCCEEDED);
-    return folded(g, links, [...links.keys()]).graph.edges.map((e) => `${e.from}>${e.to} ${e.on}`);
+test("underscores separate words, and a test stays with its model", () => {
+  for (const testOf of [(model: string) => `test_${model}`, (model: string) => `${model}.test`, () => "dbt.test"]) {
+    const b = new Builder();
+    const model = (name: string, after: number[]): number => b.add(testOf(name), [b.add(name, after, { kind: "dbt.run" })], { kind: "dbt.test" });
+    const staged = ["stripe", "shop"].flatMap((source) => times(20, (i) => model(`stg_${source}__${letters(i)}`, [])));
+    times(30, (i) => model(`fct_${letters(i)}`, [model(`int_${letters(i)}`, [staged[i]!, staged[i + 1]!])]));
+    const g = b.graph();
+    assert.deepEqual(edgesOf(top(g)), ["stg>int 1", "int>fct 1"]);
+    assert.deepEqual(labels(inside(g, 1)), ["stg_stripe", "stg_shop"]);
+  }
+});
+
+test("tests that the engine has merged stay with their models too", () => {
+  const b = new Builder();
+  for (const layer of ["stg", "int"]) b.add(`test_${layer}…`, times(15, (i) => b.add(`${layer}_${letters(i)}…`, [], { size: 9 })), { size: 135 });
+  assert.deepEqual(top(b.graph()).graph.cards.map((c) => [c.label, c.size]), [["stg", 270], ["int", 270]]);
+});
+
+test("batches collapse and keep their own edges, and only then fold by name", () => {
+  const b = new Builder();
+  const shops = times(30, (i) => {
+    const box = b.add(`shop ${i}`, [], { isBatch: true });
+    b.add("store", [b.add("fetch", [], { box })], { box });
+    return box;
+  });
+  b.link(shops[0]!, b.add("alarm"), FAILED);
+  const g = b.graph();
+  assert.deepEqual(edgesOf(top(g)), ["shop>alarm 2"]);
+  assert.ok(inside(g, 1).graph.cards.every((c) => c.folded && c.isBatch && c.size === 2));
+  assert.deepEqual(inside(g, 2).graph.cards.map((c) => [c.label, c.box]), [["shop 0", -1], ["fetch", 0], ["store", 0]]);
+});
+
+test("a batch stays open if collapsing it would make a cycle", () => {
+  const b = new Builder();
+  const box = b.add("all", [], { isBatch: true });
+  times(30, (i) => b.add(`part ${i}`, [], { box }));
+  b.add("last", [b.add("outside", [1])], { box });
+  assert.ok(top(b.graph()).graph.cards.every((c) => !c.folded));
+});
+
+type Random = (below: number) => number;
+
+const namings: ((i: number, random: Random) => string)[] = [
+  () => "same", () => "", (i) => `step ${i}`, (i) => letters(i * 7919), (i, random) => `${letters(random(6))}.${letters(random(4))}.${letters(i)}`,
+  (i, random) => `${letters(i >> 4)}_${letters(random(3))}__${"very_long_".repeat(6)}${letters(i)}`,
+];
+
+/** A graph with nested batches. An edge leads from an earlier card of the same box, or from something inside such a card. */
+function randomGraph(random: Random, name: (typeof namings)[number]): Graph {
+  const b = new Builder();
+  let count = 0;
+  const fill = (box: number, depth: number): number[] => {
+    const earlier: number[] = [];
+    const parents = random(3);
+    for (let n = 1 + random(depth === 0 ? 60 : 12); n > 0; n--) {
+      const isBatch = depth < 2 && random(8) === 0;
+      const card = b.add(name(count++, random), [], { box, isBatch });
+      for (const from of new Set(times(Math.min(parents, earlier.length), () => earlier.at(-1 - random(Math.min(20, earlier.length)))!))) {
+        b.link(from, card, random(6) === 0 ? FAILED : SUCCEEDED);
+      }
+      earlier.push(card, ...(isBatch ? fill(card, depth + 1) : []));
+    }
+    return earlier;
   };
-  assert.deepEqual(edges(FAILED), ["0>1 2", "0>2 1", "1>2 1"]);
-  assert.deepEqual(edges(SUCCEEDED), ["0>1 1", "1>2 1"]);
-});
+  fill(-1, 0);
+  return b.graph();
+}
 
-test("what follows the failure of a batch follows each of its cards", () => {
-  const links = linksOf(graphOf({
-    cards: [
-      { label: "shop", isBatch: true, node: 1, box: -1, x: 0.5, width: 2, height: 1.2 }, { group: 1, label: "fetch", node: 2, box: 0, x: 0 },
-      { group: 2, label: "store", node: 3, box: 0, x: 1 }, { group: 3, label: "report", node: 4, box: -1, x: 2 }, { group: 4, label: "alarm", node: 5, box: -1, x: 2, y: 1 },
-    ],
-    edges: [{ from: 1, to: 2 }, { from: 0, to: 3 }, { from: 0, to: 4, on: FAILED }],
-  }));
-  assert.deepEqual([[...links.get(1)!], [...links.get(2)!]], [[[2, SUCCEEDED], [4, FAILED]], [[3, SUCCEEDED], [4, FAILED]]]);
-});
+const overlap = (a: Rect, b: Rect): boolean => a.x < b.x + b.w && b.x < a.x + a.w && a.y < b.y + b.h && b.y < a.y + a.h;
 
-test("every screen of every graph fits, has each card once and no edge backwards, and leads to each card", () => {
-  let seed = 1;
-  const below = (n: number): number => (seed = (seed * 16807) % 2147483647) % n;
-  const namings: ((i: number) => string)[] = [
-    () => "same", () => "", (i) => `step ${i}`, (i) => letters(i * 7919), (i) => `${letters(below(6))}.${letters(below(4))}.${letters(i)}`,
-    (i) => `${letters(below(3))}_${"very_long_".repeat(6)}${letters(i)}`,
-  ];
-  for (const name of namings) {
-    for (const [size, parents, span] of [[90, 1, 1], [120, 0, 1], [120, 2, 30], [40, 5, 40], [60, 1, 60]] as const) {
-      const edges = times(size - 1, (i) => [...new Set(times(parents, () => Math.max(0, i - below(span))))].map((from): [number, number] => [from, i + 1])).flat();
-      const g = graph(times(size, name), edges);
-      const links = linksOf(g);
-      const check = (level: Level, cards: readonly number[]): void => {
-        const all = bounds(level.graph.cards);
-        assert.ok(all.w <= ROOM.width && all.h <= 540, `${all.w} by ${all.h}`);
-        assert.deepEqual(level.groupsByCard.flat().sort(), [...cards].sort());
-        assert.equal(new Set(level.graph.cards.map((c) => `${c.x} ${c.y}`)).size, level.groupsByCard.length);
-        const xOf = new Map(level.groupsByCard.flatMap((groups, i) => groups.map((group) => [group, [i, level.graph.cards[i]!.x]] as const)));
-        for (const [from, to] of edges) {
-          const [a, b] = [xOf.get(from), xOf.get(to)];
-          assert.ok(!a || !b || a[0] === b[0] || a[1] < b[1]);
+/** Checks a screen that must show these groups of a graph. */
+function checkLevel(g: Graph, level: Level, groups: readonly number[]): void {
+  const { cards, edges } = level.graph;
+  const cardOf = new Map(level.groupsByCard.flatMap((own, card) => own.map((group) => [group, card] as const)));
+  assert.equal(cardOf.size, level.groupsByCard.flat().length, "no group is shown twice");
+  for (const group of groups) {
+    const card = cards[cardOf.get(group)!]!;
+    const boxCard = cardOf.get(g.cards[group]!.box) ?? -1;
+    assert.ok(boxCard === card.index || (boxCard === card.box && boxCard < 0 === g.cards[group]!.box < 0), "a card is in its batch, or folded with it");
+  }
+  const expected = new Map<string, number>();
+  for (const e of g.edges.filter(({ from, to }) => groups.includes(from) && groups.includes(to) && cardOf.get(from) !== cardOf.get(to))) {
+    const pair = `${cardOf.get(e.from)} ${cardOf.get(e.to)}`;
+    expected.set(pair, (expected.get(pair) ?? 0) | e.on);
+  }
+  assert.deepEqual(new Map(edges.map((e) => [`${e.from} ${e.to}`, e.on])), expected, "every edge is represented once");
+  assert.ok(depthsOf(cards.length, edges), "there is no cycle");
+  assert.ok(edges.every((e) => cards[e.from]!.x + cards[e.from]!.w < cards[e.to]!.x), "edges lead to the right");
+  for (const a of cards) assert.ok(cards.slice(0, a.index).every((b) => overlap(a, b) === isInBox(level.graph, a.index, b.index)), "only a box overlaps a card");
+}
+
+test("no screen splits or dissolves a batch, loses an edge or has a cycle, and the folds lead to every card", () => {
+  for (let seed = 1; seed <= 120; seed++) {
+    let state = seed * 7919;
+    const random: Random = (below) => {
+      state = (state * 16807) % 2147483647;
+      return state % below;
+    };
+    const g = randomGraph(random, namings[seed % namings.length]!);
+    const kept = random(g.cards.length);
+    const related = new Set([kept, ...reachableCards(g, kept, "up"), ...reachableCards(g, kept, "down")]);
+    for (const part of [wholeGraph, { cards: related, kept }]) {
+      const all = [...(part.cards ?? g.cards.keys())];
+      const first = topLevel(g, part);
+      const visit = (level: Level, groups: readonly number[], depth: number): void => {
+        checkLevel(g, level, groups);
+        for (const own of level.groupsByCard.filter((list) => list.length > 1)) {
+          assert.ok(own.length < groups.length, "opening a fold gets closer to a card");
+          visit(openFolds(g, part, first, (d) => (d <= depth ? g.cards[own[0]!] : undefined)).level, own, depth + 1);
         }
-        assert.ok(level.groupsByCard.length > 1);
-        for (const groups of level.groupsByCard) if (groups.length > 1) check(folded(g, links, groups), groups);
       };
-      const kept = below(size);
-      const first = top(g, kept);
-      assert.ok(first.groupsByCard.some((groups) => groups.length === 1 && groups[0] === kept));
-      check(first, [...links.keys()]);
-      const sought = g.cards[below(size)]!;
-      assert.ok(openFolds(g, links, first, () => sought).level.groupsByCard.some((groups) => groups.length === 1 && groups[0] === sought.index));
+      assert.doesNotThrow(() => {
+        checkLevel(g, unfolded(g, part), all);
+        visit(first, all, 0);
+      }, `seed ${seed}`);
     }
   }
 });

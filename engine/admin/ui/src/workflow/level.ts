@@ -1,131 +1,103 @@
-// One screen of a graph: all of it, or the inside of a fold, as a graph of its own that can be read.
-import { columnWidth, fold, MIN_CARD_PX, reachable, reversed, ROOM, successors, widthFor, type Links, type Unit } from "./fold.ts";
-import { bounds, CARD_H, CARD_W, COLUMN_PX, buildGraph, ROW_PX, SUCCEEDED, type Card, type Edge, type Graph } from "./graph.ts";
-import { withoutHidden } from "./records.ts";
+// One screen of a graph: all of it, or the inside of a fold, as a graph of its own.
+import { arrangeInColumns, tighten, widthFor } from "./arrange.ts";
+import { depthsOf, edgesBetween, fold, MAX_UNFOLDED_CARDS, withContents, type Unit } from "./fold.ts";
+import { buildGraph, CARD_W, type Card, type Graph } from "./graph.ts";
+import { abridged, sharedHead, withoutShared } from "./names.ts";
 
 export interface Level {
   graph: Graph;
-  /** For each of its cards, the groups of the whole graph that it shows. A fold has several. */
+  /** For each of its cards, the groups of the whole graph that it shows. A fold has several, with each box before its contents. */
   groupsByCard: number[][];
   /** What the labels leave out, because all names begin with it. */
   head: string;
 }
 
-/** Up to this size, the engine's picture can be read at once. */
-const READABLE_SIZE_PX = { w: 1330, h: 570 };
-/** The least distance from one row to the next, and the gap between columns: without the conditions of edges in it, and with them. */
-const ROW_PITCH_PX = CARD_H + 14;
-const GAP_PX = 30;
-const WIDE_GAP_PX = 64;
-
-/** The graph as the engine has arranged it. */
-export function unfolded(g: Graph): Level {
-  const { graph, groups } = withoutHidden(g);
-  return { graph, groupsByCard: groups.map((group) => [group]), head: "" };
+/** A part of a graph: some of its cards, around one that shares no fold. Undefined stands for all cards, and for none. */
+export interface GraphPart {
+  cards: ReadonlySet<number> | undefined;
+  kept: number | undefined;
 }
 
-/** The engine's picture if it can be read on one screen, if need be with narrower cards. */
-export function asArranged(whole: Graph): Level | undefined {
-  const level = unfolded(whole);
-  const g = level.graph;
-  const all = bounds(g.cards);
-  if (all.h > READABLE_SIZE_PX.h) return undefined;
-  if (all.w <= READABLE_SIZE_PX.w) return level;
-  const scale = ROOM.width / all.w;
-  const w = Math.min(CARD_W * scale, COLUMN_PX * scale - gapOf(g.edges));
-  if (w < MIN_CARD_PX || g.cards.some((c) => !c.isBox && widthFor(c.label) > w)) return undefined;
-  const cards = g.cards.map((c): Card => (c.isBox
-    ? { ...c, x: c.x * scale, w: c.w * scale }
-    : { ...c, x: (c.x + c.w / 2) * scale - w / 2, w, compact: true }));
-  return { ...level, graph: { ...g, cards } };
+export const wholeGraph: GraphPart = { cards: undefined, kept: undefined };
+
+/** A name that is too long even for the widest card is cut to this width. */
+const ABRIDGED_NAME_PX = 160;
+
+function shownIn(g: Graph, part: GraphPart): (card: number) => boolean {
+  return (card) => !g.cards[card]!.hidden && (part.cards?.has(card) ?? true);
 }
 
-function gapOf(edges: readonly { on: number }[]): number {
-  return edges.some((e) => e.on > SUCCEEDED) ? WIDE_GAP_PX : GAP_PX;
+function outermost(g: Graph, part: GraphPart): number[] {
+  return g.cards.filter((c) => c.box < 0).map((c) => c.index).filter(shownIn(g, part));
 }
 
-/** Some cards of a graph, folded as far as one screen needs it. The card kept is in no fold. */
-export function folded(g: Graph, links: Links, cards: readonly number[], kept?: number): Level {
-  const gap = gapOf(g.edges);
-  const { columns, head } = fold(g, links, cards, gap, kept);
-  const units = columns.flat();
-  const edges = edgesOf(g, units, links);
-  const rows = rowsOf(columns, edges);
-  // Room that is left makes the cards wider, and then the gaps.
-  const spare = Math.max(0, (ROOM.width - 130 - columns.reduce((sum, column) => sum + gap + columnWidth(column), -gap)) / columns.length);
-  const pitch = columns.every((column) => column.length < ROOM.rows - 1) ? ROW_PX : ROW_PITCH_PX;
-  const drawn: Card[] = [];
-  let x = 0;
-  for (const [rank, column] of columns.entries()) {
-    const w = Math.floor(Math.min(CARD_W, columnWidth(column) + 0.7 * spare));
-    for (const unit of column) drawn.push({ ...cardOf(g, unit), index: drawn.length, box: -1, rank, compact: true, x, y: rows[drawn.length]! * pitch, w, h: CARD_H });
-    x += w + Math.min(COLUMN_PX - CARD_W, gap + 0.3 * spare);
-  }
-  numberTwins(drawn);
-  return { graph: buildGraph(drawn, edges, g.merged, g.groups), groupsByCard: units.map((u) => u.cards), head };
+/** All cards of a part, without folds. */
+export function unfolded(g: Graph, part: GraphPart): Level {
+  return withoutFolds(g, part, outermost(g, part));
 }
 
-/** Folds with the same label get a number each, from left to right. */
-function numberTwins(cards: readonly Card[]): void {
-  const folds = cards.filter((c) => c.others);
-  for (const label of new Set(folds.map((c) => c.label))) {
-    const twins = folds.filter((c) => c.label === label);
-    if (twins.length > 1) twins.forEach((c, i) => { c.label = `${label} (${i + 1})`; });
-  }
+/** The first screen of a part. */
+export function topLevel(g: Graph, part: GraphPart): Level {
+  return levelOf(g, part, outermost(g, part));
 }
 
-function cardOf(g: Graph, unit: Unit): Card {
-  const cards = unit.cards.map((group) => g.cards[group]!);
-  const [label = "", ...others] = new Set(unit.names);
-  if (cards.length === 1) return { ...cards[0]!, label, fullName: cards[0]!.label };
+/** The screen with some cards that are directly in the same box. */
+function levelOf(g: Graph, part: GraphPart, cards: readonly number[]): Level {
+  const isShown = shownIn(g, part);
+  const all = cards.flatMap((card) => withContents(g, card, isShown));
+  if (all.filter((card) => !g.cards[card]!.isBox).length <= MAX_UNFOLDED_CARDS) return withoutFolds(g, part, cards);
+  if (cards.length === 1) return levelOf(g, part, g.inside[cards[0]!]!.filter(isShown));
+  const units = fold(g, cards, isShown, part.kept);
+  if (!units) return withoutFolds(g, part, cards);
+  const groups = units.map((unit) => unit.cards.flatMap((card) => withContents(g, card, isShown)));
+  return build(g, units.map((unit, i) => cardOfUnit(g, unit, groups[i]!)), groups, false);
+}
+
+function withoutFolds(g: Graph, part: GraphPart, cards: readonly number[]): Level {
+  const all = cards.flatMap((card) => withContents(g, card, shownIn(g, part))).toSorted((a, b) => a - b);
+  const boxes = new Set(all.map((card) => g.cards[card]!.box));
+  const groups = all.map((card) => [card]);
+  // The engine's arrangement is made for the whole graph, but only it can place boxes.
+  const keepsPlaces = all.length === g.cards.length || boxes.size > 1 || !depthsOf(all.length, edgesBetween(g, groups));
+  return build(g, all.map((card) => ({ ...g.cards[card]!, isBox: boxes.has(card) })), groups, keepsPlaces);
+}
+
+function cardOfUnit(g: Graph, unit: Unit, groups: readonly number[]): Card {
+  const first = g.cards[unit.cards[0]!]!;
+  if (groups.length === 1) return { ...first, isBox: false };
+  const cards = groups.map((group) => g.cards[group]!);
   return {
-    ...cards[0]!, label, others, kind: "", isBatch: false, target: undefined, node: 0,
-    first: Math.min(...cards.map((c) => c.first)), last: Math.max(...cards.map((c) => c.last)), size: cards.reduce((sum, c) => sum + c.size, 0),
+    ...first, label: unit.name, folded: true, isBox: false, isBatch: unit.cards.length === 1, kind: "", target: undefined, node: 0,
+    first: Math.min(...cards.map((c) => c.first)), last: Math.max(...cards.map((c) => c.last)),
+    size: cards.reduce((sum, c) => sum + (c.isBox ? 0 : c.size), 0),
   };
 }
 
-/** The edges between units. A fold has so many that an edge of success is left out if a longer way of successes shows its order too. */
-function edgesOf(g: Graph, units: readonly Unit[], links: Links): Edge[] {
-  const after = successors(units, links);
-  const outcomes = (from: number, to: number): number => {
-    let on = 0;
-    for (const card of units[from]!.cards) for (const target of units[to]!.cards) on |= links.get(card)!.get(target) ?? 0;
-    return on;
-  };
-  const onSuccess = after.map((list, from) => list.filter((to) => outcomes(from, to) <= SUCCEEDED));
-  const later = units.map((_, i) => reachable(onSuccess, i));
-  return units.flatMap((unit, from) => after[from]!.flatMap((to): Edge[] => {
-    const targets = units[to]!.cards;
-    const on = outcomes(from, to);
-    if (unit.cards.length === 1 && targets.length === 1) {
-      const direct = g.out[unit.cards[0]!]!.map((e) => g.edges[e]!).find((e) => e.to === targets[0]);
-      return [{ from, to, on, size: direct?.size ?? 1 }];
-    }
-    return on <= SUCCEEDED && onSuccess[from]!.some((via) => later[via]!.has(to)) ? [] : [{ from, to, on, size: 1 }];
-  }));
+/** Makes a level of cards that still have the indexes of the whole graph. It adds the boxes that are around all of them. */
+function build(g: Graph, own: readonly Card[], ownGroups: readonly number[][], keepsPlaces: boolean): Level {
+  const around: Card[] = [];
+  for (let box = own[0]?.box ?? -1; box >= 0; box = g.cards[box]!.box) around.unshift(g.cards[box]!);
+  const indexOf = new Map([...around, ...own].map((c, i) => [c.index, i]));
+  const cards = [...around, ...own].map((c, index): Card => ({ ...c, index, box: indexOf.get(c.box) ?? -1, fullName: c.label }));
+  const groupsByCard = [...around.map((c) => [c.index]), ...ownGroups];
+  // The boxes around the screen are only a frame, and have no edges.
+  const edges = edgesBetween(g, groupsByCard.map((groups, i) => (i < around.length ? [] : groups)));
+  // Between folds, the number of edges says nothing that the sizes of the folds do not.
+  for (const e of edges) if (cards[e.from]!.folded || cards[e.to]!.folded) e.size = 1;
+  const head = shortenLabels(cards.filter((c) => !c.isBox));
+  if (keepsPlaces) tighten(cards, edges);
+  else arrangeInColumns(cards, edges);
+  return { graph: buildGraph(cards, edges, g.merged, g.groups), groupsByCard, head };
 }
 
-/** The row of each unit, in the order of the columns. Each comes as close to its neighbours as the others in its column allow. */
-function rowsOf(columns: readonly Unit[][], edges: readonly Edge[]): number[] {
-  const height = Math.max(...columns.map((column) => column.length));
-  const rows = columns.flatMap((column) => column.map((_, i) => i + (height - column.length) / 2));
-  let count = 0;
-  const places = columns.map((column) => column.map(() => count++));
-  const after = rows.map((_, i) => edges.filter((e) => e.from === i).map((e) => e.to));
-  const before = reversed(after);
-  for (const neighbours of [before, after, before, after, before]) {
-    for (const column of neighbours === before ? places : [...places].reverse()) {
-      const preferredRow = (i: number): number => (neighbours[i]!.length === 0 ? rows[i]! : neighbours[i]!.reduce((sum, n) => sum + rows[n]!, 0) / neighbours[i]!.length);
-      column.sort((a, b) => preferredRow(a) - preferredRow(b));
-      // The mean of pushing the units down and of pushing them up keeps them a row apart.
-      const down = column.map(preferredRow);
-      const up = [...down];
-      for (let i = 1; i < column.length; i++) down[i] = Math.max(down[i]!, down[i - 1]! + 1);
-      for (let i = column.length - 2; i >= 0; i--) up[i] = Math.min(up[i]!, up[i + 1]! - 1);
-      column.forEach((unit, i) => { rows[unit] = Math.max(i, Math.min(height - column.length + i, Math.round(down[i]! + up[i]! + 1e-6) / 2)); });
-    }
-  }
-  return rows;
+/** Removes from the labels what all of them say, and returns the beginning that it has removed. */
+function shortenLabels(cards: readonly Card[]): string {
+  const whole = cards.map((c) => c.label);
+  const names = withoutShared(whole);
+  cards.forEach((c, i) => {
+    c.label = widthFor(names[i]!) > CARD_W ? abridged(names[i]!, names, (text) => widthFor(text) <= ABRIDGED_NAME_PX) : names[i]!;
+  });
+  return sharedHead(whole);
 }
 
 /** A fold that has been opened. */
@@ -136,19 +108,15 @@ export interface Step {
 }
 
 /** Opens one fold after the other, for as long as next names a card that is in one. */
-export function openFolds(g: Graph, links: Links, top: Level, next: (depth: number) => Card | undefined): { level: Level; trail: Step[] } {
+export function openFolds(g: Graph, part: GraphPart, top: Level, next: (depth: number) => Card | undefined): { level: Level; trail: Step[] } {
   const trail: Step[] = [];
   for (let level = top; ;) {
     const card = next(trail.length);
     const foldIndex = level.groupsByCard.findIndex((groups) => card !== undefined && groups.length > 1 && groups.includes(card.index));
     if (foldIndex < 0) return { level, trail };
-    const opened = level.graph.cards[foldIndex]!;
-    trail.push({ first: opened.first, label: `${opened.label} ${othersText(opened)}`.trim() });
-    level = folded(g, links, level.groupsByCard[foldIndex]!);
+    const { first, label } = level.graph.cards[foldIndex]!;
+    trail.push({ first, label });
+    const groups = level.groupsByCard[foldIndex]!;
+    level = levelOf(g, part, groups.filter((group) => g.cards[group]!.box === g.cards[groups[0]!]!.box));
   }
-}
-
-/** What a fold has besides the cards that its label names: "+ 3 more". */
-export function othersText(card: Card): string {
-  return card.others?.length ? `+ ${card.others.length} more` : "";
 }

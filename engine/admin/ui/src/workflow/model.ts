@@ -7,11 +7,11 @@ import { useView, workflowLive } from "../live.ts";
 import { call } from "../rpc.ts";
 import { stateName, type StateName } from "../state.ts";
 import { graphOf, lineageGraph, type Graph } from "./graph.ts";
-import { cardStatusOf, liveCardStatusOf, type CardStatus } from "./status.ts";
+import { timedStatusOf, toleratedStatusOf, type CardStatus } from "./status.ts";
 import { hideRecords, sumOf, withoutRecords } from "./records.ts";
 
 /** How many cards the page asks for. Every call that names a group must send the same number. */
-export const MAX_CARDS = 400;
+export const MAX_CARDS = 1000;
 
 /** A graph with the status of each card, by the card's index. */
 export interface Scene {
@@ -35,6 +35,17 @@ export function shownBatch(model: Model, batch: Batch): Batch {
   return members ? { ...batch, members } : batch;
 }
 
+/** Marks the cards in batches that have succeeded. A box comes before the cards in it. */
+function withTolerance(graph: Graph, statuses: readonly ReadonlySignal<CardStatus>[]): ReadonlySignal<CardStatus>[] {
+  const marked: ReadonlySignal<CardStatus>[] = [];
+  const tolerates = statuses.map((_, n) => computed(() => marked[n]!.value.own === "succeeded" || marked[n]!.value.tolerated === true));
+  for (const { index, box } of graph.cards) {
+    const status = statuses[index]!;
+    marked.push(box < 0 ? status : computed(() => (tolerates[box]!.value ? toleratedStatusOf(status.value) : status.value)));
+  }
+  return marked;
+}
+
 export function useModel(id: string): Model {
   useView({ workflowId: id, maxCards: MAX_CARDS });
   const live = workflowLive.value?.id === id ? workflowLive.value : undefined;
@@ -45,14 +56,14 @@ export function useModel(id: string): Model {
   const { scene, told: reported } = useMemo((): { scene?: Scene; told: Signal<CardStatus>[] } => {
     if (!answer) return { told: [] };
     const graph = hideRecords(graphOf(answer), answer);
-    const reported = graph.cards.map((c, i) => signal(cardStatusOf(c, answer.cards?.[i]?.counts, answer.cards?.[i]?.state)));
+    const reported = graph.cards.map((c, i) => signal(timedStatusOf(c, answer.cards?.[i])));
     // The box of a list counts the rows of its stages.
     const statuses = reported.map((status, n) => {
       const inside = graph.inside[n]!.map((m) => graph.cards[m]!);
       if (!inside.some((c) => c.hidden)) return status;
       return computed(() => ({ ...status.value, counts: sumOf(inside.filter((c) => c.isBatch).map((c) => reported[c.index]!.value.counts)) }));
     });
-    return { scene: { graph, statuses }, told: reported };
+    return { scene: { graph, statuses: withTolerance(graph, statuses) }, told: reported };
   }, [answer]);
 
   // The live counts replace those that came with the graph.
@@ -64,7 +75,7 @@ export function useModel(id: string): Model {
       const card = scene.graph.cards[group];
       if (!card || applied.current.get(group) === counts) continue;
       applied.current.set(group, counts);
-      reported[group]!.value = liveCardStatusOf(card, counts);
+      reported[group]!.value = timedStatusOf(card, counts);
     }
   }, [scene, live?.cards]);
 
@@ -97,12 +108,12 @@ export function useLineage(id: string, node: number, running: boolean): { scene:
     const shape = `${id} ${node} ${answer.nodes?.length ?? 0} ${answer.edges?.length ?? 0}`;
     if (previous.current?.shape === shape) { // only states have changed
       previous.current.scene.graph.cards.forEach((c, i) => {
-        previous.current!.statuses[i]!.value = cardStatusOf(c, undefined, answer.nodes?.[i]?.state);
+        previous.current!.statuses[i]!.value = timedStatusOf(c, answer.nodes?.[i]);
       });
       return previous.current.scene;
     }
     const graph = lineageGraph(answer);
-    const statuses = graph.cards.map((c, i) => signal(cardStatusOf(c, undefined, answer.nodes?.[i]?.state)));
+    const statuses = graph.cards.map((c, i) => signal(timedStatusOf(c, answer.nodes?.[i])));
     previous.current = { shape, scene: { graph, statuses }, statuses };
     return previous.current.scene;
   }, [answer]);

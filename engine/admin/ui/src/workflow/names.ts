@@ -93,9 +93,14 @@ function largestThatHolds(n: number, holds: (n: number) => boolean): number {
   return lo;
 }
 
-/** The parts of a name between dots, slashes and colons. Each ends with its separator. */
+/** The parts of a name between dots, slashes, colons and double underscores. Each ends with its separator. */
 export function partsOf(name: string): string[] {
-  return name.match(/[^./:]+[./:]*|[./:]+/g) ?? [""];
+  return name.split(/(?<=[./:]|__)(?![./:_])/);
+}
+
+/** The words of a name: like its parts, but single underscores, hyphens and spaces separate too. */
+export function wordsOf(name: string): string[] {
+  return name.split(/(?<=[._\-/:\s])(?![._\-/:\s])/);
 }
 
 /** A name without the separators at its end. */
@@ -119,24 +124,30 @@ export function sharedStem(names: readonly string[]): string {
 }
 
 /** The first word of a name. */
-export function firstWord(name: string): string {
+function firstWord(name: string): string {
   return trimmed(name.slice(0, wordStarts(name)[1]));
 }
 
 /** A shared beginning that is shorter than this costs little room, and stays. */
 const MIN_DROPPED_PREFIX_LETTERS = 12;
 
-/** The names without what all of them say: a long beginning such as "NFCORE_RNASEQ.", and a serial number such as "_ID0042". */
-export function withoutShared(names: readonly string[]): string[] {
+/** The parts with which all names begin, if they are long enough to be left out. */
+export function sharedHead(names: readonly string[]): string {
   const parts = names.map(partsOf);
   let count = 0;
   while (parts.length > 1 && parts.every((p) => count < p.length - 1 && p[count] === parts[0]![count])) count++;
   const head = parts[0]?.slice(0, count).join("") ?? "";
-  return withoutSerials(names.map((name) => (head.length < MIN_DROPPED_PREFIX_LETTERS ? name : name.slice(head.length))));
+  return head.length < MIN_DROPPED_PREFIX_LETTERS ? "" : head;
+}
+
+/** The names without what all of them say: a long beginning such as "NFCORE_RNASEQ.", and a serial number such as "_ID0042". */
+export function withoutShared(names: readonly string[]): string[] {
+  const head = sharedHead(names);
+  return withoutSerials(names.map((name) => name.slice(head.length)));
 }
 
 /** Drops a last word that all names have, but for its number. A name that would then be like another keeps it. */
-export function withoutSerials(names: readonly string[]): string[] {
+function withoutSerials(names: readonly string[]): string[] {
   const split = names.map((name) => /^(.+?)[._\-/:\s…]+([a-z]+)(\d*)$/i.exec(name));
   if (!split.every((s) => s && s[2] === split[0]![2]) || !split.some((s) => s![3])) return [...names];
   return names.map((name, i) => (split.some((s, j) => s![1] === split[i]![1] && names[j] !== name) ? name : split[i]![1]!));
@@ -178,9 +189,9 @@ export function linesOf(name: string, differs: Difference, fits: (text: string) 
   return wrap(shorten(name, differs, (text) => wrap(text).every(fits)));
 }
 
-/** About how wide a label is drawn. Measuring it would fold differently with each font. */
+/** About how wide a label is drawn. Measuring it would give each font another layout. */
 export function roughWidth(text: string): number {
   let width = 0;
-  for (const c of text) width += /[iljtfrI.:/ ]/.test(c) ? 4.5 : /[mwMW]|[^ -ɏ]/.test(c) ? 11.8 : /[A-Z]/.test(c) ? 8.5 : 7.4;
+  for (const c of text) width += /[iljtfrI.:/ ]/.test(c) ? 5 : /[mwMW]|[^ -ɏ]/.test(c) ? 12.2 : /[A-Z]/.test(c) ? 9.2 : 7.9;
   return width;
 }

@@ -3,7 +3,7 @@
 import { isLockKind, isRecord } from "../format.ts";
 import type { Counts, GraphResponse, State, Workflow } from "../gen/api.ts";
 import { states, tally } from "../state.ts";
-import { COLUMN_PX, bounds, buildGraph, type Card, type Graph } from "./graph.ts";
+import type { Card, Graph } from "./graph.ts";
 import type { CardStatus } from "./status.ts";
 
 export const READER = "heddle-run";
@@ -50,22 +50,4 @@ export function withoutRecords(w: Workflow, records: readonly CardStatus["counts
   const batches = w.batches ?? [];
   const rowsOf = (node: number): Counts => countsOf(sumOf(batches.filter((b) => b.parent === node).map((b) => tally(b.members))));
   return { ...w, jobs: countsOf(sumOf(records, -1, tally(w.jobs))), batches: batches.map((b) => (lists.has(b.node ?? 0) ? { ...b, members: rowsOf(b.node ?? 0) } : b)) };
-}
-
-/** The engine's picture without its hidden cards, and without the columns that only they had. It also returns the old group of each card. */
-export function withoutHidden(g: Graph): { graph: Graph; groups: number[] } {
-  const groups = g.cards.filter((c) => !c.hidden).map((c) => c.index);
-  if (groups.length === g.cards.length) return { graph: g, groups };
-  const isTaken = (x: number): boolean => g.cards.some((c) => !c.hidden && !c.isBox && Math.abs(c.x - x) < c.w);
-  const freed = [...new Set(g.cards.filter((c) => c.hidden && !isTaken(c.x)).map((c) => Math.round(c.x)))].filter((x, i, all) => all.findIndex((other) => Math.abs(other - x) < COLUMN_PX / 2) === i);
-  const moved = (c: Card): Card => {
-    if (!c.isBox) return { ...c, x: c.x - COLUMN_PX * freed.filter((x) => x < c.x).length };
-    const members = g.inside[c.index]!.map((n) => g.cards[n]!);
-    const [was, is] = [bounds(members), bounds(members.filter((m) => !m.hidden).map(moved))];
-    return { ...c, x: c.x + is.x - was.x, y: c.y + is.y - was.y, w: c.w + is.w - was.w, h: c.h + is.h - was.h };
-  };
-  const place = new Map(groups.map((group, i) => [group, i]));
-  const cards = groups.map((group, i) => ({ ...moved(g.cards[group]!), index: i, box: place.get(g.cards[group]!.box) ?? -1 }));
-  const edges = g.edges.filter((e) => place.has(e.from) && place.has(e.to)).map((e) => ({ ...e, from: place.get(e.from)!, to: place.get(e.to)! }));
-  return { graph: buildGraph(cards, edges, g.merged, g.groups), groups };
 }

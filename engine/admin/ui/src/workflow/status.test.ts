@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { graphOf } from "./graph.ts";
-import { allSucceeded, describeCard, countEnded, hasEnded, dominantState, cardStatusOf, combinedStatusOf, stateShares, subtitle } from "./status.ts";
+import { allSucceeded, describeCard, countEnded, hasEnded, dominantState, cardStatusOf, combinedStatusOf, stateShares, contentsText, durationOfCard, foldStatusOf, markOf, statusNotes, timedStatusOf, toleratedStatusOf } from "./status.ts";
 import { campaign } from "./samples.ts";
 import { tally } from "../state.ts";
 
@@ -31,13 +31,49 @@ test("a fold shows the failure of a batch in which no member has failed", () => 
   assert.deepEqual([status.state, status.counts.failed, hasEnded(status)], ["failed", 1, true]);
 });
 
-test("second lines", () => {
-  const line = (counts: object): string => subtitle(send, cardStatusOf(send, counts, undefined));
-  assert.equal(line({ total: "100", succeeded: "40", running: "60" }), "40 of 100");
-  assert.equal(line({ total: "100", succeeded: "40", failed: "3", running: "57" }), "43 of 100 · 3 failed");
-  assert.equal(line({ total: "100", succeeded: "100" }), "all 100 succeeded");
-  assert.equal(line({ total: "100", succeeded: "97", failed: "3" }), "3 failed · 97 succeeded");
-  assert.equal(subtitle(letter, cardStatusOf(letter, { total: "1", running: "1" }, "STATE_RUNNING")), "running · render");
+test("a card has no words for success", () => {
+  const notes = (counts: object): string => statusNotes(send, cardStatusOf(send, counts, undefined)).join(" · ");
+  assert.equal(notes({ total: "100", succeeded: "40", running: "60" }), "40 of 100");
+  assert.equal(notes({ total: "100", succeeded: "40", failed: "3", running: "57" }), "3 failed · 43 of 100");
+  assert.equal(notes({ total: "100", succeeded: "100" }), "");
+  assert.equal(notes({ total: "100", succeeded: "96", failed: "3", skipped: "1" }), "3 failed · 1 skipped");
+  assert.deepEqual(statusNotes(letter, cardStatusOf(letter, undefined, "STATE_RUNNING")), ["running"]);
+  assert.deepEqual(statusNotes(letter, cardStatusOf(letter, undefined, "STATE_SUCCEEDED")), []);
+  assert.deepEqual([contentsText(letter), contentsText(send)], ["render", "×100"]);
+});
+
+test("a fold with skipped jobs has no check mark", () => {
+  const status = foldStatusOf([cardStatusOf(send, { total: "27", succeeded: "27" }, undefined), cardStatusOf(send, { total: "11", skipped: "11" }, undefined)], []);
+  assert.deepEqual([markOf(status), statusNotes(send, status)], ["skipped", ["11 skipped"]]);
+});
+
+test("tolerated failures are a success with a count, also in a fold", () => {
+  const counts = { total: "100", succeeded: "92", failed: "8" };
+  const members = cardStatusOf(send, counts, undefined);
+  const batch = cardStatusOf(emails, counts, "STATE_SUCCEEDED");
+  const tolerated = toleratedStatusOf(members);
+  for (const status of [batch, tolerated, foldStatusOf([tolerated], [batch], batch), foldStatusOf([tolerated], [batch])]) {
+    assert.deepEqual([markOf(status), statusNotes(send, status)], ["succeeded", ["8 failed"]]);
+  }
+  assert.equal(foldStatusOf([tolerated, members], [batch]).state, "failed");
+  assert.equal(toleratedStatusOf(cardStatusOf(letter, { total: "1", failed: "1" }, "STATE_FAILED")).state, "failed");
+});
+
+test("a fold follows the batches in it", () => {
+  const members = cardStatusOf(send, { total: "2", succeeded: "2" }, undefined);
+  assert.equal(foldStatusOf([members], [cardStatusOf(emails, undefined, "STATE_FAILED")]).state, "failed");
+  assert.equal(foldStatusOf([members], [cardStatusOf(emails, undefined, "STATE_RUNNING")]).state, "running");
+});
+
+test("a duration runs from the first start to the last end, or until now", () => {
+  const at = (seconds: number): string => new Date(1000 * seconds).toISOString();
+  const now = (): number => 60_400;
+  const done = timedStatusOf(letter, { state: "STATE_SUCCEEDED", startedAt: at(10), finishedAt: at(12) });
+  const later = timedStatusOf(letter, { state: "STATE_FAILED", startedAt: at(20), finishedAt: at(25) });
+  const running = timedStatusOf(letter, { state: "STATE_RUNNING", startedAt: at(30) });
+  const waiting = timedStatusOf(letter, { state: "STATE_BLOCKED" });
+  const durations = [[done], [done, later], [done, running], [done, waiting]].map((cards) => durationOfCard(foldStatusOf(cards, []), now));
+  assert.deepEqual(durations, [2000, 15_000, 50_000, undefined]);
 });
 
 test("a card described in words", () => {

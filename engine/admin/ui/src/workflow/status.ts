@@ -1,7 +1,7 @@
 // The state and the counts of a card, and the texts that the page makes of them.
 import type { CardCounts, Counts, State } from "../gen/api.ts";
 import { countsByWord, ended, openStates, stateName, states, tally, wordOf, type StateName } from "../state.ts";
-import { kindLabel, number, short } from "../format.ts";
+import { kindLabel, millis, number, short } from "../format.ts";
 import type { Card } from "./graph.ts";
 
 export interface CardStatus {
@@ -10,6 +10,11 @@ export interface CardStatus {
   counts: Record<StateName, number> & { total: number };
   /** The state of a batch itself, which may differ from that of its members. */
   own: StateName | undefined;
+  /** A batch around the card has succeeded, so the card's failures were tolerated. */
+  tolerated?: boolean;
+  /** When the first node started, and when the last one finished so far, in milliseconds. */
+  startedAt?: number | undefined;
+  finishedAt?: number | undefined;
 }
 
 export function cardStatusOf(card: Card, counts: Counts | undefined, state: State | undefined): CardStatus {
@@ -18,11 +23,32 @@ export function cardStatusOf(card: Card, counts: Counts | undefined, state: Stat
   return { state: card.node !== 0 && own ? own : dominantState(t), counts: t, own: card.isBatch ? own : undefined };
 }
 
-export function liveCardStatusOf(card: Card, c: CardCounts): CardStatus {
-  return cardStatusOf(card, c.counts, c.state);
+/** The status of a card with its times, from a card of the graph, a node of a lineage, or live data. */
+export function timedStatusOf(card: Card, c: Pick<CardCounts, "counts" | "state" | "startedAt" | "finishedAt"> = {}): CardStatus {
+  return { ...cardStatusOf(card, c.counts, c.state), startedAt: millis(c.startedAt), finishedAt: millis(c.finishedAt) };
 }
 
-/** The status of a fold, from those of its cards. A card without counts is one node, and so is a batch that has failed although no member has. */
+/** The status of a card in a batch that has succeeded. If only some of its jobs have failed, it is a success with a count of failures. */
+export function toleratedStatusOf(status: CardStatus): CardStatus {
+  const isPartial = status.state === "failed" && !status.own && status.counts.succeeded > 0;
+  return { ...status, tolerated: true, state: isPartial ? "succeeded" : status.state };
+}
+
+/** The status of a fold, from those of its cards and of the boxes around them. A collapsed batch passes its own status too. */
+export function foldStatusOf(cards: readonly CardStatus[], boxes: readonly CardStatus[], batch?: CardStatus): CardStatus {
+  const { counts } = combinedStatusOf(cards);
+  const all = [...cards, ...boxes];
+  const hasFailed = all.some((s) => !s.tolerated && (s.own ? s.own === "failed" : s.state === "failed" || s.counts.failed > 0));
+  const ofCards = dominantState({ ...counts, failed: hasFailed ? Math.max(1, counts.failed) : 0 });
+  // A batch may stay open although all of its jobs have finished.
+  const openBox = ended(ofCards) && !hasFailed ? boxes.find((s) => !hasEnded(s)) : undefined;
+  const state = batch && hasEnded(batch) ? batch.state : openBox?.state ?? ofCards;
+  const starts = all.flatMap((s) => s.startedAt ?? []);
+  const ends = all.flatMap((s) => s.finishedAt ?? []);
+  return { state, counts, own: batch?.own, startedAt: starts.length > 0 ? Math.min(...starts) : undefined, finishedAt: ends.length > 0 ? Math.max(...ends) : undefined };
+}
+
+/** The counts of several cards together. A card without counts is one node, and so is a batch that has failed although no member has. */
 export function combinedStatusOf(statuses: readonly CardStatus[]): CardStatus {
   const counts = tally(undefined);
   for (const status of statuses) {
@@ -50,42 +76,44 @@ export function countEnded(t: Record<StateName, number>): number {
   return t.succeeded + t.failed + t.cancelled + t.skipped;
 }
 
-/** The second line of a card. */
-export function subtitle(card: Card, status: CardStatus): string {
-  const t = status.counts;
-  if (card.target) return `${wordOf(status.state)} ·`; // the link to the other run follows
-  if (card.node !== 0 && !card.isBatch) return card.kind && kindLabel(card.kind) !== card.label ? `${wordOf(status.state)} · ${kindLabel(card.kind)}` : wordOf(status.state);
-  if (t.total === 0) return status.own ? wordOf(status.own) : "nothing in it";
-  const done = countEnded(t);
-  const parts: string[] = [];
-  if (card.isBatch && status.own) parts.push(wordOf(status.own));
-  if (done < t.total) {
-    parts.unshift(`${short(done)} of ${short(t.total)}`);
-    if (t.failed > 0) parts.push(`${short(t.failed)} failed`);
-    else if (t.retryable > 0) parts.push(`${short(t.retryable)} retryable`);
-  } else if (t.succeeded === t.total) parts.push(`all ${short(done)} succeeded`);
-  else for (const s of ["failed", "cancelled", "succeeded", "skipped"] as const) if (t[s] > 0) parts.push(`${short(t[s])} ${s}`);
-  return parts.slice(0, 2).join(" · ");
+/** The state whose icon a card shows. A check mark would hide that some of its jobs were skipped. */
+export function markOf(status: CardStatus): StateName {
+  return status.state === "succeeded" && !status.own && status.counts.failed === 0 && status.counts.skipped > 0 ? "skipped" : status.state;
 }
 
-/** The few words that a compact card has room for. */
-export function compactStatusText(card: Card, status: CardStatus): string {
+/** What a card stands for, if its label does not say it. */
+export function contentsText(card: Card): string {
+  if (card.folded) return `${card.isBatch ? "batch of " : ""}${short(card.size)} ${card.size === 1 ? "job" : "jobs"}`;
+  const kind = kindLabel(card.kind);
+  return [card.size > 1 ? `×${short(card.size)}` : "", card.isBatch ? (card.size > 1 ? "batches" : "batch") : kind === card.label ? "" : kind].filter(Boolean).join(" · ");
+}
+
+/** What there is to say about the state of a card, the most important first. Success needs no words. */
+export function statusNotes(card: Card, status: CardStatus): string[] {
   const t = status.counts;
-  if (card.target) return "";
-  if (card.node !== 0 || t.total === 0) return wordOf(status.own ?? status.state);
-  if (t.failed > 0) return `${short(t.failed)} failed`;
-  return countEnded(t) < t.total ? `${short(countEnded(t))} of ${short(t.total)}` : `${short(t.total)} jobs`;
+  if ((card.node !== 0 && !card.isBatch) || t.total === 0) return status.state === "succeeded" ? [] : [wordOf(status.state)];
+  const counted = (["failed", "cancelled", "skipped", "retryable"] as const).filter((s) => t[s] > 0).map((s) => `${short(t[s])} ${wordOf(s)}`);
+  if (countEnded(t) < t.total) return counted.toSpliced(t.failed > 0 ? 1 : 0, 0, `${short(countEnded(t))} of ${short(t.total)}`);
+  return status.state === "succeeded" || t[status.state] > 0 ? counted : [wordOf(status.state), ...counted];
+}
+
+/** How long the nodes of a card took, from the first start to the last end. It calls now only while they are running. */
+export function durationOfCard(status: CardStatus, now: () => number): number | undefined {
+  if (status.startedAt === undefined) return undefined;
+  if (status.state === "running") return Math.max(0, Math.floor((now() - status.startedAt) / 1000) * 1000) || undefined;
+  return hasEnded(status) && status.finishedAt !== undefined ? Math.max(0, status.finishedAt - status.startedAt) : undefined;
 }
 
 /** All there is to say of a card, for screen readers and titles. */
 export function describeCard(card: Card, status: CardStatus, before: readonly string[]): string {
-  const what = card.isBatch ? (card.node ? "batch" : "batches") : card.node ? `job, kind ${kindLabel(card.kind)}` : "jobs";
+  const what = card.folded ? "jobs" : card.isBatch ? (card.node ? "batch" : "batches") : card.node ? `job, kind ${kindLabel(card.kind)}` : "jobs";
   const counts = card.node !== 0 && !card.isBatch ? wordOf(status.state)
     : countsByWord(status.counts).map(({ n, word }) => `${number(n)} ${word}`).join(", ") || "nothing in it";
   const own = status.own && card.isBatch ? `${wordOf(status.own)}, ` : "";
   const after = before.length === 0 ? "" : `; after ${before.slice(0, 3).join(", ")}${before.length > 3 ? ` and ${before.length - 3} more` : ""}`;
-  const name = [card.fullName ?? card.label, ...(card.others ?? []).slice(0, 8)].join(" + ") + ((card.others?.length ?? 0) > 8 ? " + …" : "");
-  return `${name}, ${card.others ? "fold of " : ""}${card.size > 1 ? number(card.size) + " " : ""}${what}: ${own}${counts}${after}`;
+  const fold = card.folded ? (card.isBatch ? "collapsed batch of " : "fold of ") : "";
+  const tolerated = status.state === "succeeded" && status.counts.failed > 0 ? " (tolerated)" : "";
+  return `${card.fullName ?? card.label}, ${fold}${card.size > 1 || card.folded ? number(card.size) + " " : ""}${what}: ${own}${counts}${tolerated}${after}`;
 }
 
 /** Whether all nodes of a card have succeeded. */
