@@ -3,10 +3,12 @@ import { depthsOf } from "./fold.ts";
 import { bounds, CARD_H, CARD_W, ROW_PX, SUCCEEDED, type Card, type Edge } from "./graph.ts";
 import { breaksOf, roughWidth } from "./names.ts";
 
-/** The least width of a card, which has room for a count and a duration, and the space on each side of its text. */
+/** The least width of a card, which has room for a count and a duration: with few jobs, and with so many that counts are long. */
 const MIN_CARD_PX = 128;
+const MIN_LARGE_CARD_PX = 148;
+/** The space on each side of a card's text. */
 export const CARD_PADDING_PX = 9;
-/** The gap between columns: without the condition of an edge in it, and with one. */
+/** The gap between columns: without a long mark of an edge in it, and with one. */
 const GAP_PX = 36;
 const WIDE_GAP_PX = 68;
 /** A picture with few columns gives its cards more than the least width, as long as it stays this narrow. */
@@ -16,7 +18,7 @@ export const FOLD_ARROW_PX = 9;
 /** The distance from one row of cards to the next, in a high picture. */
 const TIGHT_ROW_PX = CARD_H + 16;
 /** The space between a box and its contents. */
-const BOX_PADDING_PX = { side: 12, top: 0.35 * ROW_PX, bottom: 12 };
+const BOX_PADDING_PX = { side: 12, top: 0.35 * ROW_PX, bottom: 0.15 * ROW_PX };
 /** Cards without edges form a grid. It gets up to so many columns to stay within so many rows. */
 const GRID = { columns: 6, rows: 6 };
 
@@ -25,8 +27,13 @@ export function widthFor(label: string): number {
   return 2 * CARD_PADDING_PX + Math.min(roughWidth(label), ...breaksOf(label).map((lines) => Math.max(...lines.map(roughWidth))));
 }
 
+/** Whether an edge shows a condition, or a number that is too long for the usual gap. */
+function hasLongMark(e: Edge): boolean {
+  return e.on > SUCCEEDED || e.size >= 1000;
+}
+
 function columnWidth(cards: readonly Card[], columnCount: number): number {
-  const least = Math.max(MIN_CARD_PX, NARROW_PICTURE_PX / columnCount - GAP_PX);
+  const least = Math.max(cards.some((c) => c.size >= 10) ? MIN_LARGE_CARD_PX : MIN_CARD_PX, NARROW_PICTURE_PX / columnCount - GAP_PX);
   return Math.ceil(Math.min(CARD_W, Math.max(least, ...cards.map((c) => widthFor(c.label) + (c.folded ? FOLD_ARROW_PX : 0)))));
 }
 
@@ -47,12 +54,12 @@ function fitBoxes(cards: readonly Card[]): void {
 export function tighten(cards: readonly Card[], edges: readonly Edge[]): void {
   fitBoxes(cards);
   const plain = cards.filter((c) => !c.isBox);
-  const conditionsAt = edges.filter((e) => e.on > SUCCEEDED).map((e) => cards[e.from]!.x + cards[e.from]!.w);
+  const marksAt = edges.filter(hasLongMark).map((e) => cards[e.from]!.x + cards[e.from]!.w);
   const columnCount = new Set(plain.map((c) => Math.round(c.x))).size;
   let columnEnd = -Infinity;
   const newX = rescaleAxis(cards.flatMap((c) => [c.x, c.x + c.w]), (from, to) => {
     const column = plain.filter((c) => c.x < (from + to) / 2 && (from + to) / 2 < c.x + c.w);
-    if (column.length === 0) return Math.min(to - from, conditionsAt.some((x) => x > columnEnd - 1 && x < from + 1) ? WIDE_GAP_PX : GAP_PX);
+    if (column.length === 0) return Math.min(to - from, marksAt.some((x) => x > columnEnd - 1 && x < from + 1) ? WIDE_GAP_PX : GAP_PX);
     columnEnd = to;
     return (to - from) * columnWidth(column, columnCount) / CARD_W;
   });
@@ -99,13 +106,13 @@ export function arrangeInColumns(cards: readonly Card[], edges: readonly Edge[])
     columns[i % gridColumns]!.push(card);
     rows[card] = firstFreeRow + Math.floor(i / gridColumns);
   });
-  const hasCondition = new Set(edges.filter((e) => e.on > SUCCEEDED).map((e) => e.from));
+  const hasMark = new Set(edges.filter(hasLongMark).map((e) => e.from));
   const pitch = Math.max(...rows) < GRID.rows - 1 ? ROW_PX : TIGHT_ROW_PX;
   let x = 0;
   for (const [rank, column] of columns.entries()) {
     const w = columnWidth(column.map((card) => cards[card]!), columns.length);
     for (const card of column) Object.assign(cards[card]!, { rank, x, y: rows[card]! * pitch, w, h: CARD_H });
-    x += w + (column.some((card) => hasCondition.has(card)) ? WIDE_GAP_PX : GAP_PX);
+    x += w + (column.some((card) => hasMark.has(card)) ? WIDE_GAP_PX : GAP_PX);
   }
   fitBoxes(cards);
 }

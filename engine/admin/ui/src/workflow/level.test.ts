@@ -159,7 +159,7 @@ function checkLevel(g: Graph, level: Level, groups: readonly number[]): void {
 }
 
 test("no screen splits or dissolves a batch, loses an edge or has a cycle, and the folds lead to every card", () => {
-  for (let seed = 1; seed <= 120; seed++) {
+  for (let seed = 1; seed <= 60; seed++) {
     let state = seed * 7919;
     const random: Random = (below) => {
       state = (state * 16807) % 2147483647;

@@ -82,8 +82,11 @@ function build(g: Graph, own: readonly Card[], ownGroups: readonly number[][], k
   const groupsByCard = [...around.map((c) => [c.index]), ...ownGroups];
   // The boxes around the screen are only a frame, and have no edges.
   const edges = edgesBetween(g, groupsByCard.map((groups, i) => (i < around.length ? [] : groups)));
-  // Between folds, the number of edges says nothing that the sizes of the folds do not.
-  for (const e of edges) if (cards[e.from]!.folded || cards[e.to]!.folded) e.size = 1;
+  // The number of edges is only worth a mark if the sizes of the cards do not tell it already.
+  for (const e of edges) {
+    const [from, to] = [cards[e.from]!, cards[e.to]!];
+    if (from.folded || to.folded || e.size === Math.max(from.size, to.size)) e.size = 1;
+  }
   const head = shortenLabels(cards.filter((c) => !c.isBox));
   if (keepsPlaces) tighten(cards, edges);
   else arrangeInColumns(cards, edges);

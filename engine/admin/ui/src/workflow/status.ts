@@ -76,9 +76,9 @@ export function countEnded(t: Record<StateName, number>): number {
   return t.succeeded + t.failed + t.cancelled + t.skipped;
 }
 
-/** The state whose icon a card shows. A check mark would hide that some of its jobs were skipped. */
+/** The state whose icon a card shows. A check mark would hide that some of its jobs were skipped, unless their batch has succeeded. */
 export function markOf(status: CardStatus): StateName {
-  return status.state === "succeeded" && !status.own && status.counts.failed === 0 && status.counts.skipped > 0 ? "skipped" : status.state;
+  return status.state === "succeeded" && !status.own && !status.tolerated && status.counts.failed === 0 && status.counts.skipped > 0 ? "skipped" : status.state;
 }
 
 /** What a card stands for, if its label does not say it. */
