@@ -96,15 +96,17 @@ function foldingNames(g: Graph, cards: readonly number[], edges: readonly Edge[]
     const canFollow = before.length > 0 && before.length <= card.size && ![card, ...before].some((c) => c.isBatch);
     const shared = canFollow ? commonName(before.map((c) => wordsOf(c.label))) : "";
     const hasNoName = card.label === kindLabel(card.kind) && labels.indexOf(card.label) !== labels.lastIndexOf(card.label);
-    const follows = shared !== "" && (hasNoName || containsWords(card.label, shared));
+    // What several parents share may be a beginning that all names have.
+    const isNamedAfter = before.length === 1 ? spaced(card.label).includes(spaced(shared)) : spaced(card.label).endsWith(spaced(shared));
+    const follows = shared !== "" && (hasNoName || isNamedAfter);
     names.set(card.index, (follows && commonName(before.map((c) => wordsOf(names.get(c.index)!)))) || card.label);
   }
   return names;
 }
 
-function containsWords(name: string, part: string): boolean {
-  const spaced = (text: string): string => ` ${wordsOf(text).map(trimmed).join(" ")} `;
-  return spaced(name).includes(spaced(part));
+/** The words of a name with a space on both sides of each, so that only whole words match. */
+function spaced(name: string): string {
+  return ` ${wordsOf(name).map(trimmed).join(" ")} `;
 }
 
 /** Separates the card kept, the cards before it, and the others. */

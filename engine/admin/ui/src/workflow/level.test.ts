@@ -85,6 +85,13 @@ test("tests that the engine has merged stay with their models too", () => {
   assert.deepEqual(top(b.graph()).graph.cards.map((c) => [c.label, c.size]), [["stg", 270], ["int", 270]]);
 });
 
+test("a beginning that all names have does not tie a card to its parents", () => {
+  const b = new Builder();
+  const parents = [b.add("LAB.TRIM"), b.add("LAB.INDEX")];
+  times(30, (i) => b.add(`LAB.ALIGN.${letters(i)}`, parents, { size: 4 }));
+  assert.deepEqual(labels(top(b.graph())), ["LAB.TRIM", "LAB.INDEX", "LAB.ALIGN"]);
+});
+
 test("batches collapse and keep their own edges, and only then fold by name", () => {
   const b = new Builder();
   const shops = times(30, (i) => {
