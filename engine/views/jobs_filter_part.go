@@ -11,6 +11,9 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
+// cardsOfAdminPage is the max_cards with which the admin page reads a graph. It decides which nodes share a card.
+const cardsOfAdminPage = 1000
+
 // partFilter has the conditions on the part of a workflow that a job is in: a batch with its inner batches, or a card.
 type partFilter struct {
 	// batchesWithin is nil unless a job must be a direct member of one of these batches.
@@ -75,7 +78,7 @@ func (f *jobFilter) narrowToBatchesWithin(ctx context.Context, v *Views, batch i
 }
 
 func (f *jobFilter) narrowToCard(ctx context.Context, v *Views, node int32) error {
-	shown, err := v.loadCards(ctx, *f.workflow, defaultCards)
+	shown, err := v.loadCards(ctx, *f.workflow, cardsOfAdminPage)
 	if err != nil {
 		return err
 	}

@@ -814,7 +814,7 @@ type JobFilter struct {
 	Resolved *bool `protobuf:"varint,31,opt,name=resolved,proto3,oneof" json:"resolved,omitempty"`
 	// Number of a batch: its members and those of its inner batches, without the calls of flows. Needs workflow_id; 0 is the root.
 	Within *int32 `protobuf:"varint,32,opt,name=within,proto3,oneof" json:"within,omitempty"`
-	// Number of a node: the jobs on the same card of the graph, with the default of max_cards. Needs workflow_id.
+	// Number of a node: the jobs on the same card of the graph, with a max_cards of 1,000. Needs workflow_id.
 	Card *int32 `protobuf:"varint,33,opt,name=card,proto3,oneof" json:"card,omitempty"`
 	// Only the engine sets this, in a stored operation: the scope of the caller that
 	// has started it. An engine that does not know it refuses the filter.

@@ -914,7 +914,7 @@ export interface JobFilter {
   resolved?: boolean;
   /** Number of a batch: its members and those of its inner batches, without the calls of flows. Needs workflow_id; 0 is the root. */
   within?: number;
-  /** Number of a node: the jobs on the same card of the graph, with the default of max_cards. Needs workflow_id. */
+  /** Number of a node: the jobs on the same card of the graph, with a max_cards of 1,000. Needs workflow_id. */
   card?: number;
   /**
    * Only the engine sets this, in a stored operation: the scope of the caller that

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { bounds, conditionWord, filterOf, graphOf, lineageGraph, reachableCards, cardInDirection, isInBox, CARD_H, CARD_W, COLUMN_PX, ROW_PX } from "./graph.ts";
+import { bounds, conditionWord, graphOf, lineageGraph, reachableCards, cardInDirection, isInBox, CARD_H, CARD_W, COLUMN_PX, ROW_PX } from "./graph.ts";
 import { campaign, grid } from "./samples.ts";
 
 const all = (): boolean => true;
@@ -21,15 +21,6 @@ test("an answer becomes cards with places in pixels", () => {
 test("a card whose extent the engine does not know has that of others", () => {
   const g = graphOf({ cards: [{ label: "appended", node: 7, firstNode: 7, lastNode: 7, size: 1, x: 0, y: 2, width: 1, height: 1, box: -1 }] });
   assert.deepEqual([g.cards[0]!.w, g.cards[0]!.h], [CARD_W, CARD_H]);
-});
-
-test("the jobs of a card are found by batch and kind, if no other card has the same", () => {
-  const g = graphOf(campaign());
-  assert.deepEqual(filterOf(g, g.cards[2]!), { batch: g.cards[1]!.node, kind: g.cards[2]!.kind });
-  assert.equal(filterOf(g, g.cards[1]!), undefined);
-  assert.equal(filterOf({ ...g, merged: "rank" }, g.cards[2]!), undefined);
-  const twin = { ...g.cards[2]!, index: 9 };
-  assert.equal(filterOf({ ...g, cards: [...g.cards, twin] }, g.cards[2]!), undefined);
 });
 
 test("reach follows edges and goes through boxes", () => {

@@ -146,14 +146,6 @@ export function cardByFirst(g: Graph, first: number): Card | undefined {
   return g.cards.find((c) => c.first === first);
 }
 
-/** The filter that finds exactly the jobs of a card within its workflow, or undefined if there is no such filter. */
-export function filterOf(g: Graph, card: Card): { batch: number; kind: string } | undefined {
-  const batch = card.box < 0 ? 0 : g.cards[card.box]?.node || -1;
-  if (g.merged !== "" || card.isBatch || card.kind === "" || batch < 0) return undefined;
-  if (g.cards.some((c) => c !== card && !c.isBatch && c.box === card.box && c.kind === card.kind)) return undefined;
-  return { batch, kind: card.kind };
-}
-
 /** The smallest rectangle that contains all these rectangles. */
 export function bounds(rects: readonly Rect[]): Rect {
   let x = Infinity, y = Infinity, right = -Infinity, bottom = -Infinity;

@@ -14,6 +14,7 @@ import { withoutShared } from "./names.ts";
 import { cellsOf, cellsOfCalls, changeOf, rowsOfRuns, stateOfCell, durationOfCell, summaryOfRun, type Cell, type Change, type Result } from "./runs.ts";
 
 const MAX_RUNS = 20;
+const MAX_CALLS = 400;
 /** With more rows than this, those that have changed are also named above the grid. */
 const ROWS_ON_ONE_SCREEN = 10;
 /** An open run is read again only after so many times as long as its reading took. */
@@ -107,7 +108,7 @@ async function readRun(run: Run, signal: AbortSignal): Promise<Run> {
   const request = { workflowId: run.id, maxCards: MAX_CARDS };
   const [graph, timeline] = await Promise.all([call("WorkflowService/Graph", request, signal), call("WorkflowService/Timeline", { ...request, buckets: 10, withRunTimes: true }, signal)]);
   const isFlow = graph.cards?.length === 1 && graph.cards[0]!.node === 1 && graph.cards[0]!.kind?.startsWith("flow:");
-  const calls = isFlow ? (await call("FlowService/Get", { id: `${run.id}/1`, maxCalls: MAX_CARDS, maxMessages: 1 }, signal)).calls : undefined;
+  const calls = isFlow ? (await call("FlowService/Get", { id: `${run.id}/1`, maxCalls: MAX_CALLS, maxMessages: 1 }, signal)).calls : undefined;
   const cells = cellsOf(graph, timeline, run.state);
   const rereadAt = ended(run.state) ? Infinity : began + REREAD_DELAY_FACTOR * (performance.now() - began);
   return { ...run, ...summaryOfRun(run.state, cells, timeline), cells: calls ? cellsOfCalls(calls) : cells, rereadAt };

@@ -11,7 +11,7 @@ import { timedStatusOf, toleratedStatusOf, type CardStatus } from "./status.ts";
 import { hideRecords, sumOf, withoutRecords } from "./records.ts";
 
 /** How many cards the page asks for. Every call that names a group must send the same number. */
-export const MAX_CARDS = 1000;
+export const MAX_CARDS = 1000; // JobFilter.card assumes this number
 
 /** A graph with the status of each card, by the card's index. */
 export interface Scene {

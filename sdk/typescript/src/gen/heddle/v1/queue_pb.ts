@@ -560,7 +560,7 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   within?: number | undefined;
 
   /**
-   * Number of a node: the jobs on the same card of the graph, with the default of max_cards. Needs workflow_id.
+   * Number of a node: the jobs on the same card of the graph, with a max_cards of 1,000. Needs workflow_id.
    *
    * @generated from field: optional int32 card = 33;
    */
