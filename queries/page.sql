@@ -267,14 +267,14 @@ SELECT (s.card)::int4 AS card, sum(greatest(date_part('epoch', s.finished_at - g
  GROUP BY 1;
 
 -- name: BatchesWithin :many
--- The batches inside a batch, at any depth. Those of flows are not included.
+-- A batch and those inside it, at any depth, but not those of flows. tolerates is set for an inner batch that has succeeded, and inside it.
 WITH RECURSIVE inside AS (
-    SELECT @batch::int4 AS node, @lo::int4 AS lo, @hi::int4 AS hi
+    SELECT @batch::int4 AS node, @lo::int4 AS lo, @hi::int4 AS hi, false AS tolerates
     UNION ALL
-    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
-        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+    SELECT n.node, n.lo, n.hi, i.tolerates OR n.outcome = 1 FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi, b.outcome FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
 )
-SELECT (inside.node)::int4 AS node FROM inside;
+SELECT (inside.node)::int4 AS node, (inside.tolerates)::bool AS tolerates FROM inside;
 
 -- name: RankedJobs :many
 -- The next jobs of a range of nodes in the order of their ranks. By duration, the rank is the negative duration in microseconds.
@@ -285,6 +285,7 @@ SELECT (r.rank)::int8 AS rank, (r.node)::int4 AS node
                             ELSE coalesce((date_part('epoch', f.started_at - f.finished_at) * 1000000)::int8, 0) END AS rank
           FROM finished_jobs f
          WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND f.outcome & @outcomes::int4 <> 0
+           AND (@any_batch::bool OR coalesce(f.batch, 0) IN (SELECT unnest(@batches::int4[])))
            AND (@any_route::bool OR f.route = ANY(@routes::int4[]))
            AND (@args::text = '' OR f.flags & @large_args_flag::int4 <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), @args::text) > 0)
            AND (cardinality(@errors::text[]) = 0 OR f.error ILIKE ALL (@errors::text[]))
@@ -297,6 +298,7 @@ SELECT (r.rank)::int8 AS rank, (r.node)::int4 AS node
                               OR j.run_at > @now::timestamptz AND j.attempt = 0 AND @scheduled::bool
                               OR j.run_at > @now::timestamptz AND j.attempt > 0 AND @retryable::bool)
              OR j.node IN (SELECT unnest(@leased::int4[])))
+           AND (@any_batch::bool OR coalesce(j.batch, 0) IN (SELECT unnest(@batches::int4[])))
            AND (@any_route::bool OR j.route = ANY(@routes::int4[]))
            AND (@args::text = '' OR j.flags & @large_args_flag::int4 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), @args::text) > 0)) r
  WHERE (r.rank, r.node) > (@after_rank::int8, @after_node::int4)

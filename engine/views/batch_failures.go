@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -44,7 +43,12 @@ func (v *Views) BatchFailures(ctx context.Context, id uid.Workflow, req *heddlev
 	groups := mostFrequent(causes)
 	notTolerated := func(g *heddlev1.FailureGroup) int64 { return g.GetJobs().GetN() - g.GetTolerated() }
 	slices.SortStableFunc(groups, func(a, b *heddlev1.FailureGroup) int { return cmp.Compare(notTolerated(b), notTolerated(a)) })
-	return &heddlev1.BatchServiceFailuresResponse{Groups: groups[:min(len(groups), defaultGroups)], GroupsTotal: int32(len(groups)), Resolved: found.resolved}, nil
+	return &heddlev1.BatchServiceFailuresResponse{
+		Groups:      groups[:min(len(groups), defaultGroups)],
+		GroupsTotal: int32(len(groups)),
+		Resolved:    found.resolved,
+		More:        !found.failedSearchedTo.IsZero(),
+	}, nil
 }
 
 // readFailuresOfPart reads the failed jobs that match a filter for one workflow, and applies people's decisions to them.
@@ -54,8 +58,7 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 		return nil, err
 	}
 	defer done()
-	f.deadline = time.Now().Add(batchFailuresBudget)
-	jobs, err := v.findJobs(ctx, f, "", maxGroupedRows)
+	jobs, err := v.findFailedOfPart(ctx, f)
 	if err != nil {
 		return nil, err
 	}
@@ -66,9 +69,6 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 	nodes := make(map[uid.Job]nestedNode, len(jobs.rows))
 	for i := range jobs.rows {
 		r := &jobs.rows[i]
-		if r.Flags&tables.FlagReplaced != 0 {
-			continue
-		}
 		nodes[jobIDOf(r)] = nestedNodeOf(r)
 		found.all = append(found.all, failure{
 			job: jobIDOf(r), node: nestedNodeOf(r), route: r.Route, key: r.Key, error: r.Error, first: r.FinishedAt.Time, last: r.FinishedAt.Time,
@@ -79,4 +79,24 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 		return nil, err
 	}
 	return found, found.applyDecisions(ctx, v.readDB)
+}
+
+// findFailedOfPart finds up to maxGroupedRows jobs. If there are more, it searches again outside the batches that
+// have succeeded, so that their tolerated failures cannot hide the others.
+func (v *Views) findFailedOfPart(ctx context.Context, f *jobFilter) (*foundJobs, error) {
+	f.deadline = time.Now().Add(batchFailuresBudget)
+	found, err := v.findJobs(ctx, f, "", maxGroupedRows)
+	if err != nil || found.token == "" || len(f.tolerant) == 0 {
+		return found, err
+	}
+	for _, batch := range f.tolerant {
+		delete(f.batchesWithin, batch)
+	}
+	f.deadline = time.Now().Add(batchFailuresBudget)
+	others, err := v.findJobs(ctx, f, "", maxGroupedRows)
+	if err != nil {
+		return nil, err
+	}
+	found.rows = append(slices.DeleteFunc(found.rows, func(r jobRow) bool { return f.isInPart(&r) }), others.rows...)
+	return found, nil
 }

@@ -15,9 +15,10 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// applyDecisions says which failures still need a person. It removes those that somebody has resolved, and flags those
+// applyDecisions says which failures still need a person. It removes those that were replaced or resolved, and flags those
 // that were tolerated, those that are on hold, and those whose flows have undone their work.
 func (fs *failures) applyDecisions(ctx context.Context, q *db.Queries) error {
+	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return f.node.flags&tables.FlagReplaced != 0 })
 	for _, step := range []func(context.Context, *db.Queries) error{fs.dropResolved, fs.flagTolerated, fs.flagHolds, fs.flagUndone} {
 		if err := step(ctx, q); err != nil {
 			return fmt.Errorf("what has become of failures: %w", err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -61,37 +62,53 @@ func (v *Views) findInOrder(ctx context.Context, f *jobFilter, token string, siz
 		return nil, err
 	}
 	found := &foundJobs{searchedBackTo: uid.Time(*f.workflow)}
-	for limit := min(2*size, maxKeysPerRead); ; limit = maxKeysPerRead {
+	limit := maxKeysPerRead
+	if f.order == heddlev1.JobOrder_JOB_ORDER_FAILED_FIRST { // few candidates may end the scan early
+		limit = min(2*size, maxKeysPerRead)
+	}
+	for ; ; limit = maxKeysPerRead {
 		candidates, err := v.nextRanked(ctx, f, after, limit)
 		if err != nil {
 			return nil, err
 		}
-		var keys []paging.Key
-		for _, n := range candidates {
-			if f.isOnCard(n.Node) {
-				keys = append(keys, paging.Key{ID: *f.workflow, Node: n.Node})
+		isLast := len(candidates) < limit
+		if !isLast {
+			after = candidates[limit-1]
+		}
+		candidates = slices.DeleteFunc(candidates, func(n rankedNode) bool { return !f.isOnCard(n.Node) })
+		for chunk := range slices.Chunk(candidates, max(size+1, argsBatchSize)) {
+			if err := v.addMatching(ctx, f, chunk, found); err != nil {
+				return nil, err
+			}
+			if len(found.rows) > size {
+				found.truncate(f, size)
+				return found, nil
 			}
 		}
-		rows, err := f.readAndPrefilter(ctx, v.readDB, keys)
-		if err != nil {
-			return nil, err
-		}
-		for _, n := range candidates {
-			if row := rows[paging.Key{ID: *f.workflow, Node: n.Node}]; row != nil && f.matches(v, row) {
-				found.rows = append(found.rows, *row)
-				f.ranks[n.Node] = n.Rank
-			}
-		}
-		if len(candidates) < limit || len(found.rows) > size {
-			found.truncate(f, size)
+		if isLast {
 			return found, nil
 		}
-		after = candidates[limit-1]
 		if !time.Now().Before(f.deadline) {
 			found.token = after.token()
 			return found, nil
 		}
 	}
+}
+
+// addMatching reads the rows of candidates, and adds those that match to found.
+func (v *Views) addMatching(ctx context.Context, f *jobFilter, candidates []rankedNode, found *foundJobs) error {
+	keys := make([]paging.Key, len(candidates))
+	for i, n := range candidates {
+		keys[i] = paging.Key{ID: *f.workflow, Node: n.Node}
+	}
+	rows, err := f.readAndPrefilter(ctx, v.readDB, keys)
+	for i, n := range candidates {
+		if row := rows[keys[i]]; row != nil && f.matches(v, row) {
+			found.rows = append(found.rows, *row)
+			f.ranks[n.Node] = n.Rank
+		}
+	}
+	return err
 }
 
 // nextRanked returns the positions of the next jobs that may match. No index has these orders, so it reads the workflow
@@ -157,6 +174,8 @@ func (f *jobFilter) rankedJobsParams(after rankedNode, limit int) db.RankedJobsP
 		Scheduled:     f.states.Scheduled,
 		Retryable:     f.states.Retryable,
 		Now:           tables.TimeParam(f.now),
+		AnyBatch:      f.batchesWithin == nil,
+		Batches:       slices.Collect(maps.Keys(f.batchesWithin)),
 		AnyRoute:      f.anyRoute,
 		Routes:        f.routes,
 		Args:          f.argsHint,

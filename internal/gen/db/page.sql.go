@@ -536,12 +536,12 @@ func (q *Queries) BatchesListBound(ctx context.Context, arg BatchesListBoundPara
 
 const batchesWithin = `-- name: BatchesWithin :many
 WITH RECURSIVE inside AS (
-    SELECT $1::int4 AS node, $2::int4 AS lo, $3::int4 AS hi
+    SELECT $1::int4 AS node, $2::int4 AS lo, $3::int4 AS hi, false AS tolerates
     UNION ALL
-    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
-        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = $4 AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+    SELECT n.node, n.lo, n.hi, i.tolerates OR n.outcome = 1 FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi, b.outcome FROM batches b WHERE b.workflow_id = $4 AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
 )
-SELECT (inside.node)::int4 AS node FROM inside
+SELECT (inside.node)::int4 AS node, (inside.tolerates)::bool AS tolerates FROM inside
 `
 
 type BatchesWithinParams struct {
@@ -551,8 +551,13 @@ type BatchesWithinParams struct {
 	WorkflowID uid.Workflow
 }
 
-// The batches inside a batch, at any depth. Those of flows are not included.
-func (q *Queries) BatchesWithin(ctx context.Context, arg BatchesWithinParams) ([]int32, error) {
+type BatchesWithinRow struct {
+	Node      int32
+	Tolerates bool
+}
+
+// A batch and those inside it, at any depth, but not those of flows. tolerates is set for an inner batch that has succeeded, and inside it.
+func (q *Queries) BatchesWithin(ctx context.Context, arg BatchesWithinParams) ([]BatchesWithinRow, error) {
 	rows, err := q.db.Query(ctx, batchesWithin,
 		arg.Batch,
 		arg.Lo,
@@ -563,13 +568,13 @@ func (q *Queries) BatchesWithin(ctx context.Context, arg BatchesWithinParams) ([
 		return nil, err
 	}
 	defer rows.Close()
-	var items []int32
+	var items []BatchesWithinRow
 	for rows.Next() {
-		var node int32
-		if err := rows.Scan(&node); err != nil {
+		var i BatchesWithinRow
+		if err := rows.Scan(&i.Node, &i.Tolerates); err != nil {
 			return nil, err
 		}
-		items = append(items, node)
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
@@ -1361,22 +1366,24 @@ SELECT (r.rank)::int8 AS rank, (r.node)::int4 AS node
                             ELSE coalesce((date_part('epoch', f.started_at - f.finished_at) * 1000000)::int8, 0) END AS rank
           FROM finished_jobs f
          WHERE f.workflow_id = $3 AND f.node BETWEEN $4::int4 AND $5::int4 AND f.outcome & $6::int4 <> 0
-           AND ($7::bool OR f.route = ANY($8::int4[]))
-           AND ($9::text = '' OR f.flags & $10::int4 <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), $9::text) > 0)
-           AND (cardinality($11::text[]) = 0 OR f.error ILIKE ALL ($11::text[]))
+           AND ($7::bool OR coalesce(f.batch, 0) IN (SELECT unnest($8::int4[])))
+           AND ($9::bool OR f.route = ANY($10::int4[]))
+           AND ($11::text = '' OR f.flags & $12::int4 <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), $11::text) > 0)
+           AND (cardinality($13::text[]) = 0 OR f.error ILIKE ALL ($13::text[]))
         UNION ALL
         SELECT j.node, (NOT $1::bool)::int4::int8
           FROM jobs j
          WHERE j.workflow_id = $3 AND j.node BETWEEN $4::int4 AND $5::int4
-           AND (j.state = 0 AND $12::bool
-             OR j.state = 1 AND (j.run_at <= $13::timestamptz AND $14::bool
-                              OR j.run_at > $13::timestamptz AND j.attempt = 0 AND $15::bool
-                              OR j.run_at > $13::timestamptz AND j.attempt > 0 AND $16::bool)
-             OR j.node IN (SELECT unnest($17::int4[])))
-           AND ($7::bool OR j.route = ANY($8::int4[]))
-           AND ($9::text = '' OR j.flags & $10::int4 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), $9::text) > 0)) r
- WHERE (r.rank, r.node) > ($18::int8, $19::int4)
- ORDER BY 1, 2 LIMIT $20::int4
+           AND (j.state = 0 AND $14::bool
+             OR j.state = 1 AND (j.run_at <= $15::timestamptz AND $16::bool
+                              OR j.run_at > $15::timestamptz AND j.attempt = 0 AND $17::bool
+                              OR j.run_at > $15::timestamptz AND j.attempt > 0 AND $18::bool)
+             OR j.node IN (SELECT unnest($19::int4[])))
+           AND ($7::bool OR coalesce(j.batch, 0) IN (SELECT unnest($8::int4[])))
+           AND ($9::bool OR j.route = ANY($10::int4[]))
+           AND ($11::text = '' OR j.flags & $12::int4 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), $11::text) > 0)) r
+ WHERE (r.rank, r.node) > ($20::int8, $21::int4)
+ ORDER BY 1, 2 LIMIT $22::int4
 `
 
 type RankedJobsParams struct {
@@ -1386,6 +1393,8 @@ type RankedJobsParams struct {
 	Lo            int32
 	Hi            int32
 	Outcomes      int32
+	AnyBatch      bool
+	Batches       []int32
 	AnyRoute      bool
 	Routes        []int32
 	Args          string
@@ -1417,6 +1426,8 @@ func (q *Queries) RankedJobs(ctx context.Context, arg RankedJobsParams) ([]Ranke
 		arg.Lo,
 		arg.Hi,
 		arg.Outcomes,
+		arg.AnyBatch,
+		arg.Batches,
 		arg.AnyRoute,
 		arg.Routes,
 		arg.Args,

@@ -92,7 +92,7 @@ function withAdvice(list: Action[], t: Target, more: Facts = []): Action[] {
 }
 
 function factsOfGroup(t: GroupTarget): Facts {
-  return ["group", t.isResolved && "settled", t.failed > 0 && "has failed jobs", t.cancelled > 0 && "has cancelled jobs"];
+  return ["group", t.isResolved && ended(t.state) && "settled", t.failed > 0 && "has failed jobs", t.cancelled > 0 && "has cancelled jobs"];
 }
 
 /** Whether a node in this state can be rerun. A skipped one follows the rerun of what comes before it. */
@@ -153,11 +153,15 @@ function troubleActions(t: Target): Action[] {
   return [...(t.trouble?.stuck?.waivable ? [waive(t)] : []), ...(t.trouble?.markOpen ? [dismissMark(t)] : [])];
 }
 
+function canRetry(t: GroupTarget): boolean {
+  return t.cancelled > 0 || t.state === "cancelled" || (!t.isResolved && (t.failed > 0 || t.state === "failed"));
+}
+
 /** Actions on a batch; open: it does not end until sealed. */
 export function batchActions(t: GroupTarget): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
-  if (t.failed + t.cancelled > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(t, "batch"));
+  if (canRetry(t)) list.push(retry(t, "batch"));
   if (t.open && !ended(t.state)) list.push(seal(t));
   if (hasRun(t.state)) list.push(rerun(t));
   if (t.held || (t.state === "failed" && !t.isResolved)) list.push(giveUp(t));
@@ -170,7 +174,7 @@ export function workflowActions(t: Omit<GroupTarget, "node">): Action[] {
   if (!isOperator.value) return [];
   const root = { ...t, node: 0 };
   const list: Action[] = [];
-  if (t.failed + t.cancelled > 0 || t.state === "failed" || t.state === "cancelled") list.push(retry(root, "workflow"));
+  if (canRetry(root)) list.push(retry(root, "workflow"));
   if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
@@ -238,18 +242,22 @@ function retry(t: Target & Partial<GroupTarget>, word: "job" | "batch" | "workfl
   return word === "job" ? action : { ...action, run: () => void retryUnresolved(t, action).catch((e: unknown) => toast(explain(e), "error")) };
 }
 
-/**
- * Retries the failures of a batch or a workflow that nobody has resolved. A plain retry would repeat the resolved ones too, so it
- * is used only if there are none, or no others. Its question then says how many are resolved.
- */
+/** Retries the failures of a batch or a workflow that nobody has resolved. A plain retry would repeat the resolved ones too. */
 async function retryUnresolved(t: Target, plain: Action): Promise<void> {
   const filterOf = (resolved: boolean): JobFilter => ({ workflowId: t.workflowId, within: t.node, states: ["STATE_FAILED", "STATE_CANCELLED"], resolved });
   const exists = async (resolved: boolean): Promise<boolean> => (await listJobs(filterOf(resolved), 1)).length > 0;
   const plan = await planOf({ retry: nodeAddress(t) });
   const hasResolved = Number(plan.resolved ?? 0) > 0 || (plan.more && await exists(true));
-  if (!hasResolved || !await exists(false)) plain.run();
-  else if (t.state === "cancelled") resumeExcept(t, await listJobs(filterOf(true), MAX_EXCEPTED_JOBS + 1)).run(); // an operation skips cancelled work
-  else await startBulk("ACTION_RETRY", { filter: filterOf(false) });
+  if (!hasResolved) return plain.run();
+  const hasUnresolved = await exists(false);
+  if (t.state !== "cancelled") {
+    if (hasUnresolved) await startBulk("ACTION_RETRY", { filter: filterOf(false) });
+    else toast(`Somebody has resolved all failed and cancelled jobs of ${t.label}. To retry one after all, select it in the list of jobs.`, "error");
+    return;
+  }
+  // An operation would skip cancelled work. If the cancel itself has resolved all jobs, only those that had failed stay out.
+  const excepted = await listJobs(hasUnresolved ? filterOf(true) : { ...filterOf(true), states: ["STATE_FAILED"] }, MAX_EXCEPTED_JOBS + 1);
+  (excepted.length > 0 ? resumeExcept(t, excepted) : plain).run();
 }
 
 /** The engine refuses a retry that excepts more jobs. */
@@ -259,7 +267,7 @@ function resumeExcept(t: Target, resolved: readonly Job[]): Action {
   const request = { ...nodeAddress(t), except: resolved.filter((j) => !j.replaced).map((j) => j.node ?? 0) };
   return actionWithQuestion(takeBack, {
     title: `Resume the cancelled work of ${t.label}?`,
-    text: `Its failed and cancelled jobs run again, except for ${plural(request.except.length, "job")} that somebody has resolved. Those end as cancelled.`,
+    text: `Its failed and cancelled jobs run again, except for ${plural(request.except.length, "job")} that somebody has resolved. To keep those from running, they are recorded as cancelled.`,
     action: takeBack.label,
     note: true,
   }, async (a) => {

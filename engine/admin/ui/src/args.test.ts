@@ -17,4 +17,5 @@ test("other texts stay as they are", () => {
 
 test("a field can be searched for as it is shown", () => {
   assert.deepEqual(["Customer: 33", "to: ann@example.com", "order:7", "ann"].map(searchTextOf), ['"Customer":33', "ann@example.com", "order:7", "ann"]);
+  assert.deepEqual(distinctFields(['{"id":"33"}', '{"id":"330"}']).map(searchTextOf), ['"33"', '"330"']);
 });

@@ -13,7 +13,7 @@ export function batchLabel(b: Batch | undefined): string {
 }
 
 /** "12 of 40": members that have ended. */
-export function batchProgress(b: Batch | undefined): string {
+function batchProgress(b: Batch | undefined): string {
   const t = tally(b?.members);
   return `${number(t.succeeded + t.failed + t.cancelled + t.skipped)} of ${number(t.total)}`;
 }

@@ -39,9 +39,9 @@ export const tokenHelp: Record<TokenName, string> = {
   since: "when a flow came to its call, as for created:",
   attempt: "cutoff: an attempt was lost or timed out",
   open: "had not ended at this time",
-  resolved: "yes or no: resolved, or cancelled individually",
+  resolved: "yes or no: whether somebody chose Resolve, or cancelled the job individually",
   within: "number of a batch, with its inner batches; needs workflow:",
-  card: "number of a node on its card in the graph; needs workflow:",
+  card: "jobs on the same card as this node; needs workflow:",
 };
 
 const examples: Record<TokenName, string> = {

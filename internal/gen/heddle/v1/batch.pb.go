@@ -783,12 +783,14 @@ func (x *BatchServiceFailuresRequest) GetCard() int32 {
 
 type BatchServiceFailuresResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The causes of the first 10,000 failed jobs, without the resolved ones; at most 50. The cause with the most failures
+	// The causes of the failed jobs, without the resolved ones; at most 50. The cause with the most failures
 	// that were not tolerated comes first.
 	Groups      []*FailureGroup `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	GroupsTotal int32           `protobuf:"varint,2,opt,name=groups_total,json=groupsTotal,proto3" json:"groups_total,omitempty"`
 	// How many of those jobs a person has resolved.
-	Resolved      int64 `protobuf:"varint,3,opt,name=resolved,proto3" json:"resolved,omitempty"`
+	Resolved int64 `protobuf:"varint,3,opt,name=resolved,proto3" json:"resolved,omitempty"`
+	// Not all failed jobs were read. Those in batches that have succeeded are the first to be left out.
+	More          bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -842,6 +844,13 @@ func (x *BatchServiceFailuresResponse) GetResolved() int64 {
 		return x.Resolved
 	}
 	return 0
+}
+
+func (x *BatchServiceFailuresResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
 }
 
 var File_heddle_v1_batch_proto protoreflect.FileDescriptor
@@ -915,11 +924,12 @@ const file_heddle_v1_batch_proto_rawDesc = "" +
 	"workflowId\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\x05R\x04node\x12\x17\n" +
 	"\x04card\x18\x03 \x01(\x05H\x00R\x04card\x88\x01\x01B\a\n" +
-	"\x05_card\"\x8e\x01\n" +
+	"\x05_card\"\xa2\x01\n" +
 	"\x1cBatchServiceFailuresResponse\x12/\n" +
 	"\x06groups\x18\x01 \x03(\v2\x17.heddle.v1.FailureGroupR\x06groups\x12!\n" +
 	"\fgroups_total\x18\x02 \x01(\x05R\vgroupsTotal\x12\x1a\n" +
-	"\bresolved\x18\x03 \x01(\x03R\bresolved2\xfb\x02\n" +
+	"\bresolved\x18\x03 \x01(\x03R\bresolved\x12\x12\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more2\xfb\x02\n" +
 	"\fBatchService\x12T\n" +
 	"\x04List\x12\".heddle.v1.BatchServiceListRequest\x1a#.heddle.v1.BatchServiceListResponse\"\x03\x90\x02\x01\x12Q\n" +
 	"\x03Get\x12!.heddle.v1.BatchServiceGetRequest\x1a\".heddle.v1.BatchServiceGetResponse\"\x03\x90\x02\x01\x12`\n" +

@@ -1,9 +1,9 @@
 import type { JSX } from "preact";
 import { useKeys } from "../keyboard.ts";
 import { number, plural } from "../format.ts";
-import { bulkFor, findsFlows, isDangerous, startBulk, verb } from "../operations.ts";
+import { bulkFor, findsFlows, isDangerous, startBulk, verb, type Bulk } from "../operations.ts";
 import { isOperator } from "../access.ts";
-import type { JobFilter } from "../gen/api.ts";
+import type { JobFilter, Selection } from "../gen/api.ts";
 import type { List } from "../page.ts";
 import { param } from "../router.ts";
 import type { StateName } from "../state.ts";
@@ -63,6 +63,8 @@ export function BulkBar({ ticks, list, filter, states }: Props): JSX.Element | n
   useKeys(hasSelection ? [{ key: "Escape", label: "Clear the selection", run: clear }, { key: "a", label: "Go to the actions on the selected jobs", run: toActions }] : []);
   if (!hasSelection) return null;
   const selection = !all || !filter ? { ids: [...ids] } : Object.keys(filter).length > 0 ? { filter } : { all: true };
+  // A retry of all that match omits resolved jobs, unless the filter asks for them. Ticked jobs are taken as they are.
+  const selectionFor = (a: Bulk): Selection => (a === "ACTION_RETRY" && all && filter ? { filter: { resolved: false, ...filter } } : selection);
   const more = list.next !== "" || param("page") !== "";
   return (
     <div class="bulk" role="region" aria-label="Selected jobs">
@@ -75,7 +77,7 @@ export function BulkBar({ ticks, list, filter, states }: Props): JSX.Element | n
         {bulkFor(states, findsFlows(filter)).map((a) => (
           <button
             key={a} type="button" class={isDangerous(a) ? "small danger" : "small"}
-            onClick={() => void startBulk(a, selection).then((started) => started && clear())}
+            onClick={() => void startBulk(a, selectionFor(a)).then((started) => started && clear())}
           >{verb(a)}</button>
         ))}
         <button type="button" class="small quiet" onClick={clear}>Clear selection</button>

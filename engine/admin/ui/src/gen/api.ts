@@ -2452,13 +2452,15 @@ export interface BatchServiceFailuresRequest {
 
 export interface BatchServiceFailuresResponse {
   /**
-   * The causes of the first 10,000 failed jobs, without the resolved ones; at most 50. The cause with the most failures
+   * The causes of the failed jobs, without the resolved ones; at most 50. The cause with the most failures
    * that were not tolerated comes first.
    */
   groups?: FailureGroup[];
   groupsTotal?: number;
   /** How many of those jobs a person has resolved. */
   resolved?: Int64;
+  /** Not all failed jobs were read. Those in batches that have succeeded are the first to be left out. */
+  more?: boolean;
 }
 
 export type Suffrage = "SUFFRAGE_UNSPECIFIED" | "SUFFRAGE_VOTER" | "SUFFRAGE_NONVOTER";

@@ -21,9 +21,9 @@ export interface Part {
 
 export type Causes = BatchServiceFailuresResponse | undefined;
 
-/** How often to repeat a read that may scan all jobs of a run. Large runs are read less often. */
+/** How often to repeat a read that may scan all jobs of a run. Large runs are read less often. The interval changes in steps, since a change restarts the read. */
 export function rescanMs(model: Model): number {
-  return Math.max(model.running ? 2500 : 15_000, (model.workflow?.nodes ?? 0) / 25);
+  return Math.max(model.running ? 2500 : 15_000, 2 ** Math.floor(Math.log2((model.workflow?.nodes ?? 0) / 20)));
 }
 
 /** Reads the causes of the failures in a part, if it has any. */
@@ -36,7 +36,7 @@ export function useCauses(id: string, model: Model, part: Part, hasFailures: boo
 
 /** Whether people have resolved all failures. */
 export function areResolved(causes: Causes): boolean {
-  return Number(causes?.resolved ?? 0) > 0 && !causes?.groups?.length;
+  return Number(causes?.resolved ?? 0) > 0 && !causes?.groups?.length && !causes?.more;
 }
 
 /** The values in the address that list the jobs of a part. */
@@ -44,9 +44,10 @@ export function jobsQuery(part: Part, more: Query = {}): Query {
   return { view: "table", batch: part.batch || null, card: part.card ?? null, state: null, kind: null, like: null, args: null, page: null, ticks: null, ...more };
 }
 
-/** "41 failed, 4 allowed". */
+/** "41 failed, 4 allowed". Cancelled members count against the tolerance too. */
 export function toleranceText(b: Batch): string {
-  return `${number(b.members?.failed ?? 0)} failed, ${number(b.allowedFailures ?? 0)} allowed`;
+  const cancelled = Number(b.members?.cancelled ?? 0) - (b.stopped ?? 0);
+  return `${number(b.members?.failed ?? 0)} failed, ${cancelled > 0 ? `${number(cancelled)} cancelled, ` : ""}${number(b.allowedFailures ?? 0)} allowed`;
 }
 
 /** The first causes, each with its count, a link to its jobs, and a retry of exactly those jobs. */
@@ -59,6 +60,7 @@ export function CauseList({ of, part, few }: { of: Causes; part: Part; few: numb
     <ul class="wf-causes" aria-label="Failures by cause">
       {groups.map((g) => <Cause key={`${g.kind} ${g.error}`} of={g} part={part} />)}
       {more > 0 ? <li><a href={allFailed}>and {plural(more, "more cause")}</a></li> : null}
+      {of.more ? <li class="muted">Not all failed jobs were read.</li> : null}
       {resolved > 0 ? <li class="muted">{plural(resolved, "failure")} resolved</li> : null}
     </ul>
   );

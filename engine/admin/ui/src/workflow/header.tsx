@@ -38,7 +38,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   // The workflow is its root batch, which alone has its tolerance.
   const root = useLoad(model.state === "failed" && w?.members?.failed && (w.nodes ?? 0) > 1 ? `root ${id} ${w.finishedAt}` : "", (s) => call("BatchService/Get", { workflowId: id, node: 0 }, s));
   const open = model.running && (w?.open ?? false);
-  const forecast = useForecast(id, 0, model.running && ((w?.nodes ?? 0) > 1 || Boolean(w?.name))); // a lone job has no batch;
+  const forecast = useForecast(id, 0, model.running && ((w?.nodes ?? 0) > 1 || Boolean(w?.name))); // a lone job has no batch
   const causes = useCauses(id, model, {}, t.failed > 0);
   const waiters = useWaiters(id, Boolean(w?.finishedAt));
   const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, isResolved: areResolved(causes) }) : [];
@@ -91,9 +91,8 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
   const failed = Number(model.workflow?.jobs?.failed ?? 0);
   const hasFailed = model.state === "failed";
   const groups = causes?.groups ?? [];
-  if (!causes) return null;
   if (!hasFailed && groups.every(isTolerated)) {
-    const tolerated = groups.length > 0 ? failed - Number(causes.resolved ?? 0) : 0;
+    const tolerated = groups.length > 0 ? failed - Number(causes?.resolved ?? 0) : 0;
     return tolerated > 0 ? <Fold name="tolerated" class="fold wf-waiters" summary={plural(tolerated, "tolerated failure")}><CauseList of={causes} part={{}} few={ROWS_SHOWN} /></Fold> : null;
   }
   const batches = [...(root ? [root] : []), ...(model.workflow?.batches ?? [])];
@@ -106,7 +105,7 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
           <> {b.node ? <a href={withQuery({ sel: b.node, fold: null })}>{batchLabel(b)}</a> : "The run"}: {toleranceText(b)}{b.stopped ? `, ${number(b.stopped)} stopped` : ""}{b.failedProducers ? ", and its producer did not succeed" : ""}.</>
         ))}
       </p>
-      <CauseList of={causes} part={{}} few={ROWS_SHOWN} />
+      {causes ? <CauseList of={causes} part={{}} few={ROWS_SHOWN} /> : <p><a href={withQuery(jobsQuery({}, { state: "failed" }))}>List the failed jobs</a></p>}
     </Notice>
   );
 }

@@ -11,7 +11,7 @@ import { call, RpcError } from "../rpc.ts";
 import { ended, stateName, wordOf, type StateName } from "../state.ts";
 import { MAX_CARDS } from "./model.ts";
 import { withoutShared } from "./names.ts";
-import { cellsOf, cellsOfCalls, changeOf, rowsOfRuns, stateOfCell, durationOfCell, summaryOfRun, type Cell, type Change, type Result } from "./runs.ts";
+import { cellsOf, cellsOfCalls, changeOf, needsRetries, rowsOfRuns, stateOfCell, durationOfCell, summaryOfRun, type Cell, type Change, type Result } from "./runs.ts";
 
 const MAX_RUNS = 20;
 const MAX_CALLS = 400;
@@ -118,6 +118,8 @@ async function readRun(run: Run, signal: AbortSignal): Promise<Run> {
 interface Mark extends Result {
   /** How many failures its batch has tolerated. */
   tolerated?: number;
+  /** How many attempts have failed and were repeated. */
+  retries?: number;
   /** The same in words. */
   text: string;
   sel?: string | null;
@@ -131,13 +133,13 @@ function markOf(cell: Cell | undefined, run: Run): Mark {
   const [retries, tolerated] = [cell.retries ?? 0, state === "succeeded" ? counts.failed : 0];
   const outcome = tolerated > 0 ? `succeeded with ${plural(tolerated, "tolerated failure")}`
     : counts.total > 1 && counts.failed > 0 ? `${number(counts.failed)} of ${number(counts.total)} failed` : wordOf(state);
-  return { state, took, retries, tolerated, includesRetries: retries > 0 && cell.runTime === undefined, text: textOf(outcome, took, retries), sel: cell.sel };
+  return { state, took, retries, tolerated, needsRetries: needsRetries(cell), includesRetries: needsRetries(cell) && cell.runTime === undefined, text: textOf(outcome, took, retries), sel: cell.sel };
 }
 
 /** The mark of a whole run. Its time is that from its submission to its end. */
 function markOfRun({ state, took, cells = [] }: Run): Mark {
   const retries = cells.reduce((sum, cell) => sum + (cell.retries ?? 0), 0);
-  return { state, took, includesRetries: retries > 0, text: textOf(wordOf(state), took, retries) };
+  return { state, took, includesRetries: cells.some(needsRetries), text: textOf(wordOf(state), took, retries) };
 }
 
 function textOf(outcome: string, took: number | undefined, retries: number): string {

@@ -57,7 +57,9 @@ function partInAddress(model: Model): Part | string | undefined {
   const [batch, card] = [param("batch"), param("card")];
   const isNumber = (text: string): boolean => /^\d{1,9}$/.test(text);
   if (card && !isNumber(card)) return `"${card}" is not the number of a node.`;
-  const node = model.workflow?.batches?.find((b) => b.path === batch)?.node ?? (isNumber(batch) ? Number(batch) : undefined);
+  const known = model.workflow?.batches ?? [];
+  // Links have the number of a batch, and older ones its path. A batch may be named like the number of another.
+  const node = (known.find((b) => String(b.node) === batch) ?? known.find((b) => b.path === batch))?.node ?? (isNumber(batch) ? Number(batch) : undefined);
   if (batch && node === undefined) return model.workflow && `This run has no batch "${batch}".`;
   return { batch: batch ? node : undefined, card: card ? Number(card) : undefined };
 }

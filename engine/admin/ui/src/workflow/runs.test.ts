@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tally, type StateName } from "../state.ts";
-import { changeOf, rowsOfRuns, stateOfCell, summaryOfRun, type Cell } from "./runs.ts";
+import { changeOf, needsRetries, rowsOfRuns, stateOfCell, summaryOfRun, type Cell } from "./runs.ts";
 
 const cell = (name: string): Cell => ({ name, status: { state: "succeeded", counts: tally(undefined), own: undefined }, from: 0, to: 1, sel: null });
 
@@ -24,9 +24,11 @@ test("tolerated failures are no failure, unless no job has succeeded", () => {
 });
 
 test("retries are reported as such, and never as a slowdown", () => {
-  const [clean, retried] = [{ state: "succeeded", took: 200 }, { state: "succeeded", took: 2_000_000, retries: 1, includesRetries: true }] as const;
+  const [clean, retried] = [{ state: "succeeded", took: 200 }, { state: "succeeded", took: 2_000_000, needsRetries: true, includesRetries: true }] as const;
   assert.deepEqual(changeOf([clean, clean, clean, retried, retried]), { what: "retried", since: 3 });
   assert.equal(changeOf([clean, clean, clean, retried]), undefined);
+  const withRetries = (retries: number, total: number): Cell => ({ ...cell("send"), retries, status: { state: "succeeded", counts: tally({ total: String(total) }), own: undefined } });
+  assert.deepEqual([withRetries(1, 1), withRetries(0, 1), withRetries(70, 1000)].map(needsRetries), [true, false, false]);
 });
 
 test("only a run that has ended has taken a time", () => {

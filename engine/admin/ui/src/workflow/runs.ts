@@ -68,6 +68,11 @@ export function stateOfCell({ status, isInSuccess }: Cell): StateName {
   return isInSuccess && status.counts.succeeded > 0 ? "succeeded" : "failed";
 }
 
+/** Whether a cell had a failed attempt for at least half of its jobs. A few retries among many jobs are normal. */
+export function needsRetries(cell: Cell): boolean {
+  return 2 * (cell.retries ?? 0) >= Math.max(1, cell.status.counts.total);
+}
+
 /** The state and the duration of a whole run. An open one has no duration yet, and is waiting while none of its jobs is running. */
 export function summaryOfRun(state: StateName, cells: readonly Cell[], timeline: TimelineResponse): { state: StateName; took: number | undefined } {
   if (ended(state)) return { state, took: (millis(timeline.to) ?? 0) - (millis(timeline.from) ?? 0) };
@@ -131,8 +136,8 @@ const NOTICEABLE_MS = 250;
 export interface Result {
   state: StateName | undefined;
   took: number | undefined;
-  /** How many attempts have failed and were repeated. */
-  retries?: number;
+  /** Retries were the rule there, as needsRetries says. */
+  needsRetries?: boolean;
   /** took includes the time until a retry, so it says nothing about speed. */
   includesRetries?: boolean;
 }
@@ -153,7 +158,7 @@ export function changeOf(runs: readonly Result[]): Change | undefined {
     const later = times.slice(split);
     if (Math.min(...later) >= Math.max(SLOWER_FACTOR * usual, usual + NOTICEABLE_MS)) return { what: "slower", since: timed[split]!, factor: median(later) / Math.max(1, usual) };
   }
-  const lastClean = good.findLast((i) => !runs[i]!.retries) ?? -1;
+  const lastClean = good.findLast((i) => !runs[i]!.needsRetries) ?? -1;
   const retried = good.filter((i) => i > lastClean);
   return retried.length >= 2 ? { what: "retried", since: retried[0]! } : undefined;
 }
