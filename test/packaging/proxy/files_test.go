@@ -39,6 +39,24 @@ func adapt(t *testing.T, name string, change ...string) string {
 	return text
 }
 
+// shippedHAProxy runs HAProxy with haproxy.cfg, whose server line it repeats for each engine.
+func shippedHAProxy(t *testing.T, addr string, cert porttest.Files, engines ...string) {
+	t.Helper()
+	both := filepath.Join(scratch(t), "both.pem")
+	write(t, both, adapt(t, cert.Cert)+adapt(t, cert.Key))
+	file := adapt(t, "haproxy.cfg", ":443", addr, "/etc/ssl/heddle.example.com.pem", both)
+	before, after, found := strings.Cut(file, "server a 127.0.0.1:7400")
+	if !found {
+		t.Fatal("haproxy.cfg does not have the server a")
+	}
+	options, after, _ := strings.Cut(after, "\n")
+	var servers strings.Builder
+	for i, engine := range engines {
+		fmt.Fprintf(&servers, "server engine%d %s%s\n", i, engine, options)
+	}
+	haproxy(t, addr, asOther("user haproxy\ngroup haproxy"), before+servers.String()+after)
+}
+
 // withTokens has an engine ask for tokens, and gives that of an operator.
 func withTokens(t *testing.T) (change func(*engine.Config), token string) {
 	t.Helper()
@@ -57,16 +75,6 @@ func TestFiles(t *testing.T) {
 	e := startEngine(t, change)
 	ca := porttest.New(t)
 	cert := ca.Issue(t, site, func(c *x509.Certificate) { c.DNSNames = []string{site} })
-	both := filepath.Join(scratch(t), "both.pem")
-	var pem []byte
-	for _, f := range []string{cert.Cert, cert.Key} {
-		b, err := os.ReadFile(f)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pem = append(pem, b...)
-	}
-	write(t, both, string(pem))
 
 	const upstream = "127.0.0.1:7400"
 	for name, start := range map[string]func(t *testing.T, addr string){
@@ -75,7 +83,7 @@ func TestFiles(t *testing.T) {
 				"/etc/ssl/heddle.example.com.pem", cert.Cert, "/etc/ssl/heddle.example.com.key", cert.Key))
 		},
 		"HAProxy": func(t *testing.T, addr string) {
-			haproxy(t, addr, asOther("user haproxy\ngroup haproxy"), adapt(t, "haproxy.cfg", ":443", addr, upstream, e.Addr(), "/etc/ssl/heddle.example.com.pem", both))
+			shippedHAProxy(t, addr, cert, e.Addr())
 		},
 		"Caddy": func(t *testing.T, addr string) {
 			caddy(t, addr, adapt(t, "Caddyfile", "\n"+site+" {", fmt.Sprintf("\nhttps://%s:%s {\nbind 127.0.0.1\ntls %s %s", site, portOf(t, addr), cert.Cert, cert.Key), upstream, e.Addr()))
@@ -95,6 +103,24 @@ func TestFiles(t *testing.T) {
 				})
 			}
 		})
+	}
+}
+
+// HAProxy's checks need several seconds to notice that an engine is gone. Until then, calls must go to another engine.
+func TestHAProxySkipsAnEngineThatHasJustStopped(t *testing.T) {
+	stopped, running := startEngine(t, nil), startEngine(t, nil)
+	ca, addr := porttest.New(t), porttest.Addrs(t, 1)[0]
+	shippedHAProxy(t, addr, ca.Issue(t, site, nil), stopped.Addr(), running.Addr())
+	v := newVisitor(t, "https://"+addr, ca)
+	// The first server is checked at the start, and a server that fails its first check is removed at once.
+	v.ask(t, http.MethodGet, "/healthz", "")
+	if err := stopped.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for range 4 {
+		if res, text := v.ask(t, http.MethodGet, "/healthz", ""); res.StatusCode != http.StatusOK {
+			t.Fatalf("%s: %s", res.Status, text)
+		}
 	}
 }
 
