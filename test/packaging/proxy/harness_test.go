@@ -77,11 +77,13 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// launch runs a proxy until the test ends, and returns when it listens at addr.
-func launch(t *testing.T, addr string, cmd *exec.Cmd) {
+// launch runs a server until the test ends, and returns when it listens at addr. kill ends it earlier, as a crash does.
+// If the test fails, it logs the server's output.
+func launch(t *testing.T, addr string, cmd *exec.Cmd) (kill func()) {
 	t.Helper()
 	var out logtest.Log
 	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.WaitDelay = time.Second // its children may keep the output open
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -98,9 +100,16 @@ func launch(t *testing.T, addr string, cmd *exec.Cmd) {
 			_ = cmd.Process.Kill()
 			<-ended
 		}
+		if t.Failed() {
+			t.Logf("output of %s at %s:\n%s", cmd.Path, addr, out.String())
+		}
 	})
 	if err := awaitListener(addr, ended); err != nil {
-		t.Fatalf("%s does not listen at %s: %v\n%s", cmd.Path, addr, err, out.String())
+		t.Fatalf("%s does not listen at %s: %v", cmd.Path, addr, err)
+	}
+	return func() {
+		_ = cmd.Process.Kill() // it may have ended
+		<-ended
 	}
 }
 
