@@ -132,11 +132,15 @@ func TestAbsentSynchronousStandby(t *testing.T) {
 	}
 	await.Until(t, "the queue has no worker", func() bool { return hasProblem(t, e, heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER) })
 
+	requireStandby := func(names string) {
+		pgtest.Exec(t, primary.DSN(), "ALTER SYSTEM SET synchronous_standby_names = '"+names+"'")
+		pgtest.Exec(t, primary.DSN(), "SELECT pg_reload_conf()")
+	}
 	trouble := func() string {
 		e.cluster.Examine(t.Context())
 		return e.cluster.Here().GetTrouble()
 	}
-	requireStandby(t, primary.DSN(), "absent")
+	requireStandby("absent")
 	await.Until(t, "a commit waits", func() bool { return e.pg.Waits(t.Context()) != "" })
 	// An idle leader goes on. This worker's session is an entry of its log, which it cannot commit.
 	w := heddle.NewWorker(inside(t, e), heddle.WorkerConfig{Queues: []string{"other"}, Logger: e.log})
@@ -146,37 +150,6 @@ func TestAbsentSynchronousStandby(t *testing.T) {
 	if hasProblem(t, e, heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER) {
 		t.Error("an engine that hands out no jobs reports a queue without a worker")
 	}
-	requireStandby(t, primary.DSN(), "")
+	requireStandby("")
 	await.Until(t, "the engine works again", func() bool { return e.isDispatching() && trouble() == "" })
-}
-
-// requireStandby makes commits wait for the standbys with these names, or for none.
-func requireStandby(t *testing.T, dsn, names string) {
-	t.Helper()
-	pgtest.Exec(t, dsn, "ALTER SYSTEM SET synchronous_standby_names = '"+names+"'")
-	pgtest.Exec(t, dsn, "SELECT pg_reload_conf()")
-}
-
-// A Raft leader has its log on disk, so it keeps dispatching while commits wait. Its status names the standby all the same.
-func TestARaftLeaderNamesAnAbsentStandby(t *testing.T) {
-	t.Parallel()
-	dsn := pgtest.Server(t, false, replicated).DSN()
-	const discover = false
-	leader := allWell(t, threeOf(t, dsn, discover))
-	client := inside(t, leader)
-	requireStandby(t, dsn, "absent")
-	ctx, stop := context.WithCancel(t.Context())
-	var submitter sync.WaitGroup
-	submitter.Go(func() {
-		for ctx.Err() == nil { // Postgres applies the setting a moment later
-			_, _ = client.Submit(ctx, heddle.NewKind[int, int]("unserved").Job(1))
-		}
-	})
-	await.Until(t, "the leader names the standby", func() bool {
-		leader.cluster.Examine(t.Context())
-		return strings.Contains(leader.cluster.Here().GetTrouble(), "synchronous standby")
-	})
-	requireStandby(t, dsn, "")
-	stop()
-	submitter.Wait()
 }

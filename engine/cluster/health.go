@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/sqlstate"
@@ -42,7 +41,7 @@ type health struct {
 
 type finding struct {
 	trouble string
-	waits   string // see pg.Server.Waits; while jobs are dispatched, only a missing standby counts
+	waits   string // see pg.Server.Waits; while jobs are dispatched, only a wait for a standby counts
 	at      time.Time
 }
 
@@ -63,15 +62,16 @@ func (c *Cluster) examineDatabase(ctx context.Context) *finding {
 	var found finding
 	var reads sync.WaitGroup
 	s := c.node.Status()
-	isImpaired := s.Leader.ID == "" || s.Leader.ID == s.Node && (!s.Dispatching || s.Hindered) || c.health.trouble() != ""
-	reads.Go(func() {
-		// A Raft leader keeps dispatching without a standby, although no result can be committed.
-		if waits := c.pg.Waits(ctx); isImpaired || waits == pg.WaitsForStandby {
-			found.waits = waits
-		}
-	})
+	troubled := s.Leader.ID == "" || s.Leader.ID == s.Node && (!s.Dispatching || s.Hindered) || c.health.trouble() != ""
+	if troubled {
+		reads.Go(func() { found.waits = c.pg.Waits(ctx) })
+	}
 	found.trouble = unusable(c.pg.Ping(ctx))
 	reads.Wait()
+	if !troubled && found.trouble == "" {
+		// A Raft leader keeps dispatching while commits wait, because its log is not in Postgres.
+		found.waits = c.pg.StandbyWaits(ctx)
+	}
 	found.at = time.Now()
 	return &found
 }
