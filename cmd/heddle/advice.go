@@ -75,7 +75,8 @@ func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n n
 	const resolved = false
 	filter := filterOfFailures(n, resolved)
 	first, may := mayMatch(ctx, e, filter)
-	if !may {
+	causes := readCauses(ctx, e, n)
+	if !may || causes.GetResolved() > 0 && len(causes.GetGroups()) > 0 && isTolerated(causes.GetGroups()[0]) { // only tolerated failures are left
 		return ""
 	}
 	words := []string{"workflow:" + p.shortID(n.workflow), "resolved:no"}

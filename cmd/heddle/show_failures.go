@@ -38,7 +38,7 @@ func errorOfGroup(g *heddlev1.FailureGroup) string {
 
 // mainCauseText names the most frequent cause of a failed run. If only one job has failed, it names that job.
 func (p *program) mainCauseText(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow, causes *heddlev1.BatchServiceFailuresResponse) string {
-	if w.GetState() != heddlev1.State_STATE_FAILED || len(causes.GetGroups()) == 0 {
+	if w.GetState() != heddlev1.State_STATE_FAILED || len(causes.GetGroups()) == 0 || isTolerated(causes.GetGroups()[0]) {
 		return p.causeText(ctx, e, w)
 	}
 	top := causes.GetGroups()[0]

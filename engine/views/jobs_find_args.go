@@ -30,15 +30,27 @@ const (
 type argsFilter struct {
 	args     string // in lower case
 	argsHint string // a part of it that no writer of JSON escapes, by which Postgres leaves out most rows
+	// argsField is nil unless the text has the form "name: value", in which lists show a field. It finds that field in JSON.
+	argsField *regexp.Regexp
 }
 
 var (
 	neverEscaped = regexp.MustCompile(`[\w .@-]+`)
+	shownField   = regexp.MustCompile(`^(\w+): +(\S.*)$`)
+	wholeNumber  = regexp.MustCompile(`^-?\d+$`)
 	jsonEscapes  = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4}|\\["\\/bfnrt])+`)
 )
 
 func newArgsFilter(text string) argsFilter {
 	f := argsFilter{args: strings.ToLower(text)}
+	if field := shownField.FindStringSubmatch(text); field != nil {
+		name, value := field[1], field[2]
+		pattern := `(?i)"` + name + `"\s*:\s*"?` + regexp.QuoteMeta(value)
+		if wholeNumber.MatchString(value) { // 33 must not find 330
+			pattern += `[\s",}]`
+		}
+		f.argsField, text = regexp.MustCompile(pattern), value
+	}
 	for _, part := range neverEscaped.FindAllString(text, -1) {
 		if len(part) > len(f.argsHint) {
 			f.argsHint = strings.ToLower(part)
@@ -47,9 +59,11 @@ func newArgsFilter(text string) argsFilter {
 	return f
 }
 
-// matchesArgs reports whether arguments contain the filter's text, literally or with JSON escapes.
+// matchesArgs reports whether arguments contain the filter's text or field, literally or with JSON escapes.
 func (f *argsFilter) matchesArgs(args []byte) bool {
-	contains := func(b []byte) bool { return bytes.Contains(bytes.ToLower(b), []byte(f.args)) }
+	contains := func(b []byte) bool {
+		return bytes.Contains(bytes.ToLower(b), []byte(f.args)) || f.argsField != nil && f.argsField.Match(b)
+	}
 	if contains(args) {
 		return true
 	}

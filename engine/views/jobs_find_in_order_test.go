@@ -21,7 +21,8 @@ func listAllJobs(t *testing.T, s *opened, req *heddlev1.JobServiceListRequest) (
 			t.Fatal(err)
 		}
 		jobs = append(jobs, page.GetJobs()...)
-		if req.PageToken = page.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = page.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return jobs
 		}
 	}
@@ -138,7 +139,8 @@ func checkCausesSelect(t *testing.T, s *opened, id uid.Workflow, part runPart, w
 		}
 		got = append(got, selected...)
 	}
-	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+	slices.Sort(got)
+	if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Fatalf("the causes of %v have the jobs %v, want %v", req, got, want)
 	}
 }

@@ -13,13 +13,15 @@ import (
 
 // boundedLists has each list of the API that has a bound, and says why nothing goes wrong beyond it.
 var boundedLists = map[string]string{
-	"Workflow.out_of_date":               onlyShown,
-	"Workflow.batches":                   "see readersOfBatches",
-	"BatchServiceGetResponse.nested":     "see readersOfBatches",
-	"BatchServiceGetResponse.before":     onlyShown,
-	"BatchServiceGetResponse.after":      onlyShown,
-	"BatchServiceGetResponse.blockers":   "they are examples, and explain needs any one",
-	"BatchServiceForecastResponse.holds": onlyShown,
+	"Workflow.out_of_date":                 onlyShown,
+	"Workflow.batches":                     "see readersOfBatches",
+	"BatchServiceGetResponse.nested":       "see readersOfBatches",
+	"BatchServiceGetResponse.before":       onlyShown,
+	"BatchServiceGetResponse.after":        onlyShown,
+	"BatchServiceGetResponse.blockers":     "they are examples, and explain needs any one",
+	"BatchServiceForecastResponse.holds":   onlyShown,
+	"BatchServiceForecastResponse.waiting": onlyShown,
+	"BatchServiceFailuresResponse.groups":  saysMore,
 
 	"Deed.runs":                               onlyShown,
 	"FlowServiceGetResponse.inner_flows":      onlyShown,

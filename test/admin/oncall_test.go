@@ -79,6 +79,10 @@ func TestNoRetryButtonRepeatsWhatIsResolved(t *testing.T) {
 		if got := charged.sorted(); !slices.Equal(got, []string{"1", "2", "4"}) {
 			t.Errorf("%+v has charged the customers %v", button, got)
 		}
+		if button.query == "" { // Only resolved failures are left.
+			p.sees("somebody has resolved that")
+			p.until(`![...document.querySelectorAll("main button")].some((b) => b.textContent.startsWith("Retry"))`)
+		}
 	}
 }
 

@@ -247,7 +247,7 @@ async function retryUnresolved(t: Target, plain: Action): Promise<void> {
   const filterOf = (resolved: boolean): JobFilter => ({ workflowId: t.workflowId, within: t.node, states: ["STATE_FAILED", "STATE_CANCELLED"], resolved });
   const exists = async (resolved: boolean): Promise<boolean> => (await listJobs(filterOf(resolved), 1)).length > 0;
   const plan = await planOf({ retry: nodeAddress(t) });
-  const hasResolved = Number(plan.resolved ?? 0) > 0 || (plan.more && await exists(true));
+  const hasResolved = Number(plan.resolved ?? 0) > 0 || (Boolean(plan.more || plan.refused) && await exists(true));
   if (!hasResolved) return plain.run();
   const hasUnresolved = await exists(false);
   if (t.state !== "cancelled") {

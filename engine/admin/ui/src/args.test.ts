@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { distinctFields, searchTextOf } from "./args.ts";
+import { distinctFields } from "./args.ts";
 
 test("only the fields that tell jobs apart are kept", () => {
   assert.deepEqual(distinctFields(['{"campaign":"spring","to":{"email":"ann@example.com"},"n":1}', '{"campaign":"spring","to":{"email":"bo@example.com"},"n":12}']),
@@ -13,9 +13,4 @@ test("a value that is cut off does not tell jobs apart", () => {
 
 test("other texts stay as they are", () => {
   for (const texts of [['{"to":"ann"}'], ['{"to":"ann"}', '{"to":"ann"}'], ["1", "2"], ['"ann"', '"bo"'], []]) assert.deepEqual(distinctFields(texts), texts);
-});
-
-test("a field can be searched for as it is shown", () => {
-  assert.deepEqual(["Customer: 33", "to: ann@example.com", "order:7", "ann"].map(searchTextOf), ['"Customer":33', "ann@example.com", "order:7", "ann"]);
-  assert.deepEqual(distinctFields(['{"id":"33"}', '{"id":"330"}']).map(searchTextOf), ['"33"', '"330"']);
 });

@@ -31,17 +31,12 @@ export function argsFault(text: string): string | undefined {
 /** A field with a value that is no object or array. The start of arguments may end inside a text. */
 const leaf = /"((?:[^"\\]|\\.)*)"\s*:\s*("(?:[^"\\]|\\.)*"?|[^\s,{}[\]"]+)/g;
 
-/** Whether JSON writes a value without quotes. A text that looks like one keeps its quotes. */
-function isBare(value: string): boolean {
-  return /^(-?\d[\d.]*|true|false|null)$/.test(value);
-}
-
 /**
  * Shortens the arguments of similar jobs to the fields that tell them apart, as in `to: ann@example.com`. The texts may be cut
  * off. A text stays as it is if it has no such field.
  */
 export function distinctFields(texts: readonly string[]): string[] {
-  const fields = texts.map((text) => [...text.matchAll(leaf)].map(([, name, value]) => `${name}: ${isBare(value!.replace(/^"|"$/g, "")) ? value : value!.replace(/^"|"$/g, "")}`));
+  const fields = texts.map((text) => [...text.matchAll(leaf)].map(([, name, value]) => `${name}: ${value!.replace(/^"|"$/g, "")}`));
   const isCutAt = (n: number, i: number): boolean => i === fields[n]!.length - 1 && !/[}\]]\s*$/.test(texts[n]!);
   // A value that was cut off counts as the same as the whole one.
   const isShared = (field: string, isCut: boolean): boolean => fields.every((others, n) => others.some((other, i) => {
@@ -51,11 +46,4 @@ export function distinctFields(texts: readonly string[]): string[] {
     const differing = own.filter((field, i) => !isShared(field, isCutAt(n, i)));
     return differing.length > 0 ? differing.join(", ") : texts[n]!;
   });
-}
-
-/** The text to search for in arguments. It also takes a field as distinctFields shows it, such as `customer: 33`. */
-export function searchTextOf(typed: string): string {
-  const [, name, value] = /^(\w+): +(.+)$/.exec(typed) ?? [];
-  if (value === undefined) return typed;
-  return isBare(value) ? `"${name}":${value}` : value;
 }

@@ -5,7 +5,7 @@ export { createElement, Fragment, render } from "preact";
 export { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 export { isAdmin, isOperator, login, me } from "./access.ts";
 export { batchActions, formActions, jobActions, loneFlowActions, perform, runNow, workflowActions } from "./actions.ts";
-export { argsFault, compact, distinctFields, indented, searchTextOf } from "./args.ts";
+export { argsFault, compact, distinctFields, indented } from "./args.ts";
 export { batchColumns, batchHref, batchLabel, batchQuery, BatchTags, pausedBatch } from "./batchrow.tsx";
 export { now, thisInstant } from "./clock.ts";
 export { ActionBar, advisedOf, More, useOffered } from "./components/actions.tsx";

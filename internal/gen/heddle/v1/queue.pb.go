@@ -785,7 +785,7 @@ type JobFilter struct {
 	Uses   *string `protobuf:"bytes,16,opt,name=uses,proto3,oneof" json:"uses,omitempty"`
 	Key    *string `protobuf:"bytes,17,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	Tenant *string `protobuf:"bytes,18,opt,name=tenant,proto3,oneof" json:"tenant,omitempty"`
-	// A text in the first 64 KiB of the arguments, in upper or lower case. Callers
+	// A text in the first 64 KiB of the arguments, in upper or lower case. "customer: 33" also finds that field of JSON. Callers
 	// from whom payloads are hidden may not use it.
 	Args *string `protobuf:"bytes,19,opt,name=args,proto3,oneof" json:"args,omitempty"`
 	// Only flows with this mark.
@@ -810,7 +810,7 @@ type JobFilter struct {
 	// Only open flows whose mailbox is filling up.
 	MailboxFilling bool `protobuf:"varint,30,opt,name=mailbox_filling,json=mailboxFilling,proto3" json:"mailbox_filling,omitempty"`
 	// Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
-	// given up, cancelled individually or marked as dealt with, and those inside such a batch or flow. A retry clears that.
+	// given up or cancelled individually, or whose mark they have dismissed, and those inside such a batch or flow. A retry clears that.
 	Resolved *bool `protobuf:"varint,31,opt,name=resolved,proto3,oneof" json:"resolved,omitempty"`
 	// Number of a batch: its members and those of its inner batches, without the calls of flows. Needs workflow_id; 0 is the root.
 	Within *int32 `protobuf:"varint,32,opt,name=within,proto3,oneof" json:"within,omitempty"`

@@ -882,7 +882,7 @@ export interface JobFilter {
   key?: string;
   tenant?: string;
   /**
-   * A text in the first 64 KiB of the arguments, in upper or lower case. Callers
+   * A text in the first 64 KiB of the arguments, in upper or lower case. "customer: 33" also finds that field of JSON. Callers
    * from whom payloads are hidden may not use it.
    */
   args?: string;
@@ -909,7 +909,7 @@ export interface JobFilter {
   mailboxFilling?: boolean;
   /**
    * Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
-   * given up, cancelled individually or marked as dealt with, and those inside such a batch or flow. A retry clears that.
+   * given up or cancelled individually, or whose mark they have dismissed, and those inside such a batch or flow. A retry clears that.
    */
   resolved?: boolean;
   /** Number of a batch: its members and those of its inner batches, without the calls of flows. Needs workflow_id; 0 is the root. */

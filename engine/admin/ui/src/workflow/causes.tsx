@@ -34,9 +34,9 @@ export function useCauses(id: string, model: Model, part: Part, hasFailures: boo
   return hasFailures && read.data?.part === JSON.stringify(request) ? read.data.causes : undefined;
 }
 
-/** Whether people have resolved all failures. */
+/** Whether people have resolved all failures that were not tolerated. */
 export function areResolved(causes: Causes): boolean {
-  return Number(causes?.resolved ?? 0) > 0 && !causes?.groups?.length && !causes?.more;
+  return Number(causes?.resolved ?? 0) > 0 && (causes?.groups ?? []).every(isTolerated) && !causes?.more;
 }
 
 /** The values in the address that list the jobs of a part. */
@@ -53,15 +53,15 @@ export function toleranceText(b: Batch): string {
 /** The first causes, each with its count, a link to its jobs, and a retry of exactly those jobs. */
 export function CauseList({ of, part, few }: { of: Causes; part: Part; few: number }): JSX.Element | null {
   if (!of) return null;
-  const groups = (of.groups ?? []).slice(0, few);
+  const groups = (of.groups ?? []).slice(0, of.groupsTotal === few + 1 ? few + 1 : few); // one more takes no more room than a link to it
   const [more, resolved] = [(of.groupsTotal ?? 0) - groups.length, Number(of.resolved ?? 0)];
   const allFailed = withQuery(jobsQuery(part, { state: "failed" }));
   return (
     <ul class="wf-causes" aria-label="Failures by cause">
+      {resolved > 0 ? <li><a href={allFailed}>{plural(resolved, "failure")} resolved</a></li> : null}
       {groups.map((g) => <Cause key={`${g.kind} ${g.error}`} of={g} part={part} />)}
       {more > 0 ? <li><a href={allFailed}>and {plural(more, "more cause")}</a></li> : null}
       {of.more ? <li class="muted">Not all failed jobs were read.</li> : null}
-      {resolved > 0 ? <li class="muted">{plural(resolved, "failure")} resolved</li> : null}
     </ul>
   );
 }
@@ -76,7 +76,7 @@ function Cause({ of: g, part }: { of: FailureGroup; part: Part }): JSX.Element {
       <a class="num nowrap" href={withQuery(link)}><b>{count(g.jobs)}</b> × {kindLabel(g.kind)}</a>
       <span class={isTolerated(g) ? "grow clip mono muted" : "grow clip mono wf-err"} title={error}>{error}</span>
       {isTolerated(g) ? <span class="tag">tolerated</span> : null}
-      {filter && isOperator.value && !isSingle
+      {filter && isOperator.value
         ? <button type="button" class="small" aria-label={`Retry ${count(g.jobs)} with the error ${error}`} onClick={() => void startBulk("ACTION_RETRY", { filter })}>Retry {count(g.jobs)}</button>
         : null}
     </li>

@@ -12,7 +12,7 @@ import { isInBox } from "./graph.ts";
 import type { Level } from "./level.ts";
 import { MAX_CARDS } from "./model.ts";
 import { withoutShared } from "./names.ts";
-import { pathTimes } from "./pathtimes.ts";
+import { blamedFor, pathTimes } from "./pathtimes.ts";
 
 export interface CriticalPath {
   groups: ReadonlySet<number>;
@@ -50,15 +50,16 @@ function Summary({ steps, more }: { steps: readonly PathStep[]; more: boolean })
   const all = pathTimes(steps, thisInstant());
   const [ran, before] = [all.reduce((n, s) => n + s.ran, 0), all.reduce((n, s) => n + s.before, 0)];
   const longest = [...all].sort((a, b) => b.ran + b.before - a.ran - a.before).slice(0, 3).filter((s) => s.ran + s.before > 0);
-  const names = withoutShared([...longest, ...all].map((s) => nodeLabel(s.step)).slice(0, 50));
+  const blamed = longest.map((s) => blamedFor(s, steps));
+  const names = withoutShared([...blamed, ...all.map((s) => s.step)].map(nodeLabel).slice(0, 50));
   if (steps.length === 0) return <p class="wf-note">No job has been released yet, so there is no critical path.</p>;
   return (
     <div class="wf-note wf-critical">
       <span><b>Critical path</b> · {more ? "last " : ""}{plural(steps.length, "step")} · ran {duration(ran)} · waits and retries {duration(before)}</span>
       {longest.length > 0 ? <span class="muted">longest:</span> : null}
       {longest.map((s, i) => (
-        <button key={s.step.node} type="button" class="link" onClick={() => choose({ node: s.step.node ?? 0 })}>
-          {names[i]} <span class="num">{duration(s.ran + s.before)}</span>
+        <button key={s.step.node} type="button" class="link" onClick={() => choose({ node: blamed[i]!.node ?? 0 })}>
+          {blamed[i]!.isBatch ? "batch " : ""}{names[i]} <span class="num">{duration(s.ran + s.before)}</span>{!blamed[i]!.isBatch && s.before > s.ran ? " (mostly waiting)" : ""}
         </button>
       ))}
     </div>

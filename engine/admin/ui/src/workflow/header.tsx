@@ -100,7 +100,7 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
   return (
     <Notice kind={hasFailed ? "error" : "warn"}>
       <p>
-        <b>{hasFailed ? "The workflow failed." : `${plural(failed, "job")} failed${model.running ? " so far" : ""}.`}</b>
+        <b>{hasFailed ? `The workflow failed${areResolved(causes) ? ", and somebody has resolved that" : ""}.` : `${plural(failed, "job")} failed${model.running ? " so far" : ""}.`}</b>
         {judged.slice(0, ROWS_SHOWN).map((b) => (
           <> {b.node ? <a href={withQuery({ sel: b.node, fold: null })}>{batchLabel(b)}</a> : "The run"}: {toleranceText(b)}{b.stopped ? `, ${number(b.stopped)} stopped` : ""}{b.failedProducers ? ", and its producer did not succeed" : ""}.</>
         ))}

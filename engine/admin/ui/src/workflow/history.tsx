@@ -136,10 +136,10 @@ function markOf(cell: Cell | undefined, run: Run): Mark {
   return { state, took, retries, tolerated, needsRetries: needsRetries(cell), includesRetries: needsRetries(cell) && cell.runTime === undefined, text: textOf(outcome, took, retries), sel: cell.sel };
 }
 
-/** The mark of a whole run. Its time is that from its submission to its end. */
+/** The mark of a whole run. Its time is that from its submission to its end, so it gets no bar if that was spent on retries. */
 function markOfRun({ state, took, cells = [] }: Run): Mark {
   const retries = cells.reduce((sum, cell) => sum + (cell.retries ?? 0), 0);
-  return { state, took, includesRetries: cells.some(needsRetries), text: textOf(wordOf(state), took, retries) };
+  return { state, took: cells.some(needsRetries) ? undefined : took, text: textOf(wordOf(state), took, retries) };
 }
 
 function textOf(outcome: string, took: number | undefined, retries: number): string {

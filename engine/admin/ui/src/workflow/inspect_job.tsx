@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { me } from "../access.ts";
-import { jobActions } from "../actions.ts";
+import { formActions, jobActions } from "../actions.ts";
 import { now } from "../clock.ts";
 import { ActionBar, useOffered } from "../components/actions.tsx";
 import { ErrorText } from "../components/failure.tsx";
@@ -36,7 +36,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   const isHeld = state === "failed" && (relatives.data?.after ?? []).some((r) => !r.fired && !r.died);
   const isInFlow = Boolean(model.workflow?.flow) || (relatives.data?.around ?? []).some((b) => b.flow);
   const actions = useOffered(
-    state ? jobActions({ workflowId: id, node, label: keyedLabel(label, keyOfRun(model.workflow)), state, held: isHeld, kind: job.kind, trouble: job, inGraph: !isInFlow }) : [],
+    state ? [...jobActions({ workflowId: id, node, label: keyedLabel(label, keyOfRun(model.workflow)), state, held: isHeld, kind: job.kind, trouble: job, inGraph: !isInFlow }), ...formActions(job, true)] : [],
     isFlow(job?.kind) || isInFlow,
   );
   if (read.error?.code === "not_found" && !job) return <InspectBatch id={id} node={node} model={model} />;

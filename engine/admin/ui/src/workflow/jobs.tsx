@@ -1,7 +1,7 @@
 // The list of the jobs of a run, a batch or a card: as a view of the page, and shortened for the inspector.
 import type { JSX } from "preact";
 import { isOperator, me } from "../access.ts";
-import { distinctFields, searchTextOf } from "../args.ts";
+import { distinctFields } from "../args.ts";
 import { BulkBar, tickableRowsOf, tickedOf } from "../components/bulk.tsx";
 import { NameFilter } from "../components/namefilter.tsx";
 import { Failure, Loading } from "../components/notice.tsx";
@@ -72,7 +72,7 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
   const wrong = asked.wrong ?? (typeof found === "string" ? found : undefined);
   // The list of a cause has the jobs that the cause has counted, so it omits the resolved ones.
   const filter: JobFilter | undefined = wrong || !part ? undefined
-    : { ...filterOfPart(id, part), states: asked.states, ...(args ? { args: searchTextOf(args) } : {}), ...(kind ? { kind } : {}), ...(like ? { errorGroup: like, resolved: false } : {}) };
+    : { ...filterOfPart(id, part), states: asked.states, ...(args ? { args } : {}), ...(kind ? { kind } : {}), ...(like ? { errorGroup: like, resolved: false } : {}) };
   const order = isBySlowest ? "JOB_ORDER_SLOWEST_FIRST" : "JOB_ORDER_FAILED_FIRST";
   const list = useList<Job>(filter ? `jobs ${JSON.stringify(filter)} ${order}` : "", (page, signal) => readJobs(filter!, order, page, signal), (j) => j.id ?? "", rescanMs(model), "all");
   const jobs = list.rows.map((r) => r.row);

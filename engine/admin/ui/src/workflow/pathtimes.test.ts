@@ -1,6 +1,6 @@
 import { deepEqual } from "node:assert/strict";
 import { test } from "node:test";
-import { pathTimes } from "./pathtimes.ts";
+import { blamedFor, pathTimes } from "./pathtimes.ts";
 
 const at = (s: number): string => new Date(s * 1000).toISOString();
 const times = (steps: Parameters<typeof pathTimes>[0], now = 0): number[][] => pathTimes(steps, now * 1000).map((t) => [t.step.node ?? 0, t.before / 1000, t.ran / 1000]);
@@ -22,4 +22,11 @@ test("the last step may still wait or run", () => {
   deepEqual(times([{ node: 1, releasedAt: at(0), startedAt: at(1), finishedAt: at(2) }, { node: 2, releasedAt: at(2), startedAt: at(3) }], 10), [[1, 1, 1], [2, 1, 7]]);
   deepEqual(times([{ node: 1, releasedAt: at(5) }], 10), [[1, 5, 0]]);
   deepEqual(times([]), []);
+});
+
+test("a batch is blamed for the time in which its last job has waited", () => {
+  const [job, batch, root] = [{ node: 7 }, { node: 2, isBatch: true }, { isBatch: true }];
+  assert.equal(blamedFor({ step: job, ran: 1, before: 5500 }, [job, batch]), batch);
+  assert.equal(blamedFor({ step: job, ran: 5500, before: 1 }, [job, batch]), job);
+  assert.equal(blamedFor({ step: job, ran: 1, before: 5500 }, [job, root]), job);
 });

@@ -10,6 +10,12 @@ export interface PathTime {
   before: number;
 }
 
+/** The node to blame for the time of a job. The last job of a batch has mostly waited for the others, so then that is the batch. */
+export function blamedFor(time: PathTime, steps: readonly PathStep[]): PathStep {
+  const next = steps[steps.indexOf(time.step) + 1];
+  return next?.isBatch && next.node && time.before > time.ran ? next : time.step;
+}
+
 /** The times of the jobs on a path. They follow one another, so together they are all of its time. */
 export function pathTimes(steps: readonly PathStep[], now: number): PathTime[] {
   let previousEnd: number | undefined;

@@ -462,7 +462,7 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   tenant?: string | undefined;
 
   /**
-   * A text in the first 64 KiB of the arguments, in upper or lower case. Callers
+   * A text in the first 64 KiB of the arguments, in upper or lower case. "customer: 33" also finds that field of JSON. Callers
    * from whom payloads are hidden may not use it.
    *
    * @generated from field: optional string args = 19;
@@ -546,7 +546,7 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
 
   /**
    * Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
-   * given up, cancelled individually or marked as dealt with, and those inside such a batch or flow. A retry clears that.
+   * given up or cancelled individually, or whose mark they have dismissed, and those inside such a batch or flow. A retry clears that.
    *
    * @generated from field: optional bool resolved = 31;
    */
