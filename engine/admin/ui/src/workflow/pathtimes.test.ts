@@ -26,7 +26,7 @@ test("the last step may still wait or run", () => {
 
 test("a batch is blamed for the time in which its last job has waited", () => {
   const [job, batch, root] = [{ node: 7 }, { node: 2, isBatch: true }, { isBatch: true }];
-  assert.equal(blamedFor({ step: job, ran: 1, before: 5500 }, [job, batch]), batch);
-  assert.equal(blamedFor({ step: job, ran: 5500, before: 1 }, [job, batch]), job);
-  assert.equal(blamedFor({ step: job, ran: 1, before: 5500 }, [job, root]), job);
+  deepEqual(blamedFor({ step: job, ran: 1, before: 5500 }, [job, batch]), batch);
+  deepEqual(blamedFor({ step: job, ran: 5500, before: 1 }, [job, batch]), job);
+  deepEqual(blamedFor({ step: job, ran: 1, before: 5500 }, [job, root]), job);
 });
