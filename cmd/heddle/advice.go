@@ -75,8 +75,7 @@ func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n n
 	const resolved = false
 	filter := filterOfFailures(n, resolved)
 	first, may := mayMatch(ctx, e, filter)
-	causes := readCauses(ctx, e, n)
-	if !may || causes.GetResolved() > 0 && len(causes.GetGroups()) > 0 && isTolerated(causes.GetGroups()[0]) { // only tolerated failures are left
+	if !may || hasOnlyToleratedLeft(ctx, e, n) {
 		return ""
 	}
 	words := []string{"workflow:" + p.shortID(n.workflow), "resolved:no"}
@@ -88,6 +87,19 @@ func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n n
 		command = p.commandLine(slices.Concat([]string{"list"}, words, []string{"--state", "failed,cancelled", "-q"})...) + " | " + p.commandLine("retry", "-")
 	}
 	return "retry the failures that nobody has resolved: " + command
+}
+
+// hasOnlyToleratedLeft reports whether people have resolved everything in a run or a batch but its tolerated failures.
+func hasOnlyToleratedLeft(ctx context.Context, e *dial.Engine, n node) bool {
+	causes := readCauses(ctx, e, n)
+	if causes.GetResolved() == 0 || causes.GetMore() || len(causes.GetGroups()) == 0 || !isTolerated(causes.GetGroups()[0]) {
+		return false
+	}
+	const resolved = false
+	cancelled := filterOfFailures(n, resolved)
+	cancelled.States = []heddlev1.State{heddlev1.State_STATE_CANCELLED}
+	_, may := mayMatch(ctx, e, cancelled)
+	return !may
 }
 
 // repairText offers the retry of the first batch of a flow that has failed jobs, if the engine would carry it out.

@@ -47,7 +47,7 @@ func (v *Views) BatchFailures(ctx context.Context, id uid.Workflow, req *heddlev
 		Groups:      groups[:min(len(groups), defaultGroups)],
 		GroupsTotal: int32(len(groups)),
 		Resolved:    found.resolved,
-		More:        !found.failedSearchedTo.IsZero(),
+		More:        found.mayHaveMoreUntolerated,
 	}, nil
 }
 
@@ -58,11 +58,11 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 		return nil, err
 	}
 	defer done()
-	jobs, err := v.findFailedOfPart(ctx, f)
+	jobs, more, err := v.findFailedOfPart(ctx, f)
 	if err != nil {
 		return nil, err
 	}
-	found := &failures{}
+	found := &failures{mayHaveMoreUntolerated: more}
 	if jobs.token != "" {
 		found.failedSearchedTo = jobs.searchedBackTo
 	}
@@ -82,12 +82,12 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 }
 
 // findFailedOfPart finds up to maxGroupedRows jobs. If there are more, it searches again outside the batches that
-// have succeeded, so that their tolerated failures cannot hide the others.
-func (v *Views) findFailedOfPart(ctx context.Context, f *jobFilter) (*foundJobs, error) {
+// have succeeded, so that their tolerated failures cannot hide the others. more reports whether such others may be missing.
+func (v *Views) findFailedOfPart(ctx context.Context, f *jobFilter) (found *foundJobs, more bool, err error) {
 	f.deadline = time.Now().Add(batchFailuresBudget)
-	found, err := v.findJobs(ctx, f, "", maxGroupedRows)
+	found, err = v.findJobs(ctx, f, "", maxGroupedRows)
 	if err != nil || found.token == "" || len(f.tolerant) == 0 {
-		return found, err
+		return found, err == nil && found.token != "", err
 	}
 	for _, batch := range f.tolerant {
 		delete(f.batchesWithin, batch)
@@ -95,8 +95,8 @@ func (v *Views) findFailedOfPart(ctx context.Context, f *jobFilter) (*foundJobs,
 	f.deadline = time.Now().Add(batchFailuresBudget)
 	others, err := v.findJobs(ctx, f, "", maxGroupedRows)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	found.rows = append(slices.DeleteFunc(found.rows, func(r jobRow) bool { return f.isInPart(&r) }), others.rows...)
-	return found, nil
+	return found, others.token != "", nil
 }

@@ -104,6 +104,8 @@ type failures struct {
 	around containers
 	// resolved is how many failures applyDecisions has removed.
 	resolved int64
+	// mayHaveMoreUntolerated is set if the search in one run has not read all failures outside the batches that have succeeded.
+	mayHaveMoreUntolerated bool
 	// failedSearchedTo is the end time at which the search for jobs that have failed for good stopped.
 	// retryingSearchedTo is the creation time at which the search for the others stopped. Each is zero
 	// if its search has read all jobs.

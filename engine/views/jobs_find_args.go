@@ -36,8 +36,8 @@ type argsFilter struct {
 
 var (
 	neverEscaped = regexp.MustCompile(`[\w .@-]+`)
-	shownField   = regexp.MustCompile(`^(\w+): +(\S.*)$`)
-	wholeNumber  = regexp.MustCompile(`^-?\d+$`)
+	shownField   = regexp.MustCompile(`^([\w-]+): +(\S.*)$`)
+	plainNumber  = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
 	jsonEscapes  = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4}|\\["\\/bfnrt])+`)
 )
 
@@ -46,7 +46,7 @@ func newArgsFilter(text string) argsFilter {
 	if field := shownField.FindStringSubmatch(text); field != nil {
 		name, value := field[1], field[2]
 		pattern := `(?i)"` + name + `"\s*:\s*"?` + regexp.QuoteMeta(value)
-		if wholeNumber.MatchString(value) { // 33 must not find 330
+		if plainNumber.MatchString(value) { // 33 must not find 330
 			pattern += `[\s",}]`
 		}
 		f.argsField, text = regexp.MustCompile(pattern), value

@@ -53,7 +53,7 @@ func TestOrdersAndCausesOfALargeRun(t *testing.T) {
 	began := time.Now()
 	causes, err := s.BatchFailures(t.Context(), id, &heddlev1.BatchServiceFailuresRequest{})
 	t.Logf("the causes took %v", time.Since(began))
-	if groups := causes.GetGroups(); err != nil || len(groups) != 2 || groups[0].GetCommonError() != "the disk is full" || groups[1].GetTolerated() == 0 || !causes.GetMore() {
+	if groups := causes.GetGroups(); err != nil || len(groups) != 2 || groups[0].GetCommonError() != "the disk is full" || groups[1].GetTolerated() == 0 || causes.GetMore() {
 		t.Errorf("the causes are %v, %v", causes, err)
 	}
 }

@@ -86,25 +86,37 @@ func TestNoRetryButtonRepeatsWhatIsResolved(t *testing.T) {
 	}
 }
 
-// Resuming a cancelled run leaves out the job that somebody had cancelled by itself.
-func TestResumingACancelledRunKeepsWhatIsResolved(t *testing.T) {
+// Resuming a cancelled run or batch leaves out the job that somebody had cancelled by itself.
+func TestResumingCancelledWorkKeepsWhatIsResolved(t *testing.T) {
 	t.Parallel()
+	t.Run("run", func(t *testing.T) { resumeCancelled(t, "") })
+	t.Run("batch", func(t *testing.T) { resumeCancelled(t, "?sel=1", "charges") })
+}
+
+// resumeCancelled cancels a job and then the paths, or the whole run. It resumes the work that the query selects.
+func resumeCancelled(t *testing.T, query string, paths ...string) {
 	s := newSite(t)
 	wf := heddle.NewWorkflow("billing")
+	charges := wf.Batch("charges")
 	for n := range 3 {
-		wf.Add(charge.Job(n, heddle.JobOptions{Name: fmt.Sprint("customer ", n)}))
+		charges.Add(charge.Job(n, heddle.JobOptions{Name: fmt.Sprint("customer ", n)}))
 	}
 	run := s.submit(wf)
-	if err := errors.Join(run.Cancel(t.Context(), "customer 1"), run.Cancel(t.Context())); err != nil {
+	if err := errors.Join(run.Cancel(t.Context(), "charges/customer 1"), run.Cancel(t.Context(), paths...)); err != nil {
 		t.Fatal(err)
 	}
 	s.ended(run, heddle.Cancelled)
 	var charged ledger
 	s.crew("cashier", 10).ways(func(_ string, n int) error { charged.add(fmt.Sprint(n)); return nil })
 
-	p := open(t, s.url, "/workflows/"+run.ID(), wide)
-	p.act("Resume cancelled work")
-	p.agree("except for 1 job that somebody has resolved")
+	p := open(t, s.url, "/workflows/"+run.ID()+query, wide)
+	const label = "Resume cancelled work"
+	if query == "" {
+		p.act(label)
+	} else {
+		p.actInInspector(label)
+	}
+	p.agree("except for 1 job")
 	p.sees("2 succeeded")
 	s.ended(run, heddle.Cancelled)
 	if got := charged.sorted(); !slices.Equal(got, []string{"0", "2"}) {

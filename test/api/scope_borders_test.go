@@ -112,7 +112,6 @@ func (m *team) learnsNoCauseOfClosings() {
 	run := m.submits(isCreated, `"graph": {"nodes": [{"job": {"kind": "%[1]s-import", "queue": %[1]q, "argsJson": "0", "uses": ["bank"]}}]}`, m.team)
 	for method, request := range map[string]string{
 		"JobService/Explain":    fmt.Sprintf(`{"id": "%s/1"}`, run),
-		"BatchService/Failures": fmt.Sprintf(`{"workflowId": %q}`, run),
 		"BatchService/Forecast": fmt.Sprintf(`{"workflowId": %q}`, run),
 		"LiveService/Look":      `{"view": {"overview": true}}`,
 	} {

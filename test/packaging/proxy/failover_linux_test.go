@@ -201,12 +201,19 @@ func (d *deployment) crashPrimary() (repair func()) {
 // ready, and refuses the heartbeats of the workers for longer than --session-ttl.
 func (d *deployment) rotatePassword() (repair func()) {
 	pgtest.Exec(d.t, d.postgres.superuserDSN(), "ALTER ROLE heddle PASSWORD 'second'")
-	pgtest.Exec(d.t, d.postgres.superuserDSN(), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'heddle'")
-	await.Until(d.t, "HAProxy refuses calls", func() bool { return !d.proxyHasEngine() })
+	// A connection that was logging in meanwhile appears only later, so connections are ended for as long as an engine is ready.
+	refusesCalls := func() bool {
+		if !d.proxyHasEngine() {
+			return true
+		}
+		pgtest.Exec(d.t, d.postgres.superuserDSN(), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'heddle'")
+		return false
+	}
+	await.Until(d.t, "HAProxy refuses calls", refusesCalls)
 	return func() {
 		outage, since := engine.DefaultConfig().SessionTTL+5*time.Second, time.Now()
 		await.Until(d.t, "HAProxy has refused calls for longer than a session lasts", func() bool {
-			if d.proxyHasEngine() {
+			if !refusesCalls() {
 				since = time.Now()
 			}
 			return time.Since(since) > outage

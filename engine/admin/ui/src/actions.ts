@@ -255,9 +255,18 @@ async function retryUnresolved(t: Target, plain: Action): Promise<void> {
     else toast(`Somebody has resolved all failed and cancelled jobs of ${t.label}. To retry one after all, select it in the list of jobs.`, "error");
     return;
   }
-  // An operation would skip cancelled work. If the cancel itself has resolved all jobs, only those that had failed stay out.
-  const excepted = await listJobs(hasUnresolved ? filterOf(true) : { ...filterOf(true), states: ["STATE_FAILED"] }, MAX_EXCEPTED_JOBS + 1);
+  // An operation would skip cancelled work. The cancel of a batch resolves all its jobs, so only those that had ended by then stay out.
+  const endedTo = t.node > 0 ? await lastCancelOf(t) : undefined;
+  const narrowed: JobFilter = endedTo ? { endedTo } : hasUnresolved ? {} : { states: ["STATE_FAILED"] };
+  const excepted = await listJobs({ ...filterOf(true), ...narrowed }, MAX_EXCEPTED_JOBS + 1);
   (excepted.length > 0 ? resumeExcept(t, excepted) : plain).run();
+}
+
+/** When somebody last cancelled a node itself. It is undefined if nobody has. */
+async function lastCancelOf(t: Target): Promise<string | undefined> {
+  const { events = [] } = await call("WorkflowService/Events", { workflowId: t.workflowId, node: t.node, pageSize: 500 });
+  const times = events.filter((e) => e.what === "cancel" || e.what === "force cancel").flatMap((e) => e.at ?? []);
+  return times.sort((a, b) => Date.parse(b) - Date.parse(a))[0];
 }
 
 /** The engine refuses a retry that excepts more jobs. */
@@ -267,7 +276,7 @@ function resumeExcept(t: Target, resolved: readonly Job[]): Action {
   const request = { ...nodeAddress(t), except: resolved.filter((j) => !j.replaced).map((j) => j.node ?? 0) };
   return actionWithQuestion(takeBack, {
     title: `Resume the cancelled work of ${t.label}?`,
-    text: `Its failed and cancelled jobs run again, except for ${plural(request.except.length, "job")} that somebody has resolved. To keep those from running, they are recorded as cancelled.`,
+    text: `Its jobs run after all, except for ${plural(request.except.length, "job")} that had failed, or that somebody had resolved or cancelled individually. To keep those from running, they are recorded as cancelled.`,
     action: takeBack.label,
     note: true,
   }, async (a) => {

@@ -789,7 +789,7 @@ type BatchServiceFailuresResponse struct {
 	GroupsTotal int32           `protobuf:"varint,2,opt,name=groups_total,json=groupsTotal,proto3" json:"groups_total,omitempty"`
 	// How many of those jobs a person has resolved.
 	Resolved int64 `protobuf:"varint,3,opt,name=resolved,proto3" json:"resolved,omitempty"`
-	// Not all failed jobs were read. Those in batches that have succeeded are the first to be left out.
+	// Not all failed jobs outside the inner batches that have succeeded were read.
 	More          bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -2459,7 +2459,7 @@ export interface BatchServiceFailuresResponse {
   groupsTotal?: number;
   /** How many of those jobs a person has resolved. */
   resolved?: Int64;
-  /** Not all failed jobs were read. Those in batches that have succeeded are the first to be left out. */
+  /** Not all failed jobs outside the inner batches that have succeeded were read. */
   more?: boolean;
 }
 

@@ -96,7 +96,7 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
     return tolerated > 0 ? <Fold name="tolerated" class="fold wf-waiters" summary={plural(tolerated, "tolerated failure")}><CauseList of={causes} part={{}} few={ROWS_SHOWN} /></Fold> : null;
   }
   const batches = [...(root ? [root] : []), ...(model.workflow?.batches ?? [])];
-  const judged = batches.filter((b) => (b.toleranceCount || b.tolerancePercent || b.failedFast) && Number(b.members?.failed ?? 0) > 0 && b.state !== "STATE_SUCCEEDED");
+  const judged = batches.filter((b) => (b.toleranceCount || b.tolerancePercent || b.failedFast) && Boolean(b.members?.failed || b.members?.cancelled) && b.state !== "STATE_SUCCEEDED");
   return (
     <Notice kind={hasFailed ? "error" : "warn"}>
       <p>
@@ -105,7 +105,7 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
           <> {b.node ? <a href={withQuery({ sel: b.node, fold: null })}>{batchLabel(b)}</a> : "The run"}: {toleranceText(b)}{b.stopped ? `, ${number(b.stopped)} stopped` : ""}{b.failedProducers ? ", and its producer did not succeed" : ""}.</>
         ))}
       </p>
-      {causes ? <CauseList of={causes} part={{}} few={ROWS_SHOWN} /> : <p><a href={withQuery(jobsQuery({}, { state: "failed" }))}>List the failed jobs</a></p>}
+      {causes ? <CauseList of={causes} part={{}} few={ROWS_SHOWN} /> : <p><a href={withQuery(jobsQuery({}, { state: "failed,cancelled" }))}>List the failed and cancelled jobs</a></p>}
     </Notice>
   );
 }

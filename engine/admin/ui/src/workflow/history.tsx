@@ -136,10 +136,15 @@ function markOf(cell: Cell | undefined, run: Run): Mark {
   return { state, took, retries, tolerated, needsRetries: needsRetries(cell), includesRetries: needsRetries(cell) && cell.runTime === undefined, text: textOf(outcome, took, retries), sel: cell.sel };
 }
 
-/** The mark of a whole run. Its time is that from its submission to its end, so it gets no bar if that was spent on retries. */
+/** The mark of a whole run. Its time is that from its submission to its end. */
 function markOfRun({ state, took, cells = [] }: Run): Mark {
   const retries = cells.reduce((sum, cell) => sum + (cell.retries ?? 0), 0);
-  return { state, took: cells.some(needsRetries) ? undefined : took, text: textOf(wordOf(state), took, retries) };
+  return { state, took, includesRetries: cells.some(needsRetries), text: textOf(wordOf(state), took, retries) };
+}
+
+/** The time that the bar of a mark shows. There is no bar for a time that was largely spent on retries. */
+function heightOf(mark: Mark): number | undefined {
+  return mark.includesRetries ? undefined : mark.took;
 }
 
 function textOf(outcome: string, took: number | undefined, retries: number): string {
@@ -199,7 +204,7 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
           </thead>
           <tbody>
             {rows.map((row, r) => {
-              const longest = Math.max(1, ...row.marks.map((mark) => mark.took ?? 0));
+              const longest = Math.max(1, ...row.marks.map((mark) => heightOf(mark) ?? 0));
               const last = row.marks.findLast((mark) => mark.took !== undefined || mark.state === "skipped");
               return (
                 <tr key={`${r === 0} ${row.name}`}>
@@ -212,8 +217,8 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
                           href={href(`/workflows/${runs[c]!.id}`, { sel: mark.sel })} title={text} aria-label={text} data-place={`${r},${c}`} data-state={mark.state}
                           tabIndex={r === tabRow && c === tabColumn ? 0 : -1} onFocus={() => { setPlace([r, c]); setPointed(text); }} onPointerEnter={() => setPointed(text)}
                         >
-                          {mark.took === undefined ? null : <i style={{ height: `${Math.max(8, (100 * mark.took) / longest)}%` }} />}
-                          {mark.state && (mark.state !== "succeeded" || mark.took === undefined) ? <StateIcon state={mark.state} /> : null}
+                          {heightOf(mark) === undefined ? null : <i style={{ height: `${Math.max(8, (100 * heightOf(mark)!) / longest)}%` }} />}
+                          {mark.state && (mark.state !== "succeeded" || heightOf(mark) === undefined) ? <StateIcon state={mark.state} /> : null}
                           {mark.retries || mark.tolerated ? <span class="wf-sign num" aria-hidden="true">{mark.tolerated ? short(mark.tolerated) : ""}{mark.retries ? "↻" : ""}</span> : null}
                         </a>
                       </td>

@@ -452,7 +452,7 @@ export type BatchServiceFailuresResponse = Message<"heddle.v1.BatchServiceFailur
   resolved: bigint;
 
   /**
-   * Not all failed jobs were read. Those in batches that have succeeded are the first to be left out.
+   * Not all failed jobs outside the inner batches that have succeeded were read.
    *
    * @generated from field: bool more = 4;
    */
