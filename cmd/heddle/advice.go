@@ -75,7 +75,7 @@ func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n n
 	const resolved = false
 	filter := filterOfFailures(n, resolved)
 	first, may := mayMatch(ctx, e, filter)
-	if !may || hasOnlyToleratedLeft(ctx, e, n) {
+	if !may || n.number <= 0 && hasOnlyToleratedLeft(ctx, e, n) {
 		return ""
 	}
 	words := []string{"workflow:" + p.shortID(n.workflow), "resolved:no"}
@@ -89,7 +89,7 @@ func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n n
 	return "retry the failures that nobody has resolved: " + command
 }
 
-// hasOnlyToleratedLeft reports whether people have resolved everything in a run or a batch but its tolerated failures.
+// hasOnlyToleratedLeft reports whether people have resolved everything in a run but its tolerated failures.
 func hasOnlyToleratedLeft(ctx context.Context, e *dial.Engine, n node) bool {
 	causes := readCauses(ctx, e, n)
 	if causes.GetResolved() == 0 || causes.GetMore() || len(causes.GetGroups()) == 0 || !isTolerated(causes.GetGroups()[0]) {
