@@ -106,6 +106,7 @@ var probes = map[string][]probe{
 	"JobService/Relatives":         {{request: byJob}},
 	"BatchService/List":            {{request: byRun}},
 	"BatchService/Get":             {{request: byRun, refused: true}},
+	"BatchService/Failures":        {{request: byRun, refused: true}},
 	"BatchService/Forecast":        {{request: byRun, refused: true}},
 	"ProgressService/Get":          {{request: byRun}},
 	"ProgressService/Logs":         {{request: byRun}},
