@@ -218,7 +218,7 @@ type cause struct {
 	repeated       bool      // a job has failed for good, or more than once
 	waitsForPerson bool      // one of the failures has left a flow with an open mark, or is on hold
 	onHold         *failure  // the newest one that is on hold
-	firstEnd       time.Time // when the first of the jobs failed for good; zero if none has
+	firstEnd       time.Time // when the first of the jobs failed permanently; zero if none has
 	lastEnd        time.Time // when the last of them did
 	undone         int64     // how many of the jobs are flows that have undone their work
 }
@@ -307,7 +307,7 @@ func (c *cause) add(f *failure, uses []string) {
 	}
 }
 
-// setFilter gives a cause the filter that selects its jobs that have failed for good. part has the conditions of the
+// setFilter gives a cause the filter that selects its permanently failed jobs. part has the conditions of the
 // search that found them, and may be nil. Resolved jobs must not have been counted.
 func (c *cause) setFilter(part *heddlev1.JobFilter) {
 	if c.lastEnd.IsZero() || strings.TrimSpace(c.GetError()) == "" {

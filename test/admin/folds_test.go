@@ -139,9 +139,9 @@ func TestBatchesCollapse(t *testing.T) {
 	shops := wf.Batch("shops")
 	for i := range 13 {
 		shop := shops.Batch(fmt.Sprintf("shop %d", i), heddle.BatchOptions{Tolerance: heddle.Percent(50)})
-		letter := shop.Add(render.Job("invoice", heddle.JobOptions{Name: "invoice"}))
-		shop.Add(charge.Job(i)).After(letter)
-		shop.Add(charge.Job(100 + i)).After(letter)
+		invoice := shop.Add(render.Job("invoice", heddle.JobOptions{Name: "invoice"}))
+		shop.Add(charge.Job(i)).After(invoice)
+		shop.Add(charge.Job(100 + i)).After(invoice)
 	}
 	wf.Add(report.Job("alarm", heddle.JobOptions{Name: "alarm"})).After(shops.On(heddle.Failed))
 	r := s.submit(wf)
