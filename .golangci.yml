@@ -2,7 +2,8 @@ version: "2"
 run:
   build-tags:
     - slow     # package tests that "make test" leaves out
-    - temporal # the peer of that name in bench
+    - temporal # the peers of these names in bench
+    - restate
 linters:
   default: none
   enable:

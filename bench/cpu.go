@@ -34,7 +34,7 @@ type processes struct {
 func (p processes) cpu() cpuUse {
 	u := cpuUse{postgres: cpuOfTree(p.postgres), worker: cpuOf(p.worker)}
 	for _, pid := range p.engines {
-		u.engine += cpuOf(pid)
+		u.engine += cpuOfTree(pid) // a server from npm is the child of its launcher
 	}
 	return u
 }

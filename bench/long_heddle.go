@@ -8,11 +8,11 @@ import (
 )
 
 var (
-	rowFlow     = heddle.NewFlowKind[int, int]("row")
-	wideFlow    = heddle.NewFlowKind[int, int]("wide")
-	agentFlow   = heddle.NewFlowKind[int, int]("agent")
-	counterFlow = heddle.NewFlowKind[counterPlan, int]("counter")
-	sleeperFlow = heddle.NewFlowKind[heddle.None, heddle.None]("sleeper")
+	rowFlow     = heddle.NewFlowKind[int, int]("row").Strict()
+	wideFlow    = heddle.NewFlowKind[int, int]("wide").Strict()
+	agentFlow   = heddle.NewFlowKind[int, int]("agent").Strict()
+	counterFlow = heddle.NewFlowKind[counterPlan, int]("counter").Strict()
+	sleeperFlow = heddle.NewFlowKind[heddle.None, heddle.None]("sleeper").Strict()
 	added       = heddle.NewSignal[int]("added")
 )
 

@@ -8,7 +8,7 @@
 // other peer: rates as heddle/peer, times as peer/heddle, so that more is
 // better for Heddle in both.
 //
-// Temporal has a database of its own, and needs the build tag temporal.
+// Temporal and Restate have their own storage, and need the build tags temporal and restate.
 package main
 
 import (
@@ -42,19 +42,20 @@ func main() {
 
 // options are the command line.
 type options struct {
-	peers     []string
-	workloads []string
-	n         int
-	runs      int
-	seconds   int
-	callers   int
-	away      time.Duration
-	json      bool
-	together  bool
-	profile   string
-	past      past
-	engine    string // the program
-	postgres  int    // process id
+	peers      []string
+	workloads  []string
+	n          int
+	runs       int
+	seconds    int
+	callers    int
+	away       time.Duration
+	json       bool
+	together   bool
+	statements bool
+	profile    string
+	past       past
+	engine     string // the program
+	postgres   int    // process id
 }
 
 // Result is one run of one workload on one peer.
@@ -71,6 +72,8 @@ type Result struct {
 	WALBytes float64 `json:"wal_bytes_per_job,omitempty"`
 	CPU      CPU     `json:"cpu_us_per_job"`
 	Error    string  `json:"error,omitempty"`
+
+	Statements []Statement `json:"statements,omitempty"`
 }
 
 // figure is the number that a workload is judged by, and whether less is better.
@@ -86,15 +89,16 @@ func (r Result) figure() (value float64, lessIsBetter bool) {
 
 func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for short workflows: heddle, heddle-discover, heddle-embedded, heddle-resident, heddle-embedded-resident, dbos; for long flows: the same variants of Heddle, temporal, temporal-disk, temporal-default; in Node.js: heddle, graphile-worker, pg-boss, dbos")
-	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow4-strict, flow10, graph4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open; in Node.js: node-noop, node-flow0, node-flow4, node-flow10, node-children4")
+	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for short workflows: heddle, heddle-three, heddle-discover, heddle-embedded, heddle-resident, heddle-embedded-resident, dbos, restate; for long flows: the same variants of Heddle except heddle-three, temporal, temporal-disk, temporal-default; in Node.js: heddle, graphile-worker, pg-boss, dbos")
+	work := fs.String("w", "noop", "workloads, comma separated: noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow4-plain, flow10, graph4, row4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open; in Node.js: node-noop, node-flow0, node-flow4, node-flow10, node-children4")
 	var o options
 	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop, node-noop and submit")
 	fs.IntVar(&o.runs, "runs", 3, "runs of each workload on each peer")
-	fs.IntVar(&o.seconds, "seconds", 10, "length of steady, single, latency, logs and the short workflows")
+	fs.IntVar(&o.seconds, "seconds", 10, "length of steady, single, latency, logs and the short workflows; those continue until each caller has finished five")
 	fs.IntVar(&o.callers, "callers", 200, "callers of short workflows; with 1, the median time counts instead of the rate")
 	fs.DurationVar(&o.away, "away", 0, "add so much to each round trip to Postgres, such as `20ms`")
 	fs.BoolVar(&o.json, "json", false, "print JSON lines only")
+	fs.BoolVar(&o.statements, "statements", false, "print the calls, rows, buffers and time of each SQL statement; needs the extension pg_stat_statements")
 	fs.StringVar(&o.profile, "profile", "", "folder for CPU profiles of heddle's engine and worker")
 	fs.StringVar(&o.engine, "engine", "", "Heddle's engine `program`; by default it is built from this checkout")
 	fs.BoolVar(&o.together, "together", false, "run two peers at the same time, on half of the cores each")
@@ -115,12 +119,9 @@ func run(ctx context.Context, args []string) error {
 			}
 		}
 	}
-	if slices.ContainsFunc(o.peers, isTemporal) {
-		if o.away > 0 {
-			return fmt.Errorf("-away %v would slow only Heddle, since Temporal's development server does not use Postgres; leave out one of them", o.away)
-		}
-		if _, err := findTemporal(); err != nil {
-			return fmt.Errorf("-peer %s: %w", *peers, err)
+	for _, peer := range o.peers {
+		if err := checkPeerServer(peer, o); err != nil {
+			return fmt.Errorf("-peer %s: %w", peer, err)
 		}
 	}
 	var err error
@@ -137,8 +138,8 @@ func run(ctx context.Context, args []string) error {
 	if !o.together {
 		return inTurns(ctx, o)
 	}
-	if len(o.peers) != 2 || o.profile != "" || o.past != (past{}) {
-		return fmt.Errorf("-together needs exactly two peers, and works neither with -profile nor with %s", aged)
+	if len(o.peers) != 2 || o.profile != "" || o.statements || o.past != (past{}) {
+		return fmt.Errorf("-together needs exactly two peers, and does not work with -profile, -statements or %s", aged)
 	}
 	for _, w := range o.workloads {
 		if !slices.Contains([]string{"steady", "single", "logs"}, w) {
@@ -146,6 +147,22 @@ func run(ctx context.Context, args []string) error {
 		}
 	}
 	return compare(ctx, o, together)
+}
+
+// checkPeerServer returns an error if a peer has a server of its own, and cannot run with this build or these options.
+func checkPeerServer(peer string, o options) (err error) {
+	switch {
+	case isTemporal(peer):
+		_, err = findTemporal()
+	case peer == "restate":
+		_, err = findRestate()
+	default:
+		return nil
+	}
+	if o.away > 0 {
+		return fmt.Errorf("it does not use Postgres, so -away %v would slow only the other peers; omit this peer or -away", o.away)
+	}
+	return err
 }
 
 // peersOf returns the peers that run a workload, or nil if there is no such workload.
@@ -179,7 +196,7 @@ func inTurns(ctx context.Context, o options) error {
 			return err
 		}
 	}
-	pg, err := startPostgres(ctx)
+	pg, err := startPostgres(ctx, o.statements)
 	if err != nil {
 		return err
 	}
@@ -201,8 +218,8 @@ func inTurns(ctx context.Context, o options) error {
 // compare prints all runs, and then the ratios. round runs a workload once on each peer.
 func compare(ctx context.Context, o options, round func(context.Context, string, options) ([]Result, error)) error {
 	var results []Result
-	for _, w := range o.workloads {
-		for i := range o.runs {
+	for i := range o.runs {
+		for _, w := range o.workloads { // they take turns too, because some are compared with each other
 			runs, err := round(ctx, w, o)
 			err = cmp.Or(ctx.Err(), err)
 			if err != nil {
@@ -215,7 +232,7 @@ func compare(ctx context.Context, o options, round func(context.Context, string,
 			}
 		}
 	}
-	line, err := json.Marshal(map[string]any{"ratios": ratios(results, o), "growth": growths(results, o)})
+	line, err := json.Marshal(map[string]any{"ratios": ratios(results, o), "growth": growths(results, o), "strict_to_plain": strictToPlain(results, o)})
 	if err != nil {
 		return err
 	}
@@ -289,15 +306,15 @@ func once(ctx context.Context, pg *postgres, peer, workload string, o options) R
 		return fail(err)
 	}
 	defer sys.close()
-	before, err := pg.wal(ctx)
+	finishRecording, err := pg.record(ctx)
 	if err != nil {
 		return fail(err)
 	}
 	if err := workloads[workload](ctx, sys, o, &r); err != nil {
 		return fail(err)
 	}
-	if after, err := pg.wal(ctx); err == nil && r.Jobs > 0 {
-		r.WALBytes = float64(after-before) / float64(r.Jobs)
+	if err := finishRecording(&r); err != nil {
+		return fail(err)
 	}
 	return r
 }
@@ -314,4 +331,5 @@ func print(r Result, asJSON bool) {
 	}
 	fmt.Printf("%-13s %-24s run %d  %10.0f/s  p50 %8.3f ms  p99 %8.3f ms  %7.3f s  %6.0f B WAL/job  %v  %s\n",
 		r.Workload, r.Peer, r.Run, r.Rate, r.P50ms, r.P99ms, r.Seconds, r.WALBytes, r.CPU, r.Error)
+	printStatements(r)
 }

@@ -15,8 +15,13 @@ type meter struct {
 
 // measure runs do, which works through a known number of jobs.
 func (m *meter) measure(ctx context.Context, jobs int, do func() error) error {
+	return m.measureAndCount(ctx, func() (int, error) { return jobs, do() })
+}
+
+// measureAndCount runs do, which returns how many jobs have finished meanwhile.
+func (m *meter) measureAndCount(ctx context.Context, do func() (int, error)) error {
 	r := m.result
-	walBefore, err := m.pg.wal(ctx)
+	finishRecording, err := m.pg.record(ctx)
 	if err != nil {
 		return err
 	}
@@ -24,17 +29,12 @@ func (m *meter) measure(ctx context.Context, jobs int, do func() error) error {
 	defer stopProfile()
 	cpuBefore := m.processes.cpu()
 	began := time.Now()
-	if err := do(); err != nil {
-		return err
-	}
-	r.Seconds = time.Since(began).Seconds()
-	r.CPU = m.processes.cpu().perJob(cpuBefore, jobs)
-	r.Jobs = jobs
-	r.Rate = float64(jobs) / r.Seconds
-	walAfter, err := m.pg.wal(ctx)
+	r.Jobs, err = do()
 	if err != nil {
 		return err
 	}
-	r.WALBytes = float64(walAfter-walBefore) / float64(jobs)
-	return nil
+	r.Seconds = time.Since(began).Seconds()
+	r.CPU = m.processes.cpu().perJob(cpuBefore, r.Jobs)
+	r.Rate = float64(r.Jobs) / r.Seconds
+	return finishRecording(r)
 }

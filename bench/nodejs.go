@@ -61,7 +61,7 @@ func measureNodejs(ctx context.Context, pg *postgres, stdout io.Reader, all proc
 		return fmt.Errorf("wait for the start: %w", err)
 	}
 	cpuBefore := all.cpu()
-	walBefore, err := pg.wal(ctx)
+	finishRecording, err := pg.record(ctx)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,5 @@ func measureNodejs(ctx context.Context, pg *postgres, stdout io.Reader, all proc
 	}
 	r.CPU = all.cpu().perJob(cpuBefore, r.Jobs)
 	r.Rate = float64(r.Jobs) / r.Seconds
-	walAfter, err := pg.wal(ctx)
-	r.WALBytes = float64(walAfter-walBefore) / float64(r.Jobs)
-	return err
+	return finishRecording(r)
 }

@@ -70,19 +70,25 @@ func startReplicas(o options, dsn string, count int) (nodes []*node, err error) 
 	return nodes, nil
 }
 
-// startCluster runs count nodes on loopback and waits until one of them leads.
-func startCluster(ctx context.Context, o options, dsn, dir string, count int) (nodes []*node, err error) {
+// freeAddresses returns distinct loopback addresses on which nothing listens.
+func freeAddresses(count int) ([]string, error) {
 	addrs := make([]string, count)
 	for i := range addrs {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return nil, err
 		}
-		addrs[i] = l.Addr().String()
 		defer l.Close()
-		if err := l.Close(); err != nil {
-			return nil, err
-		}
+		addrs[i] = l.Addr().String()
+	}
+	return addrs, nil
+}
+
+// startCluster runs count nodes on loopback and waits until one of them leads.
+func startCluster(ctx context.Context, o options, dsn, dir string, count int) (nodes []*node, err error) {
+	addrs, err := freeAddresses(count)
+	if err != nil {
+		return nil, err
 	}
 	for i, addr := range addrs {
 		n, err := startNode(o, dsn, filepath.Join(dir, fmt.Sprint(i)), "--node-id", fmt.Sprintf("node%d", i+1), "--listen", addr,

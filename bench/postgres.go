@@ -21,9 +21,11 @@ type postgres struct {
 	n      int
 	// monitor stays connected, because a backend that ends would blur the CPU times.
 	monitor *pgxpool.Pool
+	// tracksStatements is true if pg_stat_statements is loaded.
+	tracksStatements bool
 }
 
-func startPostgres(ctx context.Context) (*postgres, error) {
+func startPostgres(ctx context.Context, tracksStatements bool) (*postgres, error) {
 	dir, err := os.MkdirTemp("", "heddle-bench-")
 	if err != nil {
 		return nil, err
@@ -31,14 +33,20 @@ func startPostgres(ctx context.Context) (*postgres, error) {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		return nil, err
 	}
-	s, err := pgembed.Start(ctx, pgembed.Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Settings: map[string]string{
+	settings := map[string]string{
 		"shared_buffers": "1GB", "max_wal_size": "8GB", "checkpoint_timeout": "15min", "max_connections": "300", "wal_compression": "off",
-	}})
+	}
+	setup := "ALTER ROLE CURRENT_USER SET search_path = public" // as engine dev does
+	if tracksStatements {
+		settings["shared_preload_libraries"] = "pg_stat_statements"
+		setup += "; CREATE EXTENSION pg_stat_statements SCHEMA public"
+	}
+	s, err := pgembed.Start(ctx, pgembed.Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Settings: settings})
 	if err != nil {
 		return nil, err
 	}
-	p := &postgres{server: s, dir: dir}
-	if err := p.exec(ctx, "ALTER ROLE CURRENT_USER SET search_path = public"); err != nil { // as engine dev does
+	p := &postgres{server: s, dir: dir, tracksStatements: tracksStatements}
+	if err := p.exec(ctx, setup); err != nil {
 		p.stop()
 		return nil, err
 	}

@@ -16,10 +16,10 @@ type Ratio struct {
 	Max      float64 `json:"max"`
 }
 
-// ratios compares heddle with each other peer, and each of its variants with DBOS and Temporal.
+// ratios compares heddle with each other peer, and each of its variants with DBOS, Restate and Temporal.
 func ratios(results []Result, o options) []Ratio {
 	all := ratiosOf("heddle", o.peers, results, o)
-	others := slices.DeleteFunc(slices.Clone(o.peers), func(p string) bool { return p != "dbos" && !isTemporal(p) })
+	others := slices.DeleteFunc(slices.Clone(o.peers), func(p string) bool { return p != "dbos" && p != "restate" && !isTemporal(p) })
 	for _, p := range o.peers {
 		if strings.HasPrefix(p, "heddle-") {
 			all = append(all, ratiosOf(p, others, results, o)...)
@@ -56,6 +56,24 @@ func ratiosOf(heddle string, peers []string, results []Result, o options) []Rati
 		}
 	}
 	return all
+}
+
+// strictToPlain returns the speed of flow4 divided by that of flow4-plain, for each variant of Heddle that has run both.
+func strictToPlain(results []Result, o options) map[string]float64 {
+	byPeer := map[string]float64{}
+	for _, peer := range o.peers {
+		strict, areTimes := figures(results, peer, "flow4")
+		plain, _ := figures(results, peer, "flow4-plain")
+		if !strings.HasPrefix(peer, "heddle") || len(strict) == 0 || len(plain) == 0 {
+			continue
+		}
+		ratio := median(strict) / median(plain)
+		if areTimes {
+			ratio = 1 / ratio
+		}
+		byPeer[peer] = round(ratio)
+	}
+	return byPeer
 }
 
 // figures are a peer's numbers on a workload, in the order of its runs.

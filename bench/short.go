@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime/pprof"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,10 +20,10 @@ type shape struct {
 	steps int
 	// flow: Heddle runs it as a flow. graph: as jobs in a row. Otherwise it is one job with steps.
 	flow, graph bool
-	// strict: Heddle runs the flow as a strict one. It makes no difference to other peers.
-	strict bool
-	// children is how many child workflows it starts and waits for.
-	children int
+	// plain: the flow is not strict. It makes no difference to other peers.
+	plain bool
+	// row is how many children it runs one after the other, and children how many it runs side by side.
+	row, children int
 	// messages: there is one long workflow for each caller, and what is measured is a message to it.
 	messages bool
 }
@@ -29,9 +31,15 @@ type shape struct {
 var shapes = map[string]shape{
 	"job0": {}, "job4": {steps: 4}, "job10": {steps: 10},
 	"flow0": {flow: true}, "flow4": {flow: true, steps: 4}, "flow10": {flow: true, steps: 10},
-	"flow4-strict": {flow: true, strict: true, steps: 4},
-	"graph4":       {graph: true, steps: 4}, "children4": {flow: true, children: 4}, "messages": {flow: true, messages: true},
+	"flow4-plain": {flow: true, plain: true, steps: 4},
+	"graph4":      {graph: true, steps: 4},
+	"row4":        {flow: true, row: 4}, "children4": {flow: true, children: 4}, "messages": {flow: true, messages: true},
 }
+
+// work is the argument of a short workflow. Each step and each child adds 1 to N.
+type work struct{ N, Steps, Row, Children int }
+
+func (s shape) work(n int) work { return work{N: n, Steps: s.steps, Row: s.row, Children: s.children} }
 
 // caller is a peer that runs short workflows, with the handlers in this process.
 type caller interface {
@@ -46,15 +54,21 @@ type caller interface {
 
 var callers = map[string]func() caller{
 	"heddle":                   func() caller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}} },
+	"heddle-three":             func() caller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 3}} },
 	"heddle-discover":          func() caller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1, discover: true}} },
 	"heddle-embedded":          func() caller { return &heddleCaller{embedded: true} },
 	"heddle-resident":          func() caller { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}, resident: true} },
 	"heddle-embedded-resident": func() caller { return &heddleCaller{embedded: true, resident: true} },
 	"dbos":                     func() caller { return &dbosCaller{} },
+	"restate":                  newRestate,
 }
 
-// warmUp is not measured: connections are opened and statements prepared.
-const warmUp = time.Second
+const (
+	// warmUp is not measured: connections are opened and statements prepared.
+	warmUp = time.Second
+	// minWorkflowsPerCaller extends the measurement of a slow peer. Callers finish in waves, so fewer would give a coarse rate.
+	minWorkflowsPerCaller = 5
+)
 
 // short lets o.callers run workflows of a shape, each one after the other.
 func short(ctx context.Context, pg *postgres, c caller, s shape, o options, r *Result) error {
@@ -65,16 +79,23 @@ func short(ctx context.Context, pg *postgres, c caller, s shape, o options, r *R
 		return err
 	}
 	var measuring, over atomic.Bool
-	var wg sync.WaitGroup
-	times := make([][]time.Duration, o.callers)
+	var finished atomic.Int64
+	var running sync.WaitGroup
+	hasEnough := make(chan struct{}, o.callers)
+	millis := make([][]float64, o.callers)
 	for i := range o.callers {
-		wg.Go(func() {
+		running.Go(func() {
 			one, err := oneCall(ctx, c, s, i)
 			for err == nil && !over.Load() {
 				began := time.Now()
 				err = one()
-				if measuring.Load() {
-					times[i] = append(times[i], time.Since(began))
+				if !measuring.Load() {
+					continue
+				}
+				finished.Add(1)
+				millis[i] = append(millis[i], time.Since(began).Seconds()*1000)
+				if len(millis[i]) == minWorkflowsPerCaller {
+					hasEnough <- struct{}{}
 				}
 			}
 			if err != nil {
@@ -82,39 +103,36 @@ func short(ctx context.Context, pg *postgres, c caller, s shape, o options, r *R
 			}
 		})
 	}
-	pause := func(d time.Duration) {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
+	receive(ctx, time.After(warmUp+20*o.away))
+	if o.profile != "" && r.Peer == "heddle" {
+		running.Go(func() { profile(filepath.Join(o.profile, "engine-"+r.Workload+".pprof"), o.seconds) })
 	}
-	pause(warmUp + 20*o.away)
-	all := processes{postgres: o.postgres, engines: c.enginePids(), worker: os.Getpid()}
-	stop := profileHere(o, r)
-	wal, err := pg.wal(ctx)
-	cpu, began := all.cpu(), time.Now()
-	measuring.Store(true)
-	pause(time.Duration(o.seconds) * time.Second)
-	measuring.Store(false)
-	r.Seconds = time.Since(began).Seconds()
-	used := all.cpu()
-	after, _ := pg.wal(ctx)
-	stop()
+	m := &meter{pg: pg, processes: processes{postgres: o.postgres, engines: c.enginePids(), worker: os.Getpid()}, options: o, result: r}
+	err := m.measureAndCount(ctx, func() (int, error) {
+		measuring.Store(true)
+		defer measuring.Store(false)
+		receive(ctx, time.After(time.Duration(o.seconds)*time.Second))
+		for range o.callers {
+			receive(ctx, hasEnough)
+		}
+		return int(finished.Load()), context.Cause(ctx)
+	})
 	over.Store(true)
-	wg.Wait()
-	var ms []float64
-	for _, list := range times {
-		for _, d := range list {
-			ms = append(ms, d.Seconds()*1000)
-		}
+	running.Wait()
+	if err := cmp.Or(context.Cause(ctx), err); err != nil {
+		return fmt.Errorf("after %d workflows: %w", finished.Load(), err)
 	}
-	if why := context.Cause(ctx); why != nil || err != nil || len(ms) == 0 {
-		return fmt.Errorf("%d workflows ended: %v, %v", len(ms), why, err)
-	}
-	r.Jobs, r.Callers, r.Rate = len(ms), o.callers, float64(len(ms))/r.Seconds
-	r.P50ms, r.P99ms = quantile(ms, 0.5), quantile(ms, 0.99)
-	r.CPU, r.WALBytes = used.perJob(cpu, r.Jobs), float64(after-wal)/float64(r.Jobs)
+	all := slices.Concat(millis...)
+	r.Callers, r.P50ms, r.P99ms = o.callers, quantile(all, 0.5), quantile(all, 0.99)
 	return nil
+}
+
+// receive waits for a value, or until ctx ends.
+func receive[T any](ctx context.Context, values <-chan T) {
+	select {
+	case <-values:
+	case <-ctx.Done():
+	}
 }
 
 // oneCall returns what a caller repeats.
@@ -122,7 +140,7 @@ func oneCall(ctx context.Context, c caller, s shape, n int) (func() error, error
 	if !s.messages {
 		return func() error {
 			got, err := c.call(ctx, s, n)
-			return checkResult(got, n+s.steps+s.children, err)
+			return checkResult(got, n+s.steps+s.row+s.children, err)
 		}, nil
 	}
 	got := make(chan struct{}, 1)

@@ -41,6 +41,13 @@ func dbosSteps(ctx dbos.Context, a work) (n int, err error) {
 	for i := 0; i < a.Steps && err == nil; i++ {
 		n, err = dbos.RunAsStep(ctx, func(context.Context) (int, error) { return n + 1, nil })
 	}
+	for i := 0; i < a.Row && err == nil; i++ {
+		var child dbos.WorkflowHandle[int]
+		child, err = dbos.RunWorkflow(ctx, dbosAdd, n)
+		if err == nil {
+			n, err = child.GetResult()
+		}
+	}
 	var children []dbos.WorkflowHandle[int]
 	for range a.Children {
 		child, err := dbos.RunWorkflow(ctx, dbosAdd, 0)
@@ -76,7 +83,7 @@ func (d *dbosCaller) listener(ctx dbos.Context, n int) (int, error) {
 }
 
 func (d *dbosCaller) call(_ context.Context, s shape, n int) (int, error) {
-	run, err := dbos.RunWorkflow(d.ctx, dbosSteps, work{n, s.steps, s.children})
+	run, err := dbos.RunWorkflow(d.ctx, dbosSteps, s.work(n))
 	if err != nil {
 		return 0, err
 	}

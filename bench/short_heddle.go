@@ -23,14 +23,12 @@ type heddleCaller struct {
 	got      sync.Map // by the number of a listener: func()
 }
 
-type work struct{ N, Steps, Children int }
-
 var (
 	stepsKind  = heddle.NewKind[work, int]("steps")
 	addKind    = heddle.NewKind[int, int]("add")
-	stepsFlow  = heddle.NewFlowKind[work, int]("steps")
+	plainFlow  = heddle.NewFlowKind[work, int]("plain-steps")
 	strictFlow = heddle.NewFlowKind[work, int]("strict-steps").Strict()
-	listenFlow = heddle.NewFlowKind[int, heddle.None]("listen")
+	listenFlow = heddle.NewFlowKind[int, heddle.None]("listen").Strict()
 	ping       = heddle.NewSignal[heddle.None]("ping")
 )
 
@@ -85,6 +83,9 @@ func (h *heddleCaller) register(w *heddle.Worker) {
 		for i := 0; i < a.Steps && err == nil; i++ {
 			n, err = heddle.RunStep(f, "add", func(context.Context) (int, error) { return n + 1, nil })
 		}
+		for i := 0; i < a.Row && err == nil; i++ {
+			n, err = addKind.Run(f, n)
+		}
 		var children []*heddle.Future[int]
 		for range a.Children {
 			children = append(children, addKind.Start(f, 0))
@@ -98,7 +99,7 @@ func (h *heddleCaller) register(w *heddle.Worker) {
 		}
 		return n, err
 	}
-	residentIf(h.resident, stepsFlow).Handle(w, runSteps)
+	residentIf(h.resident, plainFlow).Handle(w, runSteps)
 	residentIf(h.resident, strictFlow).Handle(w, runSteps)
 	residentIf(h.resident, listenFlow).Do(w, func(f *heddle.Flow, n int) error {
 		for range 100 {
@@ -139,12 +140,12 @@ func (h *heddleCaller) close() {
 
 func (h *heddleCaller) call(ctx context.Context, s shape, n int) (int, error) {
 	switch {
-	case s.strict:
-		return strictFlow.Call(ctx, h.client, work{n, s.steps, s.children})
+	case s.plain:
+		return plainFlow.Call(ctx, h.client, s.work(n))
 	case s.flow:
-		return stepsFlow.Call(ctx, h.client, work{n, s.steps, s.children})
+		return strictFlow.Call(ctx, h.client, s.work(n))
 	case !s.graph:
-		return stepsKind.Call(ctx, h.client, work{N: n, Steps: s.steps})
+		return stepsKind.Call(ctx, h.client, s.work(n))
 	}
 	wf := heddle.NewWorkflow("row")
 	last := wf.Add(addKind.Job(n))

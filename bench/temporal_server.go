@@ -3,15 +3,11 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
-	"time"
+	"strings"
 )
 
 // temporalTuning is the dynamic config of a tuned server.
@@ -40,11 +36,9 @@ var temporalTuning = []string{
 // temporalServer is Temporal's development server, in a process of its own on loopback.
 type temporalServer struct {
 	temporalSetup
+	peerServer
 
-	addr   string
-	dir    string
-	cmd    *exec.Cmd
-	exited chan struct{}
+	addr string
 }
 
 // findTemporal returns the path of Temporal's command.
@@ -66,30 +60,17 @@ func (s *temporalServer) start() error {
 	if err != nil {
 		return err
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	addrs, err := freeAddresses(1)
 	if err != nil {
 		return err
 	}
-	s.addr = free.Addr().String()
-	port := free.Addr().(*net.TCPAddr).Port
-	if err := free.Close(); err != nil {
-		return err
-	}
-	s.cmd = exec.Command(program, s.args(port)...)
-	s.cmd.Stderr = os.Stderr
-	if err := s.cmd.Start(); err != nil {
-		return err
-	}
-	s.exited = make(chan struct{})
-	go func() {
-		_ = s.cmd.Wait() // if it has failed, it has printed why
-		close(s.exited)
-	}()
-	return nil
+	s.addr = addrs[0]
+	return s.launch(exec.Command(program, s.args()...))
 }
 
-func (s *temporalServer) args(port int) []string {
-	args := []string{"server", "start-dev", "--headless", "--ip", "127.0.0.1", "--port", strconv.Itoa(port), "--log-level", "error"}
+func (s *temporalServer) args() []string {
+	ip, port, _ := strings.Cut(s.addr, ":")
+	args := []string{"server", "start-dev", "--headless", "--ip", ip, "--port", port, "--log-level", "error"}
 	if s.onDisk {
 		args = append(args, "--db-filename", filepath.Join(s.dir, "temporal.db"),
 			"--sqlite-pragma", "journal_mode=wal", "--sqlite-pragma", "synchronous=full")
@@ -100,30 +81,4 @@ func (s *temporalServer) args(port int) []string {
 		}
 	}
 	return args
-}
-
-// await calls connect until it succeeds.
-func (s *temporalServer) await(ctx context.Context, connect func() error) error {
-	for {
-		err := connect()
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-s.exited:
-			return fmt.Errorf("the Temporal server has ended: %v", s.cmd.ProcessState)
-		case <-ctx.Done():
-			return errors.Join(ctx.Err(), err)
-		}
-	}
-}
-
-// stop kills the server. Its data is temporary, so it needs no clean shutdown.
-func (s *temporalServer) stop() {
-	if s.exited != nil {
-		_ = s.cmd.Process.Kill() // it may have ended
-		<-s.exited
-	}
-	os.RemoveAll(s.dir)
 }
