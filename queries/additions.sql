@@ -52,9 +52,9 @@ WITH RECURSIVE gone AS (
 UPDATE batches b SET name = left(b.name, 45) || '~' || b.node
   FROM named n WHERE b.workflow_id = ANY(ARRAY[n.id]) AND b.node BETWEEN n.lo AND n.hi AND b.parent < n.lo AND b.name <> '';
 
--- name: HeadersOfWorkflow :many
+-- name: HeadersOfWorkflows :many
 -- As JobOptions. A workflow without a digest was submitted as a single job, which has them.
-SELECT (CASE WHEN w.digest IS NOT NULL THEN w.headers
-             ELSE coalesce((SELECT j.opts FROM jobs j WHERE j.workflow_id = @id AND j.node = 1),
-                           (SELECT f.opts FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = 1)) END)::bytea AS headers
-  FROM workflows w WHERE w.id = @id;
+SELECT w.id, (CASE WHEN w.digest IS NOT NULL THEN w.headers
+                   ELSE coalesce((SELECT j.opts FROM jobs j WHERE j.workflow_id = w.id AND j.node = 1),
+                                 (SELECT f.opts FROM finished_jobs f WHERE f.workflow_id = w.id AND f.node = 1)) END)::bytea AS headers
+  FROM workflows w WHERE w.id = ANY(@ids::uuid[]);

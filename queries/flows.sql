@@ -115,10 +115,19 @@ WITH u AS (
 )
 SELECT u.ord, u.flags FROM u;
 
--- name: SetUndos :exec
--- The number that a flow owes never falls, until it forgets calls.
-INSERT INTO flows AS x (workflow_id, node, undos, undo_positions) VALUES (@id, @node, @undos, @positions::int4[])
-ON CONFLICT (workflow_id, node) DO UPDATE SET undos = greatest(x.undos, excluded.undos), undo_positions = excluded.undo_positions;
+-- name: SetFlowDetails :exec
+-- NULL keeps a stored value. So does '' in unreached and undo_positions, which are arrays as text.
+-- The number of undo functions that a flow owes never falls, until it forgets calls.
+-- A flow that continues in place has its new arguments here. Its job keeps the first ones, which its parent compares.
+INSERT INTO flows AS x (workflow_id, node, published, tags, args, unreached, undos, undo_positions)
+SELECT r.id, r.node, r.published, r.tags, r.args, nullif(r.unreached, '')::int4[], r.undos, nullif(r.undo_positions, '')::int4[]
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@published::bytea[]) AS published, unnest(@tags::bytea[]) AS tags,
+               unnest(@args::bytea[]) AS args, unnest(@unreached::text[]) AS unreached, unnest(@undos::int4[]) AS undos,
+               unnest(@undo_positions::text[]) AS undo_positions) r
+ON CONFLICT (workflow_id, node) DO UPDATE
+   SET published = coalesce(excluded.published, x.published), tags = coalesce(excluded.tags, x.tags), args = coalesce(excluded.args, x.args),
+       unreached = coalesce(excluded.unreached, x.unreached), undos = greatest(x.undos, excluded.undos),
+       undo_positions = coalesce(excluded.undo_positions, x.undo_positions);
 
 -- name: SetUndosAtFailure :exec
 -- Of rounds that have failed through their code. A number of -1 is not known.
@@ -135,18 +144,11 @@ DELETE FROM attempts a
  CROSS JOIN LATERAL (SELECT i.turn, i.stuck_at FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node AND i.attempt >= 20 LIMIT 1) j
  WHERE a.workflow_id = ANY(ARRAY[r.id]) AND a.node = r.node AND a.turn <= j.turn - 19 AND a.how = 1 AND a.finished_at > j.stuck_at;
 
--- name: Publish :exec
-INSERT INTO flows (workflow_id, node, published)
-SELECT unnest(@ids::uuid[]), unnest(@nodes::int4[]), unnest(@bodies::bytea[])
-ON CONFLICT (workflow_id, node) DO UPDATE SET published = excluded.published;
-
--- name: SetUnreached :exec
-INSERT INTO flows (workflow_id, node, unreached) VALUES (@id, @node, @places::int4[])
-ON CONFLICT (workflow_id, node) DO UPDATE SET unreached = excluded.unreached;
-
--- name: AbandonBatch :exec
--- Frees the name of a batch that its flow fills anew.
-UPDATE batches SET name = left(name, 45) || '~' || node WHERE workflow_id = @id AND node = @node;
+-- name: AbandonBatches :exec
+-- Frees the names of batches that their flows fill again.
+UPDATE batches b SET name = left(b.name, 45) || '~' || b.node
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ WHERE b.workflow_id = ANY(ARRAY[r.id]) AND b.node = r.node;
 
 -- name: ForgetCalls :exec
 -- Flows forget their calls from a place on, whose nodes have all ended. The names of those become free, and no retry
@@ -208,19 +210,12 @@ INSERT INTO audit (workflow_id, node, action, note) SELECT m.workflow_id, m.node
 -- name: CallsOf :many
 SELECT place, coalesce(child, 0)::int4 AS child, body FROM calls WHERE workflow_id = @id AND node = @node ORDER BY place;
 
--- name: SetArgs :exec
--- Of a flow that begins anew in its place. Its job keeps the first arguments, which its parent compares.
-INSERT INTO flows (workflow_id, node, args) VALUES (@id, @node, @args)
-ON CONFLICT (workflow_id, node) DO UPDATE SET args = excluded.args;
-
--- name: PutArgs :exec
-INSERT INTO payloads (workflow_id, node, slot, body) VALUES (@id, @node, 0, @body)
-ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
-
--- name: SetFlowJob :exec
--- Of a flow that begins anew in its place, with other options.
-UPDATE jobs SET entered = coalesce(entered, xmin), route = @route, priority = @priority, max_attempts = @max_attempts, key = @key, opts = @opts
- WHERE workflow_id = @id AND node = @node;
+-- name: SetFlowJobs :exec
+-- For flows that continue in place with other options.
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), route = r.route, priority = r.priority, max_attempts = r.max_attempts, key = r.key, opts = r.opts
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@routes::int4[]) AS route, unnest(@priorities::int2[]) AS priority,
+               unnest(@attempts::int2[]) AS max_attempts, unnest(@keys::text[]) AS key, unnest(@opts::bytea[]) AS opts) r
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node;
 
 -- name: StartNextRuns :many
 -- Flows that were submitted alone are followed by new runs. With again, the new one continues the old one, and gets its

@@ -4,7 +4,10 @@
 INSERT INTO left_out (workflow_id, key) SELECT @id, unnest(@keys::text[]) ON CONFLICT DO NOTHING;
 
 -- name: LeftOutAmong :many
-SELECT key FROM left_out WHERE workflow_id = @id AND key = ANY(@keys::text[]);
+SELECT DISTINCT l.workflow_id, l.key
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@keys::text[]) AS key) r
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.key FROM left_out i WHERE i.workflow_id = r.id AND i.key = r.key LIMIT 1) l
+ ORDER BY l.workflow_id, l.key;
 
 -- name: AnyLeftOut :many
 SELECT key FROM left_out WHERE workflow_id = @id LIMIT 1;

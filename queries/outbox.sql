@@ -9,8 +9,10 @@ SELECT hashtextextended(r.lane || coalesce(r.id::text || '/' || r.parent, ''), 0
                        unnest(@restrictions::bytea[]) AS restriction, unnest(@bodies::bytea[]) AS body) a OFFSET 0) r
 ON CONFLICT DO NOTHING;
 
--- name: CancelDelivery :exec
-UPDATE outbox SET cancelled = true WHERE workflow_id = @id::uuid AND node = @node::int4 AND place = @place::int4;
+-- name: CancelDeliveries :exec
+UPDATE outbox o SET cancelled = true
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
+ WHERE o.workflow_id = ANY(ARRAY[r.id]) AND o.node = r.node AND o.place = r.place;
 
 -- name: AnsweredDeliveries :many
 -- Which of these calls are no longer in the outbox.

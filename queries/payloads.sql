@@ -2,6 +2,12 @@
 INSERT INTO payloads (workflow_id, node, slot, body)
 SELECT unnest(@workflow_ids::uuid[]), unnest(@nodes::int4[]), unnest(@slots::int2[]), unnest(@bodies::bytea[]);
 
+-- name: PutPayloads :exec
+-- Unlike InsertPayloads, it replaces stored payloads.
+INSERT INTO payloads (slot, workflow_id, node, body)
+SELECT @slot::int2, unnest(@ids::uuid[]), unnest(@nodes::int4[]), unnest(@bodies::bytea[])
+ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
+
 -- name: ReadPayloads :many
 SELECT p.workflow_id, p.node, p.body
   FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node) u

@@ -92,14 +92,17 @@ SELECT j.workflow_id, j.node FROM jobs j
    AND a.how IN (3, 8) AND strpos(a.error, @mark::text) > 0 AND a.finished_at < @before::timestamptz
  LIMIT @max_rows::int4;
 
--- name: AddUnreadFailure :exec
--- The flow must still be in jobs. Another transaction may be removing old rows too, so this one does not wait for them.
+-- name: AddUnreadFailures :exec
+-- The flows must still be in jobs. Another transaction may be removing old rows too, so this one does not wait for them.
 WITH removed AS (
     DELETE FROM unread_failures u
-     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < now() - interval '1 day' ORDER BY i.at LIMIT 100 FOR UPDATE SKIP LOCKED)
+     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < now() - interval '1 day' ORDER BY i.at
+                                      LIMIT 100 + cardinality(@ids::uuid[]) FOR UPDATE SKIP LOCKED)
 )
 INSERT INTO unread_failures (run, node, route)
-SELECT j.workflow_id, j.node, j.route FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
+SELECT j.workflow_id, j.node, j.route
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 ON CONFLICT DO NOTHING;
 
 -- name: UnreadFailures :many

@@ -194,15 +194,12 @@ UPDATE finished_jobs f
                unnest(@lives::int4[]) AS life, unnest(@ended::int4[]) AS ended, unnest(@released_bys::int4[]) AS released_by) r
  WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node;
 
--- The result an operator gives a job that he declares succeeded.
--- name: SetResult :exec
+-- The results of nodes that have succeeded without running.
+-- name: SetResults :exec
 UPDATE finished_jobs f
-   SET entered = coalesce(f.entered, f.xmin), result = sqlc.narg(result), flags = nullif(coalesce(f.flags, 0) & ~128 | @flags::int4, 0)
- WHERE f.workflow_id = @id AND f.node = @node;
-
--- name: PutResult :exec
-INSERT INTO payloads (workflow_id, node, slot, body) VALUES (@id, @node, 1, @body)
-ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
+   SET entered = coalesce(f.entered, f.xmin), result = r.result, flags = nullif(coalesce(f.flags, 0) & ~128 | r.flags, 0)
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@results::bytea[]) AS result, unnest(@flags::int4[]) AS flags) r
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND f.workflow_id BETWEEN @first::uuid AND @last::uuid;
 
 -- name: SetBatches :exec
 UPDATE batches b
@@ -230,51 +227,66 @@ UPDATE workflows w
 -- name: AddAudit :exec
 INSERT INTO audit (workflow_id, node, action, note, author) VALUES (@id, @node, @action, nullif(@note::text, ''), nullif(@author::text, ''));
 
--- A lone job's row, locked; none if an append has made it a graph meanwhile.
+-- Locks and reads lone jobs, in the order of ids. It omits a job that an append has made a graph meanwhile.
 -- name: LockLone :many
-SELECT 0::int2 AS kind, j.turn, j.state, 0::int2 AS outcome, coalesce(j.flags, 0)::int4 AS flags, j.attempt, j.priority, j.opts, j.name, j.life
-  FROM jobs j WHERE j.workflow_id = @id AND j.node = 1 AND j.batch IS NULL FOR UPDATE;
+SELECT j.workflow_id, 0::int2 AS kind, j.turn, j.state, 0::int2 AS outcome, coalesce(j.flags, 0)::int4 AS flags, j.attempt, j.priority, j.opts, j.name, j.life
+  FROM (SELECT unnest(@ids::uuid[]) AS id) r
+ CROSS JOIN LATERAL (SELECT * FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 AND i.batch IS NULL LIMIT 1 FOR UPDATE) j;
 
 -- name: LockFinishedLone :many
-SELECT 1::int2 AS kind, f.turn, 2::int2 AS state, f.outcome, coalesce(f.flags, 0)::int4 AS flags, f.attempt, f.priority, f.opts, f.name, f.life
-  FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = 1 AND f.batch IS NULL FOR UPDATE;
+SELECT f.workflow_id, 1::int2 AS kind, f.turn, 2::int2 AS state, f.outcome, coalesce(f.flags, 0)::int4 AS flags, f.attempt, f.priority, f.opts, f.name, f.life
+  FROM (SELECT unnest(@ids::uuid[]) AS id) r
+ CROSS JOIN LATERAL (SELECT * FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = 1 AND i.batch IS NULL
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1 FOR UPDATE) f;
 
--- A lone job becomes node 1 of a graph. That of a flow gets the name of its kind.
--- name: AdoptWorkflow :exec
+-- Each of these lone jobs becomes node 1 of a graph. The graph of a flow is named after its kind. job_outcome is 0 for an open job.
+-- name: AdoptWorkflows :exec
 INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, details, state, outcome, name)
-VALUES (@id, @created_at, CASE WHEN @state::int2 = 2 THEN now() END, 2, @flags, 1, @succeeded, @failed, @cancelled, @skipped, @details, @state::int2, @outcome,
-        (SELECT substr(r.kind, 6) FROM jobs j JOIN routes r ON r.id = j.route WHERE j.workflow_id = @id AND j.node = 1 AND j.flags & 4096 <> 0));
+SELECT r.id, r.created_at, CASE WHEN r.job_outcome <> 0 THEN now() END, r.next_node, r.flags, 1,
+       (r.job_outcome = 1)::int4, (r.job_outcome = 2)::int4, (r.job_outcome = 4)::int4, (r.job_outcome = 8)::int4, r.details,
+       CASE WHEN r.job_outcome = 0 THEN 1 ELSE 2 END, r.outcome,
+       (SELECT substr(k.kind, 6) FROM routes k WHERE k.id = (SELECT j.route FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.flags & 4096 <> 0))
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@created_ats::timestamptz[]) AS created_at, unnest(@next_nodes::int4[]) AS next_node, unnest(@flags::int4[]) AS flags,
+               unnest(@job_outcomes::int2[]) AS job_outcome, unnest(@outcomes::int2[]) AS outcome, unnest(@details::bytea[]) AS details) r;
 
--- name: AdoptJob :exec
-UPDATE jobs SET entered = coalesce(entered, xmin), batch = 0 WHERE workflow_id = @id AND node = 1 AND batch IS NULL;
+-- name: AdoptJobs :exec
+UPDATE jobs SET entered = coalesce(entered, xmin), batch = 0 WHERE workflow_id = ANY(@ids::uuid[]) AND node = 1 AND batch IS NULL;
 
--- name: AdoptFinishedJob :exec
-UPDATE finished_jobs SET entered = coalesce(entered, xmin), batch = 0, flags = coalesce(flags, 0) | 256 WHERE workflow_id = @id AND node = 1 AND batch IS NULL;
+-- name: AdoptFinishedJobs :exec
+UPDATE finished_jobs SET entered = coalesce(entered, xmin), batch = 0, flags = coalesce(flags, 0) | 256
+ WHERE workflow_id = ANY(@ids::uuid[]) AND workflow_id BETWEEN @first::uuid AND @last::uuid AND node = 1 AND batch IS NULL;
 
--- name: SetNextNode :exec
-UPDATE workflows SET next_node = @next_node WHERE id = @id;
+-- name: SetNextNodes :exec
+UPDATE workflows w SET next_node = r.next_node
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@next_nodes::int4[]) AS next_node) r
+ WHERE w.id = ANY(ARRAY[r.id]);
 
--- Names that the direct members of a batch have already.
+-- Which of these names the direct members of their batches have already.
 -- name: TakenNames :many
 -- Each name of a job is looked up by itself. With ANY, the planner may compare all members of the batch with all names.
 -- A replaced job of a large batch has its old name until RenameReplaced reaches it, but that name is free.
-WITH replaced AS MATERIALIZED (
-    SELECT a.first_node, a.nodes FROM append_keys a
-     WHERE a.workflow_id = @id AND a.replaced AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = @id AND c.node = @batch::int4)
+WITH r AS MATERIALIZED (
+    SELECT asked.id, asked.batch, asked.names, replaced.ranges AS replaced
+      FROM (SELECT u.id, u.batch, array_agg(u.name) AS names
+              FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@batches::int4[]) AS batch, unnest(@names::text[]) AS name) u GROUP BY u.id, u.batch) asked
+     CROSS JOIN LATERAL (SELECT array_agg(int4range(a.first_node, a.first_node + a.nodes)) AS ranges FROM append_keys a
+                          WHERE a.workflow_id = asked.id AND a.replaced AND a.first_node > asked.batch
+                            AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = asked.id AND c.node = asked.batch)) replaced
 )
-SELECT b.name FROM batches b WHERE b.workflow_id = @id AND b.parent = @batch::int4 AND b.name = ANY(@names::text[])
+SELECT (r.id)::uuid AS id, (r.batch)::int4 AS batch, b.name
+  FROM r CROSS JOIN LATERAL (SELECT i.name FROM batches i WHERE i.workflow_id = r.id AND i.parent = r.batch AND i.name = ANY(r.names) OFFSET 0) b
 UNION ALL
-SELECT taken.name FROM (SELECT unnest(@names::text[]) AS name) n CROSS JOIN LATERAL (
+SELECT n.id, n.batch, taken.name FROM (SELECT r.id, r.batch, r.replaced, unnest(r.names) AS name FROM r) n CROSS JOIN LATERAL (
     -- This needs only the index of the names, which makes that the cheapest even in a table that passes for empty.
-    SELECT j.name FROM jobs j WHERE j.workflow_id = @id AND j.batch = @batch::int4 AND j.name = n.name
+    SELECT j.name FROM jobs j WHERE j.workflow_id = n.id AND j.batch = n.batch AND j.name = n.name
     UNION ALL
-    SELECT f.name FROM finished_jobs f WHERE f.workflow_id = @id AND f.batch = @batch::int4 AND f.name = n.name
+    SELECT f.name FROM finished_jobs f WHERE f.workflow_id = n.id AND f.batch = n.batch AND f.name = n.name
     LIMIT 1) taken
- WHERE NOT EXISTS (SELECT FROM replaced) OR EXISTS (
-    SELECT FROM (SELECT j.node FROM jobs j WHERE j.workflow_id = @id AND j.batch = @batch::int4 AND j.name = taken.name
+ WHERE n.replaced IS NULL OR EXISTS (
+    SELECT FROM (SELECT j.node FROM jobs j WHERE j.workflow_id = n.id AND j.batch = n.batch AND j.name = taken.name
                  UNION ALL
-                 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = @id AND f.batch = @batch::int4 AND f.name = taken.name) holder
-     WHERE NOT EXISTS (SELECT FROM replaced r WHERE holder.node >= r.first_node AND holder.node < r.first_node + r.nodes AND r.first_node > @batch::int4)
+                 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = n.id AND f.batch = n.batch AND f.name = taken.name) holder
+     WHERE NOT holder.node <@ ANY(n.replaced)
     OFFSET 0);
 
 -- name: AppendOfKey :many

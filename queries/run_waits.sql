@@ -44,9 +44,10 @@ UPDATE run_waits w
    SET open = l.open, found = l.found, target = nullif(l.target, '00000000-0000-0000-0000-000000000000'), due_at = l.due_at, sought_since = l.sought_since
   FROM locked l WHERE w.workflow_id = ANY(ARRAY[l.id]) AND w.node = l.node;
 
--- name: SetErrorWithCodes :exec
-UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = @error::text, error_codes = nullif(@error_codes::text, '')
- WHERE f.workflow_id = @id AND f.node = @node;
+-- name: SetErrorsWithCodes :exec
+UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = r.error, error_codes = nullif(r.error_codes, '')
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@errors::text[]) AS error, unnest(@error_codes::text[]) AS error_codes) r
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node;
 
 -- name: NextDueRunWaits :many
 SELECT workflow_id, node, (extract(epoch FROM due_at - now()) * 1000000)::int8 AS micros_left

@@ -11,9 +11,15 @@ SELECT j.route, j.state, 0::int2 AS outcome, j.args, ''::text AS error, 0::int4 
 UNION ALL
 SELECT f.route, 2::int2, f.outcome, f.args, COALESCE(f.error, '')::text, COALESCE(f.flags, 0)::int4 FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = @node;
 
--- name: KeepSignal :exec
-INSERT INTO signals (workflow_id, node, rejected, body, sent_by) VALUES (@id, @node, @rejected, @body, @sent_by)
+-- name: KeepSignals :exec
+INSERT INTO signals (rejected, workflow_id, node, body, sent_by)
+SELECT @rejected::bool, unnest(@ids::uuid[]), unnest(@nodes::int4[]), unnest(@bodies::bytea[]), unnest(@senders::text[])
 ON CONFLICT DO NOTHING;
+
+-- name: AuditSignals :exec
+INSERT INTO audit (workflow_id, node, action, author)
+SELECT r.id, r.node, 'signal', nullif(r.sender, '')
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@senders::text[]) AS sender) r;
 
 -- An answer uses up all links to its question. They still show that answer, until a retry asks again.
 -- name: TakeSignal :many

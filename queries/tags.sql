@@ -42,15 +42,14 @@ SELECT t.workflow_id, t.node FROM tags t
 SELECT w.* FROM tags t JOIN workflows w ON w.id = t.workflow_id
  WHERE t.hash = @hash AND t.workflow_id < @id ORDER BY t.workflow_id DESC LIMIT @max_rows;
 
--- name: SetFlowTags :exec
-INSERT INTO flows (workflow_id, node, tags) VALUES (@id, @node, @tags)
-ON CONFLICT (workflow_id, node) DO UPDATE SET tags = excluded.tags;
-
 -- name: ReplaceTags :exec
--- Gives an open job options with other tags, and changes the index to match.
-WITH removed AS (
-    DELETE FROM tags t WHERE t.workflow_id = @id::uuid AND t.node = @node::int4 AND t.hash = ANY(@removed::int8[])
-), added AS (
-    INSERT INTO tags (hash, workflow_id, node) SELECT unnest(@added::int8[]), @id::uuid, @node::int4 ON CONFLICT DO NOTHING
+-- Gives open jobs options with other tags, and changes the index to match. removed and added are arrays of hashes, as text.
+WITH r AS (
+    SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@opts::bytea[]) AS opts, unnest(@removed::text[]) AS removed, unnest(@added::text[]) AS added
+), dropped AS (
+    DELETE FROM tags t USING (SELECT r.id, r.node, unnest(r.removed::int8[]) AS hash FROM r) old
+     WHERE t.hash = ANY(ARRAY[old.hash]) AND t.workflow_id = ANY(ARRAY[old.id]) AND t.node = old.node
+), inserted AS (
+    INSERT INTO tags (hash, workflow_id, node) SELECT unnest(r.added::int8[]), r.id, r.node FROM r ON CONFLICT DO NOTHING
 )
-UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), opts = nullif(@opts::bytea, '') WHERE j.workflow_id = @id::uuid AND j.node = @node::int4;
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), opts = nullif(r.opts, '') FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node;

@@ -88,9 +88,9 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		return fail(err)
 	}
 	if lone != nil {
-		reads.takenNames = append(reads.takenNames, lone.name)
+		g.markNameTaken(dag.Root, lone.name)
 	}
-	event, err := g.planAppend(s, now, batch, &req.Chunk, reads.takenNames)
+	event, err := g.planAppend(s, now, batch, &req.Chunk)
 	if err != nil {
 		return fail(err)
 	}
@@ -114,9 +114,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	n = int32(len(event.New))
 	writer := &decisionWriter{}
 	writer.addDecision(g)
-	if err := g.addition.queueInserts(tx, g); err != nil {
-		return fail(err)
-	}
+	queueAdditions(tx, g)
 	writer.queue(tx)
 	queueAppendRecord(ctx, tx, &req, first, n, upload.jobCount())
 	if upload != nil {
@@ -148,7 +146,6 @@ type appendReads struct {
 	// These are the nodes that an earlier append with the same key has added. The count is 0 if there was none.
 	earlierFirst dag.ID
 	earlierCount int32
-	takenNames   []string // the names of new nodes that members of the batch already have
 }
 
 // queueAppendReads queues the reads of an append. The next send fills in the result. It also loads into the graph
@@ -172,17 +169,13 @@ func queueAppendReads(tx *pipelinedTx, graphs *graphSet, req *AppendRequest, bat
 	if g.rootImplied { // a lone job has only one row, which was read with the lock
 		return reads
 	}
-	g.queueHeadersRead(tx)
-	g.queueLeftOutRead(tx, &req.Chunk)
+	var forChunk additionReads
+	forChunk.add(req.ID, batch, &req.Chunk)
+	forChunk.queue(tx, graphs)
 	if batch != dag.Root {
 		// The node may be a flow, which the query of batches would not find.
 		queueQuery(tx, db.NodesByNumberQuery, ids, []int32{int32(batch)}).forEach(graphs.putNode)
 		queueQuery(tx, db.BatchesUpQuery, ids, []int32{int32(batch)}).forEach(graphs.putNode)
-	}
-	if names := topLevelNames(&req.Chunk); len(names) > 0 {
-		queueQuery(tx, db.TakenNamesQuery, req.ID, int32(batch), names).forEach(func(row db.TakenNamesView) {
-			reads.takenNames = append(reads.takenNames, row.Name())
-		})
 	}
 	if req.Lease != nil {
 		queueQuery(tx, db.NodesByNumberQuery, ids, []int32{req.Lease.Job.Node}).forEach(graphs.putNode)

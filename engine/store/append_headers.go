@@ -9,17 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/resource"
 )
-
-// queueHeadersRead queues the read of the workflow's headers, unless it has been queued before.
-func (g *graph) queueHeadersRead(tx *pipelinedTx) {
-	if !g.headersReadQueued {
-		g.headersReadQueued = true
-		queueQuery(tx, db.HeadersOfWorkflowQuery, g.id).forEach(func(r db.HeadersOfWorkflowView) { g.headers = r.Headers() })
-	}
-}
 
 // inheritance is what added nodes inherit from their workflow, or from the flow that starts them.
 type inheritance struct {

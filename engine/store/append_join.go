@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -38,10 +37,9 @@ func (s *Store) JoinNextPart(ctx context.Context, reign model.Reign) (effects mo
 
 // arrival is consecutive jobs of a part that join the same batch.
 type arrival struct {
-	batch      dag.ID
-	chunk      model.Chunk
-	keys       []idempotency.Key
-	takenNames []string
+	batch dag.ID
+	chunk model.Chunk
+	keys  []idempotency.Key
 }
 
 func (s *Store) joinPart(ctx context.Context, reign model.Reign, part *db.AdditionPart) (model.Effects, error) {
@@ -64,8 +62,6 @@ func (s *Store) joinPart(ctx context.Context, reign model.Reign, part *db.Additi
 	graphs.queueLocks(tx, []uid.Workflow{g.id})
 	var dropped int64
 	tx.queueCounted(&dropped, db.DropPartSQL, g.id, part.UploadID, part.Part)
-	g.queueHeadersRead(tx)
-	g.queueLeftOutRead(tx, &model.Chunk{Nodes: jobs})
 	graphs.queueArrivalReads(tx, g.id, arrivals)
 	if err := tx.send(ctx); err != nil || dropped == 0 {
 		return model.Effects{}, err
@@ -82,9 +78,7 @@ func (s *Store) joinPart(ctx context.Context, reign model.Reign, part *db.Additi
 	}
 	writer := &decisionWriter{}
 	writer.addDecision(g)
-	if err := g.addition.queueInserts(tx, g); err != nil {
-		return model.Effects{}, err
-	}
+	queueAdditions(tx, g)
 	writer.queue(tx)
 	if adder := *part.ByNode; adder != 0 {
 		tx.queue(db.PutAddedPartSQL, g.id, firstNode, *part.AtOnce, part.Jobs, adder)
@@ -137,33 +131,30 @@ func splitIntoArrivals(part *db.AdditionPart, jobs []model.NewNode) []*arrival {
 	return arrivals
 }
 
-// queueArrivalReads queues the reads of the batches that jobs join, and of those of their names that are taken there.
+// queueArrivalReads queues the reads of the batches that jobs join, and the additionReads for them.
 func (graphs *graphSet) queueArrivalReads(tx *pipelinedTx, id uid.Workflow, arrivals []*arrival) {
 	var batches nodeList
+	var reads additionReads
 	for _, a := range arrivals {
 		batches.add(id, a.batch)
-		if names := topLevelNames(&a.chunk); len(names) > 0 {
-			queueQuery(tx, db.TakenNamesQuery, id, int32(a.batch), names).forEach(func(row db.TakenNamesView) {
-				a.takenNames = append(a.takenNames, row.Name())
-			})
-		}
+		reads.add(id, a.batch, &a.chunk)
 	}
+	reads.queue(tx, graphs)
 	graphs.queueBatchReads(tx, batches)
 }
 
 // planArrival adds the rows of an arrival to g.addition, and its event to g. It is too late to refuse a job whose name
 // another addition has taken since the check, so that job gets its number after the name.
 func (g *graph) planArrival(s *Store, now time.Time, a *arrival) error {
-	slices.Sort(a.takenNames)
 	for i := range a.chunk.Nodes {
 		node := &a.chunk.Nodes[i]
-		if _, isTaken := slices.BinarySearch(a.takenNames, node.Name); isTaken {
+		if g.takenNames[batchName{a.batch, node.Name}] {
 			suffix := fmt.Sprint("~", int(g.nextNode)+i)
 			node.Name = textcut.Prefix(node.Name, tables.MaxNameBytes-len(suffix)) + suffix
 		}
 	}
 	inherited := &inheritance{headers: decodeJobOptions(g.headers).GetHeaders(), maxNodes: math.MaxInt32, isAccepted: true}
-	event, err := g.planAppendInheriting(s, now, a.batch, &a.chunk, nil, inherited)
+	event, err := g.planAppendInheriting(s, now, a.batch, &a.chunk, inherited)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,7 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // addition has the nodes and edges that one transaction adds to one workflow.
@@ -83,15 +82,14 @@ func (s *Store) prepareChunk(ctx context.Context, chunk *model.Chunk) error {
 
 // planAppend adds the rows of a chunk to g.addition, with the next free numbers. It returns the event that tells the
 // rules to add these nodes to a batch. They inherit the priority of the batch and the headers of the workflow.
-// takenNames are the names in the chunk that stored members of the batch already have.
-func (g *graph) planAppend(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, takenNames []string) (dag.Event, error) {
+func (g *graph) planAppend(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk) (dag.Event, error) {
 	inherited := &inheritance{headers: decodeJobOptions(g.headers).GetHeaders(), maxNodes: s.config.MaxNodes}
-	return g.planAppendInheriting(s, now, batch, chunk, takenNames, inherited)
+	return g.planAppendInheriting(s, now, batch, chunk, inherited)
 }
 
 // planAppendInheriting is like planAppend, but the caller says what the nodes inherit.
 // After an error, g.addition has nothing of the chunk.
-func (g *graph) planAppendInheriting(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, takenNames []string, inherited *inheritance) (dag.Event, error) {
+func (g *graph) planAppendInheriting(s *Store, now time.Time, batch dag.ID, chunk *model.Chunk, inherited *inheritance) (dag.Event, error) {
 	if g.addition == nil {
 		g.addition = newAddition(now)
 		g.addition.firstNode = g.nextNode
@@ -102,7 +100,7 @@ func (g *graph) planAppendInheriting(s *Store, now time.Time, batch dag.ID, chun
 	limits := s.graphLimits()
 	limits.Nodes = inherited.maxNodes
 	isTaken := func(name string) bool {
-		return g.addition.names[batchName{batch, name}] || slices.Contains(takenNames, name)
+		return g.addition.names[batchName{batch, name}] || g.takenNames[batchName{batch, name}]
 	}
 	structure := chunkGraph(chunk, batch)
 	nodes, edges, err := structure.Grow(dag.Into{Batch: batch, First: dag.ID(g.nextNode), Taken: isTaken}, limits)
@@ -272,34 +270,21 @@ func (a *addition) drop(event *dag.Event) {
 	a.edges = slices.DeleteFunc(a.edges, func(e dag.Edge) bool { return dropped[e.Child] })
 }
 
-// queueInserts queues the inserts of all new rows, and the update of the workflow's next free number.
-// It does nothing if a is nil.
-func (a *addition) queueInserts(tx *pipelinedTx, g *graph) error {
-	if a == nil {
-		return nil
-	}
-	if a.promoted != nil {
-		a.promoted.queuePromotion(tx, g.id)
-	}
-	var rows create.Rows
-	nextNode := a.firstNode
+// addRowsTo adds the new rows of a workflow to those of the transaction. It returns the workflow's next free node number.
+func (a *addition) addRowsTo(rows *create.Rows, workflow uid.Workflow) (nextNode dag.ID) {
+	nextNode = dag.ID(a.firstNode)
 	for _, id := range a.order { // it still has the numbers of dropped nodes
 		if batch, ok := a.batches[id]; ok {
-			rows.AddBatch(g.id, 0, batch)
-			nextNode = int32(id) + 1
+			rows.AddBatch(workflow, 0, batch)
+			nextNode = id + 1
 		}
 		if job, ok := a.jobs[id]; ok {
-			rows.AddJob(g.id, &job.row)
-			nextNode = int32(id) + 1
+			rows.AddJob(workflow, &job.row)
+			nextNode = id + 1
 		}
 	}
 	for _, edge := range a.edges {
-		rows.AddEdge(g.id, edge)
+		rows.AddEdge(workflow, edge)
 	}
-	pipe := &create.Pipe{}
-	q := db.New(pipe)
-	ctx := context.Background() // a pipe only collects statements
-	err := errors.Join(rows.Queue(ctx, q), q.SetNextNode(ctx, db.SetNextNodeParams{ID: g.id, NextNode: nextNode}))
-	tx.batch.QueuedQueries = append(tx.batch.QueuedQueries, pipe.QueuedQueries...)
-	return err
+	return nextNode
 }

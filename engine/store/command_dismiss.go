@@ -89,7 +89,11 @@ func (d *dismissal) dismissJob() error {
 			return fmt.Errorf("%w: %w", model.ErrRefused, flow.ErrWaived)
 		}
 	}
-	d.queueChange = func(tx *pipelinedTx) { tx.queueSetResult(id, d.result) }
+	d.queueChange = func(tx *pipelinedTx) {
+		var results tables.Results
+		results.Add(id, d.result)
+		queueGenerated(tx, results.Write)
+	}
 	d.graph.events = []dag.Event{{Kind: dag.Dismiss, Node: d.node}}
 	if job.IsBatch || job.Outcome != dag.Succeeded {
 		return nil
@@ -230,8 +234,8 @@ func (d *dismissal) waive() error {
 	if err != nil {
 		return err
 	}
-	d.queueChange = func(tx *pipelinedTx) {
-		tx.queue(db.SetUnreachedSQL, d.graph.id, int32(d.node), flow.MarkersToWaive(calls))
-	}
+	var details flowDetailsParams
+	details.add(uid.Job{Workflow: d.graph.id, Node: int32(d.node)}, &flowDetails{unreached: &heddlev1.Places{Places: flow.MarkersToWaive(calls)}})
+	d.queueChange = details.queue
 	return nil
 }

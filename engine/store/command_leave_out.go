@@ -37,7 +37,12 @@ func (s *Store) LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string)
 	if len(keys) == 0 {
 		return db.New(s.mainPool).AnyLeftOut(ctx, id)
 	}
-	return db.New(s.mainPool).LeftOutAmong(ctx, db.LeftOutAmongParams{ID: id, Keys: keys})
+	rows, err := db.New(s.mainPool).LeftOutAmong(ctx, db.LeftOutAmongParams{Ids: slices.Repeat([]uid.Workflow{id}, len(keys)), Keys: keys})
+	var leftOut []string
+	for _, row := range rows {
+		leftOut = append(leftOut, row.Key)
+	}
+	return leftOut, err
 }
 
 // promoteLoneJob makes the run a graph if it is a lone job. Only the members of a graph can be skipped, and the stored
@@ -99,22 +104,7 @@ func leaveOutKeys(n *model.NewNode) []string {
 	return leftout.Keys(decodeJobOptions(n.Job.Opts).GetHeaders())
 }
 
-// queueLeftOutRead queues the read of which keys of a chunk the workflow leaves out. A chunk without keys needs no query.
-func (g *graph) queueLeftOutRead(tx *pipelinedTx, chunk *model.Chunk) {
-	var keys []string
-	for i := range chunk.Nodes {
-		keys = append(keys, leaveOutKeys(&chunk.Nodes[i])...)
-	}
-	if len(keys) == 0 {
-		return
-	}
-	if g.leftOut == nil {
-		g.leftOut = map[string]bool{}
-	}
-	queueQuery(tx, db.LeftOutAmongQuery, g.id, keys).forEach(func(r db.LeftOutAmongView) { g.leftOut[r.Key()] = true })
-}
-
-// leavesOut reports whether a new node has one of the keys that queueLeftOutRead has found.
+// leavesOut reports whether a new node has one of the keys that additionReads has found.
 func (g *graph) leavesOut(n *model.NewNode) bool {
 	return len(g.leftOut) > 0 && slices.ContainsFunc(leaveOutKeys(n), func(key string) bool { return g.leftOut[key] })
 }

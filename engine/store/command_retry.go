@@ -138,7 +138,7 @@ func (cmd *lockedCommand) changeArgs(args []byte) {
 	cmd.graph.rows[cmd.node] = row
 	cmd.tx.queue(db.ChangeArgsSQL, argsInRow, row.flags, id, node, access.Note(cmd.ctx), access.From(cmd.ctx).Name)
 	if len(args) > tables.PayloadThreshold {
-		cmd.tx.queue(db.PutArgsSQL, id, node, args)
+		cmd.tx.queue(db.PutPayloadsSQL, tables.SlotArgs, []uid.Workflow{id}, []int32{node}, [][]byte{args})
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/internal/targets"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -63,9 +64,7 @@ func (s *Store) DeliverEnds(ctx context.Context, reign model.Reign, jobs []uid.J
 		writer.addDecision(g)
 	}
 	writer.queue(tx)
-	for i := range decisions {
-		graphs.queueAnswerOfWait(tx, &decisions[i])
-	}
+	graphs.queueAnswersOfWaits(tx, decisions)
 	tx.queueRunWaitUpdates(targets.Updates(decisions))
 	if err := tx.commit(ctx); err != nil {
 		return nil, model.Effects{}, err
@@ -112,14 +111,26 @@ func (graphs *graphSet) decideWithoutWithdrawnWaits(ctx context.Context, tx *pip
 	return nil
 }
 
-// queueAnswerOfWait queues the write of a wait's result or error, if its target has ended it.
-func (graphs *graphSet) queueAnswerOfWait(tx *pipelinedTx, d *targets.Decision) {
-	isItsEnd := func(e dag.Event) bool { return e.Node == dag.ID(d.Node) }
-	switch {
-	case !slices.ContainsFunc(graphs.get(d.WorkflowID).events, isItsEnd):
-	case d.Error != "":
-		tx.queue(db.SetErrorWithCodesSQL, d.Error, string(d.ErrorCodes), d.WorkflowID, d.Node)
-	case len(d.Result) > 0:
-		tx.queueSetResult(d.Job(), d.Result)
+// queueAnswersOfWaits queues the writes of the results and errors of the waits that their targets have ended.
+func (graphs *graphSet) queueAnswersOfWaits(tx *pipelinedTx, decisions []targets.Decision) {
+	var results tables.Results
+	var failed db.SetErrorsWithCodesParams
+	for i := range decisions {
+		d := &decisions[i]
+		isItsEnd := func(e dag.Event) bool { return e.Node == dag.ID(d.Node) }
+		switch {
+		case !slices.ContainsFunc(graphs.get(d.WorkflowID).events, isItsEnd):
+		case d.Error != "":
+			failed.Ids = append(failed.Ids, d.WorkflowID)
+			failed.Nodes = append(failed.Nodes, d.Node)
+			failed.Errors = append(failed.Errors, d.Error)
+			failed.ErrorCodes = append(failed.ErrorCodes, string(d.ErrorCodes))
+		case len(d.Result) > 0:
+			results.Add(d.Job(), d.Result)
+		}
 	}
+	if len(failed.Ids) > 0 {
+		tx.queue(db.SetErrorsWithCodesSQL, failed.Ids, failed.Nodes, failed.Errors, failed.ErrorCodes)
+	}
+	queueGenerated(tx, results.Write)
 }

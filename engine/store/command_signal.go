@@ -56,19 +56,11 @@ func (s *Store) FirstSignals(ctx context.Context, reign model.Reign, signals []F
 	}
 	writer.queue(tx)
 	for i, sent := range signals {
-		id := sent.Job.Workflow
-		node := sent.Job.Node
-		switch {
-		case refused[id] != nil: // the rules refuse, such as if two signals lead to a join that needs only one
+		if refused[sent.Job.Workflow] != nil { // such as if two signals lead to a join that needs only one
 			states[i] = heddlev1.State_STATE_UNSPECIFIED
-		case states[i] == heddlev1.State_STATE_BLOCKED:
-			const rejected = false
-			tx.queue(db.KeepSignalSQL, id, node, rejected, sent.Value, sent.By)
-		case states[i] == heddlev1.State_STATE_SUCCEEDED:
-			tx.queueSetResult(sent.Job, sent.Value)
-			tx.queue(db.AddAuditSQL, id, node, "signal", "", sent.By)
 		}
 	}
+	queueSignalValues(tx, signals, states)
 	if err := tx.commit(ctx); err != nil {
 		return nil, model.Effects{}, err
 	}
@@ -105,13 +97,30 @@ func (graphs *graphSet) queueWaitLocks(tx *pipelinedTx, signals []FirstSignal, s
 	})
 }
 
-// queueSetResult queues the write of the result of a node that has succeeded without running.
-func (tx *pipelinedTx) queueSetResult(job uid.Job, result []byte) {
-	flags := int32(0)
-	if len(result) > tables.PayloadThreshold {
-		tx.queue(db.PutResultSQL, job.Workflow, job.Node, result)
-		result = nil
-		flags = tables.FlagResultInPayloads
+// queueSignalValues stores the signals for blocked waits, and makes the others the results of their waits.
+func queueSignalValues(tx *pipelinedTx, signals []FirstSignal, states []heddlev1.State) {
+	var kept db.KeepSignalsParams
+	var audit db.AuditSignalsParams
+	var results tables.Results
+	for i, sent := range signals {
+		switch states[i] {
+		case heddlev1.State_STATE_BLOCKED:
+			kept.Ids = append(kept.Ids, sent.Job.Workflow)
+			kept.Nodes = append(kept.Nodes, sent.Job.Node)
+			kept.Bodies = append(kept.Bodies, sent.Value)
+			kept.Senders = append(kept.Senders, sent.By)
+		case heddlev1.State_STATE_SUCCEEDED:
+			results.Add(sent.Job, sent.Value)
+			audit.Ids = append(audit.Ids, sent.Job.Workflow)
+			audit.Nodes = append(audit.Nodes, sent.Job.Node)
+			audit.Senders = append(audit.Senders, sent.By)
+		}
 	}
-	tx.queue(db.SetResultSQL, result, flags, job.Workflow, job.Node)
+	if len(kept.Ids) > 0 {
+		tx.queue(db.KeepSignalsSQL, kept.Rejected, kept.Ids, kept.Nodes, kept.Bodies, kept.Senders)
+	}
+	if len(audit.Ids) > 0 {
+		queueGenerated(tx, results.Write)
+		tx.queue(db.AuditSignalsSQL, audit.Ids, audit.Nodes, audit.Senders)
+	}
 }

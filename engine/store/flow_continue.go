@@ -84,26 +84,44 @@ func (p *roundPlanner) startRunForMessage(start *startRequest) error {
 
 // continueInPlace lets a flow inside a larger graph forget its calls, and begin a new lap with the arguments of Again.
 func (p *roundPlanner) continueInPlace() error {
-	id := p.graph.id
-	node := int32(p.id)
 	round := p.item.Round
-	p.addRareWrite(db.SetArgsSQL, id, node, round.ContinueArgs)
+	p.details.args = round.ContinueArgs
 	if round.ContinueOptions != nil {
 		settings, err := p.settingsAfterAgain()
 		if err != nil {
 			return err
 		}
-		p.rounds.rareWrites = append(p.rounds.rareWrites, func(tx *pipelinedTx) {
-			tx.queue(db.SetFlowJobSQL, settings.route, settings.priority, settings.maxAttempts, settings.key, settings.opts, id, node)
-			var tags create.Tags
-			tags.Add(id, node, settings.opts)
-			queueTags(tx, &tags)
-		})
+		p.rounds.nextLaps.add(p.item.Job, &settings)
 	}
-	p.writer.flows.forgetLap(id, p.id)
+	p.writer.flows.forgetLap(p.graph.id, p.id)
 	p.stopRepairs()
 	p.parkAndWake()
 	return nil
+}
+
+// nextLaps collects the flows that continue in place with other options.
+type nextLaps struct {
+	jobs db.SetFlowJobsParams
+	tags create.Tags
+}
+
+func (n *nextLaps) add(job uid.Job, settings *flowSettings) {
+	n.tags.Add(job.Workflow, job.Node, settings.opts)
+	p := &n.jobs
+	p.Ids = append(p.Ids, job.Workflow)
+	p.Nodes = append(p.Nodes, job.Node)
+	p.Routes = append(p.Routes, settings.route)
+	p.Priorities = append(p.Priorities, settings.priority)
+	p.Attempts = append(p.Attempts, settings.maxAttempts)
+	p.Keys = append(p.Keys, settings.key)
+	p.Opts = append(p.Opts, settings.opts)
+}
+
+func (n *nextLaps) queue(tx *pipelinedTx) {
+	if p := &n.jobs; len(p.Ids) > 0 {
+		tx.queue(db.SetFlowJobsSQL, p.Ids, p.Nodes, p.Routes, p.Priorities, p.Attempts, p.Keys, p.Opts)
+		queueGenerated(tx, n.tags.Insert)
+	}
 }
 
 // nextRun describes a run that follows another.
@@ -120,7 +138,7 @@ type nextRun struct {
 // nextRuns has the arguments of the statements that create the next runs of one transaction.
 type nextRuns struct {
 	runs             db.StartNextRunsParams
-	largeArgs        []db.PutArgsParams
+	largeArgs        db.PutPayloadsParams
 	tags             create.Tags
 	handOvers        handOverParams
 	startingMessages db.SpendStartsParams // each of them starts only one run
@@ -138,7 +156,9 @@ func (n *nextRuns) add(now time.Time, g *graph, run *nextRun) error {
 	flags := tables.FlagFlow | (g.rows[topLevelFlowNode].flags & tables.FlagUnique)
 	args := run.args
 	if len(args) > tables.PayloadThreshold {
-		n.largeArgs = append(n.largeArgs, db.PutArgsParams{ID: next, Node: topLevelFlowNode, Body: args})
+		n.largeArgs.Ids = append(n.largeArgs.Ids, next)
+		n.largeArgs.Nodes = append(n.largeArgs.Nodes, topLevelFlowNode)
+		n.largeArgs.Bodies = append(n.largeArgs.Bodies, args)
 		flags |= tables.ArgsFlags(len(args))
 		args = nil
 	}
@@ -181,8 +201,8 @@ func (n *nextRuns) queue(tx *pipelinedTx, effects *effectsBuilder) {
 	if len(p.Ids) == 0 {
 		return
 	}
-	for _, args := range n.largeArgs {
-		tx.queue(db.PutArgsSQL, args.ID, args.Node, args.Body)
+	if large := &n.largeArgs; len(large.Ids) > 0 {
+		tx.queue(db.PutPayloadsSQL, tables.SlotArgs, large.Ids, large.Nodes, large.Bodies)
 	}
 	queueQuery(tx, db.StartNextRunsQuery, p.Ids, p.Nexts, p.Agains, p.Flags, p.Args, p.Routes, p.Priorities, p.Attempts, p.Keys, p.Opts,
 		p.RunAts, p.ExpiresAts, p.DeadlineAts).forEach(effects.addReadyView)
@@ -190,17 +210,10 @@ func (n *nextRuns) queue(tx *pipelinedTx, effects *effectsBuilder) {
 	if len(n.startingMessages.Ids) > 0 {
 		tx.queue(db.SpendStartsSQL, n.startingMessages.Ids, n.startingMessages.Numbers)
 	}
-	queueTags(tx, &n.tags)
+	queueGenerated(tx, n.tags.Insert)
 	tx.queue(db.MoveScheduledRunsSQL, p.Nexts, p.Ids)
 	tx.queue(db.LockKeysSQL, p.Ids)
 	tx.queue(db.MoveKeysSQL, p.Ids, p.Nexts)
-}
-
-// queueTags queues the inserts into the index of tags.
-func queueTags(tx *pipelinedTx, tags *create.Tags) {
-	pipe := &create.Pipe{}
-	_ = tags.Insert(context.Background(), db.New(pipe)) // a pipe only gathers the statements, so it cannot fail
-	tx.batch.QueuedQueries = append(tx.batch.QueuedQueries, pipe.QueuedQueries...)
 }
 
 // handOverParams are the arguments of HandOverMailboxes.

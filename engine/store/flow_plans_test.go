@@ -22,14 +22,15 @@ func TestPlansOfFlows(t *testing.T) {
 	scan := regexp.MustCompile(`(?m)Scan (?:Backward )?(?:using \S+ )?on (jobs|finished_jobs|batches|payloads|calls|flows|messages|outbox)(?:_\d+)? .*\n?(.*)`)
 	byKey := regexp.MustCompile(`Cond: .*(workflow_id = .*node [=>]|scope = .*signal = .*id = )|Cond: \(+(number =|lane >=) `)
 	for _, sql := range []string{
-		db.FlowRowsSQL, db.CallNodesSQL, db.SetFlowsSQL, db.AbandonBatchSQL, db.ForgetCallsSQL, db.StartNextRunsSQL, db.MarkOverdueSQL,
+		db.FlowRowsSQL, db.CallNodesSQL, db.SetFlowsSQL, db.AbandonBatchesSQL, db.ForgetCallsSQL, db.StartNextRunsSQL, db.MarkOverdueSQL,
 		db.CallsInTheWaySQL, db.CallsToStandAtSQL, db.StoreStepCallsSQL, db.EndedFlowsSQL, db.CallsOfEndedFlowsSQL, db.ClearMarksSQL, db.WaivedFlowsSQL,
 		db.FlowHeadSQL, db.ReadCallsSQL, db.ReadVerdictsSQL, db.FindAddresseesSQL, db.MailboxSizesSQL,
 		db.TakeMessagesSQL, db.PutRepliesSQL, db.DropStartsSQL, db.HaveMailSQL, db.FirstStartsSQL, db.ReadMailSQL,
-		string(db.AnsweredDeliveriesQuery), db.CancelDeliverySQL, db.MarkDeliveredSQL, db.AnswerCallsSQL,
+		string(db.AnsweredDeliveriesQuery), db.CancelDeliveriesSQL, db.MarkDeliveredSQL, db.AnswerCallsSQL,
 		string(db.NodesAfterSuccessQuery), fmt.Sprintf(checkSQL, db.FlowRowsSQL, 3), fmt.Sprintf(checkSQL, db.CallsInTheWaySQL, 6),
 		fmt.Sprintf(checkSQL, db.HaveMailSQL, 6), fmt.Sprintf(checkSQL, db.FindAddresseesSQL, 7),
 		db.RemoveDeliveriesSQL, db.DelayDeliveriesSQL, db.ResumeLanesSQL,
+		db.SetFlowJobsSQL, db.ReplaceTagsSQL, db.AddUnreadFailuresSQL, db.AdoptWorkflowsSQL, db.AdoptJobsSQL,
 	} {
 		for _, found := range scan.FindAllStringSubmatch(genericPlan(t, s.urgentPool, sql), -1) {
 			// Only a flow that was submitted alone has a next run, so there the workflow is the flow.

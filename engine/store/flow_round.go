@@ -69,10 +69,14 @@ type roundsPlan struct {
 	calls      db.PutCallsParams
 	deliveries db.PutDeliveriesParams
 	mail       mailWrites
-	published  db.PublishParams
+	details    flowDetailsParams
 	stuckFlows db.SetUndosAtFailureParams
-	// rareWrites queue the statements that are about one flow each, because few rounds need them.
-	rareWrites []func(*pipelinedTx)
+
+	abandonedBatches    nodeList
+	cancelledDeliveries db.CancelDeliveriesParams
+	unreadFailures      nodeList // flows that succeed without having read a failed call
+	changedTags         db.ReplaceTagsParams
+	nextLaps            nextLaps
 
 	nextRuns           nextRuns
 	loneEnds, nodeEnds finishParams
@@ -193,6 +197,8 @@ func (f *flush) planRounds(graphs *graphSet, writer *decisionWriter, plan *round
 		if err := planner.plan(); err != nil {
 			return nil, fmt.Errorf("flow %s: %w", item.Job, err)
 		}
+		plan.details.add(item.Job, &planner.details)
+		planner.addChangedTags(row.opts)
 	}
 	return unsettled, nil
 }
@@ -207,16 +213,20 @@ func (plan *roundsPlan) queueWritesAndEnds(tx *pipelinedTx, effects *effectsBuil
 		tx.queue(db.PutDeliveriesSQL, p.Ids, p.Nodes, p.Places, p.Lanes, p.ToParents, p.Undos, p.Authors, p.Restrictions, p.Bodies)
 	}
 	plan.mail.queue(tx, effects)
-	if p := &plan.published; len(p.Ids) > 0 {
-		tx.queue(db.PublishSQL, p.Ids, p.Nodes, p.Bodies)
-	}
+	plan.details.queue(tx)
 	if p := &plan.stuckFlows; len(p.Ids) > 0 {
 		tx.queue(db.SetUndosAtFailureSQL, p.Ids, p.Nodes, p.Undos)
 		tx.queue(db.DropRepeatedFailuresSQL, p.Ids, p.Nodes)
 	}
-	for _, queueWrite := range plan.rareWrites {
-		queueWrite(tx)
+	plan.abandonedBatches.queue(tx, db.AbandonBatchesSQL)
+	if p := &plan.cancelledDeliveries; len(p.Ids) > 0 {
+		tx.queue(db.CancelDeliveriesSQL, p.Ids, p.Nodes, p.Places)
 	}
+	plan.unreadFailures.queue(tx, db.AddUnreadFailuresSQL)
+	if p := &plan.changedTags; len(p.Ids) > 0 {
+		tx.queue(db.ReplaceTagsSQL, p.Ids, p.Nodes, p.Opts, p.Removed, p.Added)
+	}
+	plan.nextLaps.queue(tx)
 	plan.nextRuns.queue(tx, effects)
 	if len(plan.loneEnds.Ids) > 0 {
 		tx.queue(db.FinishLoneSQL, plan.loneEnds.loneArgs(nil)...)

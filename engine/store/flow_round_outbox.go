@@ -78,7 +78,10 @@ func (p *roundPlanner) addDeliveries(round *model.Round) (err error) {
 	}
 	for _, call := range round.Calls {
 		if flow.IsDelivery(call.Type) && call.Used && call.Outcome == 0 {
-			p.addRareWrite(db.CancelDeliverySQL, p.graph.id, int32(p.id), call.Place)
+			cancelled := &p.rounds.cancelledDeliveries
+			cancelled.Ids = append(cancelled.Ids, p.graph.id)
+			cancelled.Nodes = append(cancelled.Nodes, int32(p.id))
+			cancelled.Places = append(cancelled.Places, call.Place)
 		}
 	}
 	return nil

@@ -5,7 +5,6 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
-	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -22,6 +21,7 @@ type roundPlanner struct {
 	flowRow *flowRow
 	found   *flowItem    // what the transaction has read for the report
 	item    model.Finish // a copy of the report, so the planner may change it
+	details flowDetails  // what the report changes in the table flows
 
 	flushed *model.Flushed    // the result for the caller of Flush
 	stored  model.StoredRound // the part of that result which goes back to the worker
@@ -54,7 +54,7 @@ func (p *roundPlanner) plan() error {
 	action := p.roundEnd(&node).Next()
 	succeeds := action == flow.EndSucceeded || action == flow.ContinueInPlace || action == flow.ContinueAsNewRun
 	if succeeds && round != nil && round.HasUnreadFailure {
-		p.addRareWrite(db.AddUnreadFailureSQL, p.graph.id, int32(p.id))
+		p.rounds.unreadFailures.add(p.graph.id, p.id)
 	}
 	switch action {
 	case flow.KeepRunning:

@@ -6,19 +6,17 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
-	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
 // storeRound plans the writes of all that a round brings: calls with their nodes, replies, published state and more.
 func (p *roundPlanner) storeRound(round *model.Round) error {
 	g := p.graph
 	id := g.id
-	node := int32(p.id)
 	p.flowRow.update.hasWritten = true
 	p.flowRow.update.addedCallBytes = int32(p.found.conflicts.addedBytes(round))
 
 	for _, batch := range round.Abandoned {
-		p.addRareWrite(db.AbandonBatchSQL, id, int32(batch))
+		p.rounds.abandonedBatches.add(id, batch)
 	}
 	filledEvents, err := p.addNodesOfCalls(round)
 	if err != nil {
@@ -44,33 +42,17 @@ func (p *roundPlanner) storeRound(round *model.Round) error {
 	g.events = append(g.events, filledEvents...)
 
 	p.rounds.mail.addRound(p.item.Job, round)
-	if round.Published != nil {
-		published := &p.rounds.published
-		published.Ids = append(published.Ids, id)
-		published.Nodes = append(published.Nodes, node)
-		published.Bodies = append(published.Bodies, round.Published)
-	}
+	p.details = flowDetails{published: round.Published, unreached: round.Unreached, undos: round.Undos}
 	if round.Tags != nil {
 		if err := p.storeTags(round.Tags); err != nil {
 			return err
 		}
-	}
-	if round.Unreached != nil {
-		p.addRareWrite(db.SetUnreachedSQL, id, node, round.Unreached.GetPlaces())
-	}
-	if round.Undos != nil {
-		p.addRareWrite(db.SetUndosSQL, id, node, round.Undos.GetCount(), round.Undos.GetPositions())
 	}
 	p.writer.effects.Touched = append(p.writer.effects.Touched, id)
 	if len(p.flush.items) <= maxHopItems {
 		p.flowRow.writtenReport = p.rememberReport(round)
 	}
 	return p.addDeliveries(round)
-}
-
-// addRareWrite adds a statement that is about this flow only.
-func (p *roundPlanner) addRareWrite(sql string, args ...any) {
-	p.rounds.rareWrites = append(p.rounds.rareWrites, func(tx *pipelinedTx) { tx.queue(sql, args...) })
 }
 
 // addCall stores a new or changed call.
@@ -133,7 +115,7 @@ func (p *roundPlanner) addNodesOfCalls(round *model.Round) (filledEvents []dag.E
 			container = p.nodeOfCall(call) + dag.ID(nodes.Into)
 		}
 		inherited.maxNodes = flow.MaxNodes(p.flush.store.config.MaxNodes, call.Call)
-		event, err := g.planAppendInheriting(p.flush.store, p.flush.now, container, &nodes.Chunk, nil, inherited)
+		event, err := g.planAppendInheriting(p.flush.store, p.flush.now, container, &nodes.Chunk, inherited)
 		if err != nil {
 			return nil, err
 		}

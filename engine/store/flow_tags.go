@@ -9,7 +9,6 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/flow"
-	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -25,7 +24,7 @@ func (p *roundPlanner) storeTags(set *heddlev1.FlowTags) error {
 	if err != nil {
 		return fmt.Errorf("encode the tags: %w", err)
 	}
-	p.addRareWrite(db.SetFlowTagsSQL, p.graph.id, int32(p.id), encoded)
+	p.details.tags = encoded
 	return p.replaceTagsOfJob(flow.WithTags(p.tagsOfJob(), set))
 }
 
@@ -42,10 +41,9 @@ func (p *roundPlanner) tagsOfJob() []string {
 	return decodeJobOptions(p.graph.rows[p.id].opts).GetTags()
 }
 
-// replaceTagsOfJob gives the flow's job these tags, in the database and in the graph.
+// replaceTagsOfJob gives the flow's job these tags in the graph. addChangedTags writes them.
 func (p *roundPlanner) replaceTagsOfJob(tags []string) error {
-	before := p.tagsOfJob()
-	if slices.Equal(before, tags) {
+	if slices.Equal(p.tagsOfJob(), tags) {
 		return nil
 	}
 	row := p.graph.rows[p.id]
@@ -61,8 +59,22 @@ func (p *roundPlanner) replaceTagsOfJob(tags []string) error {
 	}
 	row.opts = opts
 	p.graph.rows[p.id] = row
-	p.addRareWrite(db.ReplaceTagsSQL, opts, p.graph.id, int32(p.id), tagHashesExcept(before, tags), tagHashesExcept(tags, before))
 	return nil
+}
+
+// addChangedTags plans the write of the job's options and tags, if replaceTagsOfJob has changed them.
+func (p *roundPlanner) addChangedTags(storedOpts []byte) {
+	opts := p.graph.rows[p.id].opts
+	if slices.Equal(opts, storedOpts) {
+		return
+	}
+	before, after := decodeJobOptions(storedOpts).GetTags(), p.tagsOfJob()
+	changed := &p.rounds.changedTags
+	changed.Ids = append(changed.Ids, p.graph.id)
+	changed.Nodes = append(changed.Nodes, int32(p.id))
+	changed.Opts = append(changed.Opts, opts)
+	changed.Removed = append(changed.Removed, arrayLiteral(tagHashesExcept(before, after)))
+	changed.Added = append(changed.Added, arrayLiteral(tagHashesExcept(after, before)))
 }
 
 // tagHashesExcept returns the hashes of the tags that are not among others.

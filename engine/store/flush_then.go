@@ -30,9 +30,7 @@ type thensPlan struct {
 
 // thenItem is a success that returns a graph, with what the transaction has found out about it.
 type thenItem struct {
-	index      int          // in flush.items
-	takenNames []string     // the names in its graph that other members of the batch already have
-	promoted   *promotedJob // set if the job is lone, and so becomes node 1 of a new workflow
+	index int // in flush.items
 	// appendEvent is the index, in graph.events, of the event that adds its graph. The job's end is the next event.
 	appendEvent int
 }
@@ -55,17 +53,15 @@ func (f *flush) checkReturnedParts(ctx context.Context, index int) (err error) {
 func (f *flush) queueThenReads(tx *pipelinedTx, graphs *graphSet, plan *thensPlan) {
 	var jobsInGraphs, batches nodeList
 	var ranBefore nodeList // they may have returned graphs in an earlier life
-	for k := range plan.items {
-		then := &plan.items[k]
+	var loneJobs []uid.Workflow
+	var reads additionReads
+	for _, then := range plan.items {
 		item := &f.items[then.index]
 		id := item.Job.Workflow
 		if isOfLoneJob(item) {
-			queueQuery(tx, db.LockLoneQuery, id).forEach(func(row db.LoneJobView) {
-				then.promoted = graphs.get(id).putLone(row)
-			})
+			loneJobs = append(loneJobs, id)
 		} else {
-			graphs.get(id).queueHeadersRead(tx)
-			graphs.get(id).queueLeftOutRead(tx, item.Then)
+			reads.add(id, dag.ID(item.Batch), item.Then)
 			jobsInGraphs.add(id, dag.ID(item.Job.Node))
 		}
 		if item.Turn > 0 {
@@ -74,12 +70,11 @@ func (f *flush) queueThenReads(tx *pipelinedTx, graphs *graphSet, plan *thensPla
 		if item.Batch > 0 {
 			batches.add(id, dag.ID(item.Batch))
 		}
-		if names := topLevelNames(item.Then); !isOfLoneJob(item) && len(names) > 0 {
-			queueQuery(tx, db.TakenNamesQuery, id, item.Batch, names).forEach(func(row db.TakenNamesView) {
-				then.takenNames = append(then.takenNames, row.Name())
-			})
-		}
 	}
+	if len(loneJobs) > 0 {
+		queueQuery(tx, db.LockLoneQuery, loneJobs).forEach(func(row db.LoneJobView) { graphs.get(row.WorkflowID()).putLone(row) })
+	}
+	reads.queue(tx, graphs)
 	graphs.queueEarlierGraphsRead(tx, ranBefore)
 	graphs.queueNodeReads(tx, jobsInGraphs)
 	graphs.queueBatchReads(tx, batches)
@@ -93,7 +88,7 @@ func (f *flush) decideWithThens(ctx context.Context, tx *pipelinedTx, graphs *gr
 		then := &plan.thens.items[k]
 		item := &f.items[then.index]
 		g := graphs.get(item.Job.Workflow)
-		if !then.matchesRow(g, item) {
+		if !g.isAsGranted(item) {
 			unsettled = append(unsettled, then.index)
 			continue
 		}
@@ -144,13 +139,13 @@ func (f *flush) decideWithThens(ctx context.Context, tx *pipelinedTx, graphs *gr
 	return unsettled, nil
 }
 
-// matchesRow reports whether the job is still as it was at its grant, and no other item has ended it.
-func (then *thenItem) matchesRow(g *graph, item *model.Finish) bool {
+// isAsGranted reports whether the job of an item is still as it was at its grant, and no other item has ended it.
+func (g *graph) isAsGranted(item *model.Finish) bool {
 	id := dag.ID(item.Job.Node)
 	row, loaded := g.rows[id]
 	_, endedByOtherItem := g.reportedEnds[id]
 	isReleased := loaded && row.rowKind == kindOpenJob && row.before.State == dag.Released
-	isLoneNow := then.promoted != nil
+	isLoneNow := g.lone != nil
 	return isReleased && row.turn == item.Turn && !endedByOtherItem && isLoneNow == isOfLoneJob(item)
 }
 
@@ -162,22 +157,22 @@ func (f *flush) planThen(g *graph, then *thenItem) error {
 	if row.before.Call {
 		return fmt.Errorf("%w: %w", model.ErrRefused, flow.ErrThenInChild)
 	}
-	isLone := then.promoted != nil
+	isLone := g.lone != nil
 	if isLone {
-		then.takenNames = append(then.takenNames, then.promoted.name)
+		g.markNameTaken(dag.Root, g.lone.name)
 	}
 	upload := f.uploads[then.index]
 	if err := upload.refusal(f.store, g); err != nil {
 		return err
 	}
-	event, err := g.planAppend(f.store, f.now, row.before.Batch, item.Then, then.takenNames)
+	event, err := g.planAppend(f.store, f.now, row.before.Batch, item.Then)
 	if err != nil {
 		return err
 	}
 	upload.announceIn(&event)
 	g.stampKeys(&event, g.thenScope(id).Nodes(keyNodes(item.Then)))
 	if isLone {
-		g.addition.promoted = then.promoted
+		g.addition.promoted = g.lone
 	}
 
 	// The row gets the flags that FinishNodes will store, so that the writer updates it only if the rules change more.

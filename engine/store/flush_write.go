@@ -384,12 +384,11 @@ func (f *flush) decideAndQueue(ctx context.Context, tx *pipelinedTx, graphs *gra
 	if err != nil {
 		return nil, err
 	}
-	for _, g := range graphs.sorted() {
+	sorted := graphs.sorted()
+	for _, g := range sorted {
 		writer.addDecision(g)
-		if err := g.addition.queueInserts(tx, g); err != nil {
-			return nil, err
-		}
 	}
+	queueAdditions(tx, sorted...)
 	plan.thens.queueEnds(tx, &writer.effects)
 	plan.rounds.queueWritesAndEnds(tx, &writer.effects)
 	writer.queue(tx)

@@ -51,6 +51,8 @@ type graph struct {
 	rootPriority int16
 	// rootImplied is true for a lone job. The rules need a root, so the region has one, but no row of workflows exists.
 	rootImplied bool
+	// lone is set if putLone has loaded the run.
+	lone *promotedJob
 
 	events   []dag.Event
 	decision dag.Decision
@@ -71,9 +73,9 @@ type graph struct {
 	replaced replacedNodes
 
 	// The fields below are loaded only if an event needs them.
-	headers             []byte // encoded JobOptions with the headers of the workflow
-	headersReadQueued   bool
-	storedAdditions     []db.AdditionsRow // which job has added which nodes in earlier transactions
+	headers             []byte             // encoded JobOptions with the headers of the workflow
+	takenNames          map[batchName]bool // the names of new nodes that stored members of their batches already have
+	storedAdditions     []db.AdditionsRow  // which job has added which nodes in earlier transactions
 	additionsReadQueued bool
 	leftOut             map[string]bool // the keys of new jobs that the workflow leaves out
 }

@@ -33,23 +33,34 @@ func (s *Store) beginWithLock(ctx context.Context, reign *model.Reign, id uid.Wo
 		if _, locked := g.region.Node(dag.Root); locked {
 			return tx, graphs, nil, nil
 		}
-		var lone *promotedJob
-		put := func(row db.LoneJobView) { lone = g.putLone(row) }
-		queueQuery(tx, db.LockLoneQuery, id).forEach(put)
-		queueQuery(tx, db.LockFinishedLoneQuery, id).forEach(put)
+		graphs.queueLoneLocks(tx, []uid.Workflow{id})
 		if err := tx.send(ctx); err != nil {
 			tx.close()
 			return nil, nil, nil, err
 		}
-		if lone != nil {
-			g.rootImplied = true
-			return tx, graphs, lone, nil
+		if g.lone != nil {
+			return tx, graphs, g.lone, nil
 		}
 		// An append may have made the job a graph while this transaction waited for its row. The query then returns
 		// nothing, but the row stays locked. Workflows are locked before jobs, so the next try needs a new transaction.
 		tx.close()
 	}
 	return nil, nil, nil, model.ErrNotFound
+}
+
+// queueLoneLocks queues the statements that lock and load lone jobs: first the open ones, then the finished ones.
+// ids must be in ascending order.
+func (graphs *graphSet) queueLoneLocks(tx *pipelinedTx, ids []uid.Workflow) {
+	if len(ids) == 0 {
+		return
+	}
+	put := func(row db.LoneJobView) {
+		g := graphs.get(row.WorkflowID())
+		g.putLone(row)
+		g.rootImplied = true
+	}
+	queueQuery(tx, db.LockLoneQuery, ids).forEach(put)
+	queueQuery(tx, db.LockFinishedLoneQuery, ids, ids[0], ids[len(ids)-1]).forEach(put)
 }
 
 // errJobPromoted says that a run could not be locked, perhaps because it was a lone job that has just become a graph.
@@ -76,18 +87,13 @@ func (s *Store) lockJobs(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (
 	if err := tx.send(ctx); err != nil {
 		return nil, nil, err
 	}
+	var withoutRoot []uid.Workflow
 	for _, id := range ids {
-		g := graphs.get(id)
-		if _, locked := g.region.Node(dag.Root); locked {
-			continue
+		if _, locked := graphs.get(id).region.Node(dag.Root); !locked {
+			withoutRoot = append(withoutRoot, id)
 		}
-		put := func(r db.LoneJobView) {
-			g.putLone(r)
-			g.rootImplied = true
-		}
-		queueQuery(tx, db.LockLoneQuery, id).forEach(put)
-		queueQuery(tx, db.LockFinishedLoneQuery, id).forEach(put)
 	}
+	graphs.queueLoneLocks(tx, withoutRoot)
 	queueQuery(tx, db.NodesByNumberQuery, nodes.Ids, nodes.Nodes).forEach(func(r db.NodeView) {
 		if g := graphs.get(r.WorkflowID()); !g.rootImplied {
 			g.putNode(r)

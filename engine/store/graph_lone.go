@@ -18,7 +18,7 @@ type promotedJob struct {
 }
 
 // putLone adds a lone job to the graph as node 1, below a root that has no row.
-func (g *graph) putLone(row db.LoneJobView) *promotedJob {
+func (g *graph) putLone(row db.LoneJobView) {
 	lone := &promotedJob{kind: row.Kind(), outcome: dag.Outcome(row.Outcome()), name: row.Name()}
 	flags := row.Flags()
 	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(row.State()), Outcome: lone.outcome, Hi: -1}
@@ -35,7 +35,7 @@ func (g *graph) putLone(row db.LoneJobView) *promotedJob {
 	g.region.Put(job)
 	g.rows[1] = nodeRow{rowKind: lone.kind, flags: flags, turn: row.Turn(), attempt: row.Attempt(), priority: row.Priority(), opts: row.Opts(), before: job}
 	g.implyRoot(lone, flags)
-	return lone
+	g.lone = lone
 }
 
 // implyRoot adds the root that a lone job with these flags would have if it were the only node of a graph.
@@ -72,17 +72,45 @@ func (lone *promotedJob) count(outcome dag.Outcome) int32 {
 	return 0
 }
 
-// queuePromotion queues the insert of the row of workflows, and the update that makes the job a member of it.
+// queuePromotion promotes a single job, without adding nodes.
 func (lone *promotedJob) queuePromotion(tx *pipelinedTx, id uid.Workflow) {
-	state := tables.StateReleased
-	adoptJobSQL := db.AdoptJobSQL
+	const nextNode = 2
+	var promoted promotions
+	promoted.add(id, lone, nextNode)
+	promoted.queue(tx)
+}
+
+// promotions collects the lone jobs that one transaction promotes.
+type promotions struct {
+	workflows      db.AdoptWorkflowsParams
+	open, finished []uid.Workflow
+}
+
+func (all *promotions) add(id uid.Workflow, lone *promotedJob, nextNode dag.ID) {
 	if lone.kind == kindFinishedJob {
-		state = tables.StateEnded
-		adoptJobSQL = db.AdoptFinishedJobSQL
+		all.finished = append(all.finished, id)
+	} else {
+		all.open = append(all.open, id)
 	}
-	createdAt := create.TimestampOfMicros(uid.Time(id).UnixMicro())
-	details := tables.EncodeDetails(&dag.Node{NumSelfSkipped: lone.count(dag.Skipped)})
-	tx.queue(db.AdoptWorkflowSQL, id, createdAt, state, lone.rootFlags,
-		lone.count(dag.Succeeded), lone.count(dag.Failed), lone.count(dag.Cancelled), lone.count(dag.Skipped), details, int16(lone.rootOutcome()))
-	tx.queue(adoptJobSQL, id)
+	p := &all.workflows
+	p.Ids = append(p.Ids, id)
+	p.CreatedAts = append(p.CreatedAts, create.TimestampOfMicros(uid.Time(id).UnixMicro()))
+	p.NextNodes = append(p.NextNodes, int32(nextNode))
+	p.Flags = append(p.Flags, lone.rootFlags)
+	p.JobOutcomes = append(p.JobOutcomes, int16(lone.outcome))
+	p.Outcomes = append(p.Outcomes, int16(lone.rootOutcome()))
+	p.Details = append(p.Details, tables.EncodeDetails(&dag.Node{NumSelfSkipped: lone.count(dag.Skipped)}))
+}
+
+// queue queues the insert of the rows of workflows, and the updates that make the jobs their members.
+func (all *promotions) queue(tx *pipelinedTx) {
+	if p := &all.workflows; len(p.Ids) > 0 {
+		tx.queue(db.AdoptWorkflowsSQL, p.Ids, p.CreatedAts, p.NextNodes, p.Flags, p.JobOutcomes, p.Outcomes, p.Details)
+	}
+	if len(all.open) > 0 {
+		tx.queue(db.AdoptJobsSQL, all.open)
+	}
+	if span := tables.SpanOf(all.finished); len(span.Ids) > 0 {
+		tx.queue(db.AdoptFinishedJobsSQL, span.Ids, span.First, span.Last)
+	}
 }

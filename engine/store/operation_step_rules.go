@@ -49,9 +49,11 @@ func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *gra
 	}
 	effects, err := graphs.writeStep(ctx, tx, writer)
 	if op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS {
+		var results tables.Results
 		for i, id := range result.changedIDs {
-			tx.queueSetResult(uid.Job{Workflow: id, Node: result.changedNodes[i]}, nil)
+			results.Add(uid.Job{Workflow: id, Node: result.changedNodes[i]}, nil)
 		}
+		queueGenerated(tx, results.Write)
 	}
 	return effects, err
 }

@@ -55,7 +55,7 @@ func TestPlansBehindAnEmptyPartition(t *testing.T) {
 	byKey := regexp.MustCompile(`Index Cond: .*workflow_id = .*\((node|name) (=|>=) `)
 	for _, sql := range []string{
 		db.NodesByNumberSQL, db.MembersOfSQL, string(db.ReviveJobsQuery), db.SetFinishedSQL, db.KeepEndsSQL, db.FindFinishedSQL, db.PutResultsSQL,
-		string(db.TakenNamesQuery),
+		string(db.TakenNamesQuery), db.SetResultsSQL, db.SetErrorsWithCodesSQL, string(db.LockFinishedLoneQuery),
 	} {
 		for _, text := range []string{sql, tables.WithDayPartitions(sql, []uid.Workflow{id})} {
 			plan, _, _ := strings.Cut(genericPlan(t, s.urgentPool, text), "SubPlan") // that of TakenNames runs only beside replaced jobs

@@ -47,7 +47,7 @@ func TestTimeToThink(t *testing.T) {
 		begun := lastSign(t, s)
 		await.Until(t, "a sign of life", func() bool { return lastSign(t, s) > begun })
 		most := ""
-		const setting db.Query[db.TakenNamesView] = `SELECT current_setting('idle_in_transaction_session_timeout')`
+		const setting db.Query[db.TakenNamesView] = `SELECT NULL, NULL, current_setting('idle_in_transaction_session_timeout')`
 		queueQuery(tx, setting).forEach(func(r db.TakenNamesView) { most = r.Name() })
 		if err := tx.send(ctx); err != nil || most != encodeTimeout.String() {
 			t.Fatalf("%v to put a write together, %v", most, err)

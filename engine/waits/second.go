@@ -20,8 +20,9 @@ func storeIfFirst(ctx context.Context, q *db.Queries, job uid.Job, wait approval
 	case err != nil:
 		return false, err
 	case len(first) == 0:
-		return true, q.KeepSignal(ctx, db.KeepSignalParams{
-			ID: job.Workflow, Node: job.Node, Rejected: answer.IsRejection, Body: answer.Body, SentBy: access.From(ctx).Name,
+		return true, q.KeepSignals(ctx, db.KeepSignalsParams{
+			Ids: []uid.Workflow{job.Workflow}, Nodes: []int32{job.Node}, Rejected: answer.IsRejection,
+			Bodies: [][]byte{answer.Body}, Senders: []string{access.From(ctx).Name},
 		})
 	case wait.IsRepeat(approval.Answer{IsRejection: first[0].Rejected, Body: first[0].Body}, answer):
 		return true, nil

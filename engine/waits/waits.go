@@ -182,14 +182,9 @@ func (ws *Waits) take(ctx context.Context, tx pgx.Tx, job uid.Job) (a model.Sign
 }
 
 func setResult(ctx context.Context, q *db.Queries, job uid.Job, result []byte) error {
-	var flags int32
-	if len(result) > tables.PayloadThreshold {
-		if err := q.PutResult(ctx, db.PutResultParams{ID: job.Workflow, Node: job.Node, Body: result}); err != nil {
-			return err
-		}
-		result, flags = nil, tables.FlagResultInPayloads
-	}
-	return q.SetResult(ctx, db.SetResultParams{Result: result, Flags: flags, ID: job.Workflow, Node: job.Node})
+	var results tables.Results
+	results.Add(job, result)
+	return results.Write(ctx, q)
 }
 
 // Kept finds signals that were kept for nodes which wait by now: in these workflows, or with

@@ -42,7 +42,7 @@ var views = []view{
 	{name: "FlowHistories"},
 	{name: "AnsweredDeliveries"},
 	{name: "HaveMail"},
-	{name: "HeadersOfWorkflow"},
+	{name: "HeadersOfWorkflows"},
 	{name: "LeftOutAmong"},
 	{name: "LockedRuns"},
 	{name: "LockWorkflows"},

@@ -96,27 +96,32 @@ func (q *Queries) Additions(ctx context.Context, arg AdditionsParams) ([]Additio
 	return items, nil
 }
 
-const headersOfWorkflow = `-- name: HeadersOfWorkflow :many
-SELECT (CASE WHEN w.digest IS NOT NULL THEN w.headers
-             ELSE coalesce((SELECT j.opts FROM jobs j WHERE j.workflow_id = $1 AND j.node = 1),
-                           (SELECT f.opts FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = 1)) END)::bytea AS headers
-  FROM workflows w WHERE w.id = $1
+const headersOfWorkflows = `-- name: HeadersOfWorkflows :many
+SELECT w.id, (CASE WHEN w.digest IS NOT NULL THEN w.headers
+                   ELSE coalesce((SELECT j.opts FROM jobs j WHERE j.workflow_id = w.id AND j.node = 1),
+                                 (SELECT f.opts FROM finished_jobs f WHERE f.workflow_id = w.id AND f.node = 1)) END)::bytea AS headers
+  FROM workflows w WHERE w.id = ANY($1::uuid[])
 `
 
+type HeadersOfWorkflowsRow struct {
+	ID      uid.Workflow
+	Headers []byte
+}
+
 // As JobOptions. A workflow without a digest was submitted as a single job, which has them.
-func (q *Queries) HeadersOfWorkflow(ctx context.Context, id uid.Workflow) ([][]byte, error) {
-	rows, err := q.db.Query(ctx, headersOfWorkflow, id)
+func (q *Queries) HeadersOfWorkflows(ctx context.Context, ids []uid.Workflow) ([]HeadersOfWorkflowsRow, error) {
+	rows, err := q.db.Query(ctx, headersOfWorkflows, ids)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items [][]byte
+	var items []HeadersOfWorkflowsRow
 	for rows.Next() {
-		var headers []byte
-		if err := rows.Scan(&headers); err != nil {
+		var i HeadersOfWorkflowsRow
+		if err := rows.Scan(&i.ID, &i.Headers); err != nil {
 			return nil, err
 		}
-		items = append(items, headers)
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

@@ -12,18 +12,20 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-const abandonBatch = `-- name: AbandonBatch :exec
-UPDATE batches SET name = left(name, 45) || '~' || node WHERE workflow_id = $1 AND node = $2
+const abandonBatches = `-- name: AbandonBatches :exec
+UPDATE batches b SET name = left(b.name, 45) || '~' || b.node
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+ WHERE b.workflow_id = ANY(ARRAY[r.id]) AND b.node = r.node
 `
 
-type AbandonBatchParams struct {
-	ID   uid.Workflow
-	Node int32
+type AbandonBatchesParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
 }
 
-// Frees the name of a batch that its flow fills anew.
-func (q *Queries) AbandonBatch(ctx context.Context, arg AbandonBatchParams) error {
-	_, err := q.db.Exec(ctx, abandonBatch, arg.ID, arg.Node)
+// Frees the names of batches that their flows fill again.
+func (q *Queries) AbandonBatches(ctx context.Context, arg AbandonBatchesParams) error {
+	_, err := q.db.Exec(ctx, abandonBatches, arg.Ids, arg.Nodes)
 	return err
 }
 
@@ -825,23 +827,6 @@ func (q *Queries) NodeName(ctx context.Context, arg NodeNameParams) ([]NodeNameR
 	return items, nil
 }
 
-const publish = `-- name: Publish :exec
-INSERT INTO flows (workflow_id, node, published)
-SELECT unnest($1::uuid[]), unnest($2::int4[]), unnest($3::bytea[])
-ON CONFLICT (workflow_id, node) DO UPDATE SET published = excluded.published
-`
-
-type PublishParams struct {
-	Ids    []uid.Workflow
-	Nodes  []int32
-	Bodies [][]byte
-}
-
-func (q *Queries) Publish(ctx context.Context, arg PublishParams) error {
-	_, err := q.db.Exec(ctx, publish, arg.Ids, arg.Nodes, arg.Bodies)
-	return err
-}
-
 const publishedState = `-- name: PublishedState :many
 SELECT n.flags, (n.lone OR EXISTS (SELECT FROM workflows w WHERE w.id = $1 AND w.flags & 4096 <> 0) OR heddle_is_job_after_run($1::uuid))::bool AS single, x.published
   FROM (SELECT coalesce(j.flags, 0)::int4 AS flags, (j.batch IS NULL)::bool AS lone FROM jobs j WHERE j.workflow_id = $1 AND j.node = $2
@@ -880,22 +865,6 @@ func (q *Queries) PublishedState(ctx context.Context, arg PublishedStateParams) 
 		return nil, err
 	}
 	return items, nil
-}
-
-const putArgs = `-- name: PutArgs :exec
-INSERT INTO payloads (workflow_id, node, slot, body) VALUES ($1, $2, 0, $3)
-ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body
-`
-
-type PutArgsParams struct {
-	ID   uid.Workflow
-	Node int32
-	Body []byte
-}
-
-func (q *Queries) PutArgs(ctx context.Context, arg PutArgsParams) error {
-	_, err := q.db.Exec(ctx, putArgs, arg.ID, arg.Node, arg.Body)
-	return err
 }
 
 const putCalls = `-- name: PutCalls :exec
@@ -1119,48 +1088,73 @@ func (q *Queries) RewindOpenFlows(ctx context.Context, arg RewindOpenFlowsParams
 	return err
 }
 
-const setArgs = `-- name: SetArgs :exec
-INSERT INTO flows (workflow_id, node, args) VALUES ($1, $2, $3)
-ON CONFLICT (workflow_id, node) DO UPDATE SET args = excluded.args
+const setFlowDetails = `-- name: SetFlowDetails :exec
+INSERT INTO flows AS x (workflow_id, node, published, tags, args, unreached, undos, undo_positions)
+SELECT r.id, r.node, r.published, r.tags, r.args, nullif(r.unreached, '')::int4[], r.undos, nullif(r.undo_positions, '')::int4[]
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::bytea[]) AS published, unnest($4::bytea[]) AS tags,
+               unnest($5::bytea[]) AS args, unnest($6::text[]) AS unreached, unnest($7::int4[]) AS undos,
+               unnest($8::text[]) AS undo_positions) r
+ON CONFLICT (workflow_id, node) DO UPDATE
+   SET published = coalesce(excluded.published, x.published), tags = coalesce(excluded.tags, x.tags), args = coalesce(excluded.args, x.args),
+       unreached = coalesce(excluded.unreached, x.unreached), undos = greatest(x.undos, excluded.undos),
+       undo_positions = coalesce(excluded.undo_positions, x.undo_positions)
 `
 
-type SetArgsParams struct {
-	ID   uid.Workflow
-	Node int32
-	Args []byte
+type SetFlowDetailsParams struct {
+	Ids           []uid.Workflow
+	Nodes         []int32
+	Published     [][]byte
+	Tags          [][]byte
+	Args          [][]byte
+	Unreached     []string
+	Undos         []int32
+	UndoPositions []string
 }
 
-// Of a flow that begins anew in its place. Its job keeps the first arguments, which its parent compares.
-func (q *Queries) SetArgs(ctx context.Context, arg SetArgsParams) error {
-	_, err := q.db.Exec(ctx, setArgs, arg.ID, arg.Node, arg.Args)
+// NULL keeps a stored value. So does ” in unreached and undo_positions, which are arrays as text.
+// The number of undo functions that a flow owes never falls, until it forgets calls.
+// A flow that continues in place has its new arguments here. Its job keeps the first ones, which its parent compares.
+func (q *Queries) SetFlowDetails(ctx context.Context, arg SetFlowDetailsParams) error {
+	_, err := q.db.Exec(ctx, setFlowDetails,
+		arg.Ids,
+		arg.Nodes,
+		arg.Published,
+		arg.Tags,
+		arg.Args,
+		arg.Unreached,
+		arg.Undos,
+		arg.UndoPositions,
+	)
 	return err
 }
 
-const setFlowJob = `-- name: SetFlowJob :exec
-UPDATE jobs SET entered = coalesce(entered, xmin), route = $1, priority = $2, max_attempts = $3, key = $4, opts = $5
- WHERE workflow_id = $6 AND node = $7
+const setFlowJobs = `-- name: SetFlowJobs :exec
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), route = r.route, priority = r.priority, max_attempts = r.max_attempts, key = r.key, opts = r.opts
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS route, unnest($4::int2[]) AS priority,
+               unnest($5::int2[]) AS max_attempts, unnest($6::text[]) AS key, unnest($7::bytea[]) AS opts) r
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 `
 
-type SetFlowJobParams struct {
-	Route       int32
-	Priority    int16
-	MaxAttempts int16
-	Key         string
-	Opts        []byte
-	ID          uid.Workflow
-	Node        int32
+type SetFlowJobsParams struct {
+	Ids        []uid.Workflow
+	Nodes      []int32
+	Routes     []int32
+	Priorities []int16
+	Attempts   []int16
+	Keys       []string
+	Opts       [][]byte
 }
 
-// Of a flow that begins anew in its place, with other options.
-func (q *Queries) SetFlowJob(ctx context.Context, arg SetFlowJobParams) error {
-	_, err := q.db.Exec(ctx, setFlowJob,
-		arg.Route,
-		arg.Priority,
-		arg.MaxAttempts,
-		arg.Key,
+// For flows that continue in place with other options.
+func (q *Queries) SetFlowJobs(ctx context.Context, arg SetFlowJobsParams) error {
+	_, err := q.db.Exec(ctx, setFlowJobs,
+		arg.Ids,
+		arg.Nodes,
+		arg.Routes,
+		arg.Priorities,
+		arg.Attempts,
+		arg.Keys,
 		arg.Opts,
-		arg.ID,
-		arg.Node,
 	)
 	return err
 }
@@ -1341,29 +1335,6 @@ func (q *Queries) SetMarks(ctx context.Context, arg SetMarksParams) error {
 	return err
 }
 
-const setUndos = `-- name: SetUndos :exec
-INSERT INTO flows AS x (workflow_id, node, undos, undo_positions) VALUES ($1, $2, $3, $4::int4[])
-ON CONFLICT (workflow_id, node) DO UPDATE SET undos = greatest(x.undos, excluded.undos), undo_positions = excluded.undo_positions
-`
-
-type SetUndosParams struct {
-	ID        uid.Workflow
-	Node      int32
-	Undos     int32
-	Positions []int32
-}
-
-// The number that a flow owes never falls, until it forgets calls.
-func (q *Queries) SetUndos(ctx context.Context, arg SetUndosParams) error {
-	_, err := q.db.Exec(ctx, setUndos,
-		arg.ID,
-		arg.Node,
-		arg.Undos,
-		arg.Positions,
-	)
-	return err
-}
-
 const setUndosAtFailure = `-- name: SetUndosAtFailure :exec
 INSERT INTO flows AS x (workflow_id, node, undos_at_failure, undos_seen)
 SELECT r.id, r.node, nullif(r.undos, -1), greatest(r.undos, 0)
@@ -1381,22 +1352,6 @@ type SetUndosAtFailureParams struct {
 // Of rounds that have failed through their code. A number of -1 is not known.
 func (q *Queries) SetUndosAtFailure(ctx context.Context, arg SetUndosAtFailureParams) error {
 	_, err := q.db.Exec(ctx, setUndosAtFailure, arg.Ids, arg.Nodes, arg.Undos)
-	return err
-}
-
-const setUnreached = `-- name: SetUnreached :exec
-INSERT INTO flows (workflow_id, node, unreached) VALUES ($1, $2, $3::int4[])
-ON CONFLICT (workflow_id, node) DO UPDATE SET unreached = excluded.unreached
-`
-
-type SetUnreachedParams struct {
-	ID     uid.Workflow
-	Node   int32
-	Places []int32
-}
-
-func (q *Queries) SetUnreached(ctx context.Context, arg SetUnreachedParams) error {
-	_, err := q.db.Exec(ctx, setUnreached, arg.ID, arg.Node, arg.Places)
 	return err
 }
 

@@ -36,27 +36,30 @@ func (q *Queries) AnyLeftOut(ctx context.Context, id uid.Workflow) ([]string, er
 }
 
 const leftOutAmong = `-- name: LeftOutAmong :many
-SELECT key FROM left_out WHERE workflow_id = $1 AND key = ANY($2::text[])
+SELECT DISTINCT l.workflow_id, l.key
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::text[]) AS key) r
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.key FROM left_out i WHERE i.workflow_id = r.id AND i.key = r.key LIMIT 1) l
+ ORDER BY l.workflow_id, l.key
 `
 
 type LeftOutAmongParams struct {
-	ID   uid.Workflow
+	Ids  []uid.Workflow
 	Keys []string
 }
 
-func (q *Queries) LeftOutAmong(ctx context.Context, arg LeftOutAmongParams) ([]string, error) {
-	rows, err := q.db.Query(ctx, leftOutAmong, arg.ID, arg.Keys)
+func (q *Queries) LeftOutAmong(ctx context.Context, arg LeftOutAmongParams) ([]LeftOut, error) {
+	rows, err := q.db.Query(ctx, leftOutAmong, arg.Ids, arg.Keys)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items []string
+	var items []LeftOut
 	for rows.Next() {
-		var key string
-		if err := rows.Scan(&key); err != nil {
+		var i LeftOut
+		if err := rows.Scan(&i.WorkflowID, &i.Key); err != nil {
 			return nil, err
 		}
-		items = append(items, key)
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

@@ -68,18 +68,20 @@ func (q *Queries) AnsweredDeliveries(ctx context.Context, arg AnsweredDeliveries
 	return items, nil
 }
 
-const cancelDelivery = `-- name: CancelDelivery :exec
-UPDATE outbox SET cancelled = true WHERE workflow_id = $1::uuid AND node = $2::int4 AND place = $3::int4
+const cancelDeliveries = `-- name: CancelDeliveries :exec
+UPDATE outbox o SET cancelled = true
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS place) r
+ WHERE o.workflow_id = ANY(ARRAY[r.id]) AND o.node = r.node AND o.place = r.place
 `
 
-type CancelDeliveryParams struct {
-	ID    uid.Workflow
-	Node  int32
-	Place int32
+type CancelDeliveriesParams struct {
+	Ids    []uid.Workflow
+	Nodes  []int32
+	Places []int32
 }
 
-func (q *Queries) CancelDelivery(ctx context.Context, arg CancelDeliveryParams) error {
-	_, err := q.db.Exec(ctx, cancelDelivery, arg.ID, arg.Node, arg.Place)
+func (q *Queries) CancelDeliveries(ctx context.Context, arg CancelDeliveriesParams) error {
+	_, err := q.db.Exec(ctx, cancelDeliveries, arg.Ids, arg.Nodes, arg.Places)
 	return err
 }
 

@@ -85,6 +85,30 @@ func (q *Queries) InsertPayloads(ctx context.Context, arg InsertPayloadsParams) 
 	return err
 }
 
+const putPayloads = `-- name: PutPayloads :exec
+INSERT INTO payloads (slot, workflow_id, node, body)
+SELECT $1::int2, unnest($2::uuid[]), unnest($3::int4[]), unnest($4::bytea[])
+ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body
+`
+
+type PutPayloadsParams struct {
+	Slot   int16
+	Ids    []uid.Workflow
+	Nodes  []int32
+	Bodies [][]byte
+}
+
+// Unlike InsertPayloads, it replaces stored payloads.
+func (q *Queries) PutPayloads(ctx context.Context, arg PutPayloadsParams) error {
+	_, err := q.db.Exec(ctx, putPayloads,
+		arg.Slot,
+		arg.Ids,
+		arg.Nodes,
+		arg.Bodies,
+	)
+	return err
+}
+
 const readPayloads = `-- name: ReadPayloads :many
 SELECT p.workflow_id, p.node, p.body
   FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node) u

@@ -32,9 +32,10 @@ const (
 	EndJobsSQL      = endJobs
 	KeepEndsSQL     = keepEnds
 	SetFinishedSQL  = setFinished
-	SetResultSQL    = setResult
-	KeepSignalSQL   = keepSignal
-	PutResultSQL    = putResult
+	SetResultsSQL   = setResults
+	SetNextNodesSQL = setNextNodes
+	KeepSignalsSQL  = keepSignals
+	AuditSignalsSQL = auditSignals
 	SetBatchesSQL   = setBatches
 	SetWorkflowsSQL = setWorkflows
 	AddAuditSQL     = addAudit
@@ -45,12 +46,12 @@ const (
 	DropCascadesSQL = dropCascades
 	MoveCascadeSQL  = moveCascade
 
-	AdoptWorkflowSQL    = adoptWorkflow
-	AdoptJobSQL         = adoptJob
-	AdoptFinishedJobSQL = adoptFinishedJob
-	PutAppendKeySQL     = putAppendKey
-	SetWaitsSQL         = setWaits
-	SetWorkflowFlagsSQL = setWorkflowFlags
+	AdoptWorkflowsSQL    = adoptWorkflows
+	AdoptJobsSQL         = adoptJobs
+	AdoptFinishedJobsSQL = adoptFinishedJobs
+	PutAppendKeySQL      = putAppendKey
+	SetWaitsSQL          = setWaits
+	SetWorkflowFlagsSQL  = setWorkflowFlags
 
 	PauseQueueSQL  = pauseQueue
 	ResumeQueueSQL = resumeQueue

@@ -3,7 +3,7 @@ package db
 // The statements about the outbox that travel in pipelines.
 const (
 	PutDeliveriesSQL    = putDeliveries
-	CancelDeliverySQL   = cancelDelivery
+	CancelDeliveriesSQL = cancelDeliveries
 	MarkDeliveredSQL    = markDelivered
 	AnswerCallsSQL      = answerCalls
 	RemoveDeliveriesSQL = removeDeliveries

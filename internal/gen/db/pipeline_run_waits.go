@@ -2,7 +2,7 @@ package db
 
 // The statements about waits for other runs that are queued in pipelines.
 const (
-	ReopenRunWaitsSQL    = reopenRunWaits
-	UpdateRunWaitsSQL    = updateRunWaits
-	SetErrorWithCodesSQL = setErrorWithCodes
+	ReopenRunWaitsSQL     = reopenRunWaits
+	UpdateRunWaitsSQL     = updateRunWaits
+	SetErrorsWithCodesSQL = setErrorsWithCodes
 )

@@ -2,6 +2,5 @@ package db
 
 // The statements about the tags of flows, which travel in pipelines.
 const (
-	SetFlowTagsSQL = setFlowTags
 	ReplaceTagsSQL = replaceTags
 )

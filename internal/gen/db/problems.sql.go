@@ -46,24 +46,27 @@ func (q *Queries) ActiveSchedules(ctx context.Context, arg ActiveSchedulesParams
 	return items, nil
 }
 
-const addUnreadFailure = `-- name: AddUnreadFailure :exec
+const addUnreadFailures = `-- name: AddUnreadFailures :exec
 WITH removed AS (
     DELETE FROM unread_failures u
-     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < now() - interval '1 day' ORDER BY i.at LIMIT 100 FOR UPDATE SKIP LOCKED)
+     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < now() - interval '1 day' ORDER BY i.at
+                                      LIMIT 100 + cardinality($1::uuid[]) FOR UPDATE SKIP LOCKED)
 )
 INSERT INTO unread_failures (run, node, route)
-SELECT j.workflow_id, j.node, j.route FROM jobs j WHERE j.workflow_id = $1 AND j.node = $2
+SELECT j.workflow_id, j.node, j.route
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 ON CONFLICT DO NOTHING
 `
 
-type AddUnreadFailureParams struct {
-	ID   uid.Workflow
-	Node int32
+type AddUnreadFailuresParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
 }
 
-// The flow must still be in jobs. Another transaction may be removing old rows too, so this one does not wait for them.
-func (q *Queries) AddUnreadFailure(ctx context.Context, arg AddUnreadFailureParams) error {
-	_, err := q.db.Exec(ctx, addUnreadFailure, arg.ID, arg.Node)
+// The flows must still be in jobs. Another transaction may be removing old rows too, so this one does not wait for them.
+func (q *Queries) AddUnreadFailures(ctx context.Context, arg AddUnreadFailuresParams) error {
+	_, err := q.db.Exec(ctx, addUnreadFailures, arg.Ids, arg.Nodes)
 	return err
 }
 

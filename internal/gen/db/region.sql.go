@@ -35,56 +35,61 @@ func (q *Queries) AddAudit(ctx context.Context, arg AddAuditParams) error {
 	return err
 }
 
-const adoptFinishedJob = `-- name: AdoptFinishedJob :exec
-UPDATE finished_jobs SET entered = coalesce(entered, xmin), batch = 0, flags = coalesce(flags, 0) | 256 WHERE workflow_id = $1 AND node = 1 AND batch IS NULL
+const adoptFinishedJobs = `-- name: AdoptFinishedJobs :exec
+UPDATE finished_jobs SET entered = coalesce(entered, xmin), batch = 0, flags = coalesce(flags, 0) | 256
+ WHERE workflow_id = ANY($1::uuid[]) AND workflow_id BETWEEN $2::uuid AND $3::uuid AND node = 1 AND batch IS NULL
 `
 
-func (q *Queries) AdoptFinishedJob(ctx context.Context, id uid.Workflow) error {
-	_, err := q.db.Exec(ctx, adoptFinishedJob, id)
+type AdoptFinishedJobsParams struct {
+	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
+}
+
+func (q *Queries) AdoptFinishedJobs(ctx context.Context, arg AdoptFinishedJobsParams) error {
+	_, err := q.db.Exec(ctx, adoptFinishedJobs, arg.Ids, arg.First, arg.Last)
 	return err
 }
 
-const adoptJob = `-- name: AdoptJob :exec
-UPDATE jobs SET entered = coalesce(entered, xmin), batch = 0 WHERE workflow_id = $1 AND node = 1 AND batch IS NULL
+const adoptJobs = `-- name: AdoptJobs :exec
+UPDATE jobs SET entered = coalesce(entered, xmin), batch = 0 WHERE workflow_id = ANY($1::uuid[]) AND node = 1 AND batch IS NULL
 `
 
-func (q *Queries) AdoptJob(ctx context.Context, id uid.Workflow) error {
-	_, err := q.db.Exec(ctx, adoptJob, id)
+func (q *Queries) AdoptJobs(ctx context.Context, ids []uid.Workflow) error {
+	_, err := q.db.Exec(ctx, adoptJobs, ids)
 	return err
 }
 
-const adoptWorkflow = `-- name: AdoptWorkflow :exec
+const adoptWorkflows = `-- name: AdoptWorkflows :exec
 INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, details, state, outcome, name)
-VALUES ($1, $2, CASE WHEN $3::int2 = 2 THEN now() END, 2, $4, 1, $5, $6, $7, $8, $9, $3::int2, $10,
-        (SELECT substr(r.kind, 6) FROM jobs j JOIN routes r ON r.id = j.route WHERE j.workflow_id = $1 AND j.node = 1 AND j.flags & 4096 <> 0))
+SELECT r.id, r.created_at, CASE WHEN r.job_outcome <> 0 THEN now() END, r.next_node, r.flags, 1,
+       (r.job_outcome = 1)::int4, (r.job_outcome = 2)::int4, (r.job_outcome = 4)::int4, (r.job_outcome = 8)::int4, r.details,
+       CASE WHEN r.job_outcome = 0 THEN 1 ELSE 2 END, r.outcome,
+       (SELECT substr(k.kind, 6) FROM routes k WHERE k.id = (SELECT j.route FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.flags & 4096 <> 0))
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::timestamptz[]) AS created_at, unnest($3::int4[]) AS next_node, unnest($4::int4[]) AS flags,
+               unnest($5::int2[]) AS job_outcome, unnest($6::int2[]) AS outcome, unnest($7::bytea[]) AS details) r
 `
 
-type AdoptWorkflowParams struct {
-	ID        uid.Workflow
-	CreatedAt pgtype.Timestamptz
-	State     int16
-	Flags     int32
-	Succeeded int32
-	Failed    int32
-	Cancelled int32
-	Skipped   int32
-	Details   []byte
-	Outcome   int16
+type AdoptWorkflowsParams struct {
+	Ids         []uid.Workflow
+	CreatedAts  []pgtype.Timestamptz
+	NextNodes   []int32
+	Flags       []int32
+	JobOutcomes []int16
+	Outcomes    []int16
+	Details     [][]byte
 }
 
-// A lone job becomes node 1 of a graph. That of a flow gets the name of its kind.
-func (q *Queries) AdoptWorkflow(ctx context.Context, arg AdoptWorkflowParams) error {
-	_, err := q.db.Exec(ctx, adoptWorkflow,
-		arg.ID,
-		arg.CreatedAt,
-		arg.State,
+// Each of these lone jobs becomes node 1 of a graph. The graph of a flow is named after its kind. job_outcome is 0 for an open job.
+func (q *Queries) AdoptWorkflows(ctx context.Context, arg AdoptWorkflowsParams) error {
+	_, err := q.db.Exec(ctx, adoptWorkflows,
+		arg.Ids,
+		arg.CreatedAts,
+		arg.NextNodes,
 		arg.Flags,
-		arg.Succeeded,
-		arg.Failed,
-		arg.Cancelled,
-		arg.Skipped,
+		arg.JobOutcomes,
+		arg.Outcomes,
 		arg.Details,
-		arg.Outcome,
 	)
 	return err
 }
@@ -453,25 +458,34 @@ func (q *Queries) EndJobs(ctx context.Context, arg EndJobsParams) error {
 }
 
 const lockFinishedLone = `-- name: LockFinishedLone :many
-SELECT 1::int2 AS kind, f.turn, 2::int2 AS state, f.outcome, coalesce(f.flags, 0)::int4 AS flags, f.attempt, f.priority, f.opts, f.name, f.life
-  FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = 1 AND f.batch IS NULL FOR UPDATE
+SELECT f.workflow_id, 1::int2 AS kind, f.turn, 2::int2 AS state, f.outcome, coalesce(f.flags, 0)::int4 AS flags, f.attempt, f.priority, f.opts, f.name, f.life
+  FROM (SELECT unnest($1::uuid[]) AS id) r
+ CROSS JOIN LATERAL (SELECT workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority, attempt, max_attempts, key, name, worker, args, opts, result, error, entered, error_codes FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = 1 AND i.batch IS NULL
+                        AND i.workflow_id BETWEEN $2::uuid AND $3::uuid LIMIT 1 FOR UPDATE) f
 `
 
-type LockFinishedLoneRow struct {
-	Kind     int16
-	Turn     int32
-	State    int16
-	Outcome  int16
-	Flags    int32
-	Attempt  int16
-	Priority int16
-	Opts     []byte
-	Name     *string
-	Life     *int32
+type LockFinishedLoneParams struct {
+	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
-func (q *Queries) LockFinishedLone(ctx context.Context, id uid.Workflow) ([]LockFinishedLoneRow, error) {
-	rows, err := q.db.Query(ctx, lockFinishedLone, id)
+type LockFinishedLoneRow struct {
+	WorkflowID uid.Workflow
+	Kind       int16
+	Turn       int32
+	State      int16
+	Outcome    int16
+	Flags      int32
+	Attempt    int16
+	Priority   int16
+	Opts       []byte
+	Name       *string
+	Life       *int32
+}
+
+func (q *Queries) LockFinishedLone(ctx context.Context, arg LockFinishedLoneParams) ([]LockFinishedLoneRow, error) {
+	rows, err := q.db.Query(ctx, lockFinishedLone, arg.Ids, arg.First, arg.Last)
 	if err != nil {
 		return nil, err
 	}
@@ -480,6 +494,7 @@ func (q *Queries) LockFinishedLone(ctx context.Context, id uid.Workflow) ([]Lock
 	for rows.Next() {
 		var i LockFinishedLoneRow
 		if err := rows.Scan(
+			&i.WorkflowID,
 			&i.Kind,
 			&i.Turn,
 			&i.State,
@@ -502,26 +517,28 @@ func (q *Queries) LockFinishedLone(ctx context.Context, id uid.Workflow) ([]Lock
 }
 
 const lockLone = `-- name: LockLone :many
-SELECT 0::int2 AS kind, j.turn, j.state, 0::int2 AS outcome, coalesce(j.flags, 0)::int4 AS flags, j.attempt, j.priority, j.opts, j.name, j.life
-  FROM jobs j WHERE j.workflow_id = $1 AND j.node = 1 AND j.batch IS NULL FOR UPDATE
+SELECT j.workflow_id, 0::int2 AS kind, j.turn, j.state, 0::int2 AS outcome, coalesce(j.flags, 0)::int4 AS flags, j.attempt, j.priority, j.opts, j.name, j.life
+  FROM (SELECT unnest($1::uuid[]) AS id) r
+ CROSS JOIN LATERAL (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1 AND i.batch IS NULL LIMIT 1 FOR UPDATE) j
 `
 
 type LockLoneRow struct {
-	Kind     int16
-	Turn     int32
-	State    int16
-	Outcome  int16
-	Flags    int32
-	Attempt  int16
-	Priority int16
-	Opts     []byte
-	Name     *string
-	Life     *int32
+	WorkflowID uid.Workflow
+	Kind       int16
+	Turn       int32
+	State      int16
+	Outcome    int16
+	Flags      int32
+	Attempt    int16
+	Priority   int16
+	Opts       []byte
+	Name       *string
+	Life       *int32
 }
 
-// A lone job's row, locked; none if an append has made it a graph meanwhile.
-func (q *Queries) LockLone(ctx context.Context, id uid.Workflow) ([]LockLoneRow, error) {
-	rows, err := q.db.Query(ctx, lockLone, id)
+// Locks and reads lone jobs, in the order of ids. It omits a job that an append has made a graph meanwhile.
+func (q *Queries) LockLone(ctx context.Context, ids []uid.Workflow) ([]LockLoneRow, error) {
+	rows, err := q.db.Query(ctx, lockLone, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -530,6 +547,7 @@ func (q *Queries) LockLone(ctx context.Context, id uid.Workflow) ([]LockLoneRow,
 	for rows.Next() {
 		var i LockLoneRow
 		if err := rows.Scan(
+			&i.WorkflowID,
 			&i.Kind,
 			&i.Turn,
 			&i.State,
@@ -776,22 +794,6 @@ func (q *Queries) PutAppendKey(ctx context.Context, arg PutAppendKeyParams) erro
 		arg.FirstNode,
 		arg.Nodes,
 	)
-	return err
-}
-
-const putResult = `-- name: PutResult :exec
-INSERT INTO payloads (workflow_id, node, slot, body) VALUES ($1, $2, 1, $3)
-ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body
-`
-
-type PutResultParams struct {
-	ID   uid.Workflow
-	Node int32
-	Body []byte
-}
-
-func (q *Queries) PutResult(ctx context.Context, arg PutResultParams) error {
-	_, err := q.db.Exec(ctx, putResult, arg.ID, arg.Node, arg.Body)
 	return err
 }
 
@@ -1245,40 +1247,47 @@ func (q *Queries) SetJobs(ctx context.Context, arg SetJobsParams) error {
 	return err
 }
 
-const setNextNode = `-- name: SetNextNode :exec
-UPDATE workflows SET next_node = $1 WHERE id = $2
+const setNextNodes = `-- name: SetNextNodes :exec
+UPDATE workflows w SET next_node = r.next_node
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS next_node) r
+ WHERE w.id = ANY(ARRAY[r.id])
 `
 
-type SetNextNodeParams struct {
-	NextNode int32
-	ID       uid.Workflow
+type SetNextNodesParams struct {
+	Ids       []uid.Workflow
+	NextNodes []int32
 }
 
-func (q *Queries) SetNextNode(ctx context.Context, arg SetNextNodeParams) error {
-	_, err := q.db.Exec(ctx, setNextNode, arg.NextNode, arg.ID)
+func (q *Queries) SetNextNodes(ctx context.Context, arg SetNextNodesParams) error {
+	_, err := q.db.Exec(ctx, setNextNodes, arg.Ids, arg.NextNodes)
 	return err
 }
 
-const setResult = `-- name: SetResult :exec
+const setResults = `-- name: SetResults :exec
 UPDATE finished_jobs f
-   SET entered = coalesce(f.entered, f.xmin), result = $1, flags = nullif(coalesce(f.flags, 0) & ~128 | $2::int4, 0)
- WHERE f.workflow_id = $3 AND f.node = $4
+   SET entered = coalesce(f.entered, f.xmin), result = r.result, flags = nullif(coalesce(f.flags, 0) & ~128 | r.flags, 0)
+  FROM (SELECT unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node, unnest($5::bytea[]) AS result, unnest($6::int4[]) AS flags) r
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND f.workflow_id BETWEEN $1::uuid AND $2::uuid
 `
 
-type SetResultParams struct {
-	Result []byte
-	Flags  int32
-	ID     uid.Workflow
-	Node   int32
+type SetResultsParams struct {
+	First   uid.Workflow
+	Last    uid.Workflow
+	Ids     []uid.Workflow
+	Nodes   []int32
+	Results [][]byte
+	Flags   []int32
 }
 
-// The result an operator gives a job that he declares succeeded.
-func (q *Queries) SetResult(ctx context.Context, arg SetResultParams) error {
-	_, err := q.db.Exec(ctx, setResult,
-		arg.Result,
+// The results of nodes that have succeeded without running.
+func (q *Queries) SetResults(ctx context.Context, arg SetResultsParams) error {
+	_, err := q.db.Exec(ctx, setResults,
+		arg.First,
+		arg.Last,
+		arg.Ids,
+		arg.Nodes,
+		arg.Results,
 		arg.Flags,
-		arg.ID,
-		arg.Node,
 	)
 	return err
 }
@@ -1358,48 +1367,59 @@ func (q *Queries) SetWorkflows(ctx context.Context, arg SetWorkflowsParams) erro
 }
 
 const takenNames = `-- name: TakenNames :many
-WITH replaced AS MATERIALIZED (
-    SELECT a.first_node, a.nodes FROM append_keys a
-     WHERE a.workflow_id = $1 AND a.replaced AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = $1 AND c.node = $2::int4)
+WITH r AS MATERIALIZED (
+    SELECT asked.id, asked.batch, asked.names, replaced.ranges AS replaced
+      FROM (SELECT u.id, u.batch, array_agg(u.name) AS names
+              FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS batch, unnest($3::text[]) AS name) u GROUP BY u.id, u.batch) asked
+     CROSS JOIN LATERAL (SELECT array_agg(int4range(a.first_node, a.first_node + a.nodes)) AS ranges FROM append_keys a
+                          WHERE a.workflow_id = asked.id AND a.replaced AND a.first_node > asked.batch
+                            AND EXISTS (SELECT FROM cascades c WHERE c.workflow_id = asked.id AND c.node = asked.batch)) replaced
 )
-SELECT b.name FROM batches b WHERE b.workflow_id = $1 AND b.parent = $2::int4 AND b.name = ANY($3::text[])
+SELECT (r.id)::uuid AS id, (r.batch)::int4 AS batch, b.name
+  FROM r CROSS JOIN LATERAL (SELECT i.name FROM batches i WHERE i.workflow_id = r.id AND i.parent = r.batch AND i.name = ANY(r.names) OFFSET 0) b
 UNION ALL
-SELECT taken.name FROM (SELECT unnest($3::text[]) AS name) n CROSS JOIN LATERAL (
+SELECT n.id, n.batch, taken.name FROM (SELECT r.id, r.batch, r.replaced, unnest(r.names) AS name FROM r) n CROSS JOIN LATERAL (
     -- This needs only the index of the names, which makes that the cheapest even in a table that passes for empty.
-    SELECT j.name FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name = n.name
+    SELECT j.name FROM jobs j WHERE j.workflow_id = n.id AND j.batch = n.batch AND j.name = n.name
     UNION ALL
-    SELECT f.name FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name = n.name
+    SELECT f.name FROM finished_jobs f WHERE f.workflow_id = n.id AND f.batch = n.batch AND f.name = n.name
     LIMIT 1) taken
- WHERE NOT EXISTS (SELECT FROM replaced) OR EXISTS (
-    SELECT FROM (SELECT j.node FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name = taken.name
+ WHERE n.replaced IS NULL OR EXISTS (
+    SELECT FROM (SELECT j.node FROM jobs j WHERE j.workflow_id = n.id AND j.batch = n.batch AND j.name = taken.name
                  UNION ALL
-                 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name = taken.name) holder
-     WHERE NOT EXISTS (SELECT FROM replaced r WHERE holder.node >= r.first_node AND holder.node < r.first_node + r.nodes AND r.first_node > $2::int4)
+                 SELECT f.node FROM finished_jobs f WHERE f.workflow_id = n.id AND f.batch = n.batch AND f.name = taken.name) holder
+     WHERE NOT holder.node <@ ANY(n.replaced)
     OFFSET 0)
 `
 
 type TakenNamesParams struct {
-	ID    uid.Workflow
-	Batch int32
-	Names []string
+	Ids     []uid.Workflow
+	Batches []int32
+	Names   []string
 }
 
-// Names that the direct members of a batch have already.
+type TakenNamesRow struct {
+	ID    uid.Workflow
+	Batch int32
+	Name  *string
+}
+
+// Which of these names the direct members of their batches have already.
 // Each name of a job is looked up by itself. With ANY, the planner may compare all members of the batch with all names.
 // A replaced job of a large batch has its old name until RenameReplaced reaches it, but that name is free.
-func (q *Queries) TakenNames(ctx context.Context, arg TakenNamesParams) ([]*string, error) {
-	rows, err := q.db.Query(ctx, takenNames, arg.ID, arg.Batch, arg.Names)
+func (q *Queries) TakenNames(ctx context.Context, arg TakenNamesParams) ([]TakenNamesRow, error) {
+	rows, err := q.db.Query(ctx, takenNames, arg.Ids, arg.Batches, arg.Names)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items []*string
+	var items []TakenNamesRow
 	for rows.Next() {
-		var name *string
-		if err := rows.Scan(&name); err != nil {
+		var i TakenNamesRow
+		if err := rows.Scan(&i.ID, &i.Batch, &i.Name); err != nil {
 			return nil, err
 		}
-		items = append(items, name)
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

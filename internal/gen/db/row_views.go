@@ -288,28 +288,30 @@ type LoneJobView struct{ raw rawRow }
 const LockLoneQuery Query[LoneJobView] = lockLone
 const LockFinishedLoneQuery Query[LoneJobView] = lockFinishedLone
 
-func (v LoneJobView) Kind() int16               { return v.raw.int2(0) }
-func (v LoneJobView) KindIsNull() bool          { return v.raw[0] == nil }
-func (v LoneJobView) Turn() int32               { return v.raw.int4(1) }
-func (v LoneJobView) TurnIsNull() bool          { return v.raw[1] == nil }
-func (v LoneJobView) State() int16              { return v.raw.int2(2) }
-func (v LoneJobView) StateIsNull() bool         { return v.raw[2] == nil }
-func (v LoneJobView) Outcome() int16            { return v.raw.int2(3) }
-func (v LoneJobView) OutcomeIsNull() bool       { return v.raw[3] == nil }
-func (v LoneJobView) Flags() int32              { return v.raw.int4(4) }
-func (v LoneJobView) FlagsIsNull() bool         { return v.raw[4] == nil }
-func (v LoneJobView) Attempt() int16            { return v.raw.int2(5) }
-func (v LoneJobView) AttemptIsNull() bool       { return v.raw[5] == nil }
-func (v LoneJobView) Priority() int16           { return v.raw.int2(6) }
-func (v LoneJobView) PriorityIsNull() bool      { return v.raw[6] == nil }
-func (v LoneJobView) Opts() []byte              { return v.raw.bytes(7) }
-func (v LoneJobView) OptsIsNull() bool          { return v.raw[7] == nil }
-func (v LoneJobView) OptsNoCopy() []byte        { return v.raw[7] }
-func (v LoneJobView) Name() string              { return v.raw.text(8) }
-func (v LoneJobView) NameIsNull() bool          { return v.raw[8] == nil }
-func (v LoneJobView) Life() int32               { return v.raw.int4(9) }
-func (v LoneJobView) LifeIsNull() bool          { return v.raw[9] == nil }
-func (v LoneJobView) LifeOr(ifNull int32) int32 { return v.raw.int4Or(9, ifNull) }
+func (v LoneJobView) WorkflowID() uid.Workflow  { return v.raw.id(0) }
+func (v LoneJobView) WorkflowIDIsNull() bool    { return v.raw[0] == nil }
+func (v LoneJobView) Kind() int16               { return v.raw.int2(1) }
+func (v LoneJobView) KindIsNull() bool          { return v.raw[1] == nil }
+func (v LoneJobView) Turn() int32               { return v.raw.int4(2) }
+func (v LoneJobView) TurnIsNull() bool          { return v.raw[2] == nil }
+func (v LoneJobView) State() int16              { return v.raw.int2(3) }
+func (v LoneJobView) StateIsNull() bool         { return v.raw[3] == nil }
+func (v LoneJobView) Outcome() int16            { return v.raw.int2(4) }
+func (v LoneJobView) OutcomeIsNull() bool       { return v.raw[4] == nil }
+func (v LoneJobView) Flags() int32              { return v.raw.int4(5) }
+func (v LoneJobView) FlagsIsNull() bool         { return v.raw[5] == nil }
+func (v LoneJobView) Attempt() int16            { return v.raw.int2(6) }
+func (v LoneJobView) AttemptIsNull() bool       { return v.raw[6] == nil }
+func (v LoneJobView) Priority() int16           { return v.raw.int2(7) }
+func (v LoneJobView) PriorityIsNull() bool      { return v.raw[7] == nil }
+func (v LoneJobView) Opts() []byte              { return v.raw.bytes(8) }
+func (v LoneJobView) OptsIsNull() bool          { return v.raw[8] == nil }
+func (v LoneJobView) OptsNoCopy() []byte        { return v.raw[8] }
+func (v LoneJobView) Name() string              { return v.raw.text(9) }
+func (v LoneJobView) NameIsNull() bool          { return v.raw[9] == nil }
+func (v LoneJobView) Life() int32               { return v.raw.int4(10) }
+func (v LoneJobView) LifeIsNull() bool          { return v.raw[10] == nil }
+func (v LoneJobView) LifeOr(ifNull int32) int32 { return v.raw.int4Or(10, ifNull) }
 
 // EdgeView is a row of the queries below it.
 type EdgeView struct{ raw rawRow }
@@ -648,22 +650,26 @@ const HaveMailQuery Query[HaveMailView] = haveMail
 func (v HaveMailView) Ord() int32      { return v.raw.int4(0) }
 func (v HaveMailView) OrdIsNull() bool { return v.raw[0] == nil }
 
-// HeadersOfWorkflowView is a row of the queries below it.
-type HeadersOfWorkflowView struct{ raw rawRow }
+// HeadersOfWorkflowsView is a row of the queries below it.
+type HeadersOfWorkflowsView struct{ raw rawRow }
 
-const HeadersOfWorkflowQuery Query[HeadersOfWorkflowView] = headersOfWorkflow
+const HeadersOfWorkflowsQuery Query[HeadersOfWorkflowsView] = headersOfWorkflows
 
-func (v HeadersOfWorkflowView) Headers() []byte       { return v.raw.bytes(0) }
-func (v HeadersOfWorkflowView) HeadersIsNull() bool   { return v.raw[0] == nil }
-func (v HeadersOfWorkflowView) HeadersNoCopy() []byte { return v.raw[0] }
+func (v HeadersOfWorkflowsView) ID() uid.Workflow      { return v.raw.id(0) }
+func (v HeadersOfWorkflowsView) IDIsNull() bool        { return v.raw[0] == nil }
+func (v HeadersOfWorkflowsView) Headers() []byte       { return v.raw.bytes(1) }
+func (v HeadersOfWorkflowsView) HeadersIsNull() bool   { return v.raw[1] == nil }
+func (v HeadersOfWorkflowsView) HeadersNoCopy() []byte { return v.raw[1] }
 
 // LeftOutAmongView is a row of the queries below it.
 type LeftOutAmongView struct{ raw rawRow }
 
 const LeftOutAmongQuery Query[LeftOutAmongView] = leftOutAmong
 
-func (v LeftOutAmongView) Key() string     { return v.raw.text(0) }
-func (v LeftOutAmongView) KeyIsNull() bool { return v.raw[0] == nil }
+func (v LeftOutAmongView) WorkflowID() uid.Workflow { return v.raw.id(0) }
+func (v LeftOutAmongView) WorkflowIDIsNull() bool   { return v.raw[0] == nil }
+func (v LeftOutAmongView) Key() string              { return v.raw.text(1) }
+func (v LeftOutAmongView) KeyIsNull() bool          { return v.raw[1] == nil }
 
 // LockedRunsView is a row of the queries below it.
 type LockedRunsView struct{ raw rawRow }
@@ -919,8 +925,12 @@ type TakenNamesView struct{ raw rawRow }
 
 const TakenNamesQuery Query[TakenNamesView] = takenNames
 
-func (v TakenNamesView) Name() string     { return v.raw.text(0) }
-func (v TakenNamesView) NameIsNull() bool { return v.raw[0] == nil }
+func (v TakenNamesView) ID() uid.Workflow  { return v.raw.id(0) }
+func (v TakenNamesView) IDIsNull() bool    { return v.raw[0] == nil }
+func (v TakenNamesView) Batch() int32      { return v.raw.int4(1) }
+func (v TakenNamesView) BatchIsNull() bool { return v.raw[1] == nil }
+func (v TakenNamesView) Name() string      { return v.raw.text(2) }
+func (v TakenNamesView) NameIsNull() bool  { return v.raw[2] == nil }
 
 // UnsignalledNodesView is a row of the queries below it.
 type UnsignalledNodesView struct{ raw rawRow }

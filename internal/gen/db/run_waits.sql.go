@@ -579,24 +579,25 @@ func (q *Queries) RunWaitsFor(ctx context.Context, arg RunWaitsForParams) ([]Run
 	return items, nil
 }
 
-const setErrorWithCodes = `-- name: SetErrorWithCodes :exec
-UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = $1::text, error_codes = nullif($2::text, '')
- WHERE f.workflow_id = $3 AND f.node = $4
+const setErrorsWithCodes = `-- name: SetErrorsWithCodes :exec
+UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = r.error, error_codes = nullif(r.error_codes, '')
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::text[]) AS error, unnest($4::text[]) AS error_codes) r
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
 `
 
-type SetErrorWithCodesParams struct {
-	Error      string
-	ErrorCodes string
-	ID         uid.Workflow
-	Node       int32
+type SetErrorsWithCodesParams struct {
+	Ids        []uid.Workflow
+	Nodes      []int32
+	Errors     []string
+	ErrorCodes []string
 }
 
-func (q *Queries) SetErrorWithCodes(ctx context.Context, arg SetErrorWithCodesParams) error {
-	_, err := q.db.Exec(ctx, setErrorWithCodes,
-		arg.Error,
+func (q *Queries) SetErrorsWithCodes(ctx context.Context, arg SetErrorsWithCodesParams) error {
+	_, err := q.db.Exec(ctx, setErrorsWithCodes,
+		arg.Ids,
+		arg.Nodes,
+		arg.Errors,
 		arg.ErrorCodes,
-		arg.ID,
-		arg.Node,
 	)
 	return err
 }

@@ -71,6 +71,23 @@ func (q *Queries) AllSignalsWaitedFor(ctx context.Context, arg AllSignalsWaitedF
 	return items, nil
 }
 
+const auditSignals = `-- name: AuditSignals :exec
+INSERT INTO audit (workflow_id, node, action, author)
+SELECT r.id, r.node, 'signal', nullif(r.sender, '')
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::text[]) AS sender) r
+`
+
+type AuditSignalsParams struct {
+	Ids     []uid.Workflow
+	Nodes   []int32
+	Senders []string
+}
+
+func (q *Queries) AuditSignals(ctx context.Context, arg AuditSignalsParams) error {
+	_, err := q.db.Exec(ctx, auditSignals, arg.Ids, arg.Nodes, arg.Senders)
+	return err
+}
+
 const dropLinks = `-- name: DropLinks :exec
 DELETE FROM links WHERE workflow_id = $1 AND node = ANY($2::int4[])
 `
@@ -148,26 +165,27 @@ func (q *Queries) FindLink(ctx context.Context, hash []byte) ([]FindLinkRow, err
 	return items, nil
 }
 
-const keepSignal = `-- name: KeepSignal :exec
-INSERT INTO signals (workflow_id, node, rejected, body, sent_by) VALUES ($1, $2, $3, $4, $5)
+const keepSignals = `-- name: KeepSignals :exec
+INSERT INTO signals (rejected, workflow_id, node, body, sent_by)
+SELECT $1::bool, unnest($2::uuid[]), unnest($3::int4[]), unnest($4::bytea[]), unnest($5::text[])
 ON CONFLICT DO NOTHING
 `
 
-type KeepSignalParams struct {
-	ID       uid.Workflow
-	Node     int32
+type KeepSignalsParams struct {
 	Rejected bool
-	Body     []byte
-	SentBy   string
+	Ids      []uid.Workflow
+	Nodes    []int32
+	Bodies   [][]byte
+	Senders  []string
 }
 
-func (q *Queries) KeepSignal(ctx context.Context, arg KeepSignalParams) error {
-	_, err := q.db.Exec(ctx, keepSignal,
-		arg.ID,
-		arg.Node,
+func (q *Queries) KeepSignals(ctx context.Context, arg KeepSignalsParams) error {
+	_, err := q.db.Exec(ctx, keepSignals,
 		arg.Rejected,
-		arg.Body,
-		arg.SentBy,
+		arg.Ids,
+		arg.Nodes,
+		arg.Bodies,
+		arg.Senders,
 	)
 	return err
 }

@@ -140,47 +140,34 @@ func (q *Queries) RemoveTagsOfDay(ctx context.Context, arg RemoveTagsOfDayParams
 }
 
 const replaceTags = `-- name: ReplaceTags :exec
-WITH removed AS (
-    DELETE FROM tags t WHERE t.workflow_id = $2::uuid AND t.node = $3::int4 AND t.hash = ANY($4::int8[])
-), added AS (
-    INSERT INTO tags (hash, workflow_id, node) SELECT unnest($5::int8[]), $2::uuid, $3::int4 ON CONFLICT DO NOTHING
+WITH r AS (
+    SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::bytea[]) AS opts, unnest($4::text[]) AS removed, unnest($5::text[]) AS added
+), dropped AS (
+    DELETE FROM tags t USING (SELECT r.id, r.node, unnest(r.removed::int8[]) AS hash FROM r) old
+     WHERE t.hash = ANY(ARRAY[old.hash]) AND t.workflow_id = ANY(ARRAY[old.id]) AND t.node = old.node
+), inserted AS (
+    INSERT INTO tags (hash, workflow_id, node) SELECT unnest(r.added::int8[]), r.id, r.node FROM r ON CONFLICT DO NOTHING
 )
-UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), opts = nullif($1::bytea, '') WHERE j.workflow_id = $2::uuid AND j.node = $3::int4
+UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), opts = nullif(r.opts, '') FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 `
 
 type ReplaceTagsParams struct {
-	Opts    []byte
-	ID      uid.Workflow
-	Node    int32
-	Removed []int64
-	Added   []int64
+	Ids     []uid.Workflow
+	Nodes   []int32
+	Opts    [][]byte
+	Removed []string
+	Added   []string
 }
 
-// Gives an open job options with other tags, and changes the index to match.
+// Gives open jobs options with other tags, and changes the index to match. removed and added are arrays of hashes, as text.
 func (q *Queries) ReplaceTags(ctx context.Context, arg ReplaceTagsParams) error {
 	_, err := q.db.Exec(ctx, replaceTags,
+		arg.Ids,
+		arg.Nodes,
 		arg.Opts,
-		arg.ID,
-		arg.Node,
 		arg.Removed,
 		arg.Added,
 	)
-	return err
-}
-
-const setFlowTags = `-- name: SetFlowTags :exec
-INSERT INTO flows (workflow_id, node, tags) VALUES ($1, $2, $3)
-ON CONFLICT (workflow_id, node) DO UPDATE SET tags = excluded.tags
-`
-
-type SetFlowTagsParams struct {
-	ID   uid.Workflow
-	Node int32
-	Tags []byte
-}
-
-func (q *Queries) SetFlowTags(ctx context.Context, arg SetFlowTagsParams) error {
-	_, err := q.db.Exec(ctx, setFlowTags, arg.ID, arg.Node, arg.Tags)
 	return err
 }
 
