@@ -45,9 +45,11 @@ UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), expires_at = r.at
 -- Released flows, as a round and the rules leave them. how: 1 the flow parks until a time, which may be NULL; 2 it is
 -- due now; 0 neither. A flow that is stopping has no deadline, and one that has begun has no wait timeout.
 -- One that has advanced forgets its attempts and its lost workers. stand_for 0: the round does not say where it stands.
+-- For a lone flow that gets its first children, it does the work of AdoptJobs.
 WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & (8192 | 262144) = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
+           batch = CASE WHEN r.members > 0 THEN coalesce(j.batch, 0) ELSE j.batch END,
            need = nullif(r.awaits, 0), members = nullif(r.members, 0), writes = coalesce(j.writes, 0) + r.writes, turn = j.turn + r.turns,
            attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END, losses = CASE WHEN r.advanced THEN 0 ELSE j.losses END,
            stuck_at = CASE WHEN r.stuck THEN coalesce(j.stuck_at, now()) WHEN NOT r.advanced AND r.writes = 0 THEN j.stuck_at END,
@@ -80,40 +82,77 @@ SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_
 
 -- name: CallsInTheWay :many
 -- For each call that a round writes: what is stored at its place, which place has its name, and how many calls its flow has.
+-- The name is written as a range. With "=", the planner may use the primary key, and scan all calls of the flow.
 SELECT (r.ord)::int4 AS ord, (r.place)::int4 AS place, (r.name)::text AS name, old.child, old.body, old.notes,
-       coalesce((SELECT c.place FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" LIMIT 1), -1)::int4 AS place_of_name,
+       coalesce((SELECT c.place FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name >= r.name COLLATE "C" AND c.name <= r.name COLLATE "C"
+                  ORDER BY c.name LIMIT 1), -1)::int4 AS place_of_name,
        coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)::int4 AS calls
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place,
                unnest(@names::text[]) AS name) r
   LEFT JOIN LATERAL (SELECT c.child, c.body, c.notes FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.place = r.place LIMIT 1) old ON true;
 
 -- name: PutCalls :exec
-INSERT INTO calls AS c (workflow_id, node, place, child, body, name, notes)
-SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body, nullif(r.name, ''), r.notes
-  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place, unnest(@children::int4[]) AS child,
-               unnest(@bodies::bytea[]) AS body, unnest(@names::text[]) AS name, unnest(@notes::bytea[]) AS notes) r
-ON CONFLICT (workflow_id, node, place) DO UPDATE SET child = coalesce(excluded.child, c.child), body = excluded.body, notes = coalesce(excluded.notes, c.notes);
+-- A new call whose name is taken raises a unique violation.
+WITH r AS (
+    SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place, unnest(@children::int4[]) AS child,
+           unnest(@bodies::bytea[]) AS body, unnest(@names::text[]) AS name, unnest(@notes::bytea[]) AS notes, unnest(@are_new::bool[]) AS is_new
+), changed AS (
+    UPDATE calls c SET child = coalesce(nullif(r.child, 0), c.child), body = r.body, notes = coalesce(r.notes, c.notes)
+      FROM r WHERE NOT r.is_new AND c.workflow_id = ANY(ARRAY[r.id]) AND c.node = r.node AND c.place = r.place
+)
+INSERT INTO calls (workflow_id, node, place, child, body, name, notes)
+SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body, nullif(r.name, ''), r.notes FROM r WHERE r.is_new;
 
 -- name: StoreStepCalls :many
--- SetFlows and PutCalls in one, for rounds that store a new step and nothing else. It leaves out a flow whose being alone or in
--- a graph is not as the caller saw it, one that was cut off, and a step that CallsInTheWay would have something to say about.
+-- SetFlows and PutCalls in one, for writes that have at most one changed step and one new step. The body of an absent one is NULL.
+-- It omits a flow that was cut off, and one whose row is not as the caller expects.
 WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), flags = j.flags | 524288, writes = r.writes + 1, attempt = 0, losses = 0, stuck_at = NULL,
-           call_bytes = coalesce(j.call_bytes, 0) + octet_length(r.body), expires_at = j.deadline_at
+           call_bytes = greatest(r.call_bytes + r.grown, 0), expires_at = j.deadline_at
       FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn,
-                   unnest(@writes::int4[]) AS writes, unnest(@lone::bool[]) AS lone, unnest(@places::int4[]) AS place, unnest(@bodies::bytea[]) AS body,
-                   unnest(@names::text[]) AS name, unnest(@notes::bytea[]) AS notes) r
+                   unnest(@lone::bool[]) AS lone, unnest(@writes::int4[]) AS writes, unnest(@call_bytes::int4[]) AS call_bytes, unnest(@grown::int4[]) AS grown,
+                   unnest(@changed_places::int4[]) AS changed_place, unnest(@changed_bodies::bytea[]) AS changed_body, unnest(@changed_notes::bytea[]) AS changed_notes,
+                   unnest(@places::int4[]) AS place, unnest(@bodies::bytea[]) AS body, unnest(@notes::bytea[]) AS notes, unnest(@names::text[]) AS name) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0 AND j.flags >= 0
-       AND coalesce(j.writes, 0) = r.writes AND (j.batch IS NULL) = r.lone
-       AND coalesce(j.call_bytes, 0) + octet_length(r.body) <= @max_bytes::int4
-       AND r.place = coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)
-       AND NOT EXISTS (SELECT FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" OFFSET 0)
-    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags, (r.place)::int4 AS place, (r.body)::bytea AS body, (r.name)::text AS name, (r.notes)::bytea AS notes
-), c AS (
-    INSERT INTO calls (workflow_id, node, place, body, name, notes) SELECT u.workflow_id, u.node, u.place, u.body, u.name, u.notes FROM u
+       AND (j.batch IS NULL) = r.lone AND coalesce(j.writes, 0) = r.writes AND coalesce(j.call_bytes, 0) = r.call_bytes
+    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags,
+              (r.changed_place)::int4 AS changed_place, (r.changed_body)::bytea AS changed_body, (r.changed_notes)::bytea AS changed_notes,
+              (r.place)::int4 AS place, (r.body)::bytea AS body, (r.notes)::bytea AS notes, (r.name)::text AS name
+), changed AS (
+    UPDATE calls c SET body = u.changed_body, notes = coalesce(u.changed_notes, c.notes)
+      FROM u WHERE u.changed_body IS NOT NULL AND c.workflow_id = ANY(ARRAY[u.workflow_id]) AND c.node = u.node AND c.place = u.changed_place
+), added AS (
+    INSERT INTO calls (workflow_id, node, place, body, name, notes) SELECT u.workflow_id, u.node, u.place, u.body, u.name, u.notes FROM u WHERE u.body IS NOT NULL
 )
 SELECT u.ord, u.flags FROM u;
+
+-- name: SucceedLoneFlows :many
+-- FinishLone for flows that succeed, and whose rows the caller has not read. It omits a flow whose row is not as the caller expects.
+-- Unless changed_body is NULL, it also stores the answer of the last step.
+WITH d AS (
+    DELETE FROM jobs j
+     USING (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn,
+                   unnest(@writes::int4[]) AS writes, unnest(@call_bytes::int4[]) AS call_bytes, unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran,
+                   unnest(@workers::text[]) AS worker, unnest(@results::bytea[]) AS result,
+                   unnest(@changed_places::int4[]) AS changed_place, unnest(@changed_bodies::bytea[]) AS changed_body, unnest(@changed_notes::bytea[]) AS changed_notes) r
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NULL
+       AND coalesce(j.writes, 0) = r.writes AND (r.changed_body IS NULL OR j.call_bytes = r.call_bytes)
+    RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.flags, j.life, j.priority, j.attempt, j.max_attempts, j.key, j.name, j.args, j.opts,
+              (r.ord)::int4 AS ord, (r.ago)::int8 AS ago, (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.result)::bytea AS result,
+              (r.changed_place)::int4 AS changed_place, (r.changed_body)::bytea AS changed_body, (r.changed_notes)::bytea AS changed_notes
+), changed AS (
+    UPDATE calls c SET body = d.changed_body, notes = coalesce(d.changed_notes, c.notes)
+      FROM d WHERE d.changed_body IS NOT NULL AND c.workflow_id = ANY(ARRAY[d.workflow_id]) AND c.node = d.node AND c.place = d.changed_place
+), moved AS (
+    INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, flags, life, outcome, priority, attempt, max_attempts,
+                               key, name, worker, args, opts, result)
+    SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond',
+           d.node, d.route, d.turn + 1, d.flags, d.life, 1, d.priority, least(d.attempt::int4 + 1, 32767), d.max_attempts,
+           d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result
+      FROM d
+)
+SELECT d.ord FROM d;
 
 -- name: SetFlowDetails :exec
 -- NULL keeps a stored value. So does '' in unreached and undo_positions, which are arrays as text.
@@ -366,16 +405,17 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) w
                  CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes, i.answer FROM calls i
                                       WHERE i.workflow_id = w.id AND i.node = w.node AND i.place BETWEEN w.lo AND w.hi OFFSET 0) c
-                  LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) j ON true
-                  LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
-                                      WHERE c.child IS NOT NULL AND i.workflow_id = w.id AND i.node = c.child
-                                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f ON true
+                  LEFT JOIN LATERAL (SELECT f.flags, f.outcome, f.finished_at, f.args, f.result, f.error, f.error_codes, f.worker FROM finished_jobs f
+                                      WHERE c.child IS NOT NULL AND f.workflow_id = w.id AND f.node = c.child
+                                        AND f.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f ON true
+                  LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i
+                                      WHERE c.child IS NOT NULL AND f.outcome IS NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) j ON true
                   LEFT JOIN LATERAL (SELECT i.* FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) b ON true
-                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i
-                                      WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND i.workflow_id = w.id AND i.node = c.child AND i.slot = 0
-                                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) a ON true
-                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = w.id AND i.node = c.child AND i.slot = 1
-                                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) p ON true) s) r
+                  LEFT JOIN LATERAL (SELECT p.body FROM payloads p
+                                      WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND p.workflow_id = w.id AND p.node = c.child AND p.slot = 0
+                                        AND p.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) a ON true
+                  LEFT JOIN LATERAL (SELECT p.body FROM payloads p WHERE f.flags & 128 <> 0 AND p.workflow_id = w.id AND p.node = c.child AND p.slot = 1
+                                        AND p.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) p ON true) s) r
  WHERE r.before < @bytes::int8 ORDER BY r.ord, r.place;
 
 -- name: MapMembers :many

@@ -13,17 +13,15 @@
 SELECT 1 FROM jobs j WHERE j.workflow_id = ANY(@ids::uuid[]) AND j.node = 1 AND j.batch IS NULL ORDER BY j.workflow_id FOR UPDATE;
 
 -- Ends of lone jobs. A row that an append has put into a graph meanwhile is
--- left alone: its workflow must be locked first. writes is empty, except for flows
--- that have not been read behind their locks.
+-- left alone: its workflow must be locked first.
 -- name: FinishLone :exec
 WITH d AS (
     DELETE FROM jobs j
      USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@outcomes::int2[]) AS outcome,
                    unnest(@counted::int2[]) AS counted, unnest(@flags::int4[]) AS flags, unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran,
                    unnest(@workers::text[]) AS worker, unnest(@results::bytea[]) AS result, unnest(@errors::text[]) AS error,
-                   unnest(@error_codes::text[]) AS error_codes, unnest(@writes::int4[]) AS writes) r
+                   unnest(@error_codes::text[]) AS error_codes) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NULL
-       AND (r.writes IS NULL OR r.writes = coalesce(j.writes, 0))
     RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.flags, j.life, j.priority, j.attempt, j.max_attempts, j.key, j.name, j.args, j.opts,
               (r.outcome)::int2 AS o, (r.counted)::int2 AS c, (r.flags)::int4 AS f, (r.ago)::int8 AS ago, (r.ran)::int8 AS ran,
               (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error, (r.error_codes)::text AS error_codes

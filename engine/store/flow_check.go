@@ -2,8 +2,11 @@ package store
 
 import (
 	"cmp"
+	"context"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -19,17 +22,88 @@ type conflictingCalls struct {
 	replacedBytes int
 	// decodeErr is set if one of those is damaged.
 	decodeErr error
+
+	// cached is nil if the calls were read. Otherwise they come from this entry, and the round has passed checkRound.
+	// The history then has no names, so only the unique index calls_by_name refuses a repeated one.
+	cached *lastReport
 }
 
-// queueConflictReads queues the read that fills flowItem.conflicts.
-func (f *flush) queueConflictReads(tx *pipelinedTx, plan *roundsPlan) {
-	var p db.CallsInTheWayParams
+// newFlowReport stands for the lastReport of a flow that has never written.
+var newFlowReport = &lastReport{knowsCalls: true}
+
+// checkAgainstCache takes the entries of the items' flows out of the cache, and sets f.checkedByCache.
+// A round that does not pass is checked again after a read, so the cache never causes a refusal.
+func (f *flush) checkAgainstCache(todo []int) {
+	f.checkedByCache = nil
+	for _, i := range todo {
+		item := &f.items[i]
+		if item.Round == nil {
+			continue
+		}
+		last := f.store.lastReports.take(f.reign.Epoch, item.Job)
+		if item.Turn == 0 && item.Round.Writes == 0 {
+			last = newFlowReport
+		}
+		const firstLife = 0 // it allows fewer changes than any later one
+		if c := last.conflictsOf(item.Round); c != nil && c.checkRound(item.Round, last.version, firstLife) == nil {
+			if f.checkedByCache == nil {
+				f.checkedByCache = make(map[int]*conflictingCalls, len(todo))
+			}
+			f.checkedByCache[i] = c
+		}
+	}
+}
+
+// conflictsOf returns the calls that a round overwrites, or nil if the entry does not have them all. r may be nil.
+func (r *lastReport) conflictsOf(round *model.Round) *conflictingCalls {
+	if r == nil || !r.knowsCalls || r.version.writes != round.Writes {
+		return nil
+	}
+	c := &conflictingCalls{history: flow.History{Count: r.callCount}, cached: r}
+	for _, call := range round.Calls {
+		if stored := r.callAt(call.Place); stored != nil {
+			c.addOverwritten(*stored)
+		} else if call.Place < r.callCount {
+			return nil
+		}
+	}
+	return c
+}
+
+// mayRepeatName reports whether a transaction may have failed because a round that the cache has checked repeats a name.
+// The caller then tries again without the cache, which finds that round and explains the error.
+func (f *flush) mayRepeatName(err error) bool {
+	return len(f.checkedByCache) > 0 && pg.Code(err) == pg.CodeUnique
+}
+
+// readOutdatedConflicts reads the conflicts of the rounds whose cache entries have another version than their locked flows.
+func (f *flush) readOutdatedConflicts(ctx context.Context, tx *pipelinedTx, graphs *graphSet, plan *roundsPlan) error {
+	var outdated []int
 	for k := range plan.items {
+		found := &plan.items[k]
+		job := f.items[found.index].Job
+		row := graphs.get(job.Workflow).flows[dag.ID(job.Node)]
+		if cached := found.conflicts.cached; cached != nil && row != nil && cached.version != row.version {
+			found.conflicts = conflictingCalls{}
+			outdated = append(outdated, k)
+		}
+	}
+	if len(outdated) == 0 {
+		return nil
+	}
+	f.queueConflictReads(tx, plan, outdated)
+	return tx.send(ctx)
+}
+
+// queueConflictReads queues the read that fills flowItem.conflicts for some indexes of plan.items.
+func (f *flush) queueConflictReads(tx *pipelinedTx, plan *roundsPlan, indexes []int) {
+	var p db.CallsInTheWayParams
+	for _, k := range indexes {
 		item := &f.items[plan.items[k].index]
 		if item.Round == nil || len(item.Round.Calls) == 0 {
 			continue
 		}
-		plan.items[k].conflicts.history = flow.History{AtPlace: map[int32]*heddlev1.Call{}, PlaceOf: map[string]int32{}}
+		plan.items[k].conflicts.history.PlaceOf = map[string]int32{}
 		for _, call := range item.Round.Calls {
 			p.Ords = append(p.Ords, int32(k))
 			p.Ids = append(p.Ids, item.Job.Workflow)
@@ -39,7 +113,7 @@ func (f *flush) queueConflictReads(tx *pipelinedTx, plan *roundsPlan) {
 		}
 	}
 	if len(p.Ords) > 0 {
-		queueQuery(tx, db.CallsInTheWayQuery, p.Ords, p.Ids, p.Nodes, p.Places, p.Names).expect(tx.hop.expectedConflicts(&p)).forEach(func(row db.CallsInTheWayView) {
+		queueQuery(tx, db.CallsInTheWayQuery, p.Ords, p.Ids, p.Nodes, p.Places, p.Names).forEach(func(row db.CallsInTheWayView) {
 			plan.items[row.Ord()].conflicts.add(row)
 		})
 	}
@@ -51,21 +125,27 @@ func (c *conflictingCalls) add(row db.CallsInTheWayView) {
 	if nameIsTaken := row.PlaceOfName() >= 0; nameIsTaken {
 		c.history.PlaceOf[row.Name()] = row.PlaceOfName()
 	}
-	if row.BodyIsNull() { // the place is free
-		return
+	if placeIsTaken := !row.BodyIsNull(); placeIsTaken {
+		c.addOverwritten(storedCall{place: row.Place(), child: row.Child(), body: row.BodyNoCopy(), notes: row.NotesNoCopy()})
 	}
-	body := row.BodyNoCopy()
-	call, err := tables.DecodeCall(body, row.NotesNoCopy())
-	call.Node = row.Child()
-	c.history.AtPlace[row.Place()] = call
-	c.replacedBytes += len(body)
+}
+
+// addOverwritten adds a stored call whose place the round writes.
+func (c *conflictingCalls) addOverwritten(stored storedCall) {
+	call, err := tables.DecodeCall(stored.body, stored.notes)
+	call.Node = stored.child
+	if c.history.AtPlace == nil {
+		c.history.AtPlace = map[int32]*heddlev1.Call{}
+	}
+	c.history.AtPlace[stored.place] = call
+	c.replacedBytes += len(stored.body)
 	c.decodeErr = cmp.Or(c.decodeErr, err)
 }
 
-// checkRound returns why a round may not be stored, or nil. life is that of the flow. A round that has missed a write
+// checkRound returns why a round may not be stored, or nil. version and life are those of the flow. A round that has missed a write
 // passes, because nothing of it will be stored.
-func (c *conflictingCalls) checkRound(round *model.Round, row *flowRow, life int32) error {
-	if round == nil || len(round.Calls) == 0 || round.Writes != row.writes {
+func (c *conflictingCalls) checkRound(round *model.Round, version callsVersion, life int32) error {
+	if round == nil || len(round.Calls) == 0 || round.Writes != version.writes {
 		return nil
 	}
 	if c.decodeErr != nil {
@@ -78,7 +158,7 @@ func (c *conflictingCalls) checkRound(round *model.Round, row *flowRow, life int
 		return tables.Invalid("round: %v", err)
 	}
 	addedBytes := c.addedBytes(round)
-	if addedBytes > 0 && int(row.callBytes)+addedBytes > flow.StoredBytes {
+	if addedBytes > 0 && int(version.bytes)+addedBytes > flow.StoredBytes {
 		return tables.Invalid("round: the calls of the flow would have more than %d MiB; return Again earlier, or keep large values elsewhere", flow.StoredBytes>>20)
 	}
 	getsNewNode := make(map[int32]bool, len(round.Nodes)) // it has an entry for each place that gets any nodes

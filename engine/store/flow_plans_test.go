@@ -27,10 +27,11 @@ func TestPlansOfFlows(t *testing.T) {
 		db.FlowHeadSQL, db.ReadCallsSQL, db.ReadVerdictsSQL, db.FindAddresseesSQL, db.MailboxSizesSQL,
 		db.TakeMessagesSQL, db.PutRepliesSQL, db.DropStartsSQL, db.HaveMailSQL, db.FirstStartsSQL, db.ReadMailSQL,
 		string(db.AnsweredDeliveriesQuery), db.CancelDeliveriesSQL, db.MarkDeliveredSQL, db.AnswerCallsSQL,
-		string(db.NodesAfterSuccessQuery), fmt.Sprintf(checkSQL, db.FlowRowsSQL, 3), fmt.Sprintf(checkSQL, db.CallsInTheWaySQL, 6),
+		string(db.NodesAfterSuccessQuery), fmt.Sprintf(checkSQL, db.FlowRowsSQL, 3),
 		fmt.Sprintf(checkSQL, db.HaveMailSQL, 6), fmt.Sprintf(checkSQL, db.FindAddresseesSQL, 7),
 		db.RemoveDeliveriesSQL, db.DelayDeliveriesSQL, db.ResumeLanesSQL,
 		db.SetFlowJobsSQL, db.ReplaceTagsSQL, db.AddUnreadFailuresSQL, db.AdoptWorkflowsSQL, db.AdoptJobsSQL,
+		db.PutCallsSQL, string(db.SucceedLoneFlowsQuery),
 	} {
 		for _, found := range scan.FindAllStringSubmatch(genericPlan(t, s.urgentPool, sql), -1) {
 			// Only a flow that was submitted alone has a next run, so there the workflow is the flow.

@@ -15,7 +15,7 @@ import (
 // Only calls can be compared, and another round may have stored the same ones with other nodes. So the write must have a
 // step or a new child, whose times differ from round to round.
 func (p *roundPlanner) repeatsLastWrite(round *model.Round) bool {
-	if round == nil || round.Writes != p.flowRow.writes-1 || len(round.Abandoned) > 0 {
+	if round == nil || round.Writes != p.flowRow.version.writes-1 || len(round.Abandoned) > 0 {
 		return false
 	}
 	hasOwnTimes := false

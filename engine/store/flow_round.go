@@ -84,19 +84,24 @@ type roundsPlan struct {
 	requeues           requeueParams
 }
 
-// queueRoundReads queues the reads of the flows, of the batches around them, and of their calls and mailboxes.
+// queueRoundReads queues the reads of the batches around the flows, and of their calls and mailboxes.
 func (f *flush) queueRoundReads(tx *pipelinedTx, graphs *graphSet, plan *roundsPlan) {
-	var flowJobs, batches nodeList
+	var batches nodeList
+	var unchecked []int
 	for k := range plan.items {
-		item := &f.items[plan.items[k].index]
-		flowJobs.add(item.Job.Workflow, dag.ID(item.Job.Node))
+		found := &plan.items[k]
+		item := &f.items[found.index]
+		if conflicts := f.checkedByCache[found.index]; conflicts != nil {
+			found.conflicts = *conflicts
+		} else {
+			unchecked = append(unchecked, k)
+		}
 		if item.Batch > 0 {
 			batches.add(item.Job.Workflow, dag.ID(item.Batch))
 		}
 	}
-	graphs.queueFlowReads(tx, flowJobs)
 	f.queueCallKeyReads(tx, graphs, plan)
-	f.queueConflictReads(tx, plan)
+	f.queueConflictReads(tx, plan, unchecked)
 	f.queueCallsToStandAt(tx, plan)
 	graphs.queueBatchReads(tx, batches)
 	f.queueMailReads(tx, plan)
@@ -187,7 +192,9 @@ func (f *flush) planRounds(graphs *graphSet, writer *decisionWriter, plan *round
 			flushed.Stale = true
 			continue
 		}
-		flushed.Err = found.conflicts.checkRound(item.Round, flowRow, row.before.Life)
+		if found.conflicts.cached == nil {
+			flushed.Err = found.conflicts.checkRound(item.Round, flowRow.version, row.before.Life)
+		}
 		if flushed.Err != nil {
 			continue
 		}
@@ -207,7 +214,7 @@ func (f *flush) planRounds(graphs *graphSet, writer *decisionWriter, plan *round
 // decisionWriter, which may change the same rows further.
 func (plan *roundsPlan) queueWritesAndEnds(tx *pipelinedTx, effects *effectsBuilder) {
 	if p := &plan.calls; len(p.Ids) > 0 {
-		tx.queue(db.PutCallsSQL, p.Ids, p.Nodes, p.Places, p.Children, p.Bodies, p.Names, p.Notes)
+		tx.queue(db.PutCallsSQL, p.Ids, p.Nodes, p.Places, p.Children, p.Bodies, p.Names, p.Notes, p.AreNew)
 	}
 	if p := &plan.deliveries; len(p.Ids) > 0 {
 		tx.queue(db.PutDeliveriesSQL, p.Ids, p.Nodes, p.Places, p.Lanes, p.ToParents, p.Undos, p.Authors, p.Restrictions, p.Bodies)
@@ -229,10 +236,10 @@ func (plan *roundsPlan) queueWritesAndEnds(tx *pipelinedTx, effects *effectsBuil
 	plan.nextLaps.queue(tx)
 	plan.nextRuns.queue(tx, effects)
 	if len(plan.loneEnds.Ids) > 0 {
-		tx.queue(db.FinishLoneSQL, plan.loneEnds.loneArgs(nil)...)
+		tx.queue(db.FinishLoneSQL, plan.loneEnds.args()...)
 	}
 	if len(plan.nodeEnds.Ids) > 0 {
-		tx.queue(db.FinishNodesSQL, plan.nodeEnds.nodesArgs()...)
+		tx.queue(db.FinishNodesSQL, plan.nodeEnds.args()...)
 	}
 	plan.largeResults.queue(tx)
 }
@@ -247,4 +254,16 @@ func (plan *roundsPlan) queueRequeues(tx *pipelinedTx, effects *effectsBuilder) 
 		effects.addReadyView(row)
 		effects.Touched = append(effects.Touched, row.WorkflowID())
 	})
+}
+
+// cacheReports caches what a committed transaction has stored for the flows that stay open.
+func (f *flush) cacheReports(graphs *graphSet, plan *roundsPlan) {
+	for k := range plan.items {
+		job := f.items[plan.items[k].index].Job
+		g := graphs.get(job.Workflow)
+		_, hasEnded := g.reportedEnds[dag.ID(job.Node)]
+		if row := g.flows[dag.ID(job.Node)]; row != nil && row.report != nil && !hasEnded {
+			f.store.lastReports.put(f.reign.Epoch, job, row.report)
+		}
+	}
 }

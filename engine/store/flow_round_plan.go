@@ -34,7 +34,7 @@ func (p *roundPlanner) plan() error {
 	node.Running = true
 	p.flowRow.update = &roundUpdate{}
 
-	outdated := round != nil && (round.Writes != p.flowRow.writes || p.found.receivesDroppedMail)
+	outdated := round != nil && (round.Writes != p.flowRow.version.writes || p.found.receivesDroppedMail)
 	p.stored = model.StoredRound{
 		MustStop: outdated,
 		Stopping: node.Stopping || node.Cancelled,

@@ -49,9 +49,7 @@ func (p *roundPlanner) storeRound(round *model.Round) error {
 		}
 	}
 	p.writer.effects.Touched = append(p.writer.effects.Touched, id)
-	if len(p.flush.items) <= maxHopItems {
-		p.flowRow.writtenReport = p.rememberReport(round)
-	}
+	p.flowRow.report = p.found.conflicts.reportAfter(round, p.flowRow.version, p.stored.Nodes)
 	return p.addDeliveries(round)
 }
 
@@ -69,6 +67,7 @@ func (p *roundPlanner) addCall(call *model.Call) error {
 	calls.Bodies = append(calls.Bodies, call.Body)
 	calls.Names = append(calls.Names, call.UniqueName())
 	calls.Notes = append(calls.Notes, notes)
+	calls.AreNew = append(calls.AreNew, p.found.conflicts.history.AtPlace[call.Place] == nil)
 	return nil
 }
 

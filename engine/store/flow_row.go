@@ -17,15 +17,14 @@ type flowRow struct {
 	route       int32
 	key         string
 	maxAttempts int16
-	writes      int32  // how often its rounds have stored something; a round that knows another number is outdated
-	listens     []byte // the signals that it is parked for, as encodeListens writes them
-	callBytes   int32  // the size of the bodies of its calls
-	hasStanding bool   // the row says where the flow stands now
+	version     callsVersion // a round that knows another number of writes is outdated
+	listens     []byte       // the signals that it is parked for, as encodeListens writes them
+	hasStanding bool         // the row says where the flow stands now
 
 	// update is set by the roundPlanner, and is nil again once flowWrites has taken it.
 	update *roundUpdate
-	// writtenReport is set if a hop stores a round of the flow.
-	writtenReport *writtenReport
+	// report is set if the transaction stores a round of the flow.
+	report *lastReport
 }
 
 // roundUpdate is what the report of a round changes in the row of its flow.
@@ -96,9 +95,8 @@ func (graphs *graphSet) queueFlowReads(tx *pipelinedTx, jobs nodeList) {
 			route:       row.Route(),
 			key:         row.Key(),
 			maxAttempts: row.MaxAttempts(),
-			writes:      row.Writes(),
+			version:     callsVersion{writes: row.Writes(), bytes: row.CallBytes()},
 			listens:     row.Listens(),
-			callBytes:   row.CallBytes(),
 			hasStanding: row.HasStanding(),
 		}
 		if isLone && !hasRoot {

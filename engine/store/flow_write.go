@@ -62,6 +62,9 @@ func (fw *flowWrites) addChange(writer *decisionWriter, g *graph, change *dag.Ch
 		writer.effects.Gone = append(writer.effects.Gone, dispatch.JobTurn{Job: job, Turn: row.turn})
 	}
 
+	if g.addition != nil && g.addition.promoted != nil {
+		g.addition.promoted.isAdoptedBySetFlows = node.Total > 0
+	}
 	if node.Stopping && !row.before.Stopping {
 		fw.newlyStopping.add(g.id, node.ID)
 	}

@@ -71,15 +71,9 @@ func (p *finishParams) add(item *model.Finish, large *largeResults) {
 	}
 }
 
-// nodesArgs returns the arguments of FinishNodes.
-func (p *finishParams) nodesArgs() []any {
+// args returns the arguments of either statement.
+func (p *finishParams) args() []any {
 	return []any{p.Ids, p.Nodes, p.Turns, p.Outcomes, p.Counted, p.Flags, p.Agos, p.Rans, p.Workers, p.Results, p.Errors, p.ErrorCodes}
-}
-
-// loneArgs returns the arguments of FinishLone. If expectedWrites is not nil, the jobs are flows, and each one ends
-// only if its column writes has that value.
-func (p *finishParams) loneArgs(expectedWrites []int32) []any {
-	return append(p.nodesArgs(), expectedWrites)
 }
 
 // largeResults are the arguments of PutResults, which stores results in the table payloads.

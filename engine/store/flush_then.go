@@ -220,7 +220,7 @@ func (plan *thensPlan) queueEnds(tx *pipelinedTx, effects *effectsBuilder) {
 	if len(plan.ends.Ids) == 0 {
 		return
 	}
-	tx.queue(db.FinishNodesSQL, plan.ends.nodesArgs()...)
+	tx.queue(db.FinishNodesSQL, plan.ends.args()...)
 	p := &plan.returnedGraphs
 	tx.queue(db.PutReturnedGraphsSQL, p.Ids, p.FirstNodes, p.Nodes, p.ByNodes)
 	plan.largeResults.queue(tx)

@@ -26,6 +26,10 @@ func (f *flush) write(ctx context.Context, todo []int) (unsettled []int, err err
 		unsettled, err = f.writeIn(ctx, tx, todo)
 		return err
 	})
+	if f.mayRepeatName(err) {
+		f.checkedByCache = nil
+		return f.write(ctx, todo)
+	}
 	return unsettled, err
 }
 
@@ -57,6 +61,7 @@ func (f *flush) writeIn(ctx context.Context, tx *pipelinedTx, todo []int) (unset
 	}
 
 	f.hasCommitted = true
+	f.cacheReports(graphs, &plan.rounds)
 	if plan.lone.allMoved() {
 		f.noteEndsOfLoneJobs(plan.lone.indexes)
 	}
@@ -78,8 +83,8 @@ type flushPlan struct {
 	largeResults    largeResults   // of lone and nodes
 	// stepResultsToDrop are the jobs that succeed and have stored steps, which no later attempt will need.
 	stepResultsToDrop db.DropStepResultsParams
-	// callingFlows are the flows that have a call among the jobs that end.
-	callingFlows nodeList
+	// flows are the flows that report, and those that have a call among the jobs that end.
+	flows nodeList
 }
 
 // loneEnds are the lone jobs that end. The rules are not needed for them.
@@ -146,6 +151,7 @@ func (f *flush) sortIntoPlan(todo []int) *flushPlan {
 		switch {
 		case isFlowItem(item):
 			plan.rounds.items = append(plan.rounds.items, flowItem{index: i})
+			plan.flows.addUnlessLast(item.Job.Workflow, dag.ID(item.Job.Node))
 		case item.WillRetry:
 			plan.requeues.params.add(item)
 			plan.requeues.unconfirmed.add(item.Job, i)
@@ -190,7 +196,7 @@ func (plan *flushPlan) addLocksAndCleanup(item *model.Finish) {
 		p.Turns = append(p.Turns, item.Turn)
 	}
 	if item.Flags&tables.FlagCall != 0 && !item.WillRetry {
-		plan.callingFlows.add(id, dag.ID(item.Batch))
+		plan.flows.addUnlessLast(id, dag.ID(item.Batch))
 	}
 }
 
@@ -220,7 +226,7 @@ func (plan *flushPlan) queueEndsAndRequeues(tx *pipelinedTx) {
 		tx.queue(db.LockLoneJobsSQL, plan.loneJobs)
 	}
 	if lone := &plan.lone; len(lone.indexes) > 0 {
-		tx.queueCounted(&lone.rowsMoved, db.FinishLoneSQL, lone.params.loneArgs(nil)...)
+		tx.queueCounted(&lone.rowsMoved, db.FinishLoneSQL, lone.params.args()...)
 	}
 	if nodes := &plan.nodes; len(nodes.params.Ids) > 0 {
 		nodes.queueMoves(tx)
@@ -253,11 +259,11 @@ func (e *nodeEnds) queueMoves(tx *pipelinedTx) {
 	p := &e.params
 	expected := tx.hop.expectedSuccesses(p)
 	if !expected.isKnown {
-		queueQuery(tx, db.FinishNodesQuery, p.nodesArgs()...).forEach(e.noteMoved)
+		queueQuery(tx, db.FinishNodesQuery, p.args()...).forEach(e.noteMoved)
 		return
 	}
 	queueQuery(tx, db.NodesAfterSuccessQuery, p.Ids, p.Nodes, p.Turns).expect(expected).forEach(e.noteMoved)
-	tx.queue(db.FinishNodesSQL, p.nodesArgs()...)
+	tx.queue(db.FinishNodesSQL, p.args()...)
 }
 
 // jobs returns the jobs that end.
@@ -297,11 +303,11 @@ func (f *flush) readSurroundings(ctx context.Context, tx *pipelinedTx, graphs *g
 		queueQuery(tx, db.BatchesUpQuery, batches.ids, batches.nodes).expect(expected).forEach(graphs.putNode)
 	}
 	edgesByParent := plan.nodes.queueEdgeReads(tx, graphs)
+	if len(plan.flows.ids) > 0 {
+		graphs.queueFlowReads(tx, plan.flows)
+	}
 	if len(plan.rounds.items) > 0 {
 		f.queueRoundReads(tx, graphs, &plan.rounds)
-	}
-	if len(plan.callingFlows.ids) > 0 {
-		graphs.queueFlowReads(tx, plan.callingFlows)
 	}
 	if len(plan.thens.items) > 0 {
 		f.queueThenReads(tx, graphs, &plan.thens)
@@ -313,7 +319,7 @@ func (f *flush) readSurroundings(ctx context.Context, tx *pipelinedTx, graphs *g
 		graphs.get(moved.job.Workflow).putReportedEnd(moved)
 	}
 	plan.nodes.putEdges(graphs, edgesByParent)
-	return nil
+	return f.readOutdatedConflicts(ctx, tx, graphs, &plan.rounds)
 }
 
 // queueEdgeReads queues the read of the edges from the nodes that end, and of the children at their other ends.

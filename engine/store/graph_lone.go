@@ -15,6 +15,8 @@ type promotedJob struct {
 	outcome   dag.Outcome
 	name      string
 	rootFlags int32 // the flags that the row of workflows gets
+	// isAdoptedBySetFlows is true if that statement makes the job a member, which saves an update of its row.
+	isAdoptedBySetFlows bool
 }
 
 // putLone adds a lone job to the graph as node 1, below a root that has no row.
@@ -89,7 +91,7 @@ type promotions struct {
 func (all *promotions) add(id uid.Workflow, lone *promotedJob, nextNode dag.ID) {
 	if lone.kind == kindFinishedJob {
 		all.finished = append(all.finished, id)
-	} else {
+	} else if !lone.isAdoptedBySetFlows {
 		all.open = append(all.open, id)
 	}
 	p := &all.workflows

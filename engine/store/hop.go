@@ -14,8 +14,8 @@ import (
 // ahead what the next hop of the run will need (hop_read_ahead.go), the leader remembers that (hop_memory.go), and the
 // next hop assumes it (tx_assume.go). A hop that wakes a flow also reads the state for its round, which goes with the lease.
 
-// maxHopItems is how many reports, messages or timers a transaction may have and still count as a hop. More of them
-// share their round trips anyway, and the engine is then too busy for reads that may be in vain.
+// maxHopItems is how many reports, messages or timers a hop may have and still assume rows and read them ahead. More of them
+// share their round trips anyway, so a larger hop reads only the states of the flows that it wakes.
 const maxHopItems = 8
 
 // hop is what a transaction knows of its runs, and what it learns about them for the next one.
@@ -23,6 +23,9 @@ type hop struct {
 	// last has what the last hops have left for the runs that this one locks. next has what it will leave itself.
 	last, next map[uid.Workflow]*knownRun
 
+	lastReports *reportCache
+
+	isLarge               bool // it has more than maxHopItems
 	mayAssume, hasAssumed bool
 	unsent                []unsentQuery
 }
@@ -36,8 +39,9 @@ func (s *Store) inHop(ctx context.Context, reign model.Reign, items int, write f
 			return err
 		}
 		defer tx.close()
+		h.lastReports = &s.lastReports
 		tx.hop = h
-		if err := write(tx); err != nil || h == nil {
+		if err := write(tx); err != nil {
 			return err
 		}
 		s.hops.keep(h.next, reign.Epoch)
@@ -45,7 +49,7 @@ func (s *Store) inHop(ctx context.Context, reign model.Reign, items int, write f
 		return nil
 	}
 	if items > maxHopItems {
-		return try(nil)
+		return try(&hop{isLarge: true})
 	}
 	first := &hop{mayAssume: s.hops.isTrusted()}
 	err := try(first)
@@ -59,6 +63,9 @@ func (s *Store) inHop(ctx context.Context, reign model.Reign, items int, write f
 }
 
 func runsNotAmong(runs []uid.Workflow, known map[uid.Workflow]*knownRun) (others []uid.Workflow) {
+	if len(known) == 0 {
+		return runs
+	}
 	for _, run := range runs {
 		if known[run] == nil {
 			others = append(others, run)
@@ -74,7 +81,7 @@ func (tx *pipelinedTx) noteLocks(runs []uid.Workflow) {
 		return
 	}
 	tx.lockedRuns = append(tx.lockedRuns, runs...)
-	if tx.hop == nil {
+	if tx.hop == nil || tx.hop.isLarge {
 		tx.hops.forget(runs)
 		return
 	}
@@ -113,7 +120,7 @@ func rowsReadAhead[V db.View](h *hop, query db.Query[V], about nodeList) expecta
 
 // rootsReadAhead is rowsReadAhead for the lock of workflows.
 func (h *hop) rootsReadAhead(runs []uid.Workflow) expectation {
-	if h == nil {
+	if h == nil || h.isLarge {
 		return expectation{}
 	}
 	var roots nodeList
@@ -148,28 +155,4 @@ func (h *hop) expectedMail(runs []uid.Workflow) expectation {
 		}
 	}
 	return noRows
-}
-
-// expectedConflicts returns the expectation of CallsInTheWay. It is known if the rounds write only new calls, and those
-// that their flows' last reports have written.
-func (h *hop) expectedConflicts(asked *db.CallsInTheWayParams) expectation {
-	const nameIsFree int32 = -1
-	expected := expectation{isKnown: true}
-	for i, run := range asked.Ids {
-		report := h.known(run).lastReport
-		if report == nil || report.node != asked.Nodes[i] || report.calls == nil {
-			return expectation{}
-		}
-		place := asked.Places[i]
-		stored, isKnown := report.calls[place]
-		placeOfName := nameIsFree
-		if isKnown {
-			placeOfName = place
-		} else if place < report.callCount {
-			return expectation{}
-		}
-		row := db.RecordOf(asked.Ords[i], place, asked.Names[i], db.NullIfZero(stored.child), stored.body, stored.notes, placeOfName, report.callCount)
-		expected.rows = append(expected.rows, row)
-	}
-	return expected
 }

@@ -15,7 +15,7 @@ import (
 const (
 	// maxHopMemoryBytes bounds hopMemory. Beyond it, the earlier entries are forgotten.
 	maxHopMemoryBytes = 32 << 20
-	// bytesPerKnownRun estimates the size of a knownRun without its rows, calls and state, and bytesPerDecodedCall what a call
+	// bytesPerKnownRun estimates the size of a knownRun without its rows and state, and bytesPerDecodedCall what a call
 	// or message of the state needs beyond its encoded size.
 	bytesPerKnownRun    = 1 << 10
 	bytesPerDecodedCall = 600
@@ -27,13 +27,13 @@ const (
 type knownRun struct {
 	rows map[queryAboutNode][]db.Record
 	// nextEnd is the row that FinishNodes will return if the job which the hop has released succeeds. It may be nil.
-	nextEnd *movedJob
-	// lastReport is what a flow of the run has stored last. It may be nil.
-	lastReport   *writtenReport
+	nextEnd      *movedJob
 	hasWokenFlow bool
-	// state is for the round of the flow that the hop has woken, until a lease takes it. turn is the turn of that lease.
-	state *heddlev1.FlowState
-	turn  int32
+	// state is for the round of the flow that the hop has woken, until a lease takes it. node and turn are those of that
+	// lease, and nextRead is the request that the state answers.
+	state      *heddlev1.FlowState
+	node, turn int32
+	nextRead   *model.NextRead
 
 	// These are set when the hop has committed. Until then, only its own goroutine uses the other fields.
 	isCommitted bool
@@ -47,22 +47,6 @@ type queryAboutNode struct {
 	node  int32
 }
 
-// writtenReport is what the leader remembers of a write of a round. It is never changed.
-type writtenReport struct {
-	node int32
-	// calls has the calls that the report has written, by place, and callCount is how many the flow has.
-	// If calls is nil, neither is known.
-	calls     map[int32]storedCall
-	callCount int32
-	nextRead  *model.NextRead // nil if the worker has not asked for the state
-}
-
-// storedCall is a row of calls.
-type storedCall struct {
-	child       int32
-	body, notes []byte
-}
-
 func (run *knownRun) size() int {
 	size := bytesPerKnownRun + proto.Size(run.state)
 	size += bytesPerDecodedCall * (len(run.state.GetCalls()) + len(run.state.GetMail()))
@@ -71,13 +55,8 @@ func (run *knownRun) size() int {
 			size += len(row)
 		}
 	}
-	if report := run.lastReport; report != nil {
-		for _, call := range report.calls {
-			size += len(call.body) + len(call.notes)
-		}
-		if report.nextRead != nil {
-			size += 4 * len(report.nextRead.Calls.Earlier)
-		}
+	if run.nextRead != nil {
+		size += 4 * len(run.nextRead.Calls.Earlier)
 	}
 	return size
 }
@@ -180,12 +159,15 @@ func (s *Store) TakeReadAhead(epoch, session uint64, lease fsm.Lease) (*heddlev1
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	known := m.runs[lease.Job.Workflow]
-	if known == nil || !known.isCommitted || known.state == nil || known.lastReport.node != lease.Job.Node {
+	if known == nil || !known.isCommitted || known.state == nil || known.node != lease.Job.Node {
 		return nil, model.CallSelection{}
 	}
 	state := known.state
 	known.state = nil
-	asked := known.lastReport.nextRead
+	if known.rows == nil { // a large hop leaves nothing else
+		m.remove(lease.Job.Workflow)
+	}
+	asked := known.nextRead
 	if known.epoch != epoch || known.turn != lease.Turn || asked.Session != session {
 		return nil, model.CallSelection{}
 	}

@@ -11,13 +11,12 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxReadAheadBytes bounds the state that is read ahead for a round, and the calls that are remembered of a report.
+// maxReadAheadBytes bounds the state that is read ahead for a round.
 const maxReadAheadBytes = 64 << 10
 
 // readAhead gathers what the next hops of some runs will read. It foresees at most one end of a job, and one flow, in each run.
@@ -33,20 +32,28 @@ type readAhead struct {
 	states                            []model.FlowRead
 }
 
-// entryOf returns the entry of a run, which it adds if needed. A lone flow has no row in workflows, so its root needs no read.
-func (r *readAhead) entryOf(run uid.Workflow, isLone bool) *knownRun {
-	if known := r.runs[run]; known != nil {
-		return known
-	}
+// entryOf returns the entry of a run, which it adds if needed.
+func (r *readAhead) entryOf(run uid.Workflow) *knownRun {
 	if r.runs == nil {
 		r.runs = map[uid.Workflow]*knownRun{}
 	}
-	root := queryAboutNode{string(db.LockWorkflowsQuery), int32(dag.Root)}
-	r.runs[run] = &knownRun{rows: map[queryAboutNode][]db.Record{root: nil}}
-	if !isLone {
-		r.roots.add(run, dag.Root)
+	if r.runs[run] == nil {
+		r.runs[run] = &knownRun{}
 	}
 	return r.runs[run]
+}
+
+// foreseeLock is entryOf for a run whose rows are read ahead. A lone flow has no row in workflows, so its root needs no read.
+func (r *readAhead) foreseeLock(run uid.Workflow, isLone bool) *knownRun {
+	known := r.entryOf(run)
+	if known.rows == nil {
+		root := queryAboutNode{string(db.LockWorkflowsQuery), int32(dag.Root)}
+		known.rows = map[queryAboutNode][]db.Record{root: nil}
+		if !isLone {
+			r.roots.add(run, dag.Root)
+		}
+	}
+	return known
 }
 
 // foreseeSuccess takes a job that has just been released, with the turn and the flags of its row.
@@ -60,7 +67,7 @@ func (r *readAhead) foreseeSuccess(job movedJob) {
 	job.outcome = dag.Succeeded
 	job.flags |= tables.FlagReleased
 	job.turn++
-	r.entryOf(run, isLone).nextEnd = &job
+	r.foreseeLock(run, isLone).nextEnd = &job
 }
 
 // foreseeEndIn foresees the success of the job that a decision has released, if that is the only one.
@@ -89,26 +96,28 @@ func (r *readAhead) foreseeEndIn(g *graph) {
 	})
 }
 
-// foreseeFlowIn foresees the next hop of the first flow of a graph that stores a round, or is left parked or due.
-func (r *readAhead) foreseeFlowIn(g *graph, written *db.SetFlowsParams, last *knownRun) {
+// foreseeFlows foresees what follows for the first flow of each graph that stores a round, or is left parked or due.
+// Call it before foreseeEndIn.
+func (r *readAhead) foreseeFlows(h *hop, graphs *graphSet, written *db.SetFlowsParams) {
 	for i, run := range written.Ids {
-		id := dag.ID(written.Nodes[i])
-		if run != g.id || g.flows[id] == nil {
-			continue
-		}
-		report := g.flows[id].writtenReport
-		wasParked := g.rows[id].before.Parked
-		if wasParked && last.lastReport != nil && last.lastReport.node == int32(id) {
-			report = last.lastReport
-		}
-		if report == nil && !wasParked {
+		g, id := graphs.get(run), dag.ID(written.Nodes[i])
+		row := g.flows[id]
+		if r.runs[run] != nil || row == nil || (row.report == nil && !g.rows[id].before.Parked) {
 			continue
 		}
 		isDue := flowTiming(written.Hows[i]) == flowIsDueNow
-		known := r.entryOf(run, g.rootImplied)
-		known.lastReport = report
-		known.hasWokenFlow = isDue
-		known.turn = g.rows[id].turn + written.Turns[i]
+		if isDue {
+			job := uid.Job{Workflow: run, Node: int32(id)}
+			nextRead := h.lastReports.nextRead(job)
+			if row.report != nil {
+				nextRead = row.report.nextRead
+			}
+			r.foreseeRound(job, g.rows[id].turn+written.Turns[i], nextRead)
+		}
+		if h.isLarge {
+			continue
+		}
+		r.foreseeLock(run, g.rootImplied).hasWokenFlow = isDue
 		r.flows.add(run, id)
 		if !isDue && len(written.Listens[i]) > 0 {
 			r.listeningFlows.add(run, id)
@@ -116,10 +125,15 @@ func (r *readAhead) foreseeFlowIn(g *graph, written *db.SetFlowsParams, last *kn
 		if isDue && !g.rootImplied {
 			r.dueParents.add(run, id)
 		}
-		if isDue && report != nil && report.nextRead != nil {
-			r.states = append(r.states, model.FlowRead{Job: uid.Job{Workflow: run, Node: int32(id)}, Calls: report.nextRead.Calls})
-		}
-		return
+	}
+}
+
+// foreseeRound adds the read of the state for a flow that is due, unless nextRead is nil.
+func (r *readAhead) foreseeRound(job uid.Job, turn int32, nextRead *model.NextRead) {
+	if nextRead != nil {
+		known := r.entryOf(job.Workflow)
+		known.node, known.turn, known.nextRead = job.Node, turn, nextRead
+		r.states = append(r.states, model.FlowRead{Job: job, Calls: nextRead.Calls})
 	}
 }
 
@@ -182,9 +196,11 @@ func (tx *pipelinedTx) readAheadAtCommit(graphs *graphSet, writer *decisionWrite
 	}
 	tx.beforeCommit = append(tx.beforeCommit, func(context.Context) error {
 		var ahead readAhead
-		for _, g := range graphs.byID {
-			ahead.foreseeFlowIn(g, &writer.flows.setFlows, tx.hop.known(g.id))
-			ahead.foreseeEndIn(g)
+		ahead.foreseeFlows(tx.hop, graphs, &writer.flows.setFlows)
+		if !tx.hop.isLarge {
+			for _, g := range graphs.byID {
+				ahead.foreseeEndIn(g)
+			}
 		}
 		ahead.queue(tx.batch)
 		tx.hop.next = ahead.runs
@@ -211,23 +227,4 @@ func (s *Store) queueReadAheadOfGraphs(batch *pgx.Batch, graphs []*create.Plan) 
 		s.hops.reserve(ahead.runs)
 		s.hops.keep(ahead.runs, noEpoch)
 	}
-}
-
-// rememberReport returns what the leader remembers of a round that is being stored.
-func (p *roundPlanner) rememberReport(round *model.Round) *writtenReport {
-	report := &writtenReport{node: int32(p.id), nextRead: round.NextRead}
-	if len(round.Calls) == 0 || round.Size > maxReadAheadBytes || round.ContinueArgs != nil { // Again forgets all calls
-		return report
-	}
-	history := &p.found.conflicts.history
-	report.calls = make(map[int32]storedCall, len(round.Calls))
-	report.callCount = history.Count
-	for i := range round.Calls {
-		call := &round.Calls[i]
-		report.callCount = max(report.callCount, call.Place+1)
-		if keepsOldNotes := call.EncodedNotes == nil && history.AtPlace[call.Place] != nil; !keepsOldNotes && !flow.BeginsUndoing(call.Call) {
-			report.calls[call.Place] = storedCall{child: int32(p.nodeOfCall(call)), body: call.Body, notes: call.EncodedNotes}
-		}
-	}
-	return report
 }

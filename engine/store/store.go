@@ -70,10 +70,11 @@ type Store struct {
 	urgentPool    *pgxpool.Pool
 	urgentQueries *db.Queries // uses urgentPool
 
-	routes    *routes.Dictionary
-	knownDays dayCache // the days whose partitions are known to exist
-	hops      hopMemory
-	inbox     inboxCursor
+	routes      *routes.Dictionary
+	knownDays   dayCache // the days whose partitions are known to exist
+	hops        hopMemory
+	lastReports reportCache
+	inbox       inboxCursor
 	// Post and AnswerOutbox use these. They need no lock, because the leader's postMu lets only one of those run at a time.
 	maybeLockedRuns  maybeLockedRuns
 	recentAddressees recentAddressees

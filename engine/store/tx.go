@@ -142,7 +142,7 @@ func (q queuedQuery[V]) forEach(read func(V)) {
 			read(row)
 		})
 	})
-	if h := q.tx.hop; h != nil {
+	if h := q.tx.hop; h != nil && h.mayAssume {
 		h.unsent = append(h.unsent, q.asUnsent(read))
 	}
 }

@@ -8,12 +8,12 @@ import (
 )
 
 // WithDayPartitions rewrites a statement so that it reads the partitions of one day directly, in place of the tables finished_jobs,
-// attempts and edges. Through the whole table, Postgres would lock the partitions of all days for each statement.
+// attempts, edges and payloads. Through the whole table, Postgres would lock the partitions of all days for each statement.
 //
 // It does so only if all ids are of the same day, and that day is yesterday, today or tomorrow. Those partitions exist,
 // because retention keeps at least 48 hours. Otherwise it returns the statement as it is.
 //
-// The statement must call the three tables by the aliases f, a and e.
+// The statement must call these tables by the aliases f, a, e and p.
 func WithDayPartitions[SQL ~string](sql SQL, idLists ...[]uid.Workflow) SQL {
 	day, isOneDay := commonDay(idLists)
 	if !isOneDay {
@@ -26,6 +26,7 @@ func WithDayPartitions[SQL ~string](sql SQL, idLists ...[]uid.Workflow) SQL {
 	text := strings.ReplaceAll(string(sql), " finished_jobs f", " finished_jobs"+suffix+" f")
 	text = strings.ReplaceAll(text, " attempts a", " attempts"+suffix+" a")
 	text = strings.ReplaceAll(text, " edges e", " edges"+suffix+" e")
+	text = strings.ReplaceAll(text, " payloads p", " payloads"+suffix+" p")
 	return SQL(text)
 }
 

@@ -60,6 +60,7 @@ var views = []view{
 	{name: "StoreStepCalls"},
 	{name: "StoreSteps"},
 	{name: "SucceededByKind"},
+	{name: "SucceedLoneFlows"},
 	{name: "TakenNames"},
 	{name: "UnsignalledNodes"},
 	{name: "WaitingJobs"},

@@ -79,10 +79,10 @@ func (r *Reader) ReadGroup(ctx context.Context, reads []model.FlowRead) ([]*hedd
 	return states, nil
 }
 
-// QueueStates is ReadGroup inside a transaction of the caller, with maxBytes for each flow. When the batch is sent, it
+// QueueStates is ReadGroup inside a transaction of the caller, with at most maxBytes for each flow. When the batch is sent, it
 // calls found for each flow, with nil if that has to be read alone.
 func QueueStates(b *pgx.Batch, reads []model.FlowRead, maxBytes int, found func(uid.Job, *heddlev1.FlowState)) {
-	pages := queueWholePages(b, reads, maxBytes)
+	pages := queueWholePages(b, reads, min(groupBytes/len(reads), maxBytes))
 	last := b.QueuedQueries[b.Len()-1]
 	readLast := last.Fn
 	last.Fn = func(results pgx.BatchResults) error {

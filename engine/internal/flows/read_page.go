@@ -61,7 +61,8 @@ func queuePages(b *pgx.Batch, reads []model.FlowRead, maxBytes int) []page {
 		return rows.Err()
 	})
 	span := tables.SpanOf(flows.Ids)
-	db.ReadCallsQuery.Queue(b, calls.Ords, calls.Ids, calls.Nodes, calls.Los, calls.His, span.First, span.Last, maxBytes).ForEach(func(row db.ReadCallsView) {
+	readCalls := tables.WithDayPartitions(db.ReadCallsQuery, flows.Ids)
+	readCalls.Queue(b, calls.Ords, calls.Ids, calls.Nodes, calls.Los, calls.His, span.First, span.Last, maxBytes).ForEach(func(row db.ReadCallsView) {
 		pages[row.Ord()].addCall(row)
 	})
 	// The verdicts must follow the calls. Otherwise a worker could cache a call that has its reply, without learning

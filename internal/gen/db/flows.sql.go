@@ -137,7 +137,8 @@ func (q *Queries) CallNodes(ctx context.Context, arg CallNodesParams) ([]CallNod
 
 const callsInTheWay = `-- name: CallsInTheWay :many
 SELECT (r.ord)::int4 AS ord, (r.place)::int4 AS place, (r.name)::text AS name, old.child, old.body, old.notes,
-       coalesce((SELECT c.place FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" LIMIT 1), -1)::int4 AS place_of_name,
+       coalesce((SELECT c.place FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name >= r.name COLLATE "C" AND c.name <= r.name COLLATE "C"
+                  ORDER BY c.name LIMIT 1), -1)::int4 AS place_of_name,
        coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)::int4 AS calls
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS place,
                unnest($5::text[]) AS name) r
@@ -164,6 +165,7 @@ type CallsInTheWayRow struct {
 }
 
 // For each call that a round writes: what is stored at its place, which place has its name, and how many calls its flow has.
+// The name is written as a range. With "=", the planner may use the primary key, and scan all calls of the flow.
 func (q *Queries) CallsInTheWay(ctx context.Context, arg CallsInTheWayParams) ([]CallsInTheWayRow, error) {
 	rows, err := q.db.Query(ctx, callsInTheWay,
 		arg.Ords,
@@ -868,11 +870,15 @@ func (q *Queries) PublishedState(ctx context.Context, arg PublishedStateParams) 
 }
 
 const putCalls = `-- name: PutCalls :exec
-INSERT INTO calls AS c (workflow_id, node, place, child, body, name, notes)
-SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body, nullif(r.name, ''), r.notes
-  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS place, unnest($4::int4[]) AS child,
-               unnest($5::bytea[]) AS body, unnest($6::text[]) AS name, unnest($7::bytea[]) AS notes) r
-ON CONFLICT (workflow_id, node, place) DO UPDATE SET child = coalesce(excluded.child, c.child), body = excluded.body, notes = coalesce(excluded.notes, c.notes)
+WITH r AS (
+    SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS place, unnest($4::int4[]) AS child,
+           unnest($5::bytea[]) AS body, unnest($6::text[]) AS name, unnest($7::bytea[]) AS notes, unnest($8::bool[]) AS is_new
+), changed AS (
+    UPDATE calls c SET child = coalesce(nullif(r.child, 0), c.child), body = r.body, notes = coalesce(r.notes, c.notes)
+      FROM r WHERE NOT r.is_new AND c.workflow_id = ANY(ARRAY[r.id]) AND c.node = r.node AND c.place = r.place
+)
+INSERT INTO calls (workflow_id, node, place, child, body, name, notes)
+SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body, nullif(r.name, ''), r.notes FROM r WHERE r.is_new
 `
 
 type PutCallsParams struct {
@@ -883,8 +889,10 @@ type PutCallsParams struct {
 	Bodies   [][]byte
 	Names    []string
 	Notes    [][]byte
+	AreNew   []bool
 }
 
+// A new call whose name is taken raises a unique violation.
 func (q *Queries) PutCalls(ctx context.Context, arg PutCallsParams) error {
 	_, err := q.db.Exec(ctx, putCalls,
 		arg.Ids,
@@ -894,6 +902,7 @@ func (q *Queries) PutCalls(ctx context.Context, arg PutCallsParams) error {
 		arg.Bodies,
 		arg.Names,
 		arg.Notes,
+		arg.AreNew,
 	)
 	return err
 }
@@ -914,16 +923,17 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS lo, unnest($5::int4[]) AS hi) w
                  CROSS JOIN LATERAL (SELECT i.place, i.child, i.body, i.notes, i.answer FROM calls i
                                       WHERE i.workflow_id = w.id AND i.node = w.node AND i.place BETWEEN w.lo AND w.hi OFFSET 0) c
-                  LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i WHERE c.child IS NOT NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) j ON true
-                  LEFT JOIN LATERAL (SELECT i.flags, i.outcome, i.finished_at, i.args, i.result, i.error, i.error_codes, i.worker FROM finished_jobs i
-                                      WHERE c.child IS NOT NULL AND i.workflow_id = w.id AND i.node = c.child
-                                        AND i.workflow_id BETWEEN $6::uuid AND $7::uuid LIMIT 1) f ON true
+                  LEFT JOIN LATERAL (SELECT f.flags, f.outcome, f.finished_at, f.args, f.result, f.error, f.error_codes, f.worker FROM finished_jobs f
+                                      WHERE c.child IS NOT NULL AND f.workflow_id = w.id AND f.node = c.child
+                                        AND f.workflow_id BETWEEN $6::uuid AND $7::uuid LIMIT 1) f ON true
+                  LEFT JOIN LATERAL (SELECT i.node, i.flags, i.args FROM jobs i
+                                      WHERE c.child IS NOT NULL AND f.outcome IS NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) j ON true
                   LEFT JOIN LATERAL (SELECT i.workflow_id, i.started_at, i.finished_at, i.node, i.parent, i.lo, i.hi, i.need, i.slack, i.join_k, i.released_by, i.flags, i.total, i.succeeded, i.failed, i.cancelled, i.skipped, i.tolerance_count, i.tolerance_percent, i.life, i.state, i.outcome, i.priority, i.name, i.details FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) b ON true
-                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i
-                                      WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND i.workflow_id = w.id AND i.node = c.child AND i.slot = 0
-                                        AND i.workflow_id BETWEEN $6::uuid AND $7::uuid LIMIT 1) a ON true
-                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = w.id AND i.node = c.child AND i.slot = 1
-                                        AND i.workflow_id BETWEEN $6::uuid AND $7::uuid LIMIT 1) p ON true) s) r
+                  LEFT JOIN LATERAL (SELECT p.body FROM payloads p
+                                      WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND p.workflow_id = w.id AND p.node = c.child AND p.slot = 0
+                                        AND p.workflow_id BETWEEN $6::uuid AND $7::uuid LIMIT 1) a ON true
+                  LEFT JOIN LATERAL (SELECT p.body FROM payloads p WHERE f.flags & 128 <> 0 AND p.workflow_id = w.id AND p.node = c.child AND p.slot = 1
+                                        AND p.workflow_id BETWEEN $6::uuid AND $7::uuid LIMIT 1) p ON true) s) r
  WHERE r.before < $8::int8 ORDER BY r.ord, r.place
 `
 
@@ -1163,6 +1173,7 @@ const setFlows = `-- name: SetFlows :many
 WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & (8192 | 262144) = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
+           batch = CASE WHEN r.members > 0 THEN coalesce(j.batch, 0) ELSE j.batch END,
            need = nullif(r.awaits, 0), members = nullif(r.members, 0), writes = coalesce(j.writes, 0) + r.writes, turn = j.turn + r.turns,
            attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END, losses = CASE WHEN r.advanced THEN 0 ELSE j.losses END,
            stuck_at = CASE WHEN r.stuck THEN coalesce(j.stuck_at, now()) WHEN NOT r.advanced AND r.writes = 0 THEN j.stuck_at END,
@@ -1239,6 +1250,7 @@ type SetFlowsRow struct {
 // Released flows, as a round and the rules leave them. how: 1 the flow parks until a time, which may be NULL; 2 it is
 // due now; 0 neither. A flow that is stopping has no deadline, and one that has begun has no wait timeout.
 // One that has advanced forgets its attempts and its lost workers. stand_for 0: the round does not say where it stands.
+// For a lone flow that gets its first children, it does the work of AdoptJobs.
 func (q *Queries) SetFlows(ctx context.Context, arg SetFlowsParams) ([]SetFlowsRow, error) {
 	rows, err := q.db.Query(ctx, setFlows,
 		arg.Ids,
@@ -1480,34 +1492,41 @@ const storeStepCalls = `-- name: StoreStepCalls :many
 WITH u AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), flags = j.flags | 524288, writes = r.writes + 1, attempt = 0, losses = 0, stuck_at = NULL,
-           call_bytes = coalesce(j.call_bytes, 0) + octet_length(r.body), expires_at = j.deadline_at
-      FROM (SELECT unnest($2::int4[]) AS ord, unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node, unnest($5::int4[]) AS turn,
-                   unnest($6::int4[]) AS writes, unnest($7::bool[]) AS lone, unnest($8::int4[]) AS place, unnest($9::bytea[]) AS body,
-                   unnest($10::text[]) AS name, unnest($11::bytea[]) AS notes) r
+           call_bytes = greatest(r.call_bytes + r.grown, 0), expires_at = j.deadline_at
+      FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS turn,
+                   unnest($5::bool[]) AS lone, unnest($6::int4[]) AS writes, unnest($7::int4[]) AS call_bytes, unnest($8::int4[]) AS grown,
+                   unnest($9::int4[]) AS changed_place, unnest($10::bytea[]) AS changed_body, unnest($11::bytea[]) AS changed_notes,
+                   unnest($12::int4[]) AS place, unnest($13::bytea[]) AS body, unnest($14::bytea[]) AS notes, unnest($15::text[]) AS name) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0 AND j.flags >= 0
-       AND coalesce(j.writes, 0) = r.writes AND (j.batch IS NULL) = r.lone
-       AND coalesce(j.call_bytes, 0) + octet_length(r.body) <= $1::int4
-       AND r.place = coalesce((SELECT c.place + 1 FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node ORDER BY c.place DESC LIMIT 1), 0)
-       AND NOT EXISTS (SELECT FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.name = r.name COLLATE "C" OFFSET 0)
-    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags, (r.place)::int4 AS place, (r.body)::bytea AS body, (r.name)::text AS name, (r.notes)::bytea AS notes
-), c AS (
-    INSERT INTO calls (workflow_id, node, place, body, name, notes) SELECT u.workflow_id, u.node, u.place, u.body, u.name, u.notes FROM u
+       AND (j.batch IS NULL) = r.lone AND coalesce(j.writes, 0) = r.writes AND coalesce(j.call_bytes, 0) = r.call_bytes
+    RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags,
+              (r.changed_place)::int4 AS changed_place, (r.changed_body)::bytea AS changed_body, (r.changed_notes)::bytea AS changed_notes,
+              (r.place)::int4 AS place, (r.body)::bytea AS body, (r.notes)::bytea AS notes, (r.name)::text AS name
+), changed AS (
+    UPDATE calls c SET body = u.changed_body, notes = coalesce(u.changed_notes, c.notes)
+      FROM u WHERE u.changed_body IS NOT NULL AND c.workflow_id = ANY(ARRAY[u.workflow_id]) AND c.node = u.node AND c.place = u.changed_place
+), added AS (
+    INSERT INTO calls (workflow_id, node, place, body, name, notes) SELECT u.workflow_id, u.node, u.place, u.body, u.name, u.notes FROM u WHERE u.body IS NOT NULL
 )
 SELECT u.ord, u.flags FROM u
 `
 
 type StoreStepCallsParams struct {
-	MaxBytes int32
-	Ords     []int32
-	Ids      []uid.Workflow
-	Nodes    []int32
-	Turns    []int32
-	Writes   []int32
-	Lone     []bool
-	Places   []int32
-	Bodies   [][]byte
-	Names    []string
-	Notes    [][]byte
+	Ords          []int32
+	Ids           []uid.Workflow
+	Nodes         []int32
+	Turns         []int32
+	Lone          []bool
+	Writes        []int32
+	CallBytes     []int32
+	Grown         []int32
+	ChangedPlaces []int32
+	ChangedBodies [][]byte
+	ChangedNotes  [][]byte
+	Places        []int32
+	Bodies        [][]byte
+	Notes         [][]byte
+	Names         []string
 }
 
 type StoreStepCallsRow struct {
@@ -1515,21 +1534,25 @@ type StoreStepCallsRow struct {
 	Flags *int32
 }
 
-// SetFlows and PutCalls in one, for rounds that store a new step and nothing else. It leaves out a flow whose being alone or in
-// a graph is not as the caller saw it, one that was cut off, and a step that CallsInTheWay would have something to say about.
+// SetFlows and PutCalls in one, for writes that have at most one changed step and one new step. The body of an absent one is NULL.
+// It omits a flow that was cut off, and one whose row is not as the caller expects.
 func (q *Queries) StoreStepCalls(ctx context.Context, arg StoreStepCallsParams) ([]StoreStepCallsRow, error) {
 	rows, err := q.db.Query(ctx, storeStepCalls,
-		arg.MaxBytes,
 		arg.Ords,
 		arg.Ids,
 		arg.Nodes,
 		arg.Turns,
-		arg.Writes,
 		arg.Lone,
+		arg.Writes,
+		arg.CallBytes,
+		arg.Grown,
+		arg.ChangedPlaces,
+		arg.ChangedBodies,
+		arg.ChangedNotes,
 		arg.Places,
 		arg.Bodies,
-		arg.Names,
 		arg.Notes,
+		arg.Names,
 	)
 	if err != nil {
 		return nil, err
@@ -1542,6 +1565,84 @@ func (q *Queries) StoreStepCalls(ctx context.Context, arg StoreStepCallsParams) 
 			return nil, err
 		}
 		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const succeedLoneFlows = `-- name: SucceedLoneFlows :many
+WITH d AS (
+    DELETE FROM jobs j
+     USING (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS turn,
+                   unnest($5::int4[]) AS writes, unnest($6::int4[]) AS call_bytes, unnest($7::int8[]) AS ago, unnest($8::int8[]) AS ran,
+                   unnest($9::text[]) AS worker, unnest($10::bytea[]) AS result,
+                   unnest($11::int4[]) AS changed_place, unnest($12::bytea[]) AS changed_body, unnest($13::bytea[]) AS changed_notes) r
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NULL
+       AND coalesce(j.writes, 0) = r.writes AND (r.changed_body IS NULL OR j.call_bytes = r.call_bytes)
+    RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.flags, j.life, j.priority, j.attempt, j.max_attempts, j.key, j.name, j.args, j.opts,
+              (r.ord)::int4 AS ord, (r.ago)::int8 AS ago, (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.result)::bytea AS result,
+              (r.changed_place)::int4 AS changed_place, (r.changed_body)::bytea AS changed_body, (r.changed_notes)::bytea AS changed_notes
+), changed AS (
+    UPDATE calls c SET body = d.changed_body, notes = coalesce(d.changed_notes, c.notes)
+      FROM d WHERE d.changed_body IS NOT NULL AND c.workflow_id = ANY(ARRAY[d.workflow_id]) AND c.node = d.node AND c.place = d.changed_place
+), moved AS (
+    INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, flags, life, outcome, priority, attempt, max_attempts,
+                               key, name, worker, args, opts, result)
+    SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond',
+           d.node, d.route, d.turn + 1, d.flags, d.life, 1, d.priority, least(d.attempt::int4 + 1, 32767), d.max_attempts,
+           d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result
+      FROM d
+)
+SELECT d.ord FROM d
+`
+
+type SucceedLoneFlowsParams struct {
+	Ords          []int32
+	Ids           []uid.Workflow
+	Nodes         []int32
+	Turns         []int32
+	Writes        []int32
+	CallBytes     []int32
+	Agos          []int64
+	Rans          []int64
+	Workers       []string
+	Results       [][]byte
+	ChangedPlaces []int32
+	ChangedBodies [][]byte
+	ChangedNotes  [][]byte
+}
+
+// FinishLone for flows that succeed, and whose rows the caller has not read. It omits a flow whose row is not as the caller expects.
+// Unless changed_body is NULL, it also stores the answer of the last step.
+func (q *Queries) SucceedLoneFlows(ctx context.Context, arg SucceedLoneFlowsParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, succeedLoneFlows,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
+		arg.Turns,
+		arg.Writes,
+		arg.CallBytes,
+		arg.Agos,
+		arg.Rans,
+		arg.Workers,
+		arg.Results,
+		arg.ChangedPlaces,
+		arg.ChangedBodies,
+		arg.ChangedNotes,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var ord int32
+		if err := rows.Scan(&ord); err != nil {
+			return nil, err
+		}
+		items = append(items, ord)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

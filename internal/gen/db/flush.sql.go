@@ -112,9 +112,8 @@ WITH d AS (
      USING (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::int2[]) AS outcome,
                    unnest($5::int2[]) AS counted, unnest($6::int4[]) AS flags, unnest($7::int8[]) AS ago, unnest($8::int8[]) AS ran,
                    unnest($9::text[]) AS worker, unnest($10::bytea[]) AS result, unnest($11::text[]) AS error,
-                   unnest($12::text[]) AS error_codes, unnest($13::int4[]) AS writes) r
+                   unnest($12::text[]) AS error_codes) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NULL
-       AND (r.writes IS NULL OR r.writes = coalesce(j.writes, 0))
     RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.flags, j.life, j.priority, j.attempt, j.max_attempts, j.key, j.name, j.args, j.opts,
               (r.outcome)::int2 AS o, (r.counted)::int2 AS c, (r.flags)::int4 AS f, (r.ago)::int8 AS ago, (r.ran)::int8 AS ran,
               (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error, (r.error_codes)::text AS error_codes
@@ -140,12 +139,10 @@ type FinishLoneParams struct {
 	Results    [][]byte
 	Errors     []string
 	ErrorCodes []string
-	Writes     []int32
 }
 
 // Ends of lone jobs. A row that an append has put into a graph meanwhile is
-// left alone: its workflow must be locked first. writes is empty, except for flows
-// that have not been read behind their locks.
+// left alone: its workflow must be locked first.
 func (q *Queries) FinishLone(ctx context.Context, arg FinishLoneParams) error {
 	_, err := q.db.Exec(ctx, finishLone,
 		arg.Ids,
@@ -160,7 +157,6 @@ func (q *Queries) FinishLone(ctx context.Context, arg FinishLoneParams) error {
 		arg.Results,
 		arg.Errors,
 		arg.ErrorCodes,
-		arg.Writes,
 	)
 	return err
 }

@@ -125,7 +125,10 @@ SELECT a.ord, t.id AS run, s.scope, k.work,
   FROM (SELECT unnest($1::int4[])::int4 AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::text[]) AS key,
                unnest($5::text[]) AS signal, unnest($6::text[]) AS message) a
   LEFT JOIN unique_keys k ON a.key <> '' AND k.key = a.key
- CROSS JOIN LATERAL (SELECT (CASE WHEN a.key <> '' THEN k.workflow_id WHEN a.node <= 1 THEN heddle_last_run(a.id) ELSE a.id END)::uuid AS id,
+ CROSS JOIN LATERAL (SELECT (CASE WHEN a.key <> '' THEN k.workflow_id
+                                  -- An open run is the last of its chain, which saves the call of the function.
+                                  WHEN a.node > 1 OR EXISTS (SELECT FROM jobs i WHERE i.workflow_id = a.id AND i.node = 1 OFFSET 0) THEN a.id
+                                  ELSE heddle_last_run(a.id) END)::uuid AS id,
                             greatest(a.node, 1) AS node OFFSET 0) t
   LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[t.id]) AND j.node = t.node
   LEFT JOIN LATERAL (SELECT i.node, i.flags FROM finished_jobs i WHERE j.node IS NULL AND i.workflow_id = t.id AND i.node = t.node LIMIT 1) f ON true

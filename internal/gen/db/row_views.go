@@ -920,6 +920,14 @@ func (v SucceededByKindView) KindIsNull() bool { return v.raw[0] == nil }
 func (v SucceededByKindView) Jobs() int64      { return v.raw.int8(1) }
 func (v SucceededByKindView) JobsIsNull() bool { return v.raw[1] == nil }
 
+// SucceedLoneFlowsView is a row of the queries below it.
+type SucceedLoneFlowsView struct{ raw rawRow }
+
+const SucceedLoneFlowsQuery Query[SucceedLoneFlowsView] = succeedLoneFlows
+
+func (v SucceedLoneFlowsView) Ord() int32      { return v.raw.int4(0) }
+func (v SucceedLoneFlowsView) OrdIsNull() bool { return v.raw[0] == nil }
+
 // TakenNamesView is a row of the queries below it.
 type TakenNamesView struct{ raw rawRow }
 

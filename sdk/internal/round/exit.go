@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"unsafe"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
@@ -109,11 +110,10 @@ func (r *Round) checkCaller() {
 		r.warnOfDroppedCall(end)
 		runtime.Goexit()
 	}
-	stack := callers(make([]uintptr, 32))
 	var misuse error
 	if r.inStepOrFill.Load() {
 		misuse = errors.New("the flow has made a call inside a step or while it was filling a batch; later rounds skip those, so make the call before or after")
-	} else if !slices.Contains(stack, entryPC.Load()) {
+	} else if !r.isOnOwnGoroutine() {
 		misuse = errors.New("the flow has made a call from another goroutine; to do things side by side, Start several jobs and then Get their results")
 	}
 	if misuse != nil {
@@ -123,7 +123,27 @@ func (r *Round) checkCaller() {
 		}
 		runtime.Goexit()
 	}
-	r.callerIsPanicking = slices.ContainsFunc(stack, isInPanic)
+}
+
+// isOnOwnGoroutine reports whether the caller runs on the goroutine of a flow's function, and sets r.callerMayPanic if so.
+//
+// Walking the stack is the most expensive part of replaying a call. But a loop makes its calls at the same few stack
+// addresses, and goroutines do not share stacks. So a replay walks the stack only once for each address.
+func (r *Round) isOnOwnGoroutine() bool {
+	var buffer [32]uintptr
+	address := uintptr(unsafe.Pointer(&buffer))
+	verified := &r.verifiedAddresses[address%uintptr(len(r.verifiedAddresses))]
+	if !r.pastReplay.Load() && verified.Load() == address {
+		r.callerMayPanic = true
+		return true
+	}
+	stack := callers(buffer[:])
+	if !slices.Contains(stack, entryPC.Load()) {
+		return false
+	}
+	verified.Store(uintptr(unsafe.Pointer(&buffer))) // the walk may have moved the stack
+	r.callerMayPanic = slices.ContainsFunc(stack, isInPanic)
+	return true
 }
 
 // panicEntry is the address of the runtime's function that runs deferred functions during a panic.
@@ -158,7 +178,7 @@ func callers(buffer []uintptr) []uintptr {
 // exitIfPanicking keeps a deferred function from doing anything new while the flow's function panics. The round
 // will be tried again, so whatever the deferred function would release or undo is still needed.
 func (r *Round) exitIfPanicking() {
-	if r.callerIsPanicking {
+	if r.callerMayPanic && slices.ContainsFunc(callers(make([]uintptr, 32)), isInPanic) {
 		r.exitWith(&exit{kind: exitStuck, err: attempt.NewPanicError("the function of the flow has panicked, and a deferred function has then made a call")})
 	}
 }

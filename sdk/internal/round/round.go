@@ -111,8 +111,10 @@ type Round struct {
 	// checksMistakes is true in a test that looks for the mistakes which a single round hides.
 	checksMistakes bool
 	preview        *preview // nil unless the round is part of a preview
-	// callerIsPanicking is true if the function makes its present call from a deferred function, during a panic.
-	callerIsPanicking bool
+	// callerMayPanic is false if the function's present call is known not to come from a deferred function during a panic.
+	callerMayPanic bool
+	// verifiedAddresses is a hash table of addresses on the function's stack; see isOnOwnGoroutine. Its size is a prime.
+	verifiedAddresses [17]atomic.Uintptr
 
 	inStepOrFill atomic.Bool                      // a step is running, or the function that fills a batch
 	exited       atomic.Pointer[exit]             // nil while the function is running

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// minCallsToCache is how many calls a flow needs before caching them pays.
-	minCallsToCache = 16
+	// minCallsToCache is 2, because the last cached call is read again anyway.
+	minCallsToCache = 2
 	// maxCacheBytes bounds the cache of a worker, and bytesPerCachedCall estimates the memory of a call beyond its encoded size.
 	maxCacheBytes      = 32 << 20
 	bytesPerCachedCall = 300
@@ -103,7 +103,7 @@ func (k *cachedCalls) extendedBy(state *heddlev1.FlowState) cachedCalls {
 	return next
 }
 
-// callCache keeps long flows from reading all their calls in every round.
+// callCache keeps flows from reading all their calls in every round.
 type callCache struct {
 	mu    sync.Mutex
 	flows map[round.FlowKey]cachedCalls
@@ -162,7 +162,7 @@ func (c *callCache) put(key round.FlowKey, cached cachedCalls, state *heddlev1.F
 		return
 	}
 	cached = cached.extendedBy(state)
-	if len(cached.calls) < 2 { // the last cached call is read again anyway, so a single one would save nothing
+	if len(cached.calls) < minCallsToCache {
 		return
 	}
 	c.mu.Lock()

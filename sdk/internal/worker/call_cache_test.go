@@ -13,7 +13,7 @@ const succeeded, failed = heddlev1.Outcome_OUTCOME_SUCCEEDED, heddlev1.Outcome_O
 // cacheWith returns what is cached of 16 calls that have succeeded, apart from this one at place 5.
 func cacheWith(t *testing.T, call *heddlev1.Call) cachedCalls {
 	state := &heddlev1.FlowState{Writes: 7, Rejected: []int32{2}}
-	for place := range int32(minCallsToCache) {
+	for place := range int32(16) {
 		state.Calls = append(state.Calls, &heddlev1.Call{Place: place, Outcome: succeeded})
 	}
 	call.Place = 5

@@ -58,6 +58,9 @@ func (j *job) ReadCalls(ctx context.Context) (*heddlev1.FlowState, error) {
 	}
 }
 
+// forgetCalls frees the cached calls of a flow that needs them no longer.
+func (j *job) forgetCalls() { j.session.w.callCache.remove(round.KeyOf(j.Lease)) }
+
 // ReadCallsAt implements round.ResidentBackend. It leaves the cache alone, which catches up at the next replay.
 func (j *job) ReadCallsAt(ctx context.Context, places []int32) (*heddlev1.FlowState, error) {
 	state, err := j.readPages(ctx, places)

@@ -153,6 +153,9 @@ func (j *job) handleOutput(output attempt.Output) {
 	if report.GetEnding() == heddlev1.Ending_ENDING_PARKED {
 		report.NextRead = j.nextRead()
 	}
+	if j.Lease.GetFlow() && report.GetEnding() == heddlev1.Ending_ENDING_SUCCEEDED {
+		j.forgetCalls()
+	}
 	if j.Lease.GetFlow() && report.GetEnding() != heddlev1.Ending_ENDING_PARKED {
 		j.Residents().Drop(j.Lease) // middleware or a codec may have failed a round whose function is waiting
 	}
