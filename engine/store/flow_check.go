@@ -54,7 +54,7 @@ func (f *flush) checkAgainstCache(todo []int) {
 	}
 }
 
-// conflictsOf returns the calls that a round overwrites, or nil if the entry does not have them all. r may be nil.
+// conflictsOf returns the calls that a round overwrites, or nil if they have to be read. r may be nil.
 func (r *lastReport) conflictsOf(round *model.Round) *conflictingCalls {
 	if r == nil || !r.knowsCalls || r.version.writes != round.Writes {
 		return nil
@@ -62,8 +62,12 @@ func (r *lastReport) conflictsOf(round *model.Round) *conflictingCalls {
 	c := &conflictingCalls{history: flow.History{Count: r.callCount}, cached: r}
 	for _, call := range round.Calls {
 		if stored := r.callAt(call.Place); stored != nil {
-			c.addOverwritten(*stored)
+			c.addOverwritten(call.Place, stored.withNode(), stored.bodyBytes)
 		} else if call.Place < r.callCount {
+			return nil
+		}
+		// checkRound would copy the order into the round, before anything has shown that the entry is current.
+		if call.GetNotes().GetReadOrder() == 0 && c.history.AtPlace[call.Place].GetNotes().GetReadOrder() != 0 {
 			return nil
 		}
 	}
@@ -126,20 +130,20 @@ func (c *conflictingCalls) add(row db.CallsInTheWayView) {
 		c.history.PlaceOf[row.Name()] = row.PlaceOfName()
 	}
 	if placeIsTaken := !row.BodyIsNull(); placeIsTaken {
-		c.addOverwritten(storedCall{place: row.Place(), child: row.Child(), body: row.BodyNoCopy(), notes: row.NotesNoCopy()})
+		call, err := tables.DecodeCall(row.BodyNoCopy(), row.NotesNoCopy())
+		call.Node = row.Child()
+		c.addOverwritten(row.Place(), call, len(row.BodyNoCopy()))
+		c.decodeErr = cmp.Or(c.decodeErr, err)
 	}
 }
 
 // addOverwritten adds a stored call whose place the round writes.
-func (c *conflictingCalls) addOverwritten(stored storedCall) {
-	call, err := tables.DecodeCall(stored.body, stored.notes)
-	call.Node = stored.child
+func (c *conflictingCalls) addOverwritten(place int32, stored *heddlev1.Call, bodyBytes int) {
 	if c.history.AtPlace == nil {
 		c.history.AtPlace = map[int32]*heddlev1.Call{}
 	}
-	c.history.AtPlace[stored.place] = call
-	c.replacedBytes += len(stored.body)
-	c.decodeErr = cmp.Or(c.decodeErr, err)
+	c.history.AtPlace[place] = stored
+	c.replacedBytes += bodyBytes
 }
 
 // checkRound returns why a round may not be stored, or nil. version and life are those of the flow. A round that has missed a write

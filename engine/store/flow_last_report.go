@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -20,13 +22,13 @@ const (
 	maxCachedCallBytes = 64 << 10
 	// maxReportCacheBytes bounds the cache, which is emptied when it is full.
 	maxReportCacheBytes = 32 << 20
-	// These estimate the memory of an entry and of a call, without bodies and notes.
+	// bytesPerCachedReport estimates the memory of an entry without its calls.
 	bytesPerCachedReport = 256
-	bytesPerCachedCall   = 64
 )
 
 // callsVersion identifies the state of a flow's calls by two columns of its row. Each write of a round raises writes, and a
-// command that forgets calls resets bytes.
+// command that forgets calls, or revives the flow, resets bytes. The version does not cover SetCallBodies, which moves
+// only the times of waits. No check depends on those.
 type callsVersion struct{ writes, bytes int32 }
 
 // lastReport is what the leader knows of a flow after a write of one of its rounds. It is not changed once it is cached.
@@ -41,14 +43,27 @@ type lastReport struct {
 
 // storedCall is a row of calls.
 type storedCall struct {
-	place, child int32
-	body, notes  []byte
+	message               *heddlev1.Call // as the worker has sent it, so its node may not be set
+	child                 int32
+	bodyBytes, notesBytes int
 }
+
+// withNode returns the call as a read would. The caller must not change it.
+func (c *storedCall) withNode() *heddlev1.Call {
+	if c.message.GetNode() == c.child {
+		return c.message
+	}
+	call := proto.CloneOf(c.message)
+	call.Node = c.child
+	return call
+}
+
+func (c *storedCall) size() int { return bytesPerDecodedCall + c.bodyBytes + c.notesBytes }
 
 // callAt returns the cached call at a place, or nil.
 func (r *lastReport) callAt(place int32) *storedCall {
 	for i := range r.calls {
-		if r.calls[i].place == place {
+		if r.calls[i].message.GetPlace() == place {
 			return &r.calls[i]
 		}
 	}
@@ -58,7 +73,7 @@ func (r *lastReport) callAt(place int32) *storedCall {
 func (r *lastReport) size() int {
 	size := bytesPerCachedReport
 	for _, call := range r.calls {
-		size += bytesPerCachedCall + len(call.body) + len(call.notes)
+		size += call.size()
 	}
 	if r.nextRead != nil {
 		size += 4 * len(r.nextRead.Calls.Earlier)
@@ -68,7 +83,7 @@ func (r *lastReport) size() int {
 
 // addCall adds a call if there is room for it.
 func (r *lastReport) addCall(call storedCall) {
-	if len(r.calls) < maxCachedCalls && r.size()+len(call.body)+len(call.notes) <= maxCachedCallBytes {
+	if len(r.calls) < maxCachedCalls && r.size()+call.size() <= maxCachedCallBytes {
 		r.calls = append(r.calls, call)
 	}
 }
@@ -96,11 +111,11 @@ func (c *conflictingCalls) reportAfter(round *model.Round, before callsVersion, 
 		if !getsNode {
 			child = old.GetNode()
 		}
-		report.addCall(storedCall{place: call.Place, child: child, body: call.Body, notes: call.EncodedNotes})
+		report.addCall(storedCall{message: call.Call, child: child, bodyBytes: len(call.Body), notesBytes: len(call.EncodedNotes)})
 	}
 	if c.cached != nil {
 		for _, earlier := range c.cached.calls {
-			if isOverwritten := c.history.AtPlace[earlier.place] != nil; !isOverwritten {
+			if isOverwritten := c.history.AtPlace[earlier.message.GetPlace()] != nil; !isOverwritten {
 				report.addCall(earlier)
 			}
 		}

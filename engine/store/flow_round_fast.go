@@ -85,8 +85,8 @@ func writesNothingButCalls(round *model.Round) bool {
 type simpleRounds struct {
 	// These two are in ascending order, in which their rows must be locked. The workflows come first.
 	loneFlows, workflows []uid.Workflow
-	// The ends and then the steps lock their own rows, each in that order. So only the loneFlows before the last end
-	// need a lock of their own, and only if a step is among them. lockedFirst is their number.
+	// The statement for the successes runs before the one for the steps, and each locks its rows in that order. If flow A
+	// stores a step and flow B succeeds, B would be locked before A. So the first lockedFirst of loneFlows are locked beforehand.
 	lockedFirst int
 
 	steps db.StoreStepCallsParams

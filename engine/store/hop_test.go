@@ -13,8 +13,13 @@ import (
 // saveHopMemory returns a function that lets a store know of a run what it knows now, and trust that.
 func saveHopMemory(s *opened, run uid.Workflow) (restore func()) {
 	saved := s.hops.runs[run]
+	flow := uid.Job{Workflow: run, Node: topLevelFlowNode}
+	report := s.lastReports.reports[flow]
 	return func() {
 		s.hops.untrustedHops = 0
+		if report != nil {
+			s.lastReports.put(s.lastReports.epoch, flow, report)
+		}
 		if saved != nil {
 			stale := *saved
 			entries := map[uid.Workflow]*knownRun{run: &stale}
