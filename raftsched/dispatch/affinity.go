@@ -6,8 +6,9 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// A worker keeps the calls of the flows that it has run, and perhaps their functions. So the next round is cheapest
-// there. That only decides which of the waiting polls gets a job, never which job is next, or when.
+// A worker keeps the calls of the flows that it has run, and perhaps their functions, and the engine reads their states
+// ahead for it. So the next round is cheapest there.
+// That only decides which of the waiting polls gets a job, never which job is next, or when.
 
 const (
 	// flowKindPrefix begins the kinds of flows.
@@ -37,10 +38,10 @@ func (l *lastSessions) find(flow uid.Job) (session uint64, found bool) {
 	return session, found
 }
 
-// hasAffinity reports whether a job is a flow past its first round. A worker keeps nothing from a first round. A flow whose last
-// attempt has failed is left out, because that may be the fault of the worker or of its release.
+// hasAffinity reports whether a job is a flow that should stay with its worker. A flow whose last
+// attempt has failed should not, because that may be the fault of the worker or of its release.
 func hasAffinity(row *Row, r *route) bool {
-	return row.Turn > 0 && row.Attempt == 0 && strings.HasPrefix(r.Kind, flowKindPrefix)
+	return row.Attempt == 0 && strings.HasPrefix(r.Kind, flowKindPrefix)
 }
 
 // choosePoll returns the poll that gets the first job of a stream, with the stream's queue in the class of that poll. These

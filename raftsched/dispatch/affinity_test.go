@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Session 1 has had the last rounds of two flows, and session 2 polls first.
+// Session 1 has had the first rounds of two flows, and session 2 polls first.
 func TestAFlowReturnsToItsSession(t *testing.T) {
 	flows, both := []string{"flow:f"}, []string{"flow:f", "x"}
 	for name, c := range map[string]struct {
@@ -32,16 +32,9 @@ func TestAFlowReturnsToItsSession(t *testing.T) {
 				r.add(Poll{Session: session, Poll: r.pollNo, Max: slots, Queues: []Queue{{Name: "a"}}, Kinds: kinds})
 			}
 			rows := r.rows(5, 2)
-			wake := func(attempt int16) {
-				for i := range rows {
-					rows[i].Turn++
-					rows[i].Attempt = attempt
-				}
-				r.ready(rows...)
-				r.serveAll()
-			}
 			poll(1, 2, flows)
-			wake(0)
+			r.ready(rows...)
+			r.serveAll()
 			r.wantRows(r.take(10), rows)
 			r.end(rows[0].Job)
 			r.end(rows[1].Job)
@@ -53,7 +46,12 @@ func TestAFlowReturnsToItsSession(t *testing.T) {
 				job.Priority = 1
 				r.ready(job)
 			}
-			wake(c.attempt)
+			for i := range rows {
+				rows[i].Turn++
+				rows[i].Attempt = c.attempt
+			}
+			r.ready(rows...)
+			r.serveAll()
 			var sessions []uint64
 			var matched []Row
 			for _, m := range r.match(10) {
