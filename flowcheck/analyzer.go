@@ -15,7 +15,7 @@ var analyzer = &analysis.Analyzer{
 	Name:      "flowcheck",
 	Doc:       "find mistakes in the functions of Heddle's flows",
 	Run:       checkPackage,
-	FactTypes: []analysis.Fact{(*summary)(nil)},
+	FactTypes: []analysis.Fact{(*summary)(nil), (*versionedKind)(nil)},
 }
 
 // checker checks one package.
@@ -29,6 +29,12 @@ type checker struct {
 	// stepHelpers are the local ones among them that only steps use.
 	stepHelpers map[*ast.FuncLit]bool
 	summaries   map[ast.Node]*summary // by declaration or literal
+	// values has the expressions that are assigned to each variable.
+	values map[types.Object][]ast.Expr
+	// filledFrom has, for each slice that loops append to, what those loops range over.
+	filledFrom map[types.Object][]ast.Expr
+	// sorted has the variables that are passed to a sorting function.
+	sorted map[types.Object]bool
 
 	silenced []span
 	reported map[finding]bool
@@ -52,17 +58,21 @@ func checkPackage(pass *analysis.Pass) (any, error) {
 	c := &checker{
 		pass: pass, info: pass.TypesInfo, declarations: map[*types.Func]*ast.FuncDecl{}, closures: map[types.Object]*ast.FuncLit{},
 		stepHelpers: map[*ast.FuncLit]bool{}, summaries: map[ast.Node]*summary{}, reported: map[finding]bool{},
+		values: map[types.Object][]ast.Expr{}, filledFrom: map[types.Object][]ast.Expr{}, sorted: map[types.Object]bool{},
 	}
 	for _, file := range pass.Files {
-		c.indexFunctions(file)
+		c.indexDeclarations(file)
 		c.indexStepHelpers(file)
 		c.indexSilenced(file)
+		c.indexOrder(file)
 	}
 	for _, file := range pass.Files {
 		for node := range ast.Preorder(file) {
 			c.checkIfFlowCode(node)
+			c.checkIfRegistration(node)
 		}
 	}
+	c.exportVersionedKinds()
 	for function, declaration := range c.declarations {
 		if function.Exported() {
 			pass.ExportObjectFact(function, c.summaryOfBody(declaration))
@@ -85,8 +95,11 @@ func (c *checker) checkIfFlowCode(node ast.Node) {
 	}
 }
 
-func (c *checker) indexFunctions(file *ast.File) {
-	addClosure := func(name *ast.Ident, value ast.Expr) {
+func (c *checker) indexDeclarations(file *ast.File) {
+	addValue := func(name *ast.Ident, value ast.Expr) {
+		if variable := c.info.ObjectOf(name); variable != nil {
+			c.values[variable] = append(c.values[variable], value)
+		}
 		if literal, isLiteral := value.(*ast.FuncLit); isLiteral {
 			c.closures[c.info.ObjectOf(name)] = literal
 		}
@@ -99,12 +112,12 @@ func (c *checker) indexFunctions(file *ast.File) {
 			}
 		case *ast.ValueSpec:
 			for i, value := range node.Values {
-				addClosure(node.Names[i], value)
+				addValue(node.Names[i], value)
 			}
 		case *ast.AssignStmt:
 			for i, value := range node.Rhs {
 				if name, isName := node.Lhs[i].(*ast.Ident); isName {
-					addClosure(name, value)
+					addValue(name, value)
 				}
 			}
 		}

@@ -14,6 +14,7 @@ const (
 	waitsInVain = "waits anew in each round of a flow; use f.Sleep, or f.First with heddle.For"
 	isRandom    = "returns another value in each round of a flow; call it in a step, and return the value"
 	usesFiles   = "uses the files of whichever worker has the round, in each round of a flow; call it in a step or a job"
+	readsHost   = "depends on the worker, which may differ in each round of a flow; call it in a step, and return the value"
 	isClient    = "talks to another system again in each round of a flow; call it in a step or a job"
 )
 
@@ -33,6 +34,8 @@ var libraryEffects = []struct {
 	{regexp.MustCompile(`^net/http\.(Client\.)?(Do|Get|Head|Post|PostForm)$`), isClient},
 	{regexp.MustCompile(`^database/sql\.(DB|Tx|Stmt)\.(Begin|Commit|Exec|Ping|Query|QueryRow)$`), isClient},
 	{regexp.MustCompile(`^os\.(Create|Mkdir|MkdirAll|Open|OpenFile|ReadDir|ReadFile|Remove|RemoveAll|Rename|Stat|WriteFile)$`), usesFiles},
+	{regexp.MustCompile(`^(os|syscall)\.(Getenv|LookupEnv|Environ|ExpandEnv|Hostname|Executable|Getwd|Getp?pid|Gete?[ug]id|TempDir|User\w+Dir)$`), readsHost},
+	{regexp.MustCompile(`^(os/user\.Current|runtime\.NumGoroutine)$`), readsHost},
 	{regexp.MustCompile(`^(net\.Dial\w*|net/smtp\.SendMail|os/exec\.Cmd\.(Run|Start|Output|CombinedOutput))$`), isClient},
 }
 

@@ -21,6 +21,14 @@ func (c *checker) checkFlowCode(function ast.Node) {
 			c.checkEffect(node)
 			c.checkSince(node, firstSinces)
 			c.checkMethodsAsSteps(node, function)
+			c.checkOrderOfArguments(node)
+			c.checkGoroutineOfGroup(node)
+		case *ast.GoStmt:
+			c.report(node, startsGoroutine)
+		case *ast.BlockStmt:
+			c.checkUndos(node.List, body)
+		case *ast.CaseClause:
+			c.checkUndos(node.Body, body)
 		case *ast.RangeStmt:
 			c.checkLoop(node)
 		case *ast.DeferStmt:
@@ -72,27 +80,33 @@ func (c *checker) useIn(root ast.Node) (use flowUse) {
 	return use
 }
 
-func (c *checker) checkLoop(loop *ast.RangeStmt) {
-	if c.hasRandomOrder(loop.X) && c.useIn(loop.Body) == makesCall {
-		c.report(loop, "a map has another order in each round of a flow, so the calls in this loop get each other's answers; loop over slices.Sorted(maps.Keys(m))")
+const startsGoroutine = "a goroutine runs in another order in each round of a flow, and must not use the flow; Start several children and Get their results, or move it into a step"
+
+func (c *checker) checkGoroutineOfGroup(call *ast.CallExpr) {
+	switch c.calleeName(call) {
+	case "sync.WaitGroup.Go", "errgroup.Group.Go", "errgroup.Group.TryGo":
+		c.report(call, startsGoroutine)
 	}
 }
 
-// hasRandomOrder reports whether an expression is a map, or yields the keys or values of one without sorting them.
-func (c *checker) hasRandomOrder(expr ast.Expr) bool {
-	if _, isMap := c.info.TypeOf(expr).Underlying().(*types.Map); isMap {
-		return true
-	}
-	call, isCall := ast.Unparen(expr).(*ast.CallExpr)
-	if !isCall {
-		return false
-	}
+// calleeName returns a name such as "maps.Keys" or "heddle.Flow.Undo". It is empty unless a declared function is called.
+func (c *checker) calleeName(call *ast.CallExpr) string {
 	function, isFunction := typeutil.Callee(c.info, call).(*types.Func)
-	if !isFunction {
-		return false
+	if !isFunction || function.Pkg() == nil {
+		return ""
 	}
-	keepsOrder := []string{"maps.All", "maps.Keys", "maps.Values", "slices.Collect"}
-	return slices.Contains(keepsOrder, function.Origin().FullName()) && c.hasRandomOrder(call.Args[0])
+	return function.Pkg().Name() + "." + nameOf(function)
+}
+
+// objectOf returns what a name such as sell or shop.Sell refers to. It is nil for other expressions.
+func (c *checker) objectOf(expr ast.Expr) types.Object {
+	switch expr := ast.Unparen(expr).(type) {
+	case *ast.Ident:
+		return c.info.ObjectOf(expr)
+	case *ast.SelectorExpr:
+		return c.info.ObjectOf(expr.Sel)
+	}
+	return nil
 }
 
 func (c *checker) checkDefer(statement *ast.DeferStmt) {

@@ -23,6 +23,8 @@ type summary struct {
 	Sinces []sincePlace
 	// ReturnedSince is the name of the Since whose answer it only hands on. Each call of it is then a place of that Since.
 	ReturnedSince string
+	// ReturnsUnsorted is true if its first result has the keys or values of a map in random order.
+	ReturnsUnsorted bool
 	// SetsReceiver is true of a method that assigns to a part of its receiver.
 	SetsReceiver bool
 	// StepParams are the indexes of the parameters that it calls only inside a step.
@@ -123,6 +125,7 @@ func (c *checker) summaryOfBody(function ast.Node) *summary {
 		s.Effect = effect{}
 	}
 	s.ReturnedSince = c.returnedSince(body)
+	s.ReturnsUnsorted = c.returnsUnsorted(body)
 	if receiver := signature.Recv(); receiver != nil {
 		_, isPointer := receiver.Type().(*types.Pointer)
 		isOfReceiver := func(target ast.Expr) bool { return c.variableOf(target) == receiver && !c.isSilenced(target) }

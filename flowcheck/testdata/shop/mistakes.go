@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"example.com/flows/helpers"
@@ -156,4 +157,51 @@ func sinces(f *heddle.Flow) {
 func futures(f *heddle.Flow) {
 	Pay.Start(f, 1)             // want this Future is dropped
 	_ = Paid.Tell(f, "bank", 1) // want this Future is dropped
+}
+
+func environment(f *heddle.Flow, group *sync.WaitGroup) {
+	_ = os.Getenv("REGION") // want os.Getenv depends on the worker
+	_, _ = os.Hostname()    // want os.Hostname depends on the worker
+	go helpers.Task(f)      // want a goroutine runs
+	group.Go(func() {})     // want a goroutine runs
+}
+
+func unsorted(f *heddle.Flow, cents map[string]int) {
+	_, _ = Pay.Map(f, slices.Collect(maps.Values(cents))) // want this argument changes
+	_, _ = Pay.Map(f, helpers.Amounts(cents))             // want this argument changes
+	amounts := slices.Collect(maps.Values(cents))
+	_, _ = Pay.Run(f, amounts[0])    // want this argument changes
+	for _, amount := range amounts { // want the calls in this loop
+		_, _ = Pay.Run(f, amount)
+	}
+}
+
+func refund(string) error { return nil }
+
+func lateUndos(f *heddle.Flow) error {
+	if _, err := Pay.Run(f, 1); err != nil {
+		return err
+	}
+	f.Undo(func() error { return refund("first") }) // want this Undo is below Pay.Run
+	receipt, _ := Pay.Run(f, 2)
+	f.Undo(func() error { return refund(receipt) }) // want this Undo is below Pay.Run
+	err := heddle.DoStep(f, "pay", func(context.Context) error { return nil })
+	f.Undo(func() error { return refund("last") }) // want this Undo is below heddle.DoStep
+	return err
+}
+
+func travel(f *heddle.Flow, _ int) error {
+	if helpers.IsV2(f) {
+		helpers.Task(f)
+	}
+	return nil
+}
+
+func unlistedChanges(w heddle.Registry) {
+	helpers.Trip.Do(w, travel) // want f.Since("tasks") at helpers.go:
+	versioned := Sell.Versioned()
+	versioned.Handle(w, func(f *heddle.Flow, _ int) (heddle.None, error) { // want add the name to Versioned
+		_ = f.Since("postage")
+		return heddle.None{}, nil
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"time"
 
@@ -85,4 +86,42 @@ func silenced(f *heddle.Flow) {
 //flowcheck:ignore
 func wholeFunction(f *heddle.Flow) {
 	Pay.Start(f, time.Now().Second())
+}
+
+func sortedArguments(f *heddle.Flow, cents map[string]int, bill heddle.Kind[map[string]int, int]) {
+	_, _ = bill.Run(f, cents)
+	_, _ = Pay.Map(f, slices.Sorted(maps.Values(cents)))
+	_, _ = Pay.Run(f, slices.Max(helpers.Amounts(cents)))
+	amounts := helpers.Amounts(cents)
+	slices.Sort(amounts)
+	_, _ = Pay.Map(f, amounts)
+	stored, _ := heddle.RunStep(f, "list", func(context.Context) ([]int, error) {
+		go println(os.Getenv("REGION"))
+		return helpers.Amounts(cents), nil
+	})
+	_, _ = Pay.Map(f, stored)
+}
+
+func timelyUndos(f *heddle.Flow, book heddle.Kind[string, string]) {
+	id, _ := heddle.RunStep(f, "id", func(context.Context) (string, error) { return helpers.Stamp(), nil })
+	f.Undo(func() error { return refund(id) })
+	_, _ = book.Run(f, id)
+	f.Undo(func() error { return refund("second") })
+	_, _ = Pay.Run(f, 2)
+	payment := Pay.Start(f, 3)
+	f.Undo(func() error { return refund("started") })
+	_, _ = payment.Get()
+	f.Undo(func() error { return refund("fourth") })
+	_, _ = Pay.Run(f, 4)
+	_, _ = Sell.Run(f, 5)
+	f.Undo(func() error { return refund("child flow") })
+}
+
+func listedChanges(w heddle.Registry, names []string, unknown heddle.FlowKind[int, heddle.None]) {
+	const tasks = "tasks"
+	Sell.Versioned("v2", tasks).Do(w, travel)
+	Sell.Versioned(names...).Do(w, travel)
+	Sell.Strict().Do(w, travel)
+	unknown = unknown.Versioned()
+	unknown.Do(w, travel)
 }
