@@ -1,5 +1,5 @@
 // The errors by which a handler says what should happen to its job next.
-import { causesOf, HeddleError, messageOf } from "./errors.js";
+import { causesOf, declinedCode, HeddleError, messageOf } from "./errors.js";
 import { Ending } from "./gen/heddle/v1/worker_pb.js";
 import { shareClasses } from "./values/copies.js";
 import { type Duration, toMillis } from "./values/duration.js";
@@ -14,11 +14,19 @@ export class ControlError extends HeddleError {
   readonly throttled?: string;
 
   /** @internal */
-  constructor(message: string, control: { ending: Ending; delayMs?: number; throttled?: string; cause?: unknown }) {
+  constructor(message: string, control: { ending: Ending; delayMs?: number; throttled?: string; cause?: unknown; codes?: string[] }) {
     super(message, control);
     this.ending = control.ending;
     this.delayMs = control.delayMs;
     this.throttled = control.throttled;
+  }
+}
+
+/** Leaves a job or a flow to a worker with newer code. The attempt chooses the delay. */
+export class DeclinedError extends ControlError {
+  /** `problem` continues the words "this worker", and must not quote a value. `unlisted` has the names that the option versioned lacks. */
+  constructor(problem: string, readonly unlisted: readonly string[] = []) {
+    super(`waits for newer code: this worker ${problem}`, { ending: Ending.SNOOZED, codes: [declinedCode] });
   }
 }
 
@@ -72,4 +80,4 @@ function delayMillis(delay: Duration): number {
   return typeof delay === "number" && delay < 0 ? 0 : toMillis(delay, "delay");
 }
 
-shareClasses({ ControlError });
+shareClasses({ ControlError, DeclinedError });

@@ -8,6 +8,9 @@ const maxCodes = 16;
 /** The code of work that a time limit has ended. */
 export const timeoutCode = "heddle.timeout";
 
+/** The code of an attempt whose worker has left the work to newer code. */
+export const declinedCode = "heddle.declined";
+
 /** What an error carries beside its text. */
 export interface HeddleErrorOptions {
   cause?: unknown;
@@ -169,6 +172,7 @@ export function causesOf(error: unknown): unknown[] {
 /** Returns the codes of an error and its causes, as many as a report may carry. */
 export function codesOf(error: unknown): string[] {
   const codes = new Set(causesOf(error).flatMap((each) => (each instanceof HeddleError ? each.codes : [])));
+  codes.delete(declinedCode); // Work that fails because of a declined job is not declined itself.
   const timedOut = codes.delete(timeoutCode);
   const kept = [...codes].slice(0, maxCodes);
   return timedOut ? [...kept, timeoutCode] : kept;

@@ -38,8 +38,14 @@ export function refuseInFlow(operation: string): void {
   throw error;
 }
 
+/** The attempt that reads a versioned value. */
+export interface Decliner {
+  /** Leaves the job to newer code, whatever its handler does next. The first reason counts. */
+  decline(reason: Error): void;
+}
+
 /** What code without a context can learn from, and tell to, the job in whose handler it runs. */
-export interface RunningJob {
+export interface RunningJob extends Decliner {
   readonly runId: string;
   readonly log: Logger;
   /** Logs a mistake that does not stop the job. It fails a test. */

@@ -118,7 +118,7 @@ test("the board shows which job runs after an await", async (t) => {
   t.after(() => blockers.stop());
   const shared = gate();
   const rows = [1, 2, 3].map((row) => {
-    const context = { runId: "", log: console, noteMistake() {} };
+    const context = { runId: "", log: console, noteMistake() {}, decline() {} };
     if (row < 3) blockers.follow({ context, row, session: { board } });
     return runningJob.run(context, async () => {
       await shared.opened;

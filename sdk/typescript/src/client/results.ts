@@ -6,6 +6,7 @@ import { type Result, type ResultsResponse, WorkflowService } from "../gen/heddl
 import type { KindDefinition } from "../jobs/kind-definition.js";
 import type { Connection } from "../rpc/connection.js";
 import { toHeddleError } from "../rpc/failures.js";
+import type { Decliner } from "../scope.js";
 import { needsUpgrade } from "../values/ability.js";
 import { startsWith } from "../values/bytes.js";
 import { durationProto } from "../values/duration.js";
@@ -91,17 +92,19 @@ async function findResult(source: ResultSource, path: string): Promise<Result | 
 }
 
 /** Iterates over the members of a batch that had ended when the iteration began. */
-export async function* readMembers<A, R>(source: ResultSource, path: string, kind: KindDefinition<A, R, never>): AsyncGenerator<Member<A, R>> {
+export async function* readMembers<A, R>(
+  source: ResultSource, path: string, kind: KindDefinition<A, R, never>, reader?: Decliner,
+): AsyncGenerator<Member<A, R>> {
   for await (const page of readPages(source, path)) {
     if (!page.batch) throw new InvalidError(`results of "${path}": it is a job; use result or resultOf`);
     warnOfMixedBatch(source.client.logger, page, kind.wireName);
-    for (const result of page.results) yield await memberOf(source, result, kind);
+    for (const result of page.results) yield await memberOf(source, result, kind, reader);
   }
 }
 
 /** Iterates over the jobs of a kind that had ended when the iteration began, in a batch and its inner batches. */
 export async function* readMembersOfKind<A, R>(
-  source: ResultSource, path: string, kind: KindDefinition<A, R, never>,
+  source: ResultSource, path: string, kind: KindDefinition<A, R, never>, reader?: Decliner,
 ): AsyncGenerator<MemberWithPath<A, R>> {
   const operation = `results of "${path}"`;
   for await (const page of readPages(source, path, kind.wireName)) {
@@ -109,7 +112,7 @@ export async function* readMembersOfKind<A, R>(
     // An older engine ignores the kind, and would send the direct members of all kinds.
     if (page.kind !== kind.wireName) throw new RefusedError(`${operation}: ${needsUpgrade("allResults")}`);
     for (const result of page.results) {
-      const member = await memberOf(source, result, kind);
+      const member = await memberOf(source, result, kind, reader);
       const cause = member.error;
       if (cause instanceof NoResultError) throw new NoResultError(`result of "${result.path}": ${cause.message}`, { cause });
       yield Object.assign(member, { path: result.path });
@@ -124,24 +127,24 @@ function warnOfMixedBatch(logger: Logger, { results, hasInnerBatches }: ResultsR
   if (hasInnerBatches) warn("the batch has inner batches, whose jobs are omitted");
 }
 
-async function memberOf<A, R>(source: ResultSource, result: Result, kind: KindDefinition<A, R, never>): Promise<Member<A, R>> {
+async function memberOf<A, R>(source: ResultSource, result: Result, kind: KindDefinition<A, R, never>, reader?: Decliner): Promise<Member<A, R>> {
   const args = await source.client.codecs.decode(result.args);
   return {
     node: result.node,
     name: result.name,
     outcome: outcomeOf(result.outcome),
     get args() {
-      return kind.readArgs(args);
+      return kind.readArgs(args, reader);
     },
-    ...(await valueOrError(source, result, kind)),
+    ...(await valueOrError(source, result, kind, reader)),
   };
 }
 
-async function valueOrError<A, R>({ client, runId }: ResultSource, result: Result, kind: KindDefinition<A, R, never>) {
+async function valueOrError<A, R>({ client, runId }: ResultSource, result: Result, kind: KindDefinition<A, R, never>, reader?: Decliner) {
   const outcome = outcomeOf(result.outcome);
   if (outcome !== "succeeded") return { error: new OutcomeError({ runId, outcome, reason: result.error, codes: result.errorCodes }) };
   try {
-    return { value: kind.readResult(await client.codecs.decode(result.result)) };
+    return { value: kind.readResult(await client.codecs.decode(result.result), reader) };
   } catch (error) {
     if (error instanceof NoResultError) return { error }; // One lost result must not hide those of the other members.
     throw error;

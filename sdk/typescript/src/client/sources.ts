@@ -1,5 +1,6 @@
 // Checks the run or the context that a user has passed to a kind or a signal, and finds the client behind it.
 import { InvalidError } from "../errors.js";
+import { type Decliner, runningJob } from "../scope.js";
 import { invalid } from "../values/check.js";
 import { Client } from "./client.js";
 import type { ResultSource } from "./results.js";
@@ -15,6 +16,12 @@ export function clientOf(run: Run): Client {
 export function sourceOfHandler(context: ResultSource): ResultSource {
   if (!context?.runId) throw new InvalidError("pass the context of a handler first; with a run, use resultOf or resultsOf");
   return context;
+}
+
+/** Returns the attempt that reads a result: that of a handler's context, or else the running one. Outside a worker, there is none. */
+export function readerOf(context?: object): Decliner | undefined {
+  const reader = context ?? runningJob.getStore();
+  return reader && "decline" in reader ? (reader as Decliner) : undefined;
 }
 
 /** Returns the source for the root of a run. */

@@ -38,6 +38,11 @@ interface Guard {
 /** What a round knows about the branches that the flow has taken at its calls of since. */
 export class BranchesTaken {
   readonly #guards: Guard[];
+  /**
+   * A versioned kind knows every stored marker, so if it skips one, a release has removed that line on purpose. That does not hold once
+   * it follows an old branch which unversioned code has taken.
+   */
+  readonly #maySkipMarkers: boolean;
   #isTrial: boolean;
 
   constructor(
@@ -45,7 +50,9 @@ export class BranchesTaken {
     private readonly state: FlowState,
     private readonly position: { readonly highestReached: number },
     readonly choice: BranchChoice,
+    isVersioned: boolean,
   ) {
+    this.#maySkipMarkers = isVersioned && choice.ignored.length === 0;
     this.#guards = findGuards(calls);
     this.#isTrial = choice.sought !== undefined;
   }
@@ -57,6 +64,7 @@ export class BranchesTaken {
 
   /** The note of that name for a new call. */
   get skippedMarkers(): number[] {
+    if (this.#maySkipMarkers) return [];
     return this.#guards.filter(({ marker, isLast }) => isLast && !marker.reached).map(({ marker }) => marker.place);
   }
 
@@ -118,6 +126,7 @@ export class BranchesTaken {
    * or has other arguments for such a call within deployTimeUs.
    */
   #describeLostBranch(): string | undefined {
+    if (this.#maySkipMarkers) return undefined;
     for (const { marker, calls } of this.#guards) {
       if (marker.reached || this.state.waived) continue; // An engine of 0.5.0 sets that flag for every dismissal.
       if (this.waivedMarkers.includes(marker.place)) continue;

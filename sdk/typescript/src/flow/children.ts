@@ -15,7 +15,7 @@ import type { Duration } from "../values/duration.js";
 import { isUndecided } from "../values/error-text.js";
 import type { Schema } from "../values/schema.js";
 import type { Call, CallKey } from "./call.js";
-import { argsDifference, noteOtherArgs } from "./compare.js";
+import { argsDifference, comparableArgs, noteOtherArgs } from "./compare.js";
 import { stuck, tooLarge } from "./exit.js";
 import { Future } from "./future.js";
 import { CallError, readAnswer } from "./read.js";
@@ -85,20 +85,22 @@ export function startChild<A, R, In>(
   const call = round.driver.request(() => {
     if (undo !== undefined) checkFunction("undo", undo);
     const job = jobOfChild(round, kind, args, options);
-    const child = findOrAddChild(round, job, callKeyOf(job, CallType.CHILD, options.name), kind.schemas.args);
+    const child = findOrAddChild(round, job, callKeyOf(job, CallType.CHILD, options.name), kind);
     if (undo) round.undos.register(() => child.hasSucceeded && future.get().then(undo));
     if (undo && child.isNeverStored) round.undos.dropUndoOfSkippedCall();
     return child;
   });
-  const future: Future<R> = new Future(round, call, (ended) => readAnswer(ended, kind.schemas.result));
+  const future: Future<R> = new Future(round, call, (ended) => readAnswer(ended, kind.schemas.result, kind.versioning));
   return future;
 }
 
-function findOrAddChild(round: Round, job: Job, key: CallKey, schema: Schema<unknown> | undefined): Call {
+function findOrAddChild<A, R>(round: Round, job: Job, key: CallKey, kind: KindDefinition<A, R, never>): Call {
+  const schema = kind.schemas.args;
   const { name, stored } = round.findCall(key);
   round.countBytes(job.args);
   if (stored) {
-    const difference = (!key.isExact || round.preview || round.branches.hasGuards) && argsDifference(schema, stored.data.args, job);
+    const args = comparableArgs(kind, stored, stored.data.args, job);
+    const difference = (!key.isExact || round.preview || round.branches.hasGuards) && argsDifference(schema, args, job);
     if (difference) noteOtherArgs(round, stored, key, difference);
     return stored;
   }
@@ -145,7 +147,7 @@ export function askQuestion(round: Round, plainName: string, question: Question,
 }
 
 function readDecision(call: Call): Decision {
-  if (call.data.outcome !== Outcome.FAILED) return readAnswer<Decision>(call, undefined);
+  if (call.data.outcome !== Outcome.FAILED) return readAnswer<Decision>(call, undefined, undefined);
   const cause = new CallError(call);
   const Failure = isUndecided(cause.reason) ? UndecidedError : RejectedError;
   throw new Failure(cause.message, { cause });

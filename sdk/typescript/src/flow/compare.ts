@@ -2,14 +2,14 @@
 import { isDeepStrictEqual } from "node:util";
 import { argsKey } from "../jobs/args-key.js";
 import type { Job } from "../jobs/job.js";
+import type { KindDefinition } from "../jobs/kind-definition.js";
 import { applyEdits, type Edit } from "../values/fields.js";
 import { decodeValue, encodeValue } from "../values/json.js";
-import type { Schema } from "../values/schema.js";
+import { applySchema, type Schema, whyUnreadable } from "../values/schema.js";
 import type { Call, CallKey } from "./call.js";
-import { stuck } from "./exit.js";
+import { exitOf, ExitSignal, stuck } from "./exit.js";
 import { describeRename, gapsOf } from "./gaps.js";
 import type { Ledger } from "./ledger.js";
-import { applySchema, whyUnreadable } from "./read.js";
 import { quote } from "./text.js";
 
 /** What to do about a call that has other arguments than before. */
@@ -39,6 +39,17 @@ export function fingerprint(schema: Schema<unknown> | undefined, args: Uint8Arra
 function withDefaults(args: Uint8Array, defaults: readonly Edit[]): unknown {
   const value = decodeValue(args);
   return defaults.length === 0 ? value : decodeValue(encodeValue(applyEdits(value, defaults)));
+}
+
+/** Returns the stored arguments of a child as they are compared with today's. If its kind is versioned, an unknown field declines the flow. */
+export function comparableArgs<A, R>(kind: KindDefinition<A, R, never>, call: Call, stored: Uint8Array, { written }: Job): Uint8Array {
+  const schema = kind.versioning && kind.schemas.args;
+  if (!schema || Buffer.compare(stored, written.payload) === 0 || Buffer.compare(stored, written.given) === 0) return stored;
+  try {
+    return kind.versioning.withoutRemovedFields(schema, stored, `the arguments of the call ${quote(call.name)}`);
+  } catch (error) {
+    throw new ExitSignal(exitOf(error)); // The function must not be able to catch this.
+  }
 }
 
 /** Says how stored arguments differ from today's, without quoting a value. It returns undefined if they mean the same. */

@@ -5,10 +5,11 @@ import type { SignalDefinition } from "../jobs/signal-definition.js";
 import { checkKeys, invalid } from "../values/check.js";
 import { type Duration, toMillis } from "../values/duration.js";
 import { decodeValue } from "../values/json.js";
+import { applySchema, whyUnreadable } from "../values/schema.js";
 import { never } from "./call-promise.js";
 import { stuck } from "./exit.js";
 import { Future } from "./future.js";
-import { applySchema, readMessage, whyUnreadable } from "./read.js";
+import { readMessage } from "./read.js";
 import type { Round } from "./round.js";
 import { quote } from "./text.js";
 import type { SignalEvent, WaitEvent } from "./waits.js";
@@ -41,11 +42,16 @@ export function timeEvent(time: Date, field: string): WaitEvent {
 }
 
 function signalEvent(signal: SignalDefinition): SignalEvent {
+  const { name, valueSchema, versioning } = signal;
+  if (versioning) {
+    // Newer code may be able to read any message, so none is rejected.
+    return { signal: name, misfit: () => undefined, checkKnown: (value) => versioning.read(valueSchema, value, `a message of ${quote(name)}`) };
+  }
   return {
-    signal: signal.name,
+    signal: name,
     misfit(value) {
       try {
-        applySchema(signal.valueSchema, decodeValue(value));
+        applySchema(valueSchema, decodeValue(value));
         return undefined;
       } catch (error) {
         return whyUnreadable(error);
@@ -75,7 +81,7 @@ export function receiveMessage<T>(round: Round, signal: SignalDefinition<T>, opt
     if (options.within !== undefined) events.push(durationEvent(options.within, "within"));
     return round.waits.wait({ name: signal.name, type: CallType.RECEIVE, kind: signal.name }, events, (winner, call) => {
       if (winner !== 0) return undefined;
-      const value = readMessage(round, call, signal.valueSchema);
+      const value = readMessage(round, call, signal.valueSchema, signal.versioning);
       round.replies.signal = signal;
       // A message without a value must not look like the end of the limit.
       return value === undefined && options.within !== undefined ? (true as T) : value;

@@ -1,5 +1,5 @@
 // The ways in which the function of a flow, an undo function or a whole round can end.
-import { ControlError, noRetry } from "../control.js";
+import { ControlError, DeclinedError, noRetry } from "../control.js";
 import { CodedError, messageOf, OutcomeError, RejectedError, TimeoutError, UndecidedError } from "../errors.js";
 import { Ending } from "../gen/heddle/v1/worker_pb.js";
 import { shareClasses } from "../values/copies.js";
@@ -26,6 +26,8 @@ export type Exit =
   | { type: "backoff"; error: ControlError; tries: number }
   // A request has failed, or the attempt was told to stop. The round stores nothing more.
   | { type: "interrupted"; error: Error }
+  // The flow needs newer code. The round undoes nothing even after a cancel, and stores nothing more unless it is at an unread message.
+  | { type: "declined"; error: Error; isAtUnreadMessage?: boolean }
   // The code is at fault. The round stores nothing more.
   | { type: "stuck"; error: Error };
 
@@ -56,6 +58,7 @@ export function interrupted(action: string, cause: unknown): ExitSignal {
 
 /** Returns the exit for whatever the round's own code has thrown, such as the error of a wrong option. */
 export function exitOf(thrown: unknown): Exit {
+  if (thrown instanceof DeclinedError) return { type: "declined", error: thrown };
   return (thrown instanceof ExitSignal ? thrown : stuck(messageOf(thrown))).exit;
 }
 

@@ -36,6 +36,10 @@ export async function finish(round: Round, functionEnd: Exit, kind: KindDefiniti
 async function reportOfOpenFlow(round: Round, exit: Exit): Promise<RoundResult> {
   if (exit.type === "parked") return { parked: true, round: await round.writer.takeLast(exit.wakers) };
   if (exit.type === "backoff") return { error: exit.error, stepTries: exit.tries, round: await round.writer.takeLast() };
+  if (exit.type === "declined") {
+    if (exit.isAtUnreadMessage) await round.writer.write(); // The senders of earlier messages get their replies.
+    return { error: exit.error, cutOff: round.steps.hasUnstoredWork };
+  }
   const remains = { cutOff: round.steps.hasUnstoredWork, undos: round.undos.count };
   return "error" in exit ? { error: exit.error, ...remains } : { parked: true, ...remains };
 }

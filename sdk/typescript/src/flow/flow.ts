@@ -80,7 +80,7 @@ export class Flow {
       checkFunction(`the work of the step ${quote(name)}`, work);
       if (options) checkFields(`the options of the step ${quote(name)}`, options, stepChecks);
       const { result, timeout, undo } = options ?? {};
-      const read = (ended: Call) => readAnswer(ended, result);
+      const read = (ended: Call) => readAnswer(ended, result, this.round.versioning);
       let call: Call | undefined;
       // It is registered first, since a cancel may stop the function at the step.
       if (undo) this.round.undos.register(() => call?.hasSucceeded && new Future(this.round, call, read).get().then(undo));
@@ -159,10 +159,12 @@ export class Flow {
 
   /**
    * Reports whether the flow takes the new branch of a change that has this name. It is false in flows that an earlier release
-   * has brought past this line, and it stays the same in later rounds, unless a worker whose code lacks this line has meanwhile made
-   * a call of the old branch. A flow in which it has been true is strict from then on.
+   * has brought past this line, and it stays the same in later rounds. List the name in the option `versioned` of the kind, or the
+   * flow is stuck.
    *
-   * Give the steps in which the branches differ names of their own, because a stored step does not show which body it has run.
+   * In a kind without that option, it turns false if a worker whose code lacks this line has meanwhile made a call of the old branch, and
+   * a flow in which it has been true is strict from then on.
+   * In such a kind, give the steps in which the branches differ names of their own, because a stored step does not show which body it has run.
    */
   since(change: string): boolean {
     return this.round.driver.request(() => this.round.since(change)) ?? false;

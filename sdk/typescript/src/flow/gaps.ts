@@ -2,7 +2,7 @@
 // gaps: a field of the JSON that the schema lacks, and a field of the schema that the JSON lacks. Either alone does no harm.
 import { create } from "@bufbuild/protobuf";
 import { type FieldGaps, FieldGapsSchema } from "../gen/heddle/v1/flow_pb.js";
-import { isContainer, watchFields } from "../values/fields.js";
+import { isBlank, isContainer, watchFields } from "../values/fields.js";
 import type { Schema } from "../values/schema.js";
 import { quote } from "./text.js";
 
@@ -11,12 +11,6 @@ const maxGapsBytes = 4 << 10;
 
 /** The gaps of a value that fits its schema, or has none. */
 export const noGaps = create(FieldGapsSchema);
-
-/** Reports whether a JSON value is absent, or is what Go writes for a zero value. */
-export function isBlank(value: unknown): boolean {
-  if (Array.isArray(value)) return value.length === 0;
-  return isContainer(value) ? Object.values(value).every(isBlank) : !value || value === "0001-01-01T00:00:00Z";
-}
 
 /** Compares a JSON value with the fields that a schema asks for. */
 export function gapsOf(schema: Schema<unknown> | undefined, value: unknown): FieldGaps {

@@ -27,6 +27,8 @@ export interface FlowHost {
   readonly client: Client;
   /** Why the attempt has to stop: a cancel, a lost lease or the worker's stop. Until then it is undefined. */
   readonly abortReason: Error | undefined;
+  /** Why the flow is left to newer code, if a step has read a value that the code does not know. */
+  readonly declined?: Error | undefined;
   /** Calls the listener when the attempt has to stop, and returns a function that removes it. It is cheaper than a signal. */
   onAbort(listener: (reason: Error) => void): () => void;
   /** Returns the state of a flow that has never run, without its mail. Any other state has to be read. */

@@ -1,4 +1,5 @@
 import { CallType, type FieldGaps, type FlowState } from "../gen/heddle/v1/flow_pb.js";
+import type { Versioning } from "../jobs/versioning.js";
 import { runningFlow } from "../scope.js";
 import { checkName, checkRequiredText } from "../values/check.js";
 import { maxBytes, maxCalls, maxNameBytes } from "./bounds.js";
@@ -13,6 +14,12 @@ import { quote } from "./text.js";
 
 function describeCall({ type, kind }: CallKey): string {
   return `${callTypeNames[type]}${kind && ` of ${quote(kind)}`}`;
+}
+
+/** The options of a flow's kind that its rounds follow. */
+export interface FlowRules {
+  readonly strict: boolean;
+  readonly versioning: Versioning | undefined;
 }
 
 /** Knows whether the function has yet to reject a message that an earlier round has rejected. */
@@ -70,7 +77,7 @@ export abstract class Ledger implements CallOwner {
   constructor(
     readonly host: FlowHost,
     readonly state: FlowState,
-    private readonly isStrictKind: boolean,
+    private readonly rules: FlowRules,
     readonly preview?: Previewer,
     choice: BranchChoice = { ignored: [] },
   ) {
@@ -79,7 +86,7 @@ export abstract class Ledger implements CallOwner {
     this.flowNowUs = this.#beganUs;
     this.calls = state.calls.map((data) => new Call(this, data));
     this.position = new Position(this.calls, state.life);
-    this.branches = new BranchesTaken(this.calls, state, this.position, choice);
+    this.branches = new BranchesTaken(this.calls, state, this.position, choice, rules.versioning !== undefined);
     for (const call of this.calls) this.#indexStoredCall(call);
   }
 
@@ -104,7 +111,11 @@ export abstract class Ledger implements CallOwner {
 
   /** A flow that has taken the new branch of a since is strict too, or a worker with the older code would also run the old branch. */
   get isStrict(): boolean {
-    return this.isStrictKind || this.hasSince;
+    return this.rules.strict || this.hasSince;
+  }
+
+  get versioning(): Versioning | undefined {
+    return this.rules.versioning;
   }
 
   /** The function has come further than any earlier round. */

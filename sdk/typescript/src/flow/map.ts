@@ -12,7 +12,7 @@ import { maxBytes, maxCalls } from "./bounds.js";
 import { never } from "./call-promise.js";
 import type { Call, CallKey } from "./call.js";
 import { callKeyOf, checkFunction, type ChildOptions, jobOfChild, nodeOf, whyTooLarge } from "./children.js";
-import { argsAdvice, argsDifference, fingerprint, noteOtherArgs } from "./compare.js";
+import { argsAdvice, argsDifference, comparableArgs, fingerprint, noteOtherArgs } from "./compare.js";
 import { stuck, tooLarge } from "./exit.js";
 import { describeWrongResult } from "./function-end.js";
 import { Future } from "./future.js";
@@ -51,7 +51,7 @@ export function mapChildren<A, R, In>(
       throw tooLarge(`the call ${quote(key.name)} has ${jobs.length} arguments, but map takes at most ${maxCalls}; split the list`);
     }
     const call = findOrFillBatch(round, key, jobs, concurrency);
-    if (undo) round.undos.register(() => undoMembers(round, call, kind.schemas.result, undo));
+    if (undo) round.undos.register(() => undoMembers(round, call, kind, undo));
     if (undo && call.isNeverStored) round.undos.dropUndoOfSkippedCall();
     return new Future(round, call, () => readResults(round, call, key, kind, jobs)).get();
   };
@@ -106,8 +106,9 @@ function sizeOf({ node }: NodeSpec): number {
   return bytesPerJob + Buffer.byteLength(kind + queue) + args.length + (options ? toBinary(JobOptionsSchema, options).length : 0);
 }
 
-function readResults<A, R>(round: Round, call: Call, key: CallKey, { schemas }: KindDefinition<A, R, never>, jobs: Job[]): R[] {
+function readResults<A, R>(round: Round, call: Call, key: CallKey, kind: KindDefinition<A, R, never>, jobs: Job[]): R[] {
   if (call.guessed) return jobs.map(() => undefined as R);
+  const { schemas, versioning } = kind;
   const { counts, outcome } = call.data;
   const name = quote(call.name);
   const total = Number(counts?.total);
@@ -119,6 +120,7 @@ function readResults<A, R>(round: Round, call: Call, key: CallKey, { schemas }: 
   }
 
   let members = allMembers(call);
+  if (versioning) members = members.map((member, i) => ({ ...member, args: comparableArgs(kind, call, member.args, jobs[i] as Job) }));
   const differencesOf = (list: CallMember[]) => list.map((member, i) => argsDifference(schemas.args, member.args, jobs[i] as Job));
   let differences = differencesOf(members);
   if (key.isExact && differences.some(Boolean)) {
@@ -131,7 +133,7 @@ function readResults<A, R>(round: Round, call: Call, key: CallKey, { schemas }: 
   const results: R[] = [];
   for (const [i, member] of members.entries()) {
     if (member === reported) throw new CallError(call, `job ${i + 1} of ${call.name}`, member);
-    if (member.outcome === Outcome.SUCCEEDED) results.push(readResult(call, schemas.result, member.result));
+    if (member.outcome === Outcome.SUCCEEDED) results.push(readResult(call, schemas.result, versioning, member.result));
   }
   return results;
 }
@@ -182,11 +184,11 @@ function groupByDefaults(jobs: Job[]): number[][] {
 }
 
 /** Undoes each job that has succeeded, the last one first. It stops at a value that shows a mistake, and returns that. */
-async function undoMembers<R>(round: Round, call: Call, schema: Schema<R> | undefined, undo: (result: R) => unknown): Promise<unknown> {
+async function undoMembers<A, R>(round: Round, call: Call, kind: KindDefinition<A, R, never>, undo: (result: R) => unknown): Promise<unknown> {
   const readSuccesses = () =>
     allMembers(call)
       .filter((member) => member.outcome === Outcome.SUCCEEDED)
-      .map((member) => readResult(call, schema, member.result));
+      .map((member) => readResult(call, kind.schemas.result, kind.versioning, member.result));
   const results = await new Future(round, call, readSuccesses).peek();
   for (const result of results.reverse()) {
     const value = await undo(result);

@@ -8,7 +8,8 @@ export function withoutNumber(name: string): string {
   return name.replace(/#\d+$/, "");
 }
 
-function leaveRoomForNumber(name: string): string {
+/** Shortens a long name as it is stored, so that a number still fits. */
+export function leaveRoomForNumber(name: string): string {
   return cutText(name, maxNameBytes - "#20000".length);
 }
 

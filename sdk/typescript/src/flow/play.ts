@@ -14,6 +14,7 @@ import type { Previewer } from "./previewer.js";
 import { readArgs } from "./read.js";
 import { Round } from "./round.js";
 import { quote } from "./text.js";
+import { checkStoredChanges } from "./versioned.js";
 
 // What a round needs of the handler of its flow.
 interface FlowCode {
@@ -54,11 +55,14 @@ export async function playRound(handler: FlowCode, host: FlowHost, preview?: Rou
   }
 
   async function runFunction(choice?: BranchChoice): Promise<Play> {
-    const round = new Round(host, state, handler.kind.strict, preview, choice);
+    const round = new Round(host, state, handler.kind, preview, choice);
     round.waits.isMailUnread = stateWithoutMail !== undefined;
     preview?.noteRoundStart(round);
     const end = await round.driver.run(() => {
-      const read = round.driver.request(() => ({ args: readArgs(round, handler.kind.schemas.args) }));
+      const read = round.driver.request(() => {
+        checkStoredChanges(round);
+        return { args: readArgs(round, handler.kind.schemas.args) };
+      });
       return read ? handler.fn(new Flow(round), read.args) : never();
     });
     return { round, end };

@@ -1,18 +1,20 @@
 // How the function reads what is stored. A value that no longer fits makes the flow stuck. Throwing instead would let the
 // function take a call for failed, although its work is done.
-import { HeddleError, InvalidError, messageOf, NoResultError, OutcomeError } from "../errors.js";
+import { DeclinedError } from "../control.js";
+import { InvalidError, NoResultError, OutcomeError } from "../errors.js";
 import { Outcome } from "../gen/heddle/v1/common_pb.js";
 import { type CallMember, CallType, type FieldGaps } from "../gen/heddle/v1/flow_pb.js";
+import type { Versioning } from "../jobs/versioning.js";
 import { differences } from "../values/fields.js";
 import { decodeValue } from "../values/json.js";
 import { outcomeOf } from "../values/outcome.js";
 import { noteOutput } from "../values/outputs.js";
 import { decodeResult } from "../values/result.js";
-import { pathOf, type Schema, verdictOf, warnOfUnstableField } from "../values/schema.js";
+import { applySchema, type Schema, warnOfUnstableField, whyUnreadable } from "../values/schema.js";
 import { standInFor } from "../values/stand-in.js";
 import { uuidText } from "../values/uuid.js";
 import type { Call, CallOwner } from "./call.js";
-import { stuck } from "./exit.js";
+import { exitOf, ExitSignal, stuck } from "./exit.js";
 import { describeRename, gapsOf, noGaps, storableGaps } from "./gaps.js";
 import type { Ledger } from "./ledger.js";
 import { atLine, traceHere } from "./lines.js";
@@ -22,27 +24,14 @@ import { quote } from "./text.js";
 const renameAdvice = "keep the old field in the schema until such flows have ended";
 const sameSchemaAdvice = "if the schema has not changed, it must not depend on when the worker has started, and again must get its input";
 
-/** Works like `validate`, but its error only names the field. A validator's message may quote the value, which viewers must not see. */
-export function applySchema<T>(schema: Schema<T> | undefined, value: unknown): T {
-  if (!schema) return value as T;
-  const verdict = verdictOf(schema, value);
-  if ("then" in verdict) {
-    verdict.catch(() => {});
-    throw new InvalidError("the schema is asynchronous, or has thrown");
-  }
-  if (!verdict.issues) return verdict.value as T;
-  const path = pathOf(verdict.issues[0]).join(".");
-  throw new InvalidError(path ? `the schema refuses the field ${quote(path)}` : "the schema refuses the value");
-}
-
 /** Applies a schema to a stored value that the function is about to get. */
 function readStored<T>(round: CallOwner, schema: Schema<T> | undefined, value: unknown): T {
   return schema ? noteOutput(schema, value, checkAtFlowTime(round, () => applySchema(schema, value))) : (value as T);
 }
 
-/** Says why a value cannot be read, without quoting it. */
-export function whyUnreadable(error: unknown): string {
-  return error instanceof HeddleError ? messageOf(error) : "the schema has thrown";
+/** Returns what ends the round if a value cannot be read. The flow is stuck with this text, unless it is declined. */
+function unreadable(error: unknown, text: string): ExitSignal {
+  return error instanceof DeclinedError ? new ExitSignal(exitOf(error)) : stuck(text);
 }
 
 /** The error of a call, or of a job in a map, that has not succeeded. */
@@ -72,22 +61,25 @@ export class CallError extends OutcomeError {
 }
 
 /** Returns the result of a call that has ended, or throws its error. */
-export function readAnswer<T>(call: Call, schema: Schema<T> | undefined): T {
+export function readAnswer<T>(call: Call, schema: Schema<T> | undefined, versioning: Versioning | undefined): T {
   if (!call.hasSucceeded) throw new CallError(call);
-  return call.guessed ? (undefined as T) : readResult(call, schema, call.data.result);
+  return call.guessed ? (undefined as T) : readResult(call, schema, versioning, call.data.result);
 }
 
 /** Decodes the result of a call, or of one of its members. Without a schema, one that was not stored does no harm until it is used. */
-export function readResult<T>(call: Call, schema: Schema<T> | undefined, stored: Uint8Array): T {
+export function readResult<T>(call: Call, schema: Schema<T> | undefined, versioning: Versioning | undefined, stored: Uint8Array): T {
   const standIn = schema ? undefined : standInFor(stored, (why) => refuseUse(call, why));
   if (standIn !== undefined) return standIn as T;
   try {
+    if (versioning) {
+      return checkAtFlowTime(call.round, () => versioning.read(schema, stored, `the result of the call ${quote(call.name)}`, decodeResult));
+    }
     const value = decodeResult(stored);
     const rename = describeRename(gapsOf(schema, value));
     if (rename) throw new InvalidError(rename);
     return readStored(call.round, schema, value);
   } catch (error) {
-    throw stuck(describeUnreadable(call, error));
+    throw unreadable(error, describeUnreadable(call, error));
   }
 }
 
@@ -110,9 +102,9 @@ function refuseUse(call: Call, why: string): Error {
 
 /** Decodes the arguments of the flow. */
 export function readArgs(round: Ledger, schema: Schema<unknown> | undefined): unknown {
-  const { state, host, calls } = round;
+  const { state, host, calls, versioning } = round;
   const first = state.continued ? noGaps : calls[0]?.notes.argsGaps; // What again has written counts as having no gaps.
-  const { value, gaps } = readFromSender(round, schema, state.again ?? host.lease.args, first, "the arguments of the flow");
+  const { value, gaps } = readFromSender(round, schema, versioning, state.again ?? host.lease.args, first, "the arguments of the flow");
   round.argsGaps = first ?? gapsAtFirstRead(round, gaps, "the arguments");
   const dropped = first && !first.tooMany ? gaps.extra.find((path) => !first.extra.includes(path)) : undefined;
   if (dropped !== undefined) {
@@ -125,30 +117,40 @@ export function readArgs(round: Ledger, schema: Schema<unknown> | undefined): un
 }
 
 /** Decodes the message that a call has received. */
-export function readMessage<T>(round: Ledger, call: Call, schema: Schema<T> | undefined): T {
+export function readMessage<T>(round: Ledger, call: Call, schema: Schema<T> | undefined, versioning: Versioning | undefined): T {
   if (call.guessed) return undefined as T;
   const first = call.notes.messageGaps;
-  const { value, gaps } = readFromSender(round, schema, call.data.result, first, `the message of the call ${quote(call.name)}`);
+  const { value, gaps } = readFromSender(round, schema, versioning, call.data.result, first, `the message of the call ${quote(call.name)}`);
   if (!first) call.editNotes({ messageGaps: gapsAtFirstRead(round, gaps, `a message of ${quote(call.data.kind)}`) });
   return value;
 }
 
-/** A sender may add one field and leave out another, which looks like a rename. So only gaps that the first read lacked count. */
-function readFromSender<T>(round: Ledger, schema: Schema<T> | undefined, stored: Uint8Array, first: FieldGaps | undefined, what: string) {
+/** Reads arguments or a message. `first` has the gaps that an earlier round has stored. */
+function readFromSender<T>(
+  round: Ledger, schema: Schema<T> | undefined, versioning: Versioning | undefined, stored: Uint8Array, first: FieldGaps | undefined, what: string,
+) {
   try {
-    const json = decodeValue(stored);
-    const gaps = gapsOf(schema, json);
-    const rename = first && describeRename(gaps, first);
-    if (rename) throw new InvalidError(rename);
-    const value = readStored(round, schema, json);
+    const read = () =>
+      checkAtFlowTime(round, () => (versioning ? versioning.read(schema, stored, what) : applySchema(schema, decodeValue(stored))));
+    // Versioned code need not guess at renames. It only stores the missing fields of the first read, for workers that are not versioned.
+    const { value, gaps } = versioning
+      ? { value: read(), gaps: first ?? (schema ? { ...gapsOf(schema, decodeValue(stored)), extra: [] } : noGaps) }
+      : readUnlessRenamed(round, schema, decodeValue(stored), first);
     // A sender without the schema, such as a schedule or a program in Go, has filled in no defaults.
-    const readAgain = () => checkAtFlowTime(round, () => applySchema(schema, decodeValue(stored)));
-    const [unstable] = first || gaps.missing.length === 0 ? [] : differences(value, readAgain());
+    const [unstable] = first || gaps.missing.length === 0 ? [] : differences(value, read());
     if (unstable !== undefined) warnOfUnstableField(what, unstable);
     return { value, gaps };
   } catch (error) {
-    throw stuck(`${what} cannot be read: ${whyUnreadable(error)}; ${renameAdvice}; ${sameSchemaAdvice}`);
+    throw unreadable(error, `${what} cannot be read: ${whyUnreadable(error)}; ${renameAdvice}; ${sameSchemaAdvice}`);
   }
+}
+
+/** A sender may add one field and leave out another, which looks like a rename. So only gaps that the first read lacked count. */
+function readUnlessRenamed<T>(round: Ledger, schema: Schema<T> | undefined, json: unknown, first: FieldGaps | undefined) {
+  const gaps = gapsOf(schema, json);
+  const rename = first && describeRename(gaps, first);
+  if (rename) throw new InvalidError(rename);
+  return { value: readStored(round, schema, json), gaps };
 }
 
 /** The first read cannot tell whether a release has renamed a field while the value was waiting, so it only warns. */

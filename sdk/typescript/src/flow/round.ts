@@ -7,6 +7,7 @@ import { Ledger } from "./ledger.js";
 import { Replies } from "./replies.js";
 import { Steps } from "./steps.js";
 import { Undos } from "./undos.js";
+import { checkChangeIsListed, markerPrefix } from "./versioned.js";
 import { Waits } from "./waits.js";
 import { Writer } from "./writer.js";
 
@@ -35,7 +36,8 @@ export class Round extends Ledger {
 
   #takesNewBranch(change: string): boolean {
     checkRequiredText("the name of a since", change);
-    const { name, stored } = this.findCall({ name: `since ${change}`, type: CallType.SINCE, kind: "" });
+    checkChangeIsListed(this, change);
+    const { name, stored } = this.findCall({ name: markerPrefix + change, type: CallType.SINCE, kind: "" });
     let marker = stored;
     if (!marker) {
       const isIgnored = this.names.find(name) !== undefined;

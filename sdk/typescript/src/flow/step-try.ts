@@ -5,6 +5,7 @@ import { millisOf } from "../values/duration.js";
 import { timedOut } from "../values/error-text.js";
 import { deriveKey } from "../values/keys.js";
 import type { Logger } from "../values/logger.js";
+import { encodePartially } from "../values/partial-result.js";
 import { encodeResult, lostResult, withSchema } from "../values/result.js";
 import type { Schema } from "../values/schema.js";
 import { startTimer } from "../values/timers.js";
@@ -65,8 +66,12 @@ export class StepTry {
     const { round } = this;
     const stopListening = round.host.onAbort((reason) => this.#abort(reason));
     try {
-      const given = encodeResult(await this.#workWithinLimits());
-      const result = withSchema(this.spec.schema, given, `result of step "${this.spec.name}"`);
+      const value = await this.#workWithinLimits();
+      const what = `result of step "${this.spec.name}"`;
+      const given = encodeResult(value);
+      const partial = encodePartially(value, given, this.spec.schema, what);
+      if (partial && !(await round.excessOf(partial))) return { result: partial };
+      const result = withSchema(this.spec.schema, given, what);
       const excess = await round.excessOf(result);
       return { result: excess ? lostResult(`it has ${excess}`) : result };
     } catch (error) {

@@ -179,6 +179,12 @@ export class Steps {
   #record({ waiter: { call }, output, followsLoss }: FinishedStep): Exit | undefined {
     const { round } = this;
     round.advanceClock();
+    const { declined } = round.host;
+    if (declined) {
+      // The step may have caught that error, so its outcome must not be stored.
+      if ("error" in output && causesOf(output.error).includes(declined)) this.#unstored.delete(call);
+      return { type: "declined", error: declined };
+    }
     if ("result" in output) {
       round.writer.closeIfLarge();
       call.succeed(round.clockUs, output.result);
@@ -214,7 +220,7 @@ export class Steps {
 
   async #storeAlone(step: FinishedStep): Promise<Exit | undefined> {
     const exit = this.#record(step);
-    if (exit?.type === "interrupted") throw new ExitSignal(exit);
+    if (exit?.type === "interrupted" || exit?.type === "declined") throw new ExitSignal(exit);
     await this.round.writer.writeOnly(step.waiter.call);
     this.#unstored.delete(step.waiter.call);
     return exit;

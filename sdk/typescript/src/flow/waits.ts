@@ -1,5 +1,6 @@
 // The round decides which event has ended a wait, from the times that the engine has recorded. The engine only wakes the flow.
 import { create } from "@bufbuild/protobuf";
+import { DeclinedError } from "../control.js";
 import { Outcome } from "../gen/heddle/v1/common_pb.js";
 import { CallType, type Mail, ReplySchema } from "../gen/heddle/v1/flow_pb.js";
 import type { Answers } from "./answers.js";
@@ -10,6 +11,7 @@ import { ExitSignal, interrupted, stuck, type Wakers } from "./exit.js";
 import type { Ledger } from "./ledger.js";
 import { CallError } from "./read.js";
 import type { Replies } from "./replies.js";
+import { checkAtFlowTime } from "./schema-clock.js";
 import { errorText, quote } from "./text.js";
 import type { Writer } from "./writer.js";
 
@@ -17,6 +19,8 @@ import type { Writer } from "./writer.js";
 export interface SignalEvent {
   signal: string;
   misfit(value: Uint8Array): string | undefined;
+  /** Only a versioned signal has this. It throws a DeclinedError if the code does not know a value. */
+  checkKnown?(value: Uint8Array): void;
 }
 
 /** One thing that a wait waits for. `dueUs` returns the time for a wait that has begun then. */
@@ -215,7 +219,19 @@ export class Waits {
     return box;
   }
 
-  #end({ waiter: { call }, keys }: OpenWait, win: Win): void {
+  /** Declines the flow if the event that would end a wait is a message that the code does not know. The message stays unread. */
+  #declineUnknownMessage(event: WaitEvent | undefined): void {
+    if (!event || !("signal" in event)) return;
+    const message = this.#mailboxes.get(event.signal)?.messages[0];
+    try {
+      if (message) checkAtFlowTime(this.round, () => event.checkKnown?.(message.value));
+    } catch (error) {
+      throw error instanceof DeclinedError ? new ExitSignal({ type: "declined", error, isAtUnreadMessage: true }) : error;
+    }
+  }
+
+  #end({ waiter: { call }, keys, events }: OpenWait, win: Win): void {
+    this.#declineUnknownMessage(events[win.index]);
     this.#open.delete(call);
     this.round.beginNewAction();
     call.edit({ outcome: Outcome.SUCCEEDED, endedUs: BigInt(win.atUs), winner: keys[win.index] ?? "" });

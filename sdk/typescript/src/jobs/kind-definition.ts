@@ -1,5 +1,5 @@
 import { InvalidError, withLocation } from "../errors.js";
-import { runningFlow, runningJob } from "../scope.js";
+import { type Decliner, runningFlow, runningJob } from "../scope.js";
 import { checkKeys, checkRequiredText } from "../values/check.js";
 import { decodeResult, withSchema } from "../values/result.js";
 import { checkSchema, readPayload, type Schema, writeValue } from "../values/schema.js";
@@ -9,6 +9,7 @@ import { warnOnce } from "../values/warnings.js";
 import { Job } from "./job.js";
 import { jobChecks, type JobOptions, mergeOptions } from "./options.js";
 import { hasKeyRules } from "./unique.js";
+import { checkVersioned, Versioning } from "./versioning.js";
 
 const flowPrefix = "flow:";
 
@@ -18,6 +19,15 @@ export interface KindOptions<A, R, In = unknown, Out = unknown> extends Omit<Job
   args?: Schema<A, In>;
   /** Checks the result wherever it is read. */
   result?: Schema<R, Out>;
+  /**
+   * Makes a worker leave work to newer code if it has a field that its schema lacks, a value that its schema refuses, or a change
+   * that is not listed here. Such work waits, and uses no attempt. List the name of each `f.since`, past or present, and each field
+   * that you have removed, such as "customer.fax". Use `[]` if there are none.
+   *
+   * It covers the arguments, the results of steps, and the result where a flow or a handler reads it. Only values with a schema have their
+   * fields checked, and a schema must not change its own output. Do not version payloads that you read only in part, such as webhooks.
+   */
+  versioned?: readonly string[];
 }
 
 /**
@@ -33,6 +43,8 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
   readonly wireName: string;
   /** @internal */
   readonly isFlow: boolean;
+  /** @internal It is undefined unless the kind is versioned. */
+  readonly versioning: Versioning | undefined;
   readonly #args: Schema<A> | undefined;
   readonly #result: Schema<R> | undefined;
 
@@ -40,10 +52,12 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
   constructor(name: string, isFlow: boolean, options: KindOptions<A, R>) {
     checkRequiredText("name", name, isFlow ? 200 - flowPrefix.length : 200);
     if (!isFlow && name.startsWith(flowPrefix)) throw new InvalidError(`only flows begin with "${flowPrefix}"; declare it with flow()`);
-    checkKeys("options", options, ["args", "result", ...Object.keys(jobChecks)]);
-    const { args, result, ...defaults } = options;
+    checkKeys("options", options, ["args", "result", "versioned", ...Object.keys(jobChecks)]);
+    const { args, result, versioned, ...defaults } = options;
     checkSchema("args", args);
     checkSchema("result", result);
+    if (versioned !== undefined) checkVersioned("versioned", versioned);
+    this.versioning = versioned && new Versioning(versioned);
     this.name = name;
     this.wireName = isFlow ? flowPrefix + name : name;
     this.isFlow = isFlow;
@@ -59,6 +73,7 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
   job(args: In, options?: JobOptions): Job<R> {
     const what = `arguments of kind "${this.name}"`;
     const written = writeValue(this.#args, args, what);
+    this.versioning?.checkTransforms(this.#args, written.payload, what);
     const mistake = describeSecondTransform(this.#args, args, what);
     if (mistake) noteMistake(mistake);
     return new Job(this, written, withLocation(`job of kind "${this.name}"`, () => this.#merge(this.defaults, options)));
@@ -69,14 +84,18 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
     return { args: this.#args, result: this.#result };
   }
 
-  /** @internal Returns the arguments in a plain payload. */
-  readArgs(payload: Uint8Array): A {
+  /** @internal Returns the arguments in a plain payload. Without a reader, nothing is declined. */
+  readArgs(payload: Uint8Array, reader?: Decliner): A {
+    if (this.versioning && reader) return this.versioning.readInAttempt(reader, this.#args, payload, "the arguments");
     return readPayload(this.#args, payload, `arguments of kind "${this.name}"`);
   }
 
   /** @internal Returns the result in a plain payload. */
-  readResult(payload: Uint8Array): R {
-    return readPayload(this.#result, payload, `result of kind "${this.name}"`, decodeResult);
+  readResult(payload: Uint8Array, reader?: Decliner): R {
+    const what = `result of kind "${this.name}"`;
+    if (this.versioning && reader) return this.versioning.readInAttempt(reader, this.#result, payload, `the ${what}`, decodeResult);
+    this.versioning?.checkTransforms(this.#result, payload, what);
+    return readPayload(this.#result, payload, what, decodeResult);
   }
 
   /** @internal Returns what to store for the plain payload of a result. */

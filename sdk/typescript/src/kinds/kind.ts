@@ -1,7 +1,7 @@
 import type { Client } from "../client/client.js";
 import { type Member, type MemberWithPath, readMembers, readMembersOfKind, readOneResult } from "../client/results.js";
 import type { CallOptions, Run } from "../client/run.js";
-import { sourceOfHandler, sourceOfRun } from "../client/sources.js";
+import { readerOf, sourceOfHandler, sourceOfRun } from "../client/sources.js";
 import type { JobContext } from "../context.js";
 import { InvalidError, withLocation } from "../errors.js";
 import { Again, type AgainOptions } from "../flow/again.js";
@@ -20,7 +20,7 @@ import { callerOf, describeCaller, warnOnce } from "../values/warnings.js";
 
 /** The declaration of a kind of flow. `retry`, `timeout` and `heartbeatTimeout` apply to each of its steps. */
 export interface FlowKindOptions<A, R, In = unknown, Out = unknown> extends Omit<KindOptions<A, R, In, Out>, "uses"> {
-  /** A flow that is past a line is stuck if a release makes a new call there, unless `f.since` guards the change. */
+  /** A flow that is past a line is stuck if a release makes a new call there, unless `f.since` guards the change. `versioned` includes this. */
   strict?: boolean;
 }
 
@@ -97,7 +97,7 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
    * in the batches around it. It throws a NoResultError unless that job has succeeded.
    */
   async result(context: JobContext, path: string): Promise<R> {
-    return this.readResult(await readOneResult(sourceOfHandler(context), path));
+    return this.readResult(await readOneResult(sourceOfHandler(context), path), readerOf(context));
   }
 
   /**
@@ -105,7 +105,7 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
    * It omits producers, replaced jobs and the calls of flows. It throws a NoResultError at a job whose result was lost.
    */
   allResults(context: JobContext, path: string): AsyncIterable<MemberWithPath<A, R>> {
-    return readMembersOfKind(sourceOfHandler(context), path, this);
+    return readMembersOfKind(sourceOfHandler(context), path, this, readerOf(context));
   }
 
   /**
@@ -113,22 +113,22 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
    * It logs a warning once if it meets other kinds or inner batches. Prefer {@link allResults}.
    */
   results(context: JobContext, path: string): AsyncIterable<Member<A, R>> {
-    return readMembers(sourceOfHandler(context), path, this);
+    return readMembers(sourceOfHandler(context), path, this, readerOf(context));
   }
 
   /** Is {@link result} for any run, with a path from its root. The empty path is a job or flow that was submitted alone. */
   async resultOf(run: Run, path = "", options?: CallOptions): Promise<R> {
-    return this.readResult(await readOneResult(sourceOfRun(run, options), path));
+    return this.readResult(await readOneResult(sourceOfRun(run, options), path), readerOf());
   }
 
   /** Is {@link allResults} for any run. The empty path is the workflow itself. */
   allResultsOf(run: Run, path = "", options?: CallOptions): AsyncIterable<MemberWithPath<A, R>> {
-    return readMembersOfKind(sourceOfRun(run, options), path, this);
+    return readMembersOfKind(sourceOfRun(run, options), path, this, readerOf());
   }
 
   /** Is {@link results} for any run. The empty path is the workflow itself. */
   resultsOf(run: Run, path = "", options?: CallOptions): AsyncIterable<Member<A, R>> {
-    return readMembers(sourceOfRun(run, options), path, this);
+    return readMembers(sourceOfRun(run, options), path, this, readerOf());
   }
 
   /** In a flow, runs a child and returns its result. It throws an OutcomeError unless the child succeeds. */
@@ -174,7 +174,7 @@ export class FlowKind<A = unknown, R = unknown, In = Uninferred<A>, Out = Uninfe
   constructor(name: string, { strict = false, ...options }: FlowKindOptions<A, R>) {
     super(name, true, options);
     checkBoolean("strict", strict);
-    this.strict = strict;
+    this.strict = strict || this.versioning !== undefined;
   }
 
   /** Returns the handler to give to a worker. The function runs again from its first line each time the flow wakes. */

@@ -2,7 +2,7 @@ import type { Client } from "../client/client.js";
 import { postMessage, type PostOptions, type Recipient, type RequestOptions, requestReply, sendSignal } from "../client/messages.js";
 import { readOneResult } from "../client/results.js";
 import type { CallOptions, Run } from "../client/run.js";
-import { sourceOfHandler, sourceOfRun } from "../client/sources.js";
+import { readerOf, sourceOfHandler, sourceOfRun } from "../client/sources.js";
 import type { JobContext } from "../context.js";
 import { receiveMessage, type ReceiveOptions } from "../flow/events.js";
 import { type Flow, roundOf } from "../flow/flow.js";
@@ -17,17 +17,19 @@ import type { Accepted, NameIfKnown, Storable, Stored, Uninferred } from "../val
 /** What `f.first` can wait for: the end of a future, a message of a signal, a while, or a time. */
 export type FlowEvent = Future | Signal | Duration | Date;
 
+type VersionedOption = Pick<SignalOptions<unknown, unknown>, "versioned">;
+
 /** Declares a type of event that flows and graphs wait for, with the value T. A flow may answer it with a Reply. */
 export function signal<T = void, Reply = unknown>(
-  name: NameIfKnown<T> & NameIfKnown<Reply>, options?: { value?: undefined; reply?: undefined },
+  name: NameIfKnown<T> & NameIfKnown<Reply>, options?: VersionedOption & { value?: undefined; reply?: undefined },
 ): Signal<Stored<T>, Stored<Reply>, Storable<T>>;
 /** With a schema for the value, a sender passes its input, and the flow gets its output. */
 export function signal<T = void, Reply = unknown, In = unknown>(
-  name: NameIfKnown<Reply>, options: { value: Schema<T, In>; reply?: undefined },
+  name: NameIfKnown<Reply>, options: VersionedOption & { value: Schema<T, In>; reply?: undefined },
 ): Signal<T, Stored<Reply>, Accepted<T, In>>;
 /** With a schema for the reply, a sender gets its output. */
 export function signal<T = void, Reply = unknown>(
-  name: NameIfKnown<T>, options: { value?: undefined; reply: Schema<Reply> },
+  name: NameIfKnown<T>, options: VersionedOption & { value?: undefined; reply: Schema<Reply> },
 ): Signal<Stored<T>, Reply, Storable<T>>;
 /** With both schemas, whoever writes a value passes the input, and whoever reads it gets the output. */
 export function signal<T = void, Reply = unknown, In = unknown>(
@@ -87,12 +89,12 @@ export class Signal<T = unknown, Reply = unknown, In = Uninferred<T>> extends Si
 
   /** In a handler, returns what was sent to a wait of its workflow. */
   async result(context: JobContext, path: string): Promise<T> {
-    return this.readValue(await readOneResult(sourceOfHandler(context), path));
+    return this.readValue(await readOneResult(sourceOfHandler(context), path), readerOf(context));
   }
 
   /** Returns what was sent to a wait of any run. */
   async resultOf(run: Run, path: string, options?: CallOptions): Promise<T> {
-    return this.readValue(await readOneResult(sourceOfRun(run, options), path));
+    return this.readValue(await readOneResult(sourceOfRun(run, options), path), readerOf());
   }
 
   /** In a flow, takes the oldest message from the mailbox, and waits while there is none. One that the schema refuses is rejected. */

@@ -2,7 +2,7 @@ import * as otel from "@opentelemetry/api";
 import { ControlError } from "../control.js";
 import { causesOf, LeaseLostError, messageOf, timeoutCode } from "../errors.js";
 import { Ending } from "../gen/heddle/v1/worker_pb.js";
-import { classify, type End, hasFailed } from "../worker/ending.js";
+import { classify, type End, hasFailed, isDeclined } from "../worker/ending.js";
 import type { ReceivedMessage, RunningAttempt, RunningStep, WorkerMiddleware } from "../worker/middleware.js";
 import { isSampled, markFailed, operation, type Telemetry, withBeginning } from "./telemetry.js";
 
@@ -112,7 +112,8 @@ export class Consumer implements WorkerMiddleware {
 // Ends the span of an attempt or a step, and returns the attributes that say how it went. Only a failure is an error.
 function endSpan(span: otel.Span, attempt: RunningAttempt, end: End, thrown?: unknown): otel.Attributes {
   const isLost = attempt.abortReason instanceof LeaseLostError;
-  const attributes: otel.Attributes = { "messaging.heddle.ending": isLost ? "lease_lost" : (endingNames[end.ending] ?? "failed") };
+  const ending = isDeclined(end) ? Ending.SNOOZED : end.ending; // A declined flow reports a failure, but it only waits.
+  const attributes: otel.Attributes = { "messaging.heddle.ending": isLost ? "lease_lost" : (endingNames[ending] ?? "failed") };
   if (hasFailed(end) && !isLost) {
     // noRetry and its like say nothing about the cause.
     const cause = causesOf(thrown).find((each): each is Error => each instanceof Error && !(each instanceof ControlError));

@@ -1,3 +1,4 @@
+import { DeclinedError } from "../control.js";
 import { type Call, callTypeNames, type Waiter } from "../flow/call.js";
 import { BugError, type Exit, ExitSignal } from "../flow/exit.js";
 import { Flow } from "../flow/flow.js";
@@ -132,7 +133,8 @@ export class RoundPreview implements RoundWatcher {
   }
 
   noteStuck(error: Error): void {
-    const [why] = error.message.split("\n", 1);
+    const unlisted = error instanceof DeclinedError ? error.unlisted.map(quote).join(", ") : "";
+    const why = error.message.split("\n", 1)[0] + (unlisted && `; unless this is a rollback, list ${unlisted} in the option versioned`);
     if (this.playsCancel) this.add("stuck if cancelled", `would be stuck if cancelled first: ${why}`);
     else this.add("stuck", `would be stuck: ${why}`);
   }

@@ -10,7 +10,7 @@ export interface TestEngineOptions {
   handlers?: readonly Handler[];
   /** The time at which the clock starts. Default: the current time. */
   now?: Date;
-  /** Lets flows be stuck. By default, the call that has run such a flow throws. */
+  /** Lets flows be stuck, and versioned work wait for newer code. By default, the call that has run such work throws. */
   allowStuck?: boolean;
   /** The names of stored calls that a flow may leave out after a release. By default, that throws too. */
   allowUnreached?: readonly string[];

@@ -22,6 +22,12 @@ export function isPlain(value: unknown): value is Record<string, unknown> {
   return Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
+/** Reports whether a JSON value is absent, or is what Go writes for a zero value. */
+export function isBlank(value: unknown): boolean {
+  if (Array.isArray(value)) return value.length === 0;
+  return isContainer(value) ? Object.values(value).every(isBlank) : !value || value === "0001-01-01T00:00:00Z";
+}
+
 /** Returns a field that a value has itself, or undefined. */
 export function fieldOf(value: unknown, key: string): unknown {
   return isContainer(value) && Object.hasOwn(value, key) ? value[key] : undefined;
@@ -48,12 +54,15 @@ export function differences(first: unknown, second: unknown, path: Path = []): s
   return [...keys].flatMap((key) => differences(fieldOf(first, key), fieldOf(second, key), [...path, key]));
 }
 
-/** For each object that a validator has reached: its path without the indexes of arrays, and the fields that it has asked for. */
-export type AskedFields = ReadonlyMap<object, { prefix: string; asked: ReadonlySet<string> }>;
+/**
+ * For each object that a validator has reached: its path without the indexes of arrays, and the fields that it has asked for.
+ * The object is a record if the validator has listed its keys before asking for any.
+ */
+export type AskedFields = ReadonlyMap<object, { prefix: string; asked: ReadonlySet<string>; isRecord?: boolean }>;
 
 /** Standard Schema does not list fields, so this watches which ones a validator asks for. It has none if that cannot work on a proxy. */
 export function watchFields(value: unknown, validate: (proxy: unknown) => object): AskedFields {
-  const watched = new Map<object, { proxy: object; prefix: string; asked: Set<string> }>();
+  const watched = new Map<object, { proxy: object; prefix: string; asked: Set<string>; isRecord?: boolean }>();
 
   function watch(object: unknown, prefix: string): unknown {
     if (!isContainer(object)) return object;
@@ -61,6 +70,10 @@ export function watchFields(value: unknown, validate: (proxy: unknown) => object
     if (known) return known.proxy;
     const asked = new Set<string>();
     const proxy = new Proxy(object, {
+      ownKeys: (target) => {
+        watched.get(target)!.isRecord ??= asked.size === 0;
+        return Reflect.ownKeys(target);
+      },
       has: (target, key) => {
         if (isField(target, key)) asked.add(key);
         return key in target;

@@ -31,17 +31,17 @@ function reviveBigint(_key: string, value: unknown): unknown {
 }
 
 /** Is JSON.stringify, but writes a bigint as a number, and throws for what would be lost. Undefined is the empty text. */
-export function stringify(value: unknown): string {
+export function stringify(value: unknown, replacer = replaceValue): string {
   try {
-    const text = JSON.stringify(value, replaceValue) ?? "";
+    const text = JSON.stringify(value, replacer) ?? "";
     return text.includes(bigintMark) ? text.replace(markedBigint, "$1") : text;
   } catch (error) {
     throw error instanceof InvalidError ? error : new InvalidError(`JSON cannot hold the value: ${messageOf(error)}`, { cause: error });
   }
 }
 
-// `value` is what toJSON has returned, if the original has that method.
-function replaceValue(this: Record<string, unknown>, key: string, value: unknown): unknown {
+/** The replacer of {@link stringify}. `value` is what toJSON has returned, if the original has that method. */
+export function replaceValue(this: Record<string, unknown>, key: string, value: unknown): unknown {
   const original = this[key];
   if (typeof original === "bigint") return bigintMark + original;
   if (typeof value === "bigint") return bigintMark + value;

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { InvalidError, withLocation } from "../errors.js";
+import { HeddleError, InvalidError, messageOf, withLocation } from "../errors.js";
 import { invalid } from "./check.js";
 import { applyEdits, type Edit, fieldOf, isContainer, watchFields } from "./fields.js";
 import { decodeValue, encodeValue } from "./json.js";
@@ -42,6 +42,24 @@ export function validate<T>(schema: Schema<T> | undefined, value: unknown, what:
   }
   if (verdict.issues) throw new InvalidError(`${what}: ${verdict.issues.slice(0, maxIssuesShown).map(describeIssue).join("; ")}`);
   return verdict.value as T;
+}
+
+/** Works like `validate`, but its error only names the field. A validator's message may quote the value, which viewers must not see. */
+export function applySchema<T>(schema: Schema<T> | undefined, value: unknown): T {
+  if (!schema) return value as T;
+  const verdict = verdictOf(schema, value);
+  if ("then" in verdict) {
+    verdict.catch(() => {});
+    throw new InvalidError("the schema is asynchronous, or has thrown");
+  }
+  if (!verdict.issues) return verdict.value as T;
+  const path = pathOf(verdict.issues[0]).join(".");
+  throw new InvalidError(path ? `the schema refuses the field ${JSON.stringify(path)}` : "the schema refuses the value");
+}
+
+/** Says why a value cannot be read, without quoting it. */
+export function whyUnreadable(error: unknown): string {
+  return error instanceof HeddleError ? messageOf(error) : "the schema has thrown";
 }
 
 /** Asks a schema about a JSON value. JSON does not say whether a large integer was a bigint, so one that is refused is tried as a number. */

@@ -1,7 +1,8 @@
-// An arrow function returns by accident what it calls, such as a Response or the result of a query. The work is done by then, and
+// An arrow function returns by accident what it calls, such as a Response. The work is done by then, and
 // mostly nobody wants the value. So whoever gets a result that was not stored gets a stand-in, which objects only when it is used.
 import { sharedState } from "./copies.js";
 import { isNotEncoded, listMark, shapeOfLost, wasUnfinishedWork } from "./error-text.js";
+import { decodePartially } from "./partial-result.js";
 import { whyLost } from "./result.js";
 import { callerOf } from "./warnings.js";
 
@@ -31,10 +32,21 @@ function isUse(key: string | symbol): boolean {
   return typeof key === "string" ? key !== "then" : symbolsOfUse.has(key);
 }
 
-/** Returns the stand-in for a lost result, if there may be one. Each use of it, apart from logging, throws what `objection` returns. */
+/**
+ * Returns the stand-in for a lost result, if there may be one. Each use of it, apart from logging, throws what `objection` returns.
+ * If a part of the result was stored, only the use of the other fields does.
+ */
 export function standInFor(result: Uint8Array, objection: (why: string) => Error): unknown {
   const why = whyLost(result);
   if (why === undefined || wasUnfinishedWork(why)) return undefined;
+  const partial = decodePartially(result, (whyNotStored) => {
+    if (!isLogging()) throw objection(whyNotStored);
+    return { notStored: whyNotStored };
+  });
+  if (partial) {
+    reasons.set(partial, why);
+    return partial;
+  }
   // No proxy notices typeof, ArrayBuffer.isView or util.types. So only lists and ordinary objects get a stand-in, for which those tell
   // the truth. Bytes, a function or a Map get none, and neither does a result that was too large, whose type is not known.
   const shape = shapeOfLost(why);

@@ -127,6 +127,10 @@ export class AttemptContext implements JobContext {
     return (kind) => markHandled(this.#readLastResult(kind));
   }
 
+  decline(reason: Error): void {
+    this.#attempt.decline(reason);
+  }
+
   /** Logs a mistake that does not stop the job. It fails a test. */
   noteMistake(text: string): void {
     this.#attempt.noteMistake(text);
@@ -211,6 +215,7 @@ export class AttemptContext implements JobContext {
 
   async #addNow(key: string, build: Build): Promise<void> {
     this.#checkIsJob("addNow");
+    this.#attempt.checkNotDeclined();
     checkRequiredText("addNow: key", key);
     const plain = this.#buildGraph(build);
     if (!plain) return;
@@ -227,7 +232,7 @@ export class AttemptContext implements JobContext {
     const last = await runtime.link.repeat(what, WorkerService.method.lastResult, request, () => this.#attempt.checkRunning());
     if (!last.scheduled) throw noRetry(new NoResultError(`${what}: this run belongs to no schedule; trigger the schedule instead`));
     if (last.ambiguous) throw noRetry(new InvalidError(`${what}: run ${last.workflowId} has several such jobs; give each its own name`));
-    return last.workflowId === "" ? undefined : kind.readResult(await codec.decode(last.result));
+    return last.workflowId === "" ? undefined : kind.readResult(await codec.decode(last.result), this);
   }
 }
 

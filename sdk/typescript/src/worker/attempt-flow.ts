@@ -21,6 +21,7 @@ const maxReadsPerRequest = 100;
 
 // What a round needs of its attempt.
 interface AttemptOfRound extends LeaseHolder, RunningAttempt, SlotUser {
+  readonly declined: Error | undefined;
   readonly codec: AttemptCodec;
   wrapStep<T>(name: string, work: () => Promise<T>): Promise<T>;
   outgoingHeaders(): Record<string, string>;
@@ -51,6 +52,10 @@ export class AttemptFlowHost implements FlowHost {
 
   get checks() {
     return this.#attempt.runtime.settings.flowChecks;
+  }
+
+  get declined(): Error | undefined {
+    return this.#attempt.declined;
   }
 
   get abortReason() {

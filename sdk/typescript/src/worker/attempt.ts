@@ -14,7 +14,7 @@ import { performance, startTimer } from "../values/timers.js";
 import { AttemptCodec } from "./attempt-codec.js";
 import { AttemptContext } from "./attempt-context.js";
 import { AttemptFlowHost } from "./attempt-flow.js";
-import { classify, type End, hasFailed } from "./ending.js";
+import { classify, type End, hasFailed, isDeclined } from "./ending.js";
 import type { SharedRequests } from "./group-sender.js";
 import { type LeaseBoard, noRow, stages } from "./lease-board.js";
 import type { Grant, LeaseHolder } from "./lease-holder.js";
@@ -46,6 +46,10 @@ interface SessionOfAttempt {
 // So long after an abort, a result may still be stored. Its work is done, and would otherwise be repeated.
 const lingerMs = 5000;
 
+// A declined flow waits for this long, times the square of its attempt.
+const declinedFlowDelayMs = 20;
+const maxDelayForOtherWorkerMs = 60_000;
+
 const succeeded: End = { ending: Ending.SUCCEEDED };
 const parked: End = { ending: Ending.PARKED };
 
@@ -55,6 +59,8 @@ export class Attempt implements LeaseHolder, RunningAttempt {
   readonly grant: Grant;
   readonly context: AttemptContext = new AttemptContext(this);
   abortReason: Error | undefined;
+  /** Why the job is left to newer code, once its handler or a step has read a value that the code does not know. */
+  declined: Error | undefined;
   /** The handler has returned, or the worker has given it up. */
   hasEnded = false;
   /** It stays true after the slot is free again. */
@@ -184,6 +190,14 @@ export class Attempt implements LeaseHolder, RunningAttempt {
     this.#finish({ ...report, cutOff: true });
   }
 
+  decline(reason: Error): void {
+    this.declined ??= reason;
+  }
+
+  checkNotDeclined(): void {
+    if (this.declined) throw this.declined;
+  }
+
   /** Throws if the handler should begin nothing new. */
   checkRunning(): void {
     if (this.abortReason) throw this.abortReason;
@@ -230,12 +244,15 @@ export class Attempt implements LeaseHolder, RunningAttempt {
   }
 
   endAfter(thrown: unknown): End {
-    const end = classify(thrown, this.abortReason);
+    const end = classify(this.lease.flow ? thrown : (this.declined ?? thrown), this.abortReason);
+    if (!this.lease.flow && isDeclined(end)) return { ...end, delayMs: this.#delayForOtherWorker() };
     if (!this.lease.flow) return this.#failIfSkipIsUnknown(this.#snoozeIfCodecFailed(thrown, end));
     // Middleware may fail a round, and change the text of its error. It cannot end a flow, because that would skip the undoing.
     const isFinal = end.ending === Ending.FAILED_NO_RETRY || end.ending === Ending.SKIPPED;
+    if (!this.roundResult?.error && isDeclined(end)) return this.#endOfDeclinedFlow(end);
     if (!this.roundResult?.error) return isFinal ? { ...end, ending: Ending.FAILED } : end;
     const own = classify(this.roundResult.error, this.abortReason);
+    if (isDeclined(own)) return this.#endOfDeclinedFlow(own);
     return { ...own, error: thrown === this.roundResult.error ? messageOf(thrown) : end.error };
   }
 
@@ -253,9 +270,10 @@ export class Attempt implements LeaseHolder, RunningAttempt {
       this.#result = this.roundResult.result;
       return;
     }
-    const value = await handler.fn(handler.kind.readArgs(this.lease.args), this.context);
+    const value = await handler.fn(handler.kind.readArgs(this.lease.args, this), this.context);
     if (this.startedWork) await this.startedWork.finish();
     this.#continuation = this.context.buildContinuation();
+    this.checkNotDeclined();
     if (value === undefined) return;
     const mistake = handler.kind.describeSecondTransform(value);
     if (mistake) this.noteMistake(mistake);
@@ -281,6 +299,7 @@ export class Attempt implements LeaseHolder, RunningAttempt {
     }
     const report = reportOf(this, end);
     if (hasFailed(end) && !(this.abortReason instanceof LeaseLostError)) this.#logFailure(end, thrown);
+    if (isDeclined(end)) this.logProblem("warn", "job declined", report.error);
     const played = this.roundResult;
     if (!this.lease.flow) return { ...report, cutOff: isInterrupted };
     // Middleware has failed a success. With a round, a cancel would end the flow.
@@ -296,13 +315,24 @@ export class Attempt implements LeaseHolder, RunningAttempt {
     this.logProblem(isFinal ? "error" : "warn", isFinal ? "job failed for good" : "attempt failed", error, stack);
   }
 
-  // The job is not to blame, so it keeps its attempts for a worker that has the key. It waits for a tenth of its age.
+  // The job is not to blame, so it keeps its attempts for a worker that has the key.
   #snoozeIfCodecFailed(thrown: unknown, end: End): End {
     const isOfCodec = causesOf(thrown).some((cause) => cause instanceof CodecError);
     if (!isOfCodec || !hasFailed(end) || controlOf(thrown)) return end;
     this.logProblem("error", "job cannot read or write a payload", messageOf(thrown));
-    const ageMs = Date.now() - Number(this.lease.createdUs) / 1000;
-    return { ...end, ending: Ending.SNOOZED, delayMs: Math.min(Math.max(ageMs / 10, 1000), 60_000) };
+    return { ...end, ending: Ending.SNOOZED, delayMs: this.#delayForOtherWorker() };
+  }
+
+  // Unlike a snoozed round, a failed one is not sent back to the same worker.
+  #endOfDeclinedFlow(end: End): End {
+    return { ...end, ending: Ending.FAILED, delayMs: this.#delayForOtherWorker() };
+  }
+
+  // The attempt of a snoozed job does not grow, so it waits for a tenth of its age.
+  #delayForOtherWorker(): number {
+    const { flow, attempt, createdUs } = this.lease;
+    const ageMs = Date.now() - Number(createdUs) / 1000;
+    return Math.min(flow ? declinedFlowDelayMs * attempt ** 2 : Math.max(ageMs / 10, 1000), maxDelayForOtherWorkerMs);
   }
 
   #failIfSkipIsUnknown(end: End): End {

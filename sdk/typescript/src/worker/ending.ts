@@ -1,7 +1,7 @@
 // The rules that turn what a handler has thrown into the end of its attempt.
 import { ConnectError } from "@connectrpc/connect";
-import { controlOf } from "../control.js";
-import { CancelledError, causesOf, codesOf, messageOf, ShutdownError, TimeoutError } from "../errors.js";
+import { controlOf, DeclinedError } from "../control.js";
+import { CancelledError, causesOf, codesOf, declinedCode, messageOf, ShutdownError, TimeoutError } from "../errors.js";
 import { Ending } from "../gen/heddle/v1/worker_pb.js";
 
 /** How an attempt has ended, in the terms of its report. */
@@ -20,14 +20,22 @@ export function classify(thrown: unknown, abortReason: Error | undefined): End {
   const isFailure = !control || control.ending === Ending.FAILED;
   if (abortReason instanceof CancelledError) return { ...end, ending: Ending.CANCELLED };
   if (abortReason instanceof ShutdownError && isFailure) return { ...end, ending: Ending.RELEASED };
+  if (control instanceof DeclinedError) return { ending: control.ending, error: control.message, codes: [declinedCode] };
   if (control) return { ...end, ending: control.ending, delayMs: control.delayMs, throttled: control.throttled };
   if (!(abortReason instanceof TimeoutError)) return { ...end, ending: Ending.FAILED };
   if (!end.error.includes(abortReason.message)) end.error = `${abortReason.message}: ${end.error}`;
   return { ...end, ending: Ending.TIMEOUT };
 }
 
-/** Reports whether an attempt has failed or timed out. One that was given back, snoozed or cancelled has not. */
-export function hasFailed({ ending }: End): boolean {
+/** Reports whether the worker has left the work to newer code. */
+export function isDeclined({ codes }: End): boolean {
+  return codes?.includes(declinedCode) ?? false;
+}
+
+/** Reports whether an attempt has failed or timed out. One that was given back, snoozed, declined or cancelled has not. */
+export function hasFailed(end: End): boolean {
+  if (isDeclined(end)) return false;
+  const { ending } = end;
   return ending === Ending.FAILED || ending === Ending.FAILED_NO_RETRY || ending === Ending.TIMEOUT;
 }
 

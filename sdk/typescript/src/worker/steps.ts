@@ -4,10 +4,12 @@ import { controlOf, noRetry } from "../control.js";
 import { codesOf, HeddleError, InvalidError, messageOf } from "../errors.js";
 import { Ending, ReportStatus, StepResultSchema, WorkerService } from "../gen/heddle/v1/worker_pb.js";
 import { Retries } from "../rpc/retries.js";
+import type { Decliner } from "../scope.js";
 import { checkFields, checkRequiredText, invalid } from "../values/check.js";
 import { reasonText } from "../values/error-text.js";
 import { decodeValue, encodeValue } from "../values/json.js";
 import { deriveKey } from "../values/keys.js";
+import { encodePartially } from "../values/partial-result.js";
 import { encodeResult, whyLost } from "../values/result.js";
 import { checkSchema, readPayload, type Schema, writePayload } from "../values/schema.js";
 import { standInFor } from "../values/stand-in.js";
@@ -26,9 +28,10 @@ const maxFailureBytes = 2000;
 type Work<T> = (step: JobStep) => T | PromiseLike<T>;
 
 /** What the steps of a job need of its attempt. */
-export interface AttemptOfSteps extends LeaseHolder {
+export interface AttemptOfSteps extends LeaseHolder, Decliner {
   readonly context: JobContext;
   readonly codec: AttemptCodec;
+  checkNotDeclined(): void;
   wrapStep<T>(name: string, work: () => Promise<T>): Promise<T>;
 }
 
@@ -61,6 +64,7 @@ export class Steps {
     checkFields(`options of step "${name}"`, options, { result: checkSchema });
     await (this.#loading ??= this.#load());
     this.#attempt.checkRunning();
+    this.#attempt.checkNotDeclined();
     if (this.#unstoredFailure) throw this.#unstoredFailure;
     if (this.#usedNames.has(name)) {
       throw new InvalidError(`step "${name}": this attempt has used the name already; in a loop, add the item, such as "${name}/7"`);
@@ -77,6 +81,9 @@ export class Steps {
       if (standIn === undefined) throw objectToUse(name, whyNotStored);
       return standIn as T;
     }
+    const { runtime, lease } = this.#attempt;
+    const versioning = runtime.settings.handlers.get(lease.kind)?.kind.versioning;
+    if (versioning) return versioning.readInAttempt(this.#attempt, options.result, result, `the result of the step "${name}"`);
     return readPayload(options.result, result, `stored result of step "${name}"`);
   }
 
@@ -100,7 +107,7 @@ export class Steps {
     const startedAt = performance.now();
     let result: Uint8Array;
     try {
-      result = await this.#attempt.wrapStep(name, async () => encodeStepResult(name, await this.#work(name, work), schema));
+      result = await this.#attempt.wrapStep(name, async () => this.#encode(name, await this.#work(name, work), schema));
     } catch (error) {
       if (controlOf(error)?.ending === Ending.FAILED_NO_RETRY) await this.#storeFailure(name, error, startedAt);
       this.#usedNames.delete(name); // The handler may try the step again.
@@ -128,6 +135,20 @@ export class Steps {
       });
     } finally {
       this.#working--;
+      this.#attempt.checkNotDeclined(); // The step may have caught that error, so its outcome must not be stored.
+    }
+  }
+
+  async #encode(name: string, value: unknown, schema: Schema<unknown> | undefined): Promise<Uint8Array> {
+    const { codec, grant } = this.#attempt;
+    const given = encodeResult(value);
+    let partial = encodePartially(value, given, schema, `result of step "${name}"`);
+    if (partial && (await codec.encode(partial)).length > grant.maxBody) partial = undefined;
+    if (!schema) return partial ?? given;
+    try {
+      return writePayload(schema, partial ? decodeValue(partial) : value, `step "${name}" has run, but its result cannot be stored`);
+    } catch (error) {
+      throw noRetry(error);
     }
   }
 
@@ -166,15 +187,6 @@ export class Steps {
   #noteStored(name: string, stored: Uint8Array): void {
     this.#stored.set(name, stored);
     this.#storedBytes += stored.length;
-  }
-}
-
-function encodeStepResult<T>(name: string, value: T, schema: Schema<T> | undefined): Uint8Array {
-  if (!schema) return encodeResult(value);
-  try {
-    return writePayload(schema, value, `step "${name}" has run, but its result cannot be stored`);
-  } catch (error) {
-    throw noRetry(error);
   }
 }
 

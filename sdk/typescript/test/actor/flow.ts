@@ -2,6 +2,7 @@
 import { type Again, type Flow, type FlowEvent, type FlowKind, type Future, type Handler, signal, type Worker } from "../../src/index.js";
 import { runInStep } from "./job.js";
 import { errorOf, runScript, type Script } from "./script.js";
+import { versionedHandlers, versionedSignal } from "./versioned.js";
 import { kindOf, type Options, optionsOf, queue, ScriptFlow, ScriptJob, StrictFlow } from "./work.js";
 
 type Texts = "fail" | "step" | "kind" | "as" | "get" | "cancel" | "sleep" | "receive" | "reject" | "first" | "ask" | "since";
@@ -38,6 +39,7 @@ class ScriptRound {
     if (i.run) return kindOf(i.kind).run(f, i.run, { ...optionsOf(i.options), undo });
     if (i.get) return this.#futures.get(i.get)!.get();
     if (i.map) return ScriptJob.map(f, i.map, optionsOf(i.options));
+    if (i.receive === "versioned") return versionedSignal().receive(f);
     if (i.receive) return signal<unknown>(i.receive).receive(f, { within: i.ms }).then((message = "none") => message);
     if (i.first) return Number(await f.first(i.first, Object.fromEntries(this.#eventsOf(i).entries())));
     if (i.now) return f.now().getTime();
@@ -68,10 +70,12 @@ class ScriptRound {
   }
 }
 
-/** The functions of the flows "script" and "strict". */
-export const flowHandlers: Handler[] = [ScriptFlow, StrictFlow].map((kind) =>
-  kind.handle((f, script) => new Promise((resolve, reject) => new ScriptRound(f, kind, resolve).run(script).then(resolve, reject))),
-);
+function handleFlow(kind: FlowKind<Script>): Handler {
+  return kind.handle((f, script) => new Promise((resolve, reject) => new ScriptRound(f, kind, resolve).run(script).then(resolve, reject)));
+}
+
+/** The functions of all flows, and the handler of the versioned job. */
+export const flowHandlers: Handler[] = [handleFlow(ScriptFlow), handleFlow(StrictFlow), ...versionedHandlers(handleFlow)];
 
 /** The features of flows that the package lacks. */
 export const flowLacks = ["tags", "take", "tell", "detach", "await", "flow-batch", "locks", "resident"];

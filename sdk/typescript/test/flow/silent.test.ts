@@ -88,7 +88,7 @@ const mistakes: [string, Code, RegExp][] = [
     await setTimeout(1);
   }, /not one of its calls/],
   ["a timer", async () => void (await setTimeout(1)), /not one of its calls.*the flow's option retry/],
-  ["a list with NaN", (f) => f.step("rows", () => [{ mean: NaN }]).then((rows) => Array.isArray(rows) && rows.length), /it is used/],
+  ["a list with NaN", (f) => f.step("rows", () => [{ mean: NaN }]).then((rows) => Array.isArray(rows) && rows[0]?.mean), /it is used/],
   ["the class of a Response", async (f) => (await f.step("hook", () => new Response())) instanceof Response, /it is used.*a Response/],
   ["a Response that is read", async (f) => (await f.step("hook", () => new Response())).ok, /"hook" cannot be read: it is used.*a Response/],
   ["a Response whose error is caught", (f) => f.step("hook", () => new Response()).then((r) => r.ok).catch(() => 0), /it is used/],
