@@ -24,8 +24,8 @@ type testCase struct {
 	Needs []string
 	Setup setup
 
-	// Job, Flow or Strict is the script to submit. A case without one may submit in a move.
-	Job, Flow, Strict json.RawMessage
+	// Job, Flow, Strict or Versioned is the script to submit. A case without one may submit in a move.
+	Job, Flow, Strict, Versioned json.RawMessage
 	// Options are those of that work. The default of attempts is 3.
 	Options map[string]json.RawMessage
 	// Copies is how often it is submitted, by default once. $run is the last copy.
@@ -78,6 +78,8 @@ type move struct {
 	Parked, Ended string
 	// Stuck waits until the flow is stuck, with an error that matches this regular expression.
 	Stuck string
+	// Declined waits until the actor declines the job or flow, with a reason that matches this regular expression.
+	Declined string
 	// Post sends the flow a message of this signal, With a value.
 	Post string
 	// Deploy sets the release of all actors.
@@ -126,11 +128,13 @@ func (c *testCase) work() (kind string, script json.RawMessage) {
 		return "flow:script", c.Flow
 	case c.Strict != nil:
 		return "flow:strict", c.Strict
+	case c.Versioned != nil:
+		return "flow:versioned", c.Versioned
 	}
 	return "script", c.Job
 }
 
-func (c *testCase) isFlow() bool { return c.Flow != nil || c.Strict != nil }
+func (c *testCase) isFlow() bool { return c.Flow != nil || c.Strict != nil || c.Versioned != nil }
 
 // hasWord reports whether the case has a word as a key or as a command.
 func (c *testCase) hasWord(word string) bool {

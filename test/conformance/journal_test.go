@@ -33,6 +33,7 @@ type journal struct {
 	answered      map[string]int     // how many calls of each method the engine has answered
 	pollsClosed   uint64             // the highest number in the heartbeats that it has answered
 	rounds        []*heddlev1.LeasedRound
+	declines      []*heddlev1.AttemptReport
 	story         []string
 }
 

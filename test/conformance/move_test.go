@@ -26,6 +26,8 @@ func (p *play) makeMove(m move) error {
 		return p.awaitParked(m)
 	case m.Stuck != "":
 		return p.awaitStuck(m.Stuck)
+	case m.Declined != "":
+		return p.awaitDecline(m.Declined)
 	case m.Post != "":
 		return p.makeMove(move{Suite: toJSON(object{"do": "post", "run": "$run", "signal": m.Post, "message": m.With})})
 	case m.Deploy != nil:
@@ -151,6 +153,22 @@ func (p *play) awaitStuck(expression string) error {
 		return err
 	}
 	return compare("error of the stuck flow", toJSON("~"+expression), toJSON(stuck.GetError()))
+}
+
+func (p *play) awaitDecline(expression string) error {
+	if err := p.await(func() bool { return len(p.declines) > 0 }); err != nil {
+		return err
+	}
+	var report *heddlev1.AttemptReport
+	p.locked(func() { report = p.declines[0] })
+	want := heddlev1.Ending_ENDING_SNOOZED
+	if p.testCase.isFlow() {
+		want = heddlev1.Ending_ENDING_FAILED
+	}
+	if report.GetEnding() != want || report.GetRound() != nil || report.GetAfter().AsDuration() <= 0 {
+		return fmt.Errorf("the decline is %s, want %v with a delay and without a round", textOf(report), want)
+	}
+	return compare("error of the decline", toJSON("~^waits for newer code: .*"+expression), toJSON(report.GetError()))
 }
 
 func (p *play) deploy(release int) error {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -155,6 +157,12 @@ func (p *proxy) observeRequest(c *call) {
 			j.fail(fmt.Errorf("the actor has used the poll number %d twice", request.GetPoll()))
 		}
 		return
+	case *heddlev1.ReportRequest:
+		for _, report := range request.GetReports() {
+			if slices.Contains(report.GetErrorCodes(), errcode.Declined) {
+				j.locked(func() { j.declines = append(j.declines, report) })
+			}
+		}
 	}
 	j.note("%s calls %s %s", p.program.name, c.name(), textOf(c.request))
 	binary, _ := proto.Marshal(c.request) // it was decoded, so it can be encoded

@@ -141,7 +141,7 @@ func (s *suite) play(t *testing.T, c *testCase, who cast, inspect func(*play) er
 }
 
 func perform(p *play, first int, inspect func(*play) error) error {
-	if p.testCase.hasWord("release") {
+	if p.testCase.hasWord("release") || p.testCase.hasWord("deploy") {
 		if err := p.deploy(0); err != nil {
 			return err
 		}

@@ -193,3 +193,75 @@
   flow: [*change, {receive: go}]
   moves: [{parked: go}, {deploy: 1}, {actor: *preview, value: []}, {deploy: 0}, {post: go}]
   want: {}
+
+# Versioned kinds and signals. Release 1 lists "change" and "note", and release 0 lists nothing.
+
+- name: a versioned flow is strict
+  versioned: *added
+  moves: [{parked: go}, {deploy: 1}, {post: go}, {stuck: '"new"'}, {deploy: 0}]
+  want: {effects: [a], calls: [a, go]}
+
+- name: a versioned flow is stuck at a since that is not listed
+  versioned: [{since: change, new: [{step: new}], old: [{step: old}]}]
+  moves: [{stuck: '"change"'}, {deploy: 1}]
+  want: {effects: [new]}
+
+- name: a flow with an unknown change is declined
+  versioned: &postage
+    - {receive: begin}
+    - release:
+        - [{undo: [{step: refund, body: [{effect: old refund}]}]}, {step: charge}, {receive: go}, {step: invoice, body: [{effect: old}]}]
+        - [{since: change, new: [], old: []}, {undo: [{step: refund}]}, {step: charge}, {receive: go}, {step: invoice}]
+  moves:
+    - {parked: begin}
+    - {deploy: 1}
+    - {post: begin}
+    - {parked: go}
+    - {deploy: 0}
+    - {post: go}
+    - &unknownChange {declined: 'the change "change"'}
+    - {deploy: 1}
+  want: {effects: [charge, invoice]}
+
+- name: a declined flow undoes nothing after a cancel
+  versioned: *postage
+  moves: [{parked: begin}, {deploy: 1}, {post: begin}, {parked: go}, {deploy: 0}, {do: cancel}, *unknownChange, {deploy: 1}]
+  want: {outcome: cancelled, effects: [charge, refund], mark: undone}
+
+- name: the preview finds an unknown change
+  versioned: *postage
+  moves: [{parked: begin}, {deploy: 1}, {post: begin}, {parked: go}, {deploy: 0}, {actor: *preview, value: [stuck]}, {deploy: 1}, {post: go}]
+  want: {effects: [charge, invoice]}
+
+- name: a job with an unknown field is declined, and uses no attempt
+  needs: [versioned]
+  moves:
+    - {suite: {do: submit, kind: versioned, args: {id: 7, note: urgent}, options: {attempts: 1}}, as: run}
+    - {declined: 'the field "note" in the arguments'}
+    - {deploy: 1}
+  want: {result: 7}
+
+- name: a job whose arguments do not decode is declined
+  needs: [versioned]
+  moves: [{suite: {do: submit, kind: versioned, args: {id: seven}, options: {attempts: 1}}, as: run}, {declined: the arguments}, {do: cancel}]
+  want: {outcome: cancelled}
+
+- name: blank fields need not be known
+  needs: [versioned]
+  moves: [{suite: {do: submit, kind: versioned, args: {id: 7, a: "", b: 0, c: false, d: null, e: [], f: {g: 0}}}, as: run}]
+  want: {result: 7}
+
+- name: a message with an unknown field waits for newer code
+  versioned: [{receive: versioned}]
+  moves:
+    - {parked: versioned}
+    - {post: versioned, with: {id: 7, note: urgent}}
+    - {declined: 'the field "note"'}
+    - {deploy: 1}
+  want: {result: {id: 7}}
+
+- name: a versioned message that does not decode stays unread
+  versioned: [{receive: versioned}]
+  moves: [{parked: versioned}, {post: versioned, with: {id: seven}}, {declined: message}, {do: cancel}]
+  oneLanguage: true
+  want: {outcome: cancelled}

@@ -52,6 +52,7 @@ func Run(interceptors ...connect.Interceptor) error {
 	for _, kind := range scriptFlows {
 		kind.Handle(a.worker, a.flowFunction(kind))
 	}
+	a.handleVersioned()
 
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()

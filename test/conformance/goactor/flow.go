@@ -70,6 +70,8 @@ func (r *round) runWithValue(in *instruction) (any, error) {
 		return scriptJob.Map(f, in.Map, r.jobOptions(in.Options))
 	case in.Await != "":
 		return scriptJob.Await(f, in.Await).Get()
+	case in.Receive == versionedName:
+		return r.receiveVersioned(), nil
 	case in.Receive != "":
 		return r.receive(in), nil
 	case in.Take != "":
