@@ -96,14 +96,14 @@ func (a Approval) Wait(limit time.Duration, opts ...JobOptions) Job {
 // a handler; path and errors are those of [Kind.Result].
 func DecisionOf(ctx context.Context, path string) (Decision, error) {
 	var d Decision
-	err := readResult(ctx, handlerSource(ctx), path, &d)
+	err := readResult(ctx, handlerSource(ctx), path, nil, &d)
 	return d, err
 }
 
 // Decision returns what was decided at a node. It works anywhere.
 func (r *Run) Decision(ctx context.Context, path string) (Decision, error) {
 	var d Decision
-	err := readResult(ctx, r, path, &d)
+	err := readResult(ctx, r, path, nil, &d)
 	return d, err
 }
 

@@ -87,6 +87,13 @@
 // Other code talks to a flow with [Signal.Post] and [Signal.PostOrStart], and reads its
 // state with [Run.Published].
 //
+// # Changing your code
+//
+// During a deploy, old and new workers take turns. With [Kind.Versioned], [FlowKind.Versioned]
+// and [Signal.Versioned], a worker leaves work alone that has a field or a change which its
+// code does not know. Wrap each change of a flow in [Flow.Since], and run [Worker.Preview]
+// before you deploy or roll back.
+//
 // # Following and repairing runs
 //
 // Submit returns a [Run], and [Client.Run] and [Client.List] find earlier ones.

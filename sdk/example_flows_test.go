@@ -12,9 +12,9 @@ import (
 
 // A flow sends a mail, waits up to three days for a click, and sends one of two follow-ups.
 func ExampleFlowKind() {
-	welcome := heddle.NewFlowKind[string, heddle.None]("welcome").Strict()
-	send := heddle.NewKind[string, heddle.None]("send")
-	clicked := heddle.NewSignal[heddle.None]("clicked")
+	welcome := heddle.NewFlowKind[string, heddle.None]("welcome").Versioned()
+	send := heddle.NewKind[string, heddle.None]("send").Versioned()
+	clicked := heddle.NewSignal[heddle.None]("clicked").Versioned()
 
 	e := sdktest.New(t) // in a program: a heddle.Worker and a heddle.Client
 	send.Do(e, func(_ context.Context, text string) error {
@@ -48,9 +48,9 @@ func ExampleFlowKind() {
 
 // The flight is sold out, so the flow releases whatever it has booked.
 func ExampleFlow_Undo() {
-	trip := heddle.NewFlowKind[string, heddle.None]("trip").Strict()
-	book := heddle.NewKind[string, heddle.None]("book")
-	release := heddle.NewKind[string, heddle.None]("release")
+	trip := heddle.NewFlowKind[string, heddle.None]("trip").Versioned()
+	book := heddle.NewKind[string, heddle.None]("book").Versioned()
+	release := heddle.NewKind[string, heddle.None]("release").Versioned()
 
 	e := sdktest.New(t)
 	book.Do(e, func(_ context.Context, what string) error {

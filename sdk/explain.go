@@ -24,7 +24,7 @@ type Reason struct {
 	// (a worker is kept free for such a job), "flow" (a flow waits for calls, messages or a time; the reasons
 	// of those calls follow, each after its name), "stuck" (the rounds of a flow fail through its code; the ways out follow),
 	// "run" (it waits for another run), "circle" (runs wait for each other), "concurrency" (it waits for a place in its batch),
-	// "failed fast" (its batch has stopped it), "incoming" (jobs are still being added),
+	// "failed fast" (its batch has stopped it), "incoming" (jobs are still being added), "declined" (the job waits for newer code),
 	// "cancel waits" (for a stuck flow), "mark" (what became of the work of a flow) or, of a batch or workflow that waits for [Run.Seal], "open".
 	Code string
 	// Text is the same in a sentence, with names.

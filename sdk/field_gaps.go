@@ -32,6 +32,8 @@ type fieldGaps struct {
 	goType  reflect.Type
 	// hasUnknownKey is true if a key is only in the JSON, even with a blank value.
 	hasUnknownKey bool
+	// blankExtra has the paths that are only in the JSON, with a blank value.
+	blankExtra []string
 }
 
 func compareWithType(stored []byte, t reflect.Type) *fieldGaps {
@@ -147,6 +149,8 @@ func (g *fieldGaps) compareFields(object map[string]any, t reflect.Type, path st
 			g.compare(object[key], fields[i].Type, path+"."+key)
 		} else if !isBlank(object[key]) {
 			g.extra = appendPath(g.extra, path+"."+key)
+		} else {
+			g.blankExtra = appendPath(g.blankExtra, path+"."+key)
 		}
 	}
 	for i, field := range fields {

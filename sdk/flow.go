@@ -31,7 +31,7 @@ var (
 // [Flow.Sleep], [Signal.Receive] and the like. A call finds its stored answer by its name.
 // Repeated names are numbered, as in "charge#2", so calls of the same name must keep their order.
 //
-// Make every kind [FlowKind.Strict]. Wrap each change of its calls in [Flow.Since], and run
+// Make every kind [FlowKind.Versioned]. Wrap each change of its calls in [Flow.Since], and run
 // [Worker.Preview] before you deploy it.
 type FlowKind[A, R any] struct {
 	_     [0]*A // these two prevent conversions between kinds with different types
@@ -56,10 +56,12 @@ func NewFlowKind[A, R any](name string, defaults ...JobOptions) FlowKind[A, R] {
 	return FlowKind[A, R]{kind: newUntypedKind(name, defaults)}
 }
 
-// Strict returns the kind with a rule that protects open flows from releases. Use it for every kind. A flow that is
+// Strict returns the kind with a rule that protects open flows from releases. A flow that is
 // past a line makes no new call there, and does not succeed. If it has an undo function, it does not fail above stored work either. It is stuck
 // until the code is restored, or the change is wrapped in [Flow.Since]. So a renamed step does not run twice.
 // The rule holds where the function is registered with the kind that Strict returns.
+//
+// Prefer [FlowKind.Versioned], which includes this rule and also keeps old workers from acting on what newer code has written.
 func (k FlowKind[A, R]) Strict() FlowKind[A, R] {
 	k.rules.Strict = true
 	return k
@@ -133,6 +135,7 @@ func (k untypedKind) registerFlow(w Registry, rules round.Rules, fn func(f *Flow
 		w.Register(flow.Prefix+k.name, nil)
 		return
 	}
+	rules.Known = k.known
 	w.Register(flow.Prefix+k.name, func(ctx context.Context, raw []byte) ([]byte, error) {
 		return round.Run(ctx, rules, func(r *round.Round) ([]byte, error) {
 			return fn(&Flow{round: r}, r.Args(raw))
@@ -142,10 +145,12 @@ func (k untypedKind) registerFlow(w Registry, rules round.Rules, fn func(f *Flow
 
 // decodeFlowArgs decodes the arguments of a flow. If they do not fit the type, the flow is stuck.
 func (k untypedKind) decodeFlowArgs(f *Flow, raw []byte, into any) {
-	if err := decode(raw, into); err != nil {
+	err := decode(raw, into)
+	f.round.DeclineIf(findUnknown(k.known, raw, pointeeType(into), err, inArguments("")))
+	if err != nil {
 		f.round.ExitStuck("%v", k.argsError(withoutValues(err)))
 	}
-	f.round.CheckArgs(gapsOf(raw, pointeeType(into)))
+	f.round.CheckArgs(gapsUnlessListed(k.known, raw, pointeeType(into)))
 }
 
 // Again returns an error that lets the flow begin anew with these arguments, once its children
@@ -205,7 +210,7 @@ func (k FlowKind[A, R]) Call(ctx context.Context, c *Client, args A, opts ...Job
 //go:noinline
 func (k FlowKind[A, R]) Result(ctx context.Context, path string) (R, error) {
 	var result R
-	err := readResult(ctx, handlerSource(ctx), path, &result)
+	err := readResult(ctx, handlerSource(ctx), path, k.kind.known, &result)
 	return result, err
 }
 
@@ -221,17 +226,17 @@ func (k FlowKind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Memb
 //go:noinline
 func (k FlowKind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, error) {
 	var result R
-	err := readFlowResult(ctx, run, path, &result)
+	err := readFlowResult(ctx, run, path, k.kind.known, &result)
 	return result, err
 }
 
 // readFlowResult is readResult for a flow, which it follows through Again.
-func readFlowResult(ctx context.Context, run *Run, path string, into any) error {
+func readFlowResult(ctx context.Context, run *Run, path string, known *attempt.Known, into any) error {
 	if path != "" {
-		return readResult(ctx, run, path, into)
+		return readResult(ctx, run, path, known, into)
 	}
 	var body json.RawMessage
-	err := readResult(ctx, run, "", &body)
+	err := readResult(ctx, run, "", nil, &body)
 	_, continued := flow.ContinuedBy(body)
 	mayBeDropped := errors.Is(err, ErrNotFound) && run.c != nil // the flow can outlive retention
 	if continued || mayBeDropped {
@@ -239,14 +244,14 @@ func readFlowResult(ctx context.Context, run *Run, path string, into any) error 
 		if err != nil {
 			return err
 		}
-		return readResult(ctx, live, "", into)
+		return readResult(ctx, live, "", known, into)
 	}
 	if err != nil {
 		return err
 	}
-	if decode(body, into) != nil { // readResult fails in the same way, with a better error
+	if decodeOrDecline(versionedReader(ctx, known), known, decode, body, into, inResult("")) != nil { // readResult fails in the same way, with a better error
 		setZero(into)
-		return readResult(ctx, run, "", into)
+		return readResult(ctx, run, "", known, into)
 	}
 	return nil
 }
@@ -263,7 +268,7 @@ func (k FlowKind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) it
 //go:noinline
 func (k FlowKind[A, R]) ArgsOf(m Member[R]) (A, error) {
 	var args A
-	err := k.kind.decodeMemberArgs(m.Node, m.args, &args)
+	err := k.kind.decodeMemberArgs(m.reader, m.Node, m.args, &args)
 	return args, err
 }
 
@@ -326,11 +331,15 @@ func (f *Flow) Undo(fn func() error) { f.round.Undo(fn) }
 
 // Since reports whether the flow takes the new branch of a change that has this name. It is false in flows
 // that an earlier release has brought past this line, and true in all others, and it stays so in later
-// rounds, unless a worker whose code lacks this line has meanwhile made a call of the old branch. In a loop, it is false
-// for past turns and true for new ones. A flow in which it has been true is strict from then on: see [FlowKind.Strict].
+// rounds. In a loop, it is false for past turns and true for new ones. List the name in [FlowKind.Versioned]; otherwise
+// a versioned flow is stuck here.
 //
 // Call it once for a change, and keep the answer in a variable. In a later line, the same name has an answer of its own.
-// Give the steps in which the branches differ names of their own, because a stored step does not show which body it has run.
+// Once no flow needs the old branch, remove it. Remove the call of Since in a later release, and leave its name in the list.
+//
+// If the kind is not versioned, the answer turns false if a worker whose code lacks this line has made a call of the old branch.
+// Give the steps in which the branches differ names of their own then, because a stored step does not show which body it has run.
+// A flow in which Since has been true is strict from then on: see [FlowKind.Strict].
 func (f *Flow) Since(name string) bool { return f.round.Since(name) }
 
 // Publish sets what [Run.Published] reads. The value is encoded whenever the flow stores

@@ -9,6 +9,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
@@ -32,11 +33,11 @@ func (k FlowKind[A, R]) Await(f *Flow, id string, opts ...EndedOptions) *Future[
 }
 
 func (k untypedKind) await(f *Flow, id string, opts []EndedOptions) untypedFuture {
-	return startAwait(f, "await "+strings.ReplaceAll(k.name, "/", "-"), Ended(id, opts...))
+	return startAwait(f, "await "+strings.ReplaceAll(k.name, "/", "-"), Ended(id, opts...), k.known)
 }
 
 // Await lets a flow wait for the end of another run, which [Ended] or [EndedKey] names. R is the type of
-// that run's result. Use [None] if it has none, or to ignore it.
+// that run's result. Use [None] if it has none, or to ignore it. To apply [Kind.Versioned] to the result, use [Kind.Await].
 //
 //	_, err := heddle.Await[heddle.None](f, heddle.EndedKey("close-day")).Get()
 //
@@ -51,10 +52,10 @@ func (k untypedKind) await(f *Flow, id string, opts []EndedOptions) untypedFutur
 //
 //go:noinline
 func Await[R any](f *Flow, ended Job) *Future[R] {
-	return &Future[R]{future: startAwait(f, "await", ended)}
+	return &Future[R]{future: startAwait(f, "await", ended, nil)}
 }
 
-func startAwait(f *Flow, defaultName string, ended Job) untypedFuture {
+func startAwait(f *Flow, defaultName string, ended Job, known *attempt.Known) untypedFuture {
 	awaited := ended.wait.GetEnded()
 	if awaited == nil {
 		f.round.ExitStuck("Await needs a wait from Ended or EndedKey; to run a job and wait for it, use Kind.Run")
@@ -71,7 +72,7 @@ func startAwait(f *Flow, defaultName string, ended Job) untypedFuture {
 		},
 		BuildNode: nodeBuilder(f, ended),
 	})
-	return untypedFuture{call: c, readAnswer: func(c *round.Call, into any) error { return readAnswerOfAwait(f, c, into) }}
+	return untypedFuture{call: c, readAnswer: func(c *round.Call, into any) error { return readAnswerOfAwait(f, c, known, into) }}
 }
 
 // targetDifference says how the arguments of a stored wait differ from a target, or returns "" if they name the same.
@@ -92,7 +93,7 @@ func targetDifference(storedArgs []byte, awaited *heddlev1.Target, codecs payloa
 }
 
 // readAnswerOfAwait reads the answer of an Await that has ended.
-func readAnswerOfAwait(f *Flow, c *round.Call, into any) error {
+func readAnswerOfAwait(f *Flow, c *round.Call, known *attempt.Known, into any) error {
 	if c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
 		failure := newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
 		if errtext.IsDeniedWait(f.ID(), c.GetError()) {
@@ -100,12 +101,12 @@ func readAnswerOfAwait(f *Flow, c *round.Call, into any) error {
 		}
 		return failure
 	}
-	if pointsToNone(into) {
+	if _, isLost := attempt.WhyLost(c.GetResult()); isLost && pointsToNone(into) {
 		return nil // a result that the other run has lost must not hold up a flow that ignores it
 	}
-	if len(c.GetResult()) == 0 && !c.Guessed() {
+	if len(c.GetResult()) == 0 && !c.Guessed() && !pointsToNone(into) {
 		f.round.Warn("the awaited run has no result, so the flow reads zero; await it with its own kind, or with heddle.None", "call", c.GetName())
 	}
-	decodeOrExitStuck(c, c.GetResult(), into)
+	decodeOrExitStuck(c, known, c.GetResult(), into)
 	return nil
 }

@@ -225,11 +225,14 @@ func (k untypedKind) mapAll(f *Flow, concurrency int, argsSlice any, opts []JobO
 	for i := range encoded {
 		encoded[i] = k.job(args.Index(i).Interface(), nil).args
 	}
-	argsType := args.Type().Elem()
-	i, difference := firstDifferingArgs(members, encoded, argsType)
+	child := childArgs{goType: args.Type().Elem(), known: k.known}
+	for i, m := range members {
+		child.declineIfUnknown(c, m.GetArgs(), encoded[i])
+	}
+	i, difference := child.firstDiffering(members, encoded)
 	if difference != "" && key.IsExact {
-		members = inOrderOf(encoded, members, argsType)
-		i, difference = firstDifferingArgs(members, encoded, argsType)
+		members = inOrderOf(encoded, members, child.goType)
+		i, difference = child.firstDiffering(members, encoded)
 	}
 	if difference != "" {
 		c.NoteOtherArgs(key.IsExact, fmt.Sprintf("job %d of the call", i+1), difference)
@@ -245,7 +248,7 @@ func (k untypedKind) mapAll(f *Flow, concurrency int, argsSlice any, opts []JobO
 		if m.GetOutcome() == heddlev1.Outcome_OUTCOME_SKIPPED {
 			continue
 		}
-		decodeOrExitStuck(c, m.GetResult(), decoded.Index(i).Addr().Interface())
+		decodeOrExitStuck(c, k.known, m.GetResult(), decoded.Index(i).Addr().Interface())
 	}
 	results.Set(decoded)
 	return nil

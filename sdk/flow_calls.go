@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 	"github.com/heddle-io/heddle/sdk/internal/round"
@@ -119,20 +120,21 @@ func (e *callError) Is(target error) bool {
 // isPlainError reports whether an error comes from errors.New.
 func isPlainError(err error) bool { return reflect.TypeOf(err) == reflect.TypeOf(ErrRejected) }
 
-// readAnswer reads the answer of a call that has ended.
-func readAnswer(c *round.Call, into any) error {
+// readAnswer reads the answer of a call that has ended. known is nil unless the answer is versioned.
+func readAnswer(c *round.Call, known *attempt.Known, into any) error {
 	if c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
 		return newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
 	}
-	decodeOrExitStuck(c, c.GetResult(), into)
+	decodeOrExitStuck(c, known, c.GetResult(), into)
 	return nil
 }
 
 // decodeOrExitStuck decodes a stored result. If that does not fit the type, the flow is stuck. Returning an error
 // instead would let the function take the call for failed, although its work is done.
-func decodeOrExitStuck(c *round.Call, stored []byte, into any) {
+func decodeOrExitStuck(c *round.Call, known *attempt.Known, stored []byte, into any) {
 	err := decodeResult(stored, into)
-	if err == nil && bytes.IndexByte(stored, '{') >= 0 && !pointsToNone(into) {
+	c.Round().DeclineIf(findUnknown(known, stored, pointeeType(into), err, inResult(c.GetName())))
+	if err == nil && known == nil && bytes.IndexByte(stored, '{') >= 0 && !pointsToNone(into) {
 		err = checkNotRenamed(stored, pointeeType(into))
 	}
 	if err != nil {
@@ -201,10 +203,11 @@ func warnOfDroppedField(f *Flow, value any) {
 
 func (k untypedKind) start(f *Flow, args any, argsType reflect.Type, opts []JobOptions) untypedFuture {
 	job := k.job(args, opts)
-	difference := func(stored []byte) string { return argsDifference(stored, job.args, argsType) }
-	c := f.round.Start(round.ChildSpec{CallKey: callKeyOf(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), Args: job.args, Difference: difference, BuildNode: nodeBuilder(f, job)})
+	spec := childArgs{goType: argsType, known: k.known}.spec(callKeyOf(f, &job, heddlev1.CallType_CALL_TYPE_CHILD), job.args)
+	spec.BuildNode = nodeBuilder(f, job)
+	c := f.round.Start(spec)
 	warnOfDroppedField(f, args)
-	return untypedFuture{call: c, readAnswer: readAnswer}
+	return untypedFuture{call: c, readAnswer: func(c *round.Call, into any) error { return readAnswer(c, k.known, into) }}
 }
 
 // Run is [Kind.Start] and [Future.Get]. Outside a flow, use [Kind.Call].
@@ -229,7 +232,7 @@ func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decisio
 
 // readDecision reads the answer of an approval that has ended.
 func readDecision(c *round.Call, into any) error {
-	err := readAnswer(c, into)
+	err := readAnswer(c, nil, into)
 	if failure := (*callError)(nil); errors.As(err, &failure) && failure.end.Outcome == Failed {
 		failure.sentinel = ErrRejected
 		if errtext.IsUndecided(failure.end.Message) {
@@ -269,7 +272,7 @@ func runFlowStep(f *Flow, name string, do func(context.Context) (any, error), in
 		warnOfDroppedField(f, v)
 		return body, nil
 	})
-	return readAnswer(c, into)
+	return readAnswer(c, f.round.Known(), into)
 }
 
 // DoStep is [RunStep] for work without a result.
@@ -306,6 +309,11 @@ func (s Signal[T]) event() round.Event {
 
 //go:noinline
 func (s untypedSignal) event(valueType reflect.Type) round.Event {
+	if s.known != nil {
+		return round.Event{Signal: s.name, IsSignal: true, CheckValue: payload.CheckDecoded, FindUnknown: func(value []byte) *attempt.UnknownError {
+			return findUnknown(s.known, value, valueType, decode(value, reflect.New(valueType).Interface()), inMessage(s.name))
+		}}
+	}
 	return round.Event{Signal: s.name, IsSignal: true, CheckValue: func(value []byte) error {
 		return decode(value, reflect.New(valueType).Interface())
 	}}
@@ -345,7 +353,8 @@ func (f *Flow) sleep(name string, e Event) {
 }
 
 // Receive takes the oldest message of this signal from the flow's mailbox, and waits for as long as there
-// is none. [Signal.Post] puts messages there. A message that does not fit the type T is rejected.
+// is none. [Signal.Post] puts messages there. A message that does not fit the type T is rejected, unless the
+// signal is [Signal.Versioned].
 //
 //go:noinline
 func (s Signal[T]) Receive(f *Flow) T {
@@ -371,7 +380,7 @@ func (s untypedSignal) receive(f *Flow, timeout *time.Duration, into any) bool {
 	if winner != 0 {
 		return false
 	}
-	decodeMessage(c, into)
+	s.decodeMessage(c, into)
 	return true
 }
 
@@ -389,9 +398,11 @@ func (s untypedSignal) callKey() round.CallKey {
 }
 
 // decodeMessage decodes the message that a call has received. If that no longer fits the type, the flow is stuck.
-func decodeMessage(c *round.Call, into any) {
-	if err := decode(c.GetResult(), into); err != nil {
+func (s untypedSignal) decodeMessage(c *round.Call, into any) {
+	err := decode(c.GetResult(), into)
+	c.Round().DeclineIf(findUnknown(s.known, c.GetResult(), pointeeType(into), err, inMessage(s.name)))
+	if err != nil {
 		c.ExitUnreadable("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), pointeeType(into), withoutValues(err))
 	}
-	c.Round().CheckMessage(c, gapsOf(c.GetResult(), pointeeType(into)))
+	c.Round().CheckMessage(c, gapsUnlessListed(s.known, c.GetResult(), pointeeType(into)))
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
 // gapsOf compares the stored arguments of a flow, or a message, with the type that reads them.
@@ -42,20 +44,43 @@ func withoutValues(err error) error {
 	return fmt.Errorf("decoding it fails with a %T", err)
 }
 
-// argsDifference says how the stored arguments of a child differ from those that it has now, without quoting a
+// childArgs compares the arguments that a flow has stored for its children of one kind with those that it passes now.
+type childArgs struct {
+	goType reflect.Type
+	known  *attempt.Known // of the children's kind
+}
+
+// declineIfUnknown declines the flow if newer code has started a child with a field that this code does not know. The
+// flow would otherwise go on, or undo the child's work, as if that field had not been set.
+func (child childArgs) declineIfUnknown(c *round.Call, stored, current []byte) {
+	if child.known != nil && !bytes.Equal(stored, current) {
+		c.Round().DeclineIf(findUnknown(child.known, stored, child.goType, nil, inArguments(c.GetName())))
+	}
+}
+
+// spec returns the description of a call that starts a child with these arguments.
+func (child childArgs) spec(key round.CallKey, current []byte) round.ChildSpec {
+	spec := round.ChildSpec{CallKey: key, Args: current, Difference: func(stored []byte) string { return child.difference(stored, current) }}
+	if child.known != nil {
+		spec.CheckStored = func(c *round.Call) { child.declineIfUnknown(c, c.GetArgs(), current) }
+	}
+	return spec
+}
+
+// difference says how the stored arguments of a child differ from those that it has now, without quoting a
 // value. It returns "" if today's type reads both as the same.
-func argsDifference(stored, current []byte, argsType reflect.Type) string {
+func (child childArgs) difference(stored, current []byte) string {
 	if bytes.Equal(stored, current) {
 		return ""
 	}
-	before, err := decodeAs(stored, argsType)
-	if err == nil {
-		err = gapsOf(stored, argsType).Renamed(nil)
+	before, err := decodeAs(stored, child.goType)
+	if err == nil && child.known == nil {
+		err = gapsOf(stored, child.goType).Renamed(nil)
 	}
 	if err != nil {
 		return withoutValues(err).Error()
 	}
-	after, err := decodeAs(current, argsType)
+	after, err := decodeAs(current, child.goType)
 	if err != nil {
 		return withoutValues(err).Error()
 	}
@@ -67,7 +92,7 @@ func argsDifference(stored, current []byte, argsType reflect.Type) string {
 	if errA == nil && errB == nil && bytes.Equal(a, b) {
 		return ""
 	}
-	return describeFirstDifference(a, b, elemType(argsType))
+	return describeFirstDifference(a, b, elemType(child.goType))
 }
 
 // describeFirstDifference names the first field of a struct in which two of its encodings differ. It names no
@@ -84,11 +109,11 @@ func describeFirstDifference(a, b []byte, t reflect.Type) string {
 	return "they have another value"
 }
 
-// firstDifferingArgs returns the index of the first job of a Map that was started with other arguments than it has
+// firstDiffering returns the index of the first job of a Map that was started with other arguments than it has
 // now, and how they differ. The text is empty if there is none.
-func firstDifferingArgs(members []*heddlev1.CallMember, args [][]byte, argsType reflect.Type) (index int, difference string) {
+func (child childArgs) firstDiffering(members []*heddlev1.CallMember, args [][]byte) (index int, difference string) {
 	for i, m := range members {
-		if difference := argsDifference(m.GetArgs(), args[i], argsType); difference != "" {
+		if difference := child.difference(m.GetArgs(), args[i]); difference != "" {
 			return i, difference
 		}
 	}

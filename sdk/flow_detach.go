@@ -49,7 +49,7 @@ func (k untypedKind) detach(f *Flow, args any, argsType reflect.Type, opts []Job
 		f.round.ExitStuck("the call %q: OnConflict must be ConflictJoin or ConflictRefuse; for the others, submit the job in a step", key.Name)
 	}
 	c := f.round.Send(round.DeliverySpec{
-		ChildSpec: round.ChildSpec{CallKey: key, Args: job.args, Difference: func(stored []byte) string { return argsDifference(stored, job.args, argsType) }},
+		ChildSpec: childArgs{goType: argsType, known: k.known}.spec(key, job.args),
 		Build: func() (*heddlev1.Delivery, error) {
 			ctx := f.round.Context()
 			child, err := deferredSubmission(ctx, clientOfHandler(ctx), job)

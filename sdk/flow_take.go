@@ -53,7 +53,7 @@ func (s untypedSignal) takeMessage(f *Flow, timeout *time.Duration, into any) (c
 	if winner != 0 {
 		return nil, time.Time{}, nil
 	}
-	decodeMessage(c, into)
+	s.decodeMessage(c, into)
 	return c, time.UnixMicro(c.SentUs()).UTC(), maps.Clone(c.GetNotes().GetMessageHeaders())
 }
 

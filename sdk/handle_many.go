@@ -47,8 +47,8 @@ type Item[A, R any] struct {
 // Each job keeps its own result, error, attempts and idempotency key. If the
 // handler returns nil, every item whose Err is nil has succeeded. If it returns
 // an error or panics, that is the error of every item. A job whose arguments
-// cannot be decoded fails alone, before the call. Middleware wraps each job,
-// and not the call.
+// cannot be decoded fails or is declined alone, before the call. Middleware
+// wraps each job, and not the call.
 //
 // The context of the call belongs to no job: it has only the values of the
 // context that was passed to [Worker.Run]. Use [Item.Context] for whatever
@@ -77,7 +77,7 @@ func (k Kind[A, R]) HandleMany(w Registry, opts ManyOptions, fn func(ctx context
 	})
 	w.Register(k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
 		item := &Item[A, R]{Context: ctx}
-		if err := k.kind.decodeArgs(raw, &item.Args); err != nil {
+		if err := k.kind.decodeArgs(ctx, raw, &item.Args); err != nil {
 			return nil, err
 		}
 		if err := collector.process(ctx, item); err != nil {

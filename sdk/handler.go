@@ -183,6 +183,9 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	if a.Lease.GetFlow() {
 		return NoRetry(fmt.Errorf("add now: %w: %w", ErrRefused, attempt.ErrInFlow))
 	}
+	if err := a.Declined(); err != nil {
+		return fmt.Errorf("add now: %w", err)
+	}
 	if key == "" {
 		return fmt.Errorf("add now: %w", invalid(errors.New("key: empty; every AddNow needs a key that is unique in the job")))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
@@ -21,7 +22,8 @@ type None struct{}
 
 // Kind is a type of job: the name that selects its handler, and the Go types of
 // its arguments A and its result R. Both are sent as JSON ([encoding/json]).
-// Create a Kind with [NewKind] and share it between producers and workers.
+// Create a Kind with [NewKind] and share it between producers and workers. Make it
+// [Kind.Versioned], so that its types can change while jobs are waiting.
 type Kind[A, R any] struct {
 	kind untypedKind
 }
@@ -30,7 +32,8 @@ type Kind[A, R any] struct {
 type untypedKind struct {
 	name     string
 	defaults *JobOptions
-	isFlow   bool // set by asFlow
+	known    *attempt.Known // nil unless the kind is versioned
+	isFlow   bool           // set by asFlow
 }
 
 // NewKind returns a kind with this name, which has 1 to 200 bytes. The name is
@@ -171,7 +174,7 @@ func (k Kind[A, R]) Handle(w Registry, fn func(ctx context.Context, args A) (R, 
 	}
 	w.Register(k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
 		var args A
-		if err := k.kind.decodeArgs(raw, &args); err != nil {
+		if err := k.kind.decodeArgs(ctx, raw, &args); err != nil {
 			return nil, err
 		}
 		result, err := fn(ctx, args)
@@ -193,16 +196,24 @@ func (k Kind[A, R]) Do(w Registry, fn func(ctx context.Context, args A) error) {
 	}
 	w.Register(k.kind.name, func(ctx context.Context, raw []byte) ([]byte, error) {
 		var args A
-		if err := k.kind.decodeArgs(raw, &args); err != nil {
+		if err := k.kind.decodeArgs(ctx, raw, &args); err != nil {
 			return nil, err
 		}
 		return nil, fn(ctx, args)
 	})
 }
 
-// decodeArgs decodes the arguments of a job for its handler.
-func (k untypedKind) decodeArgs(raw []byte, into any) error {
-	if err := decode(raw, into); err != nil {
+// decodeArgs decodes the arguments of a job for its handler. If the kind is versioned, it extends that to the job's steps.
+func (k untypedKind) decodeArgs(ctx context.Context, raw []byte, into any) error {
+	reader := versionedReader(ctx, k.known)
+	err := decodeOrDecline(reader, k.known, decode, raw, into, inArguments(""))
+	if reader != nil {
+		reader.Known.Store(k.known)
+		if declined := reader.Declined(); declined != nil {
+			return declined
+		}
+	}
+	if err != nil {
 		return k.argsError(err)
 	}
 	return nil
@@ -257,7 +268,7 @@ func (k untypedKind) call(ctx context.Context, c *Client, args any, opts []JobOp
 //go:noinline
 func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
 	var result R
-	err := readResult(ctx, handlerSource(ctx), path, &result)
+	err := readResult(ctx, handlerSource(ctx), path, k.kind.known, &result)
 	return result, err
 }
 
@@ -283,7 +294,7 @@ func (k Kind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R
 //go:noinline
 func (k Kind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, error) {
 	var result R
-	err := readResult(ctx, run, path, &result)
+	err := readResult(ctx, run, path, k.kind.known, &result)
 	return result, err
 }
 
@@ -303,12 +314,12 @@ func (k Kind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.S
 //go:noinline
 func (k Kind[A, R]) ArgsOf(m Member[R]) (A, error) {
 	var args A
-	err := k.kind.decodeMemberArgs(m.Node, m.args, &args)
+	err := k.kind.decodeMemberArgs(m.reader, m.Node, m.args, &args)
 	return args, err
 }
 
-func (k untypedKind) decodeMemberArgs(node int, args string, into any) error {
-	if err := decode([]byte(args), into); err != nil {
+func (k untypedKind) decodeMemberArgs(reader *attempt.Attempt, node int, args string, into any) error {
+	if err := decodeOrDecline(reader, k.known, decode, []byte(args), into, inArguments(k.name)); err != nil {
 		return fmt.Errorf("arguments of node %d as those of kind %q: %w", node, k.name, err)
 	}
 	return nil

@@ -56,8 +56,11 @@ func (k untypedKind) lastResult(ctx context.Context, into any) error {
 	case res.GetWorkflowId() == "":
 		return nil
 	}
-	err = decodeResult(res.GetResult(), into)
-	if err == nil && len(res.GetResult()) > 0 {
+	err = decodeOrDecline(a, k.known, decodeResult, res.GetResult(), into, valueSource{"the last result", k.name})
+	if err != nil && a.Declined() != nil {
+		return a.Declined()
+	}
+	if err == nil && k.known == nil && len(res.GetResult()) > 0 {
 		err = checkNotRenamed(res.GetResult(), pointeeType(into))
 	}
 	if err != nil {

@@ -17,7 +17,7 @@ type FindingType string
 
 // The types of findings. All but the last three make [PreviewReport.Err] fail.
 const (
-	// FindingStuck means that the next round would fail through the code.
+	// FindingStuck means that the next round would fail through the code, or decline the flow: see [FlowKind.Versioned].
 	FindingStuck FindingType = "stuck"
 	// FindingStuckIfCancelled means that a cancel would have to wait for other code.
 	FindingStuckIfCancelled FindingType = "stuck if cancelled"

@@ -36,6 +36,8 @@ type Member[R any] struct {
 
 	args  string      // see Kind.ArgsOf
 	codes errcode.Set // see Err
+	// reader is the attempt that has read the member through a versioned kind, or nil.
+	reader *attempt.Attempt
 }
 
 // resultSource is where results are read: a Run, or the job of a running handler.
@@ -115,8 +117,8 @@ func (noSource) results(context.Context, string, string, func(*heddlev1.ResultsR
 	return ErrNotInHandler
 }
 
-// readResult reads the result of one job.
-func readResult(ctx context.Context, from resultSource, path string, into any) error {
+// readResult reads the result of one job. known is nil unless it is read through a versioned kind or signal.
+func readResult(ctx context.Context, from resultSource, path string, known *attempt.Known, into any) error {
 	var (
 		found *heddlev1.Result
 		batch bool
@@ -159,7 +161,7 @@ func readResult(ctx context.Context, from resultSource, path string, into any) e
 		err = fmt.Errorf("result of %q: %w: the job ended as %s%s", path, ErrNoResult, outcome, why)
 		return attempt.WithCodes(err, found.GetErrorCodes())
 	}
-	if err := decodeResult(found.GetResult(), into); err != nil {
+	if err := decodeOrDecline(versionedReader(ctx, known), known, decodeResult, found.GetResult(), into, inResult(path)); err != nil {
 		setZero(into)
 		return fmt.Errorf("result of %q: %w", path, err)
 	}
@@ -172,7 +174,7 @@ func readResult(ctx context.Context, from resultSource, path string, into any) e
 func readMembers[R any](ctx context.Context, q memberQuery) iter.Seq2[Member[R], error] {
 	return func(yield func(Member[R], error) bool) {
 		streamMembers(ctx, q, pointeeType((*R)(nil)), func(m untypedMember, err error) bool {
-			return yield(Member[R]{Node: m.node, Name: m.name, Path: m.path, Outcome: m.outcome, Value: *m.value.(*R), Error: m.errorText, args: m.args, codes: m.codes}, err)
+			return yield(Member[R]{Node: m.node, Name: m.name, Path: m.path, Outcome: m.outcome, Value: *m.value.(*R), Error: m.errorText, args: m.args, codes: m.codes, reader: m.reader}, err)
 		})
 	}
 }
@@ -187,13 +189,14 @@ type untypedMember struct {
 	errorText string
 	args      string
 	codes     errcode.Set
+	reader    *attempt.Attempt
 }
 
 // streamMembers yields the members of a batch, with their results decoded as resultType. An error is yielded last, with an empty member.
 func streamMembers(ctx context.Context, q memberQuery, resultType reflect.Type, yield func(untypedMember, error) bool) {
 	err := q.readPages(ctx, resultType, func(results []*heddlev1.Result) error {
 		for _, r := range results {
-			m, err := q.decodeMember(r, resultType)
+			m, err := q.decodeMember(ctx, r, resultType)
 			if err != nil {
 				return err
 			}
@@ -208,15 +211,18 @@ func streamMembers(ctx context.Context, q memberQuery, resultType reflect.Type, 
 	}
 }
 
-func (q memberQuery) decodeMember(r *heddlev1.Result, resultType reflect.Type) (untypedMember, error) {
+func (q memberQuery) decodeMember(ctx context.Context, r *heddlev1.Result, resultType reflect.Type) (untypedMember, error) {
 	m := untypedMember{
 		node: int(r.GetNode()), name: r.GetName(), path: r.GetPath(), outcome: Outcome(r.GetOutcome()), value: reflect.New(resultType).Interface(),
 		errorText: r.GetError(), args: string(r.GetArgs()), codes: errcode.SetOf(r.GetErrorCodes()),
 	}
+	if q.kind.known != nil && (r.GetKind() == "" || r.GetKind() == q.storedKind()) { // Results also yields the jobs of other kinds
+		m.reader = attempt.From(ctx)
+	}
 	if m.outcome != Succeeded {
 		return m, nil
 	}
-	err := decodeResult(r.GetResult(), m.value)
+	err := decodeOrDecline(m.reader, q.kind.known, decodeResult, r.GetResult(), m.value, inResult(q.kind.name))
 	switch {
 	case err == nil:
 	case q.allOfKind:

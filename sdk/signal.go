@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
@@ -24,10 +25,16 @@ import (
 //	paid := wf.Add(Paid.Wait(48*time.Hour, heddle.JobOptions{Name: "paid"})).After(invoice)
 //	wf.Add(Ship.Job(order)).After(paid)
 //	wf.Add(Remind.Job(order)).After(paid.On(heddle.Failed)) // nobody has paid in time
-type Signal[T any] struct{ name string }
+type Signal[T any] struct {
+	name  string
+	known *attempt.Known // nil unless the signal is versioned
+}
 
 // untypedSignal implements Signal without its type parameter. See untyped.go for the reason.
-type untypedSignal struct{ name string }
+type untypedSignal struct {
+	name  string
+	known *attempt.Known // nil unless the signal is versioned
+}
 
 // NewSignal returns a signal with this name, which has 1 to 200 bytes. The name is stored
 // with every node that waits, so do not change it while there are some.
@@ -99,7 +106,7 @@ func (s untypedSignal) offer(ctx context.Context, run *Run, path string, value a
 //go:noinline
 func (s Signal[T]) Result(ctx context.Context, path string) (T, error) {
 	var value T
-	err := readResult(ctx, handlerSource(ctx), path, &value)
+	err := readResult(ctx, handlerSource(ctx), path, s.known, &value)
 	return value, err
 }
 
@@ -108,7 +115,7 @@ func (s Signal[T]) Result(ctx context.Context, path string) (T, error) {
 //go:noinline
 func (s Signal[T]) ResultOf(ctx context.Context, run *Run, path string) (T, error) {
 	var value T
-	err := readResult(ctx, run, path, &value)
+	err := readResult(ctx, run, path, s.known, &value)
 	return value, err
 }
 

@@ -97,8 +97,12 @@ func runJobStep(ctx context.Context, name string, do func(context.Context) (any,
 		reflect.ValueOf(into).Elem().Set(value.Elem())
 		return nil
 	}
-	err = decode(stored, into)
-	if err == nil {
+	known := a.Known.Load()
+	err = decodeOrDecline(a, known, decode, stored, into, inResult(name))
+	if err != nil && a.Declined() != nil {
+		return a.Declined()
+	}
+	if err == nil && known == nil {
 		err = checkNotRenamed(stored, pointeeType(into))
 	}
 	if err != nil {

@@ -18,6 +18,8 @@ type Stuck struct {
 	Since time.Time
 	// Error is the first line of the error of the last one.
 	Error string
+	// Declined is true if the code has not failed, but the flow waits for newer code: see [FlowKind.Versioned].
+	Declined bool
 	// Waivable is true if [Run.Dismiss] lets the flow go on with the undo functions that it has.
 	Waivable bool
 	// CancelWaits says why a cancel or a deadline is waiting for the flow, and what force would skip. It is empty if
@@ -29,7 +31,7 @@ func stuckOf(m *heddlev1.Stuck) *Stuck {
 	if m == nil {
 		return nil
 	}
-	return &Stuck{Since: timeOf(m.GetSince()), Error: m.GetError(), Waivable: m.GetWaivable(), CancelWaits: m.GetCancelWaits()}
+	return &Stuck{Since: timeOf(m.GetSince()), Error: m.GetError(), Declined: m.GetDeclined(), Waivable: m.GetWaivable(), CancelWaits: m.GetCancelWaits()}
 }
 
 // markOfStatus returns the mark of a job or workflow.

@@ -58,7 +58,7 @@ type WorkerConfig struct {
 	// it to an error tracker. [JobInfo] tells which job it was. Until OnFailure
 	// returns, the attempt keeps its slot, and the engine takes the job to be
 	// running. A panic in it is logged and changes nothing. The worker logs failed
-	// attempts in any case.
+	// attempts in any case. A declined attempt ([Kind.Versioned]) has not failed.
 	OnFailure func(ctx context.Context, f Failure)
 	// Logger of the worker and of the handlers. Default: the client's.
 	Logger *slog.Logger

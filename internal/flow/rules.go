@@ -69,6 +69,21 @@ const (
 	// SinceFollowsStoredWork makes a stored Since false if a worker of the older release has done the work of its old branch.
 	SinceFollowsStoredWork
 
+	// The remaining rules are those of versioned kinds. TestDeploysNeedEveryRule switches them off.
+
+	// UnknownChangesAreDeclined leaves a flow to newer code if it has the marker of a Since that its versioned kind does not list.
+	UnknownChangesAreDeclined
+	// UnknownFieldsAreDeclined leaves work to newer code if a versioned value has a field that is neither in its type nor listed.
+	UnknownFieldsAreDeclined
+	// DeclinesOutlastCancels declines a flow with an unknown change even after a cancel, so that old code does not undo it.
+	DeclinesOutlastCancels
+	// MarkersBindAtOnce declines a flow with an unknown marker even if no step or child follows that marker yet.
+	MarkersBindAtOnce
+	// VersioningKeepsOldBranches keeps a flow on an old branch that a worker took before the kind became versioned.
+	VersioningKeepsOldBranches
+	// DeclinedJobsKeepAttempts snoozes a declined job instead of failing its attempt.
+	DeclinedJobsKeepAttempts
+
 	// EndOfRules is the number after the last rule.
 	EndOfRules
 )

@@ -156,6 +156,8 @@ func finish(span trace.Span, end attempt.End, err, cause error) []attribute.KeyV
 	ending := endings[end.Ending]
 	if end.LeaseLost {
 		ending = "lease_lost"
+	} else if end.Declined() { // a declined flow reports a failure, but it only waits, like a declined job
+		ending = endings[heddlev1.Ending_ENDING_SNOOZED]
 	}
 	attrs := []attribute.KeyValue{endingKey.String(ending)}
 	if end.Failed() {

@@ -126,7 +126,7 @@ func (r *Run) readAgain(id dag.ID, place int32) error {
 
 func (r *Run) waive(id dag.ID, result []byte) error {
 	f := r.jobs[id].flow
-	if err := flow.CheckDismissal(f.whyStuck(), result); err != nil {
+	if err := flow.CheckDismissal(r.jobs[id].whyStuck(), result); err != nil {
 		return err
 	}
 	if errtext.AsksToPassOver(f.stuck) {
@@ -139,12 +139,13 @@ func (r *Run) waive(id dag.ID, result []byte) error {
 }
 
 // whyStuck returns nil if the flow is not stuck.
-func (f *flowState) whyStuck() *flow.Stuck {
+func (j *job) whyStuck() *flow.Stuck {
+	f := j.flow
 	if f.stuck == "" {
 		return nil
 	}
 	s := &flow.Stuck{
-		Error: f.stuck, Owed: f.owed.undos.GetCount(), Registered: new(f.owed.atFailure), Waived: f.owed.waived, Stopping: f.stopping, Overdue: f.overdue,
+		Error: f.stuck, Declined: j.declined, Owed: f.owed.undos.GetCount(), Registered: new(f.owed.atFailure), Waived: f.owed.waived, Stopping: f.stopping, Overdue: f.overdue,
 	}
 	for _, c := range f.calls {
 		if begun := c.GetNotes().GetUndoing(); begun != nil {

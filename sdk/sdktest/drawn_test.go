@@ -53,7 +53,7 @@ func TestDrawnFlowsNeedEveryRule(t *testing.T) {
 	rounds.Long(t)
 	const most = 100_000
 	defer func() { flow.SwitchedOff = 0 }()
-	for rule := flow.Rule(1); rule < flow.EndOfRules; rule++ {
+	for rule := flow.Rule(1); rule < flow.UnknownChangesAreDeclined; rule++ { // TestDeploysNeedEveryRule covers the others
 		t.Run(fmt.Sprint("rule ", rule), func(t *testing.T) {
 			flow.SwitchedOff = rule
 			first := max(rareCases[rule], 1)

@@ -62,9 +62,12 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 		return
 	}
 	r.sim.Stop(id)
-	if u.Counts {
+	switch {
+	case u.Counts:
 		r.await(&e.retries, id, e.now.Add(next.Delay))
-	} else {
+	case end.Declined():
+		r.awaitNewerCode(id)
+	default:
 		r.await(&e.waiting, id, e.now.Add(next.Delay))
 	}
 }

@@ -84,6 +84,7 @@ func (r *Run) beginAttempt(id dag.ID) {
 		e.t.Fatalf("sdktest: %v", err)
 	}
 	r.count(id, 1)
+	j.declined = false
 	if j.flow != nil {
 		j.flow.leasedStopping = j.flow.stopping
 	}
@@ -127,7 +128,8 @@ func (r *Run) lease(id dag.ID) *heddlev1.Lease {
 
 // ended decides what becomes of a job after an attempt.
 func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause error) {
-	end := attempt.Classify(a.SnoozeIfCodecFailed(answer.Err), cause)
+	answer.Err = a.SnoozeIfCodecFailed(answer.Err)
+	end, _ := a.EndOf(&answer, cause)
 	if a.TriedToFinishInTx() {
 		answer.Result = r.jobs[id].done
 	}

@@ -121,10 +121,12 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 		return r.explainParked(id)
 	case n.Flow && j.flow.stuck != "":
 		var all []heddle.Reason
-		for _, reason := range j.flow.whyStuck().Reasons() {
+		for _, reason := range j.whyStuck().Reasons() {
 			all = append(all, heddle.Reason{Code: reason.GetCode(), Text: reason.GetText()})
 		}
 		return all
+	case r.stuckReason(id, j) != "":
+		return one("declined", "%s %s", r.called(id), j.err)
 	case n.State == dag.Released && j.wait.GetSignal() != "":
 		return one("signal", "%s is waiting for the signal %q", r.called(id), j.wait.GetSignal())
 	case n.State == dag.Released && j.wait.GetQuestion() != nil:

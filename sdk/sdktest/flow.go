@@ -149,6 +149,7 @@ func (r *Run) roundEnded(id dag.ID, a *attempt.Attempt, answer attempt.Output, c
 func (r *Run) storeRoundEnd(id dag.ID, end attempt.End, round *heddlev1.Round, answer attempt.Output, left *attempt.RoundResult) {
 	r.e.t.Helper()
 	j := r.jobs[id]
+	j.declined = end.Declined()
 	lost := round == nil && attempt.Is(answer.Err, ErrWorkerLost)
 	var nodes map[int32]int32
 	if round != nil {

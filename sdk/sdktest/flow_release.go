@@ -38,16 +38,23 @@ func (b backend) ChecksFlows() bool {
 
 // AllowStuck lets flows be stuck without ending the test. [Run.Stuck] returns why one is. Its round is
 // repeated when a function is registered for its kind, and when it is cancelled or dismissed.
+//
+// It also lets jobs be declined ([heddle.Kind.Versioned]). Such a job waits until a handler is registered for its kind.
 func (e *Engine) AllowStuck() {
 	defer e.lock()()
 	e.allowsStuck = true
 }
 
-// Stuck returns why the flow at the path is stuck, or "" if it is not. See [Engine.AllowStuck].
+// Stuck returns why the flow at the path is stuck, or why the job there is declined. Otherwise it returns "".
+// See [Engine.AllowStuck].
 func (r *Run) Stuck(path string) string {
 	r.e.t.Helper()
 	defer r.e.lock()()
-	return r.jobs[r.findFlow(path)].flow.stuck
+	id := r.findJob(path)
+	if r.jobs[id].spec == nil {
+		id = r.findFlow(path)
+	}
+	return r.stuckReason(id, r.jobs[id])
 }
 
 // Mark returns what became of the work of the flow at the path, if that has ended without success. A mark that
@@ -71,8 +78,8 @@ type owed struct {
 // anew returns what the flow keeps of that when it begins anew or forgets calls.
 func (o *owed) anew() owed { return owed{beganWithUndo: slices.Contains(o.undos.GetPositions(), 0)} }
 
-// stuckFlow is a flow that was stuck when it was listed. After Again, the run may have another flow at that node.
-type stuckFlow struct {
+// stuckJob is a flow that was stuck, or a job that was declined, when it was listed. After Again, the run may have another flow at that node.
+type stuckJob struct {
 	run  *Run
 	node dag.ID
 	job  *job
@@ -91,7 +98,7 @@ func (r *Run) stuck(id dag.ID, why string, left *attempt.RoundResult, now bool) 
 	if !e.allowsStuck {
 		e.t.Fatalf("sdktest: %s cannot continue, and an engine would try it again until its code is changed: %s", r.calledFlow(id), why)
 	}
-	e.stuckFlows = append(e.stuckFlows, stuckFlow{r, id, j})
+	e.stuckJobs = append(e.stuckJobs, stuckJob{r, id, j})
 	switch {
 	case now:
 		r.await(&e.waiting, id, e.now)
@@ -100,10 +107,10 @@ func (r *Run) stuck(id dag.ID, why string, left *attempt.RoundResult, now bool) 
 	}
 }
 
-// repeatStuck makes the stuck flows of a kind due.
+// repeatStuck makes the stuck flows or declined jobs of a kind due.
 func (e *Engine) repeatStuck(kind string) {
-	e.stuckFlows = slices.DeleteFunc(e.stuckFlows, func(s stuckFlow) bool {
-		if s.job.flow.stuck == "" {
+	e.stuckJobs = slices.DeleteFunc(e.stuckJobs, func(s stuckJob) bool {
+		if s.run.stuckReason(s.node, s.job) == "" {
 			return true
 		}
 		if s.job.spec.GetKind() != kind || s.job.running != nil {

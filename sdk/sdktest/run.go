@@ -93,6 +93,7 @@ type job struct {
 	since       time.Time
 	cutOff      bool // an attempt was lost or has timed out; a flow forgets that when it gets further
 	interrupted bool // a cancel has come during its last attempt
+	declined    bool // its last attempt has left it to newer code
 }
 
 // begin reads a submission.

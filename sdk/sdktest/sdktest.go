@@ -36,6 +36,8 @@
 // has called [Engine.AllowStuck]. A round that leaves stored calls out fails it too: see [Engine.AllowUnreached].
 // [Engine.CheckFlows] finds more mistakes, and [ErrWorkerLost] plays a crash.
 //
+// A job or flow that a versioned kind or signal declines counts as stuck too: see [heddle.Kind.Versioned].
+//
 // The function of a flow has a goroutine of its own, so use t.Error there, and not t.Fatal.
 //
 // # Timeouts and cancelling
@@ -116,7 +118,7 @@ type Engine struct {
 	messages                 map[messageKey]*message
 	unreached                map[string]bool // names of calls that rounds may leave out
 	checksFlows, allowsStuck bool
-	stuckFlows               []stuckFlow
+	stuckJobs                []stuckJob
 	outbox                   []*delivery
 
 	residents  round.Residents

@@ -119,8 +119,8 @@ func (s *simServer) endAttempt(a *remoteAttempt, report *heddlev1.AttemptReport,
 	switch {
 	case err != nil:
 		s.test.Error(err)
-	case j.flow != nil && j.flow.stuck != "" && !s.allowsStuck:
-		s.test.Errorf("%s is stuck, and an engine would try it again until its code is changed (to test that, set allowStuck): %s", a.r.calledFlow(a.id), j.flow.stuck)
+	case a.r.stuckReason(a.id, j) != "" && !s.allowsStuck:
+		s.test.Errorf("%s is stuck, and an engine would try it again until its code is changed (to test that, set allowStuck): %s", a.r.calledFlow(a.id), a.r.stuckReason(a.id, j))
 	}
 }
 

@@ -79,6 +79,11 @@ type Attempt struct {
 	// ReplaceLogAttr rewrites the attributes of the lines that go to the Backend. It may be nil.
 	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 
+	// Known is the list of the job's kind, which also covers its steps. It is nil unless that kind is versioned.
+	Known atomic.Pointer[Known]
+	// declined is set by Decline.
+	declined atomic.Pointer[ControlError]
+
 	// Both are made at their first use, because most handlers need neither.
 	steps  atomic.Pointer[stepState]
 	logger atomic.Pointer[slog.Logger]

@@ -10,10 +10,10 @@ import (
 // maxUnmeasuredBytes is the size up to which a value is too small to be worth encoding only to learn its size.
 const maxUnmeasuredBytes = 512
 
-// After an error of a codec, a job is snoozed for a tenth of its age, within these bounds.
+// After an error of a codec or a decline, a job is snoozed for a tenth of its age, within these bounds.
 const (
-	minCodecSnooze = time.Second
-	maxCodecSnooze = time.Minute
+	minUnreadSnooze = time.Second
+	maxUnreadSnooze = time.Minute
 )
 
 // StoredBytes returns the size of a value as the engine's limits count it.
@@ -30,6 +30,11 @@ func (a *Attempt) SnoozeIfCodecFailed(err error) error {
 	if !Is(err, payload.ErrCodec) || ControlOf(err) != nil {
 		return err
 	}
+	return &ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: a.snoozeByAge(), Err: err}
+}
+
+// snoozeByAge returns how long a job waits before it is offered again, after a worker could not read it.
+func (a *Attempt) snoozeByAge() time.Duration {
 	age := time.Since(time.UnixMicro(a.Lease.GetCreatedUs()))
-	return &ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: min(max(age/10, minCodecSnooze), maxCodecSnooze), Err: err}
+	return min(max(age/10, minUnreadSnooze), maxUnreadSnooze)
 }

@@ -87,11 +87,11 @@ func (e End) Cause(err, cause error) (stack string, why error) {
 	return "", err
 }
 
-// Failed reports whether the attempt has failed or timed out. One that was given back, snoozed, skipped or cancelled has not.
+// Failed reports whether the attempt has failed or timed out. One that was given back, snoozed, declined, skipped or cancelled has not.
 func (e End) Failed() bool {
 	switch e.Ending {
 	case heddlev1.Ending_ENDING_FAILED, heddlev1.Ending_ENDING_FAILED_NO_RETRY, heddlev1.Ending_ENDING_TIMEOUT:
-		return true
+		return !e.Declined()
 	}
 	return false
 }
@@ -215,7 +215,7 @@ func (a *Attempt) Run(ctx context.Context, handler func(context.Context, []byte)
 
 // outputOfSuccess returns the result of a handler together with the nodes that it has added with Then.
 func (a *Attempt) outputOfSuccess(ctx context.Context, result []byte) Output {
-	if a.ThenGraph == nil {
+	if a.ThenGraph == nil || a.Declined() != nil {
 		return Output{Result: result}
 	}
 	graph, err := a.ThenGraph(ctx)

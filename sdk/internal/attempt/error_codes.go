@@ -2,6 +2,7 @@ package attempt
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/heddle-io/heddle/internal/errcode"
 )
@@ -54,7 +55,8 @@ func CodesOf(err error) (codes errcode.Set) {
 	}
 	switch e := any(err).(type) {
 	case CodesError:
-		return e.Codes
+		// A job that expired while it was declined keeps that code. Whoever passes its error on is not declining anything.
+		return errcode.SetOf(slices.DeleteFunc(e.Codes.List(), func(code string) bool { return code == errcode.Declined }))
 	case *storedFailure:
 		return errcode.SetOf(e.Codes)
 	case interface{ Unwrap() error }:

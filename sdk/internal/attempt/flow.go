@@ -52,6 +52,9 @@ type RoundResult struct {
 // the round, and corrects output. Middleware may fail a round, and change the text of its error. It cannot end a
 // flow or turn a failure into a success, because that would skip work or its undoing.
 func (a *Attempt) EndOf(output *Output, cause error) (End, *heddlev1.Round) {
+	if end, isDeclined := a.endOfDecline(output, cause); isDeclined {
+		return end, nil
+	}
 	end := Classify(output.Err, cause)
 	if !a.Lease.GetFlow() || end.LeaseLost {
 		return a.failIfSkipIsUnknown(end, output).FailIfOnlyAttempt(a.Lease), nil

@@ -28,8 +28,9 @@ var ErrDone = errors.New("an earlier attempt has finished the job already, and i
 
 // stepState is what an attempt knows of the steps of its job. A handler may run steps on several goroutines.
 type stepState struct {
-	runningSteps atomic.Int32
-	thenInStep   atomic.Bool // a step has called Then, which is not allowed
+	runningSteps   atomic.Int32
+	thenInStep     atomic.Bool // a step has called Then, which is not allowed
+	declinedInStep atomic.Bool // a step has read a value that the code does not know
 
 	mu        sync.Mutex
 	isLoaded  bool // stored has been read from the Backend
@@ -142,6 +143,9 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 	if a.Lease.GetFlow() {
 		return nil, NoRetry(fmt.Errorf("step %q: %w", name, ErrInFlow))
 	}
+	if err := a.Declined(); err != nil {
+		return nil, err
+	}
 	steps := a.stepState()
 	result, stored, err := steps.reserve(ctx, a, name)
 	if failure := (*storedFailure)(nil); errors.As(err, &failure) {
@@ -162,6 +166,10 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 	deriveKey := func(ofJob idempotency.Key) idempotency.Key { return ofJob.Step(name) }
 	stepCtx := context.WithValue(ctx, stepContextKey{}, stepKeys{attempt: a, name: name, deriveKey: deriveKey})
 	result, err = steps.runStep(stepCtx, a.WrappedStep(name, do))
+	// An outcome that may rest on an unknown value is not stored. A step that has only run at the same time keeps its result.
+	if declined := a.Declined(); declined != nil && (err != nil || steps.declinedInStep.Load()) {
+		return nil, declined
+	}
 	if err != nil {
 		return nil, a.storeIfFinal(ctx, name, err, time.Since(start))
 	}
@@ -198,6 +206,9 @@ func StepKey(ctx context.Context) string {
 func (a *Attempt) FinishInTx(ctx context.Context, result []byte, write func(life int32) error) error {
 	if a.Lease.GetFlow() {
 		return NoRetry(ErrInFlow)
+	}
+	if err := a.Declined(); err != nil {
+		return err
 	}
 	if a.ThenGraph != nil {
 		return errors.New("nodes added with Then are not part of the transaction; submit what follows with Submit of sdkpgx or sdksql, in the same transaction")

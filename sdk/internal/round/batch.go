@@ -58,6 +58,7 @@ func (r *Round) fillBatch(c *Call, fill Fill) {
 
 	err := r.runFill(func(ctx context.Context) error { return fill(ctx, c.GetName(), r.undoing, parts.add) })
 	r.exitIf(parts.roundEnd)
+	r.exitIfAttemptDeclined()
 	if err != nil {
 		r.failFill(c, err)
 		return

@@ -309,6 +309,8 @@ type ChildSpec struct {
 	Args []byte
 	// Difference says how stored arguments differ from Args, or returns "" if they mean the same. It may be nil.
 	Difference func(stored []byte) string
+	// CheckStored may end the function before the arguments of a stored call are compared. It may be nil.
+	CheckStored func(stored *Call)
 	// BuildNode returns a graph that has only the child's node. cleanup is true if an undo function makes the call.
 	BuildNode func(name string, cleanup bool) (*heddlev1.Graph, error)
 }
@@ -323,6 +325,9 @@ func (child *ChildSpec) differenceFrom(c *Call) string {
 
 // checkSameArgs makes the flow stuck if a numbered call has other arguments than it was started with. It might stand for other work.
 func (r *Round) checkSameArgs(c *Call, child *ChildSpec) {
+	if child.CheckStored != nil {
+		child.CheckStored(c)
+	}
 	if child.IsExact && r.preview == nil && len(r.branches.guards) == 0 {
 		return
 	}

@@ -102,6 +102,7 @@ func (r *Round) buildDelivery(name string, spec *DeliverySpec) (*heddlev1.Delive
 	r.inStepOrFill.Store(true) // middleware may use a client, but not the flow
 	defer r.inStepOrFill.Store(false)
 	delivery, err := spec.Build()
+	r.exitIfAttemptDeclined()
 	if err != nil && r.ctx.Err() != nil { // the worker is stopping, which says nothing about the call
 		r.exitWith(&exit{kind: exitFailed, err: err})
 	}

@@ -26,6 +26,8 @@ type exit struct {
 	carriesAnswer bool
 	// hasUnreadFailure is true if the function has succeeded without reading a call that has failed.
 	hasUnreadFailure bool
+	// unknown is set if the flow is stuck because the round has declined it.
+	unknown *attempt.UnknownError
 }
 
 type exitKind int
@@ -129,6 +131,7 @@ func (r *Round) checkCaller() {
 //
 // Walking the stack is the most expensive part of replaying a call. But a loop makes its calls at the same few stack
 // addresses, and goroutines do not share stacks. So a replay walks the stack only once for each address.
+// In rare cases, that misses a goroutine which has inherited an earlier stack of the function.
 func (r *Round) isOnOwnGoroutine() bool {
 	var buffer [32]uintptr
 	address := uintptr(unsafe.Pointer(&buffer))

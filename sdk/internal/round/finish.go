@@ -54,7 +54,7 @@ func (r *Round) finish(end *exit) *exit {
 		}
 	}
 	switch {
-	case end.kind == exitParked, end.kind == exitFailed:
+	case end.kind == exitParked, end.kind == exitFailed, end.unknown != nil:
 		return end
 	case end.kind == exitStuck && !r.stopsWhereCodeFails():
 		return end

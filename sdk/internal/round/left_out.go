@@ -81,7 +81,7 @@ func (g *guard) hasOldCodeGoneOn() bool { return g.isSkippedBy(g.calls[len(g.cal
 
 // skippedMarkers returns the note of that name for a new call.
 func (r *Round) skippedMarkers() []int32 {
-	if r.undoing || r.locks.isRenewing {
+	if r.undoing || r.locks.isRenewing || r.knowsSkippedMarkers() {
 		return nil
 	}
 	var places []int32
@@ -96,6 +96,9 @@ func (r *Round) skippedMarkers() []int32 {
 // checkNewBranchIsKept returns an error if the function has skipped a marker, and has passed over a call that was made with it,
 // or has other arguments for such a call within deployTime.
 func (r *Round) checkNewBranchIsKept() error {
+	if r.knowsSkippedMarkers() {
+		return nil
+	}
 	if r.state.GetWaived() || !flow.BranchesDoNotMix.Applies() { // an engine of 0.5.0 sets that flag for every dismissal
 		return nil
 	}
@@ -253,6 +256,7 @@ func (r *Round) runAgain(b branches, fn func(*Round) ([]byte, error)) (*Round, *
 	}
 	other := newRound(r.ctx, r.attempt, r.engine, r.state)
 	other.strictKind = r.strictKind
+	other.known = r.known
 	b.guards = other.branches.guards
 	other.branches = b
 	if r.residence.resume != nil {

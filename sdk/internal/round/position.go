@@ -166,6 +166,7 @@ func (r *Round) exitIfCallRefused(name string) {
 // Since reports whether the flow takes the new branch of a change. If so, it adds a call as a marker, by which
 // later rounds take that branch too. Unlike other new calls, it does not stop a halted function.
 func (r *Round) Since(change string) bool {
+	r.exitIfChangeIsNotListed(change)
 	var caller [1]uintptr
 	runtime.Callers(3, caller[:]) // the line that has called heddle.Flow.Since
 	isNew := r.takesNewBranch(change)
@@ -176,7 +177,7 @@ func (r *Round) Since(change string) bool {
 func (r *Round) takesNewBranch(name string) bool {
 	key := CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_SINCE}
 	if name != "" {
-		key.Name = "since " + name
+		key.Name = sincePrefix + name
 	}
 	name, marker := r.findCall(key)
 	switch {

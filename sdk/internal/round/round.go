@@ -65,6 +65,8 @@ type Round struct {
 	branches   branches
 	strictKind bool // the function was registered with FlowKind.Strict
 	hasSince   bool // the flow has taken the new branch of a Since
+	// known is nil unless the function was registered with FlowKind.Versioned.
+	known *attempt.Known
 	// argsGaps is how the flow's arguments differed from their Go type when a round first read them.
 	argsGaps *heddlev1.FieldGaps
 	// stateGaps compares the arguments with their type, if they come from Again and the round is not a preview.
@@ -133,6 +135,8 @@ const earlierEngineDelay = 5 * time.Second
 type Rules struct {
 	Strict   bool // the flow does nothing new while stored calls lie ahead
 	Resident bool // the function may stay where it waits
+	// Known is nil unless the kind is versioned, which includes Strict.
+	Known *attempt.Known
 }
 
 // Run runs one round of fn, as the handler of a flow.
@@ -156,10 +160,13 @@ func Run(ctx context.Context, rules Rules, fn func(*Round) ([]byte, error)) ([]b
 	if r.preview != nil {
 		r.previewExit(end)
 	}
+	if end.unknown != nil {
+		end.err = a.Decline(end.unknown)
+	}
 	a.RoundResult = &attempt.RoundResult{Round: end.round, Parked: end.kind == exitParked, Err: end.err, CarriesAnswer: end.carriesAnswer, HasUnreadFailure: end.hasUnreadFailure}
 	if !r.abandoned { // an abandoned function may still be running, and changing these fields
 		a.RoundResult.CutOff = r.stepNotStored
-		if r.enginesHave(ability.FlowNotes) {
+		if r.enginesHave(ability.FlowNotes) && end.unknown == nil {
 			a.RoundResult.Undos = new(int32(len(r.undos)))
 		}
 	}
@@ -185,11 +192,12 @@ func resumeOrReplay(ctx context.Context, a *attempt.Attempt, engine attempt.Flow
 	}
 	r := newRound(ctx, a, engine, state)
 	r.mailNotRead = mailNotRead
-	r.strictKind = rules.Strict
+	r.strictKind = rules.Strict || rules.Known != nil
+	r.known = rules.Known
 	if rules.Resident && keepsFunctions && !r.checksMistakes {
 		r.residence = residence{resume: make(chan struct{}, 1), replayedCalls: len(r.calls)}
 	}
-	r.startGoroutine(func() ([]byte, error) { return fn(r) })
+	r.startGoroutine(func() ([]byte, error) { return r.runIfKnown(fn) })
 	return r, nil
 }
 

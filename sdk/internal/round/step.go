@@ -55,6 +55,10 @@ func (r *Round) Step(name string, do func(context.Context) ([]byte, error)) *Cal
 	}
 	r.stepNotStored = true
 	result, err := r.runWithTimeLimits(r.stepContext(key.Name, name), r.attempt.WrappedStep(name, do))
+	if r.attempt.Declined() != nil {
+		r.stepNotStored = err == nil // a step that has ignored the decline may have had its effect
+		r.exitIfAttemptDeclined()
+	}
 	if err == nil && r.StoredBytes(result) > r.MaxBodyBytes() {
 		result = attempt.LostResult(fmt.Sprintf("it has %d bytes, but at most %d are allowed", r.StoredBytes(result), r.MaxBodyBytes()))
 	}

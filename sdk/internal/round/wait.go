@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
 // The round decides which event has ended a wait, from the times that the engine has recorded. The engine only wakes the flow.
@@ -62,8 +63,10 @@ type Event struct {
 	Signal string
 	// IsSignal is true if the event is a message. Signal does not show that, because a user may leave the name empty.
 	IsSignal bool
-	// CheckValue returns an error if the function cannot decode the value of a message.
+	// CheckValue returns an error if a message is to be rejected, because the function cannot decode its value.
 	CheckValue func(value []byte) error
+	// FindUnknown returns the reason to leave a message to newer code, or nil. It is nil unless the signal is versioned.
+	FindUnknown func(value []byte) *attempt.UnknownError
 	// At is the time if IsAt is set. Otherwise the time comes when the wait has lasted for After.
 	At    time.Time
 	IsAt  bool
@@ -238,6 +241,7 @@ func (r *Round) endWaitOrPark(c *Call, events []Event, keys []string, timer int)
 		r.park(r.parkedExit(race.openCalls, race.openSignals, c.GetDueUs()))
 		return
 	}
+	r.declineUnknownMessage(c, &events[race.winner])
 	r.beginNewAction()
 	edited := c.edit()
 	edited.Outcome = heddlev1.Outcome_OUTCOME_SUCCEEDED

@@ -41,6 +41,14 @@ func (w *worker) attemptFailed(j *job, end attempt.End, err, cause error) {
 	}
 }
 
+// logDecline logs that a job is left to newer code, unless that was logged for its kind a short while ago.
+func (w *worker) logDecline(j *job, end attempt.End) {
+	const message = "job declined"
+	if w.warningThrottle.News(message + j.Lease.GetKind()) {
+		w.log.Warn(message, "kind", j.Lease.GetKind(), "job", fmt.Sprintf("%s/%d", j.WorkflowID(), j.Lease.GetNode()), "error", end.Error)
+	}
+}
+
 // failIfSuccessRefused calls attemptFailed if a refused report was a success, and its replacement is a failure.
 // Otherwise that failure would reach neither the log nor OnFailure.
 func (w *worker) failIfSuccessRefused(j *job, refused *heddlev1.AttemptReport) {

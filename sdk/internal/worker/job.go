@@ -162,6 +162,8 @@ func (j *job) handleOutput(output attempt.Output) {
 	j.Cancel(nil)
 	if end.Failed() {
 		j.session.w.attemptFailed(j, end, output.Err, cause)
+	} else if end.Declined() {
+		j.session.w.logDecline(j, end)
 	}
 	j.session.w.finishJob(j, report)
 }

@@ -1,0 +1,72 @@
+package attempt
+
+import (
+	"time"
+
+	"github.com/heddle-io/heddle/internal/errcode"
+	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// A declined flow is tried again after flowDeclineDelay times the square of its attempt, but at most after maxFlowDeclineDelay.
+const (
+	flowDeclineDelay    = 20 * time.Millisecond
+	maxFlowDeclineDelay = time.Minute
+)
+
+// UnknownError is the reason for declining work: it has a field or a change that the worker's code does not know.
+type UnknownError struct {
+	// Problem continues the words "this worker". It must not quote a value.
+	Problem string
+	// Names are the entries that Versioned lacks. There are none if a value cannot be decoded.
+	Names []string
+}
+
+// Error returns the text that the engine shows for the waiting work.
+func (e *UnknownError) Error() string {
+	return errtext.WaitsForNewerCode + ": this worker " + e.Problem
+}
+
+// Decline leaves the job to a worker with newer code, and returns the error for the handler. The attempt ends as declined
+// even if the handler or middleware ignores or replaces that error. The first reason counts. Any goroutine may call it.
+func (a *Attempt) Decline(why *UnknownError) error {
+	control := &ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: a.snoozeByAge(), Err: why}
+	if a.Lease.GetFlow() || !flow.DeclinedJobsKeepAttempts.Applies() {
+		// After a snooze, the dispatcher would send a flow back to the worker that has cached its calls.
+		number := min(max(a.Lease.GetAttempt(), 1), 1000) // bounded, so that the product cannot overflow
+		control.Ending = heddlev1.Ending_ENDING_FAILED
+		control.Delay = min(flowDeclineDelay*time.Duration(number*number), maxFlowDeclineDelay)
+	}
+	if steps := a.steps.Load(); steps != nil && calledByStep() {
+		steps.declinedInStep.Store(true)
+	}
+	a.declined.CompareAndSwap(nil, control)
+	return a.declined.Load()
+}
+
+// Declined returns the error of Decline, or nil if that has not been called.
+func (a *Attempt) Declined() error {
+	if control := a.declined.Load(); control != nil {
+		return control
+	}
+	return nil
+}
+
+// endOfDecline returns the end of an attempt that was declined, and discards its output. It returns false for other
+// attempts, and for a round that had already ended when middleware declined, because that round has results to store.
+func (a *Attempt) endOfDecline(output *Output, cause error) (End, bool) {
+	control := a.declined.Load()
+	if control == nil || a.RoundResult != nil && !Is(a.RoundResult.Err, control) {
+		return End{}, false
+	}
+	*output = Output{Err: control}
+	end := Classify(control, cause)
+	if end.Ending == control.Ending { // otherwise a cancel, a shutdown or the loss of the lease has come first
+		end.Codes = errcode.Declined
+	}
+	return end, true
+}
+
+// Declined reports whether the worker has left the job to newer code.
+func (e End) Declined() bool { return e.Codes.Has(errcode.Declined) }

@@ -1,0 +1,113 @@
+package round
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// A versioned kind declares the changes and removed fields that its code knows. Anything else in a flow was written by
+// newer code, so the round declines the flow. See "Versioned kinds" in internal/flow/DESIGN.md.
+
+// sincePrefix begins the name of the marker that Since stores.
+const sincePrefix = "since "
+
+// Known returns the names that the flow's kind lists, or nil if it is not versioned.
+func (r *Round) Known() *attempt.Known { return r.known }
+
+// DeclineIf ends the function and leaves the flow to newer code, unless why is nil. Unlike other stuck flows, a declined
+// one runs no undo function after a cancel.
+func (r *Round) DeclineIf(why *attempt.UnknownError) {
+	if why != nil {
+		r.exitWith(&exit{kind: exitStuck, err: why, unknown: why})
+	}
+}
+
+// exitIfAttemptDeclined ends the function if a step, a Fill or middleware has read a value that the code does not know.
+func (r *Round) exitIfAttemptDeclined() {
+	if why, isDeclined := errors.AsType[*attempt.UnknownError](r.attempt.Declined()); isDeclined {
+		r.DeclineIf(why)
+	}
+}
+
+// runIfKnown runs the flow's function, unless the flow has to be declined before that.
+func (r *Round) runIfKnown(fn func(*Round) ([]byte, error)) ([]byte, error) {
+	r.exitIfAttemptDeclined()
+	if changes := r.unknownChanges(); len(changes) > 0 {
+		r.DeclineIf(&attempt.UnknownError{Problem: fmt.Sprintf("does not know the change %q", changes[0]), Names: changes})
+	}
+	return fn(r)
+}
+
+// unknownChanges returns the changes whose new branch the flow has taken, and which its versioned kind does not list.
+func (r *Round) unknownChanges() (changes []string) {
+	if r.known == nil || !r.hasSince || !flow.UnknownChangesAreDeclined.Applies() || r.stopping && !flow.DeclinesOutlastCancels.Applies() {
+		return nil
+	}
+	isWork := func(c *Call) bool { return flow.IsWork(c.GetType()) }
+	for place, c := range r.calls {
+		if !c.isSince() || !flow.MarkersBindAtOnce.Applies() && !slices.ContainsFunc(r.calls[place:], isWork) {
+			continue
+		}
+		stored := strings.TrimPrefix(c.GetName(), sincePrefix)
+		change, _ := withoutNumber(stored)
+		// The name of a change may itself end in a number, as in "ticket#12".
+		if !r.listsChange(change) && !r.listsChange(stored) && !slices.Contains(changes, change) {
+			changes = append(changes, change)
+		}
+	}
+	return changes
+}
+
+// listsChange reports whether the kind lists a change, by the name in its marker. That name may have been shortened.
+func (r *Round) listsChange(stored string) bool {
+	return slices.ContainsFunc(r.known.Names(), func(name string) bool { return textcut.Prefix(name, maxNameBytes-len(sincePrefix)) == stored })
+}
+
+// exitIfChangeIsNotListed makes the flow stuck if a versioned kind does not list a change. Its next round would decline the marker.
+func (r *Round) exitIfChangeIsNotListed(change string) {
+	if r.known != nil && change != "" && !r.known.Has(change) {
+		r.checkCaller()
+		r.ExitStuck("the flow calls f.Since(%q), but its kind does not list that change; add %[1]q to the arguments of Versioned", change)
+	}
+}
+
+// knowsSkippedMarkers reports whether a skipped marker can only mean that a later release has removed its Since. That holds for
+// a versioned kind, unless the round follows an old branch that a worker took before the kind became versioned.
+func (r *Round) knowsSkippedMarkers() bool {
+	return r.known != nil && (len(r.branches.ignored) == 0 || !flow.VersioningKeepsOldBranches.Applies())
+}
+
+// declineUnknownMessage declines the flow if the event that would end a wait is a message that the code does not know.
+// The message stays unread. What the function has done before the wait is stored, so that earlier senders get their replies.
+func (r *Round) declineUnknownMessage(wait *Call, winner *Event) {
+	if winner.FindUnknown == nil {
+		return
+	}
+	why := winner.FindUnknown(r.mailboxes[winner.Signal].messages[0].GetValue())
+	if why == nil {
+		return
+	}
+	if len(r.pending.replies) > 0 || slices.ContainsFunc(r.pending.calls, func(c *Call) bool { return c != wait }) {
+		r.exitIf(r.write())
+	}
+	r.DeclineIf(why)
+}
+
+// adviceOnEntries returns the end of a preview's finding, which names the entries that Versioned lacks. It may be empty.
+func (end *exit) adviceOnEntries() string {
+	if end.unknown == nil || len(end.unknown.Names) == 0 {
+		return ""
+	}
+	quoted := make([]string, len(end.unknown.Names))
+	for i, name := range end.unknown.Names {
+		quoted[i] = strconv.Quote(name)
+	}
+	return fmt.Sprintf("; unless this is a rollback, list %s in Versioned", strings.Join(quoted, ", "))
+}

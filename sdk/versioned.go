@@ -1,0 +1,183 @@
+package heddle
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+	"github.com/heddle-io/heddle/sdk/internal/round"
+)
+
+// Versioned returns the kind with a rule that makes rolling deploys and rollbacks safe: a worker declines work that has
+// a field which its code does not know, or a value that it cannot decode. The work then waits for a worker with newer
+// code. A declined job is snoozed, so it uses no attempt and does not reach OnFailure. Its Deadline keeps running.
+//
+//	var Refund = heddle.NewKind[Claim, int]("refund").Versioned()
+//
+// known lists the fields that you have removed on purpose, spelled as in the JSON. A nested field has a path without
+// indexes or map keys, such as "items.color". Calling Versioned again adds to the list. An unknown field is ignored
+// while it is blank: null, false, zero or empty. Fields inside a type that has its own UnmarshalJSON are not checked.
+// Do not version payloads that you read only in part, such as webhooks.
+//
+// The rule covers the job's arguments, the stored results of its steps ([Step]), and its result wherever a flow or a
+// handler reads that through the returned kind. Only the reader's declaration counts, so protection begins with the
+// deploy after the one that adds Versioned.
+//
+// Inside a handler or a step, [Kind.Result] and similar methods return an error when they decline. Return that error.
+// The attempt is declined even if you do not, and it will run again, so read results before you act. Nothing is checked
+// outside a handler. Neither is the result of [Kind.Call], because declining it would submit the job again.
+//
+//go:noinline
+func (k Kind[A, R]) Versioned(known ...string) Kind[A, R] {
+	k.kind.known = k.kind.known.With(known)
+	return k
+}
+
+// Versioned is [Kind.Versioned] for a flow, and includes [FlowKind.Strict]. Use it for every kind of flow. A worker also
+// declines a flow that has taken the new branch of a change which its kind does not list.
+//
+//	var Sell = heddle.NewFlowKind[Order, string]("sell").Versioned("postage")
+//
+// known lists the name of every [Flow.Since] that the function calls or has ever called, and the fields that you have
+// removed from its arguments, its result and the results of its steps. Do not name a later field exactly like a listed
+// change, because older code would take it for a removed field. Children and signals have their own Versioned.
+//
+// A declined flow is stuck, and continues by itself once a worker with newer code gets it. Until then it runs no undo
+// function, even after a cancel or its Deadline. [Worker.Preview] reports the flows that a release would decline.
+//
+//go:noinline
+func (k FlowKind[A, R]) Versioned(known ...string) FlowKind[A, R] {
+	k.kind.known = k.kind.known.With(known)
+	return k
+}
+
+// Versioned is [Kind.Versioned] for the values of a signal. A flow is declined when it comes to a message that has an
+// unknown field or cannot be decoded. The message is not rejected: it stays unread until newer code receives it, or
+// somebody drops it or cancels the flow. Replies are not checked.
+//
+//go:noinline
+func (s Signal[T]) Versioned(known ...string) Signal[T] {
+	s.known = s.known.With(known)
+	return s
+}
+
+// valueSource names a stored value in the reason for a decline. It is formatted only when work is declined.
+type valueSource struct {
+	what string // such as "the result"
+	of   string // the name of a call, a node or a signal, or empty
+}
+
+func (s valueSource) String() string {
+	if s.of == "" {
+		return s.what
+	}
+	return fmt.Sprintf("%s of %q", s.what, s.of)
+}
+
+func inArguments(of string) valueSource { return valueSource{"the arguments", of} }
+func inResult(of string) valueSource    { return valueSource{"the result", of} }
+func inMessage(of string) valueSource   { return valueSource{"a message", of} }
+
+// findUnknown returns the reason to decline a stored value, or nil. decodeErr is the error of decoding it as the type t.
+// If known is nil, the reader is not versioned and declines nothing.
+func findUnknown(known *attempt.Known, stored []byte, t reflect.Type, decodeErr error, source valueSource) *attempt.UnknownError {
+	if known == nil || !flow.UnknownFieldsAreDeclined.Applies() {
+		return nil
+	}
+	if decodeErr != nil {
+		if !isTypeMismatch(decodeErr) {
+			return nil
+		}
+		return &attempt.UnknownError{Problem: fmt.Sprintf("cannot decode %v: %v", source, withoutValues(decodeErr))}
+	}
+	fields := typedJSON{stored, t}.unknownFields(known)
+	if len(fields) == 0 {
+		return nil
+	}
+	return &attempt.UnknownError{Problem: fmt.Sprintf("does not know the field %.200q in %v", fields[0], source), Names: fields}
+}
+
+// isTypeMismatch reports whether another type might avoid an error of decoding. It would not help a lost result or a missing codec.
+func isTypeMismatch(err error) bool {
+	_, is := errors.AsType[*decodeError](err)
+	return is
+}
+
+// versionedReader returns the attempt that has to be declined if ctx is used to read an unknown value. It returns nil
+// outside a handler, and if known is nil.
+func versionedReader(ctx context.Context, known *attempt.Known) *attempt.Attempt {
+	if known == nil {
+		return nil
+	}
+	return attempt.From(ctx)
+}
+
+// decodeOrDecline decodes a value that a handler or a step reads, with decode or decodeResult. If the code does not know
+// the value, it declines the attempt and returns that error. If reader or known is nil, it only decodes.
+func decodeOrDecline(reader *attempt.Attempt, known *attempt.Known, decoder func([]byte, any) error, stored []byte, into any, source valueSource) error {
+	err := decoder(stored, into)
+	if reader == nil {
+		return err
+	}
+	if why := findUnknown(known, stored, pointeeType(into), err, source); why != nil {
+		setZero(into)
+		return reader.Decline(why)
+	}
+	return err
+}
+
+// knownShapes is like fittingShapes, for the shapes whose keys are all known. Its hashes include the list of Versioned.
+var knownShapes [4096]atomic.Uint64
+
+// unknownFields returns the sorted paths of the fields that are not blank, and neither in the type nor listed.
+func (v typedJSON) unknownFields(known *attempt.Known) []string {
+	if bytes.IndexByte(v.stored, '{') < 0 {
+		return nil
+	}
+	shape := v.hashShape() ^ maphash.Comparable(shapeSeed, known)
+	cached := &knownShapes[shape%uint64(len(knownShapes))]
+	if cached.Load() == shape {
+		return nil
+	}
+	gaps := compareWithType(v.stored, v.goType)
+	unknown := slices.DeleteFunc(gaps.extra, known.Has)
+	if len(unknown) > 0 {
+		written := gaps.ownExtras()
+		unknown = slices.DeleteFunc(unknown, func(path string) bool { return slices.Contains(written, path) })
+	}
+	// A key that is blank here may have a value in other JSON of the same shape.
+	if len(unknown) == 0 && len(slices.DeleteFunc(gaps.blankExtra, known.Has)) == 0 {
+		cached.Store(shape)
+	}
+	slices.Sort(unknown)
+	return unknown
+}
+
+// gapsUnlessListed is gapsOf for a value that findUnknown has accepted.
+func gapsUnlessListed(known *attempt.Known, stored []byte, t reflect.Type) round.Gaps {
+	if known != nil {
+		return listedGaps{gapsOf(stored, t)}
+	}
+	return gapsOf(stored, t)
+}
+
+// listedGaps implements round.Gaps for a versioned value. Its extra fields were removed on purpose, so none of them
+// counts as renamed or dropped. The missing ones are still noted, for workers whose kind is not versioned yet.
+type listedGaps struct{ value typedJSON }
+
+func (g listedGaps) All() *heddlev1.FieldGaps {
+	gaps := g.value.All()
+	gaps.Extra = nil
+	return gaps
+}
+
+func (listedGaps) Renamed(*heddlev1.FieldGaps) error  { return nil }
+func (listedGaps) Dropped(*heddlev1.FieldGaps) string { return "" }
