@@ -32,6 +32,7 @@ func TestRecordedFlowsGoOn(t *testing.T) {
 	recorded := strings.Split(strings.TrimSpace(string(read(t, "testdata/ledger.txt"))), "\n")
 	for name, workers := range map[string][]string{
 		"old workers": {oldWorker}, "old first": {oldWorker, newWorker}, "new first": {newWorker, oldWorker},
+		"versioned": {"versioned:" + newWorker, oldWorker},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -49,7 +50,7 @@ func TestRecordedFlowsGoOn(t *testing.T) {
 				t.Errorf("the ledger also has: %s", line)
 			}
 			checkMarks(t, url, len(workers) > 1)
-			if name == "new first" {
+			if name == "new first" || name == "versioned" {
 				checkSince(t, run(t, newWorker, append([]string{"-engine", url, "since"}, workers...)...))
 			}
 		})

@@ -26,6 +26,8 @@ var (
 	held     = heddle.JobOptions{Queue: "held"}
 	Noted    = heddle.NewSignal[Note]("noted")
 	Released = heddle.NewSignal[heddle.None]("released")
+	// VersionedNoted is Noted, except in a versioned worker.
+	VersionedNoted = Noted
 )
 
 func echo(_ context.Context, text string) (string, error) {
@@ -71,9 +73,9 @@ func (p *player) goOn() {
 }
 
 // receiveNotes rejects the notes that have no text.
-func (p *player) receiveNotes(count int) {
+func (p *player) receiveNotes(signal heddle.Signal[Note], count int) {
 	for range count {
-		note := Noted.Receive(p.f)
+		note := signal.Receive(p.f)
 		if note.Text == "" {
 			p.f.Reply(nil, errors.New("no text"))
 			continue
@@ -140,9 +142,9 @@ func play(f *heddle.Flow, script Script) ([]string, error) {
 		p.got(err != nil)
 		p.child("held", held)
 	case "messages":
-		p.receiveNotes(4)
+		p.receiveNotes(VersionedNoted, 4)
 		p.child("held", held)
-		p.receiveNotes(4)
+		p.receiveNotes(Noted, 4) // the unread messages include one that is no note, which a versioned signal would not reject
 	case "again", "again in place":
 		if p.Turn == 1 {
 			p.child("held", held)
@@ -163,7 +165,7 @@ func play(f *heddle.Flow, script Script) ([]string, error) {
 	case "retried from a call":
 		p.child("first")
 		p.step("work")
-		p.receiveNotes(1)
+		p.receiveNotes(VersionedNoted, 1)
 		if !retried.Load() && beforeRecording() {
 			return nil, nil
 		}
