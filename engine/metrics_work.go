@@ -200,7 +200,7 @@ func (c *workCollector) collectProblems(ctx context.Context, out chan<- promethe
 	}
 	ongoing := map[heddlev1.ProblemType]float64{}
 	for _, p := range found.All {
-		ongoing[p.GetType()] += oneIf(p.GetOngoing())
+		ongoing[p.GetType()] += oneIf(found.MayAlert(p))
 	}
 	for t := heddlev1.ProblemType_PROBLEM_TYPE_FAILURES; heddlev1.ProblemType_name[int32(t)] != ""; t++ {
 		out <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, ongoing[t], strings.ToLower(strings.TrimPrefix(t.String(), "PROBLEM_TYPE_")))

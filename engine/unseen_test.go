@@ -56,7 +56,7 @@ var waitsOfWork = map[string]string{
 
 	"a token": "token", "a certificate": passes + " if something renews it; see TestCertificateNearItsEndIsAProblem",
 	"a login": intended, "a session": passes, "a failed call that nobody reads": "unread failure",
-	"a key that no worker has": "missing key",
+	"a key that no worker has": "missing key", "declined": "newer code",
 }
 
 // unseenScene has an engine, and a client with a token that expires in an hour.
@@ -316,6 +316,13 @@ var unseenScenes = map[string]func(s *unseenScene){
 		})
 		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK, s.name+" is held back: codec: a payload is encrypted")
 	},
+	"newer code": func(s *unseenScene) {
+		w := heddle.NewWorker(s.client, heddle.WorkerConfig{Queues: []string{s.name}})
+		heddle.NewKind[struct{ ID int }, heddle.None](s.name).Versioned().Do(w, func(context.Context, struct{ ID int }) error { return nil })
+		runUntilCleanup(s.t, w)
+		s.submit(heddle.NewKind[map[string]int, heddle.None](s.name).Job(map[string]int{"Cents": 5}, heddle.JobOptions{Queue: s.name}))
+		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_DECLINED, s.name+` waits for newer code: this worker does not know the field "Cents"`)
+	},
 	"token": func(s *unseenScene) {
 		s.finish(heddle.NewWorkflow("empty"))
 		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_EXPIRY, "The token in-use expires soon")
@@ -389,6 +396,36 @@ func TestNothingWaitsUnseen(t *testing.T) {
 			play(s)
 		})
 	}
+}
+
+// A declined flow counts in no metric that an alert reads until ten minutes have passed. A broken flow of its kind counts at once.
+func TestMetricsOfDeclinedFlows(t *testing.T) {
+	t.Parallel()
+	e, _ := newEngine(t, func(*Config) {})
+	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{e.URL()}, Logger: slog.New(slog.DiscardHandler)})
+	s := &unseenScene{t: t, e: e, client: client}
+	s.ok(err)
+	t.Cleanup(client.Close)
+	w := heddle.NewWorker(client, heddle.WorkerConfig{})
+	heddle.NewFlowKind[struct{ ID int }, heddle.None]("sell").Versioned().Do(w, func(*heddle.Flow, struct{ ID int }) error { panic("broken") })
+	runUntilCleanup(t, w)
+	scrape := func(lines ...string) {
+		t.Helper()
+		await.Until(t, strings.Join(lines, ", "), func() bool {
+			_, body := enginetest.HTTPGet(t, e.URL()+"/metrics")
+			return !slices.ContainsFunc(lines, func(line string) bool { return !strings.Contains(body, line) })
+		})
+	}
+	newer := heddle.NewFlowKind[map[string]int, heddle.None]("sell")
+	s.submit(newer.Job(map[string]int{"Cents": 5}))
+	s.shows(heddlev1.ProblemType_PROBLEM_TYPE_DECLINED, `"Cents"`)
+	scrape(`waiting_for="fix"} 1`, `heddle_flows_stuck{kind="flow:sell"} 0`, `heddle_attempts_total{kind="flow:sell",outcome="retried"} 0`,
+		`heddle_problems{type="declined"} 0`, `heddle_problems{type="stuck"} 0`, `heddle_problems{type="failures"} 0`)
+
+	_, err = e.pg.Main.Exec(t.Context(), `UPDATE jobs SET stuck_at = stuck_at - interval '10 minutes'`)
+	s.ok(err)
+	s.submit(newer.Job(map[string]int{"ID": 1}))
+	scrape(`heddle_flows_stuck{kind="flow:sell"} 1`, `heddle_problems{type="declined"} 1`, `heddle_problems{type="stuck"} 1`)
 }
 
 // A flow is never ended by its attempts, so one whose step kills each worker has to be a problem.

@@ -1,8 +1,8 @@
 -- name: LastErrors :many
 -- Errors of the latest attempts of jobs.
-SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
+SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, heddle_is_declined(a.error_codes)::bool AS declined
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) u
- CROSS JOIN LATERAL (SELECT i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+ CROSS JOIN LATERAL (SELECT i.error, i.error_codes FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 1) a;
 
 -- Attempts of these turns, to tell a repeated flush from a stale report.

@@ -7,14 +7,14 @@
 SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_reason, '')::text AS mark_reason, coalesce(x.mark_open, false)::bool AS mark_open,
        j.stuck_at, coalesce(j.flags, 0)::int4 AS flags, coalesce(x.undos, 0)::int4 AS undos, x.undos_at_failure, coalesce(x.waived, false)::bool AS waived,
        coalesce(x.earlier_mark <> 0 AND x.mark_reason = x.earlier_reason, false)::bool AS mark_is_earlier,
-       coalesce((SELECT left(a.error, 2000) FROM attempts a WHERE j.stuck_at IS NOT NULL AND a.workflow_id = r.id AND a.node = r.node AND a.how = 1
-                    AND a.workflow_id BETWEEN @first::uuid AND @last::uuid
-                  ORDER BY a.turn DESC LIMIT 1), '')::text AS error,
+       coalesce(left(a.error, 2000), '')::text AS error, heddle_is_declined(a.error_codes)::bool AS declined,
        (SELECT c.notes FROM calls c WHERE j.stuck_at IS NOT NULL AND c.workflow_id = r.id AND c.node = r.node AND c.name IS NULL AND c.notes <> ''
          ORDER BY c.place DESC LIMIT 1)::bytea AS undoing
   FROM (SELECT generate_subscripts(@nodes::int4[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
   LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.stuck_at IS NOT NULL AND j.flags & 32 = 0
+  LEFT JOIN LATERAL (SELECT i.error, i.error_codes FROM attempts i WHERE j.stuck_at IS NOT NULL AND i.workflow_id = r.id AND i.node = r.node AND i.how = 1
+                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 1) a ON true
  WHERE x.mark <> 0 OR j.stuck_at IS NOT NULL;
 
 -- name: TroublesOfWorkflows :many
@@ -42,10 +42,11 @@ SELECT x.workflow_id, x.node FROM flows x
 
 -- name: StuckFlows :many
 -- The newest stuck flows, with their last failed rounds.
-SELECT j.workflow_id, j.node, j.route, j.key, j.stuck_at, a.finished_at, left(coalesce(a.error, ''), 1000)::text AS error
+SELECT j.workflow_id, j.node, j.route, j.key, j.stuck_at, a.finished_at, left(coalesce(a.error, ''), 1000)::text AS error,
+       heddle_is_declined(a.error_codes)::bool AS declined
   FROM (SELECT i.workflow_id, i.node, i.route, i.key, i.stuck_at FROM jobs i WHERE i.stuck_at IS NOT NULL AND i.flags & 32 = 0
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @max_rows) j
-  LEFT JOIN LATERAL (SELECT i.error, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node AND i.how = 1 ORDER BY i.turn DESC LIMIT 1) a ON true;
+  LEFT JOIN LATERAL (SELECT i.error, i.error_codes, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node AND i.how = 1 ORDER BY i.turn DESC LIMIT 1) a ON true;
 
 -- name: OpenMarks :many
 -- The newest open marks, by route and mark. A flow that runs again counts with the time at which it became due.

@@ -77,16 +77,16 @@ WITH u AS (
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@lone::bool[]) AS lone,
                    unnest(@counted::int2[]) AS counted, unnest(@hows::int2[]) AS how, unnest(@delays::int8[]) AS delay, unnest(@waits::int8[]) AS wait,
                    unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran, unnest(@workers::text[]) AS worker, unnest(@errors::text[]) AS error,
-                   unnest(@cut_offs::bool[]) AS cut_off, unnest(@delayeds::bool[]) AS delayed) r
+                   unnest(@cut_offs::bool[]) AS cut_off, unnest(@delayeds::bool[]) AS delayed, unnest(@error_codes::text[]) AS error_codes) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND (j.batch IS NULL) = r.lone
        AND coalesce(j.flags, 0) & (32 | 131072) = 0
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.counted)::int2 AS counted, (r.how)::int2 AS how,
-              (r.ago)::int8 AS ago, (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.error)::text AS error
+              (r.ago)::int8 AS ago, (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.error)::text AS error, (r.error_codes)::text AS error_codes
 ), a AS (
-    INSERT INTO attempts (workflow_id, started_at, finished_at, node, turn, attempt, how, worker, error)
+    INSERT INTO attempts (workflow_id, started_at, finished_at, node, turn, attempt, how, worker, error, error_codes)
     SELECT u.workflow_id, CASE WHEN u.ran >= 0 THEN now() - (u.ago + u.ran) * interval '1 microsecond' END, now() - u.ago * interval '1 microsecond', u.node, u.turn,
-           least(u.attempt + 1 - u.counted, 32767), u.how, nullif(u.worker, ''), nullif(u.error, '')
+           least(u.attempt + 1 - u.counted, 32767), u.how, nullif(u.worker, ''), nullif(u.error, ''), nullif(u.error_codes, '')
       FROM u
 )
 SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_at, u.expires_at, u.deadline_at, u.turn, u.attempt,

@@ -194,7 +194,7 @@ var contents = map[string]string{
 	"read_tokens.published_path": "rights of read tokens to published states",
 
 	"finished_jobs.error_codes": "codes of errors, without which open flows may take another path",
-	"messages.error_codes":      "", "messages.stays_open": "", "flows.tags": "",
+	"messages.error_codes":      "", "attempts.error_codes": "", "messages.stays_open": "", "flows.tags": "",
 
 	"messages.start_route": "options for the runs that unread messages would start",
 	"mailboxes":            "", "flows.mailbox": "", "messages.follows_key": "", "messages.start_priority": "", "messages.start_attempts": "",

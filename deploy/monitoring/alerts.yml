@@ -33,6 +33,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: For 15 minutes, a provider has been turning jobs away, or workers cannot decrypt them. The overview has the reason.
+      - alert: HeddleWorkWaitsForNewerCode
+        # The metric counts only work that has waited for ten minutes.
+        expr: max by (job) (max_over_time(heddle_problems{type="declined"}[2m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Jobs or flows have been waiting for newer code for ten minutes. The overview names the field or change.
       - alert: HeddleCommitsLost
         expr: max by (job) (heddle_problems{type="lost_commits"}) > 0
         labels: {severity: critical}
@@ -58,7 +64,12 @@ groups:
         annotations:
           summary: Flows of {{ $labels.kind }} are stuck, because their code fails. The overview has the error.
       - alert: HeddleUndoTakesLong
-        expr: max by (job, kind) (heddle_flows_longest_wait_seconds{undoing="true", waiting_for=~"failing|fix"}) > 900
+        # Flows that wait for newer code have the label "fix" too, but are not in heddle_flows_stuck.
+        expr: |
+          max by (job, kind) (
+            heddle_flows_longest_wait_seconds{undoing="true", waiting_for="failing"}
+            or (heddle_flows_longest_wait_seconds{undoing="true", waiting_for="fix"} and on (job, kind) heddle_flows_stuck > 0)
+          ) > 900
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -65,6 +65,18 @@ tests:
           - exp_labels: {job: heddle, severity: warning}
             exp_annotations:
               summary: For 15 minutes, a provider has been turning jobs away, or workers cannot decrypt them. The overview has the reason.
+  - name: work waits for newer code after a rollback, and one scrape misses it while a worker has it
+    interval: 1m
+    input_series:
+      - {series: 'heddle_problems{job="heddle", type="declined"}', values: 0x9 1 1 0 1}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HeddleWorkWaitsForNewerCode}
+      - eval_time: 12m
+        alertname: HeddleWorkWaitsForNewerCode
+        exp_alerts:
+          - exp_labels: {job: heddle, severity: critical}
+            exp_annotations:
+              summary: Jobs or flows have been waiting for newer code for ten minutes. The overview names the field or change.
   - name: a failover loses commits
     interval: 1m
     input_series:
@@ -179,11 +191,13 @@ tests:
           - exp_labels: {job: heddle, kind: "flow:sell", severity: critical}
             exp_annotations:
               summary: Flows of flow:sell are stuck, because their code fails. The overview has the error.
-  - name: a refund keeps failing, while another flow sleeps for days before its refund
+  - name: a refund keeps failing, while another flow sleeps for days before its refund, and a third waits for newer code
     interval: 1m
     input_series:
       - {series: 'heddle_flows_longest_wait_seconds{job="heddle", kind="flow:sell", call="refund", waiting_for="failing", undoing="true"}', values: 0+60x30}
       - {series: 'heddle_flows_longest_wait_seconds{job="heddle", kind="flow:trip", call="bank", waiting_for="time", undoing="true"}', values: 90000+60x30}
+      - {series: 'heddle_flows_longest_wait_seconds{job="heddle", kind="flow:rent", call="bank", waiting_for="fix", undoing="true"}', values: 90000+60x30}
+      - {series: 'heddle_flows_stuck{job="heddle", kind="flow:rent"}', values: 0x30}
     alert_rule_test:
       - {eval_time: 15m, alertname: HeddleUndoTakesLong}
       - eval_time: 25m

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/pace"
 )
@@ -99,6 +100,8 @@ func (t *Tally) Ended(now int64, finishes []model.Finish, flushed []model.Flushe
 		switch {
 		case f.WillRetry && f.Ending.Uncounted():
 			continue // this attempt does not count, such as a snooze
+		case f.WillRetry && f.Stuck && f.ErrorCodes.Has(errcode.Declined):
+			continue // nothing has failed: the flow waits for newer code
 		case f.WillRetry:
 			rate.retried++
 			sum.Retried++

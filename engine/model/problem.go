@@ -61,3 +61,14 @@ type Problems struct {
 	// Partial means that there were too many recent failures, stuck flows or open marks to read them all.
 	Partial bool
 }
+
+// DeclinedGrace is how long work may wait for newer code before it causes an alert. Shorter waits are part of a rolling deploy.
+const DeclinedGrace = 10 * time.Minute
+
+// MayAlert reports whether one of the problems counts for notifications and metrics.
+func (found *Problems) MayAlert(p *heddlev1.Problem) bool {
+	if p.GetType() == heddlev1.ProblemType_PROBLEM_TYPE_DECLINED {
+		return found.At.Sub(p.GetFirst().AsTime()) >= DeclinedGrace
+	}
+	return p.GetOngoing()
+}

@@ -109,12 +109,13 @@ func (p *requeueParams) add(item *model.Finish) {
 	p.Rans = append(p.Rans, runTimeMicros(item))
 	p.Workers = append(p.Workers, item.Worker)
 	p.Errors = append(p.Errors, item.Error)
+	p.ErrorCodes = append(p.ErrorCodes, string(item.ErrorCodes))
 	p.CutOffs = append(p.CutOffs, item.CutOff && !isFlowItem(item)) // SetFlows writes the flags of a flow
 	p.Delayeds = append(p.Delayeds, item.DelayReplacesIsolation)
 }
 
 func (p *requeueParams) args() []any {
-	return []any{p.Ids, p.Nodes, p.Turns, p.Lone, p.Counted, p.Hows, p.Delays, p.Waits, p.Agos, p.Rans, p.Workers, p.Errors, p.CutOffs, p.Delayeds}
+	return []any{p.Ids, p.Nodes, p.Turns, p.Lone, p.Counted, p.Hows, p.Delays, p.Waits, p.Agos, p.Rans, p.Workers, p.Errors, p.CutOffs, p.Delayeds, p.ErrorCodes}
 }
 
 // outcomeOf returns the outcome of a job whose last attempt has this ending. If the job was asked to cancel, the

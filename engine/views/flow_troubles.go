@@ -74,6 +74,7 @@ func stuckFromRow(r *db.FlowTroublesRow) *heddlev1.Stuck {
 	return &heddlev1.Stuck{
 		Since:           tables.ProtoTimeOfColumn(r.StuckAt),
 		Error:           s.Error,
+		Declined:        s.Declined,
 		UndosOwed:       s.Owed,
 		UndosRegistered: s.Registered,
 		Waivable:        s.CheckWaiver() == nil,

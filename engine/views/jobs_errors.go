@@ -49,7 +49,7 @@ func addLastErrors(ctx context.Context, q *db.Queries, rows []*jobRow) error {
 }
 
 // showLastErrors sets the error of each retryable job to that of its last attempt. For other waiting
-// jobs that are held back, it shows the provider's refusal. rows[i] is the row of jobs[i].
+// jobs that are held back or declined, it shows why. rows[i] is the row of jobs[i].
 func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
 	retryable := db.LastErrorsParams{}
 	others := db.LastRefusalsParams{Marks: heldBackMarks}
@@ -74,6 +74,9 @@ func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddl
 		}
 		for _, e := range found {
 			jobs[e.Ord].Error = e.Error
+			if e.Declined {
+				jobs[e.Ord].Error = shownDecline(e.Error)
+			}
 		}
 	}
 	if len(others.Ords) == 0 {
@@ -83,6 +86,9 @@ func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddl
 	found, err := v.readDB.LastRefusals(ctx, others)
 	for _, e := range found {
 		jobs[e.Ord].Error = errtext.HeldBack + refusalIn(e.Error)
+		if e.Declined {
+			jobs[e.Ord].Error = shownDecline(e.Error)
+		}
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -108,13 +109,8 @@ func (v *Views) explainParkedFlow(ctx context.Context, row *jobRow, now time.Tim
 	return append(reasons, endless...), err
 }
 
-// explainDelay says when a job is due and how its last attempt ended. It returns nothing if the job is due already.
+// explainDelay says when a job is due and how its last attempt ended. If the job is due already, it only reports a decline.
 func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([]*heddlev1.Reason, error) {
-	wait := row.RunAt.Time.Sub(now)
-	if wait <= 0 {
-		return nil, nil
-	}
-	text := fmt.Sprintf("the job is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), spanText(wait))
 	// The query also finds the error of an attempt that did not count.
 	last, err := v.mainDB.LastErrors(ctx, db.LastErrorsParams{
 		Ords:  []int32{0},
@@ -126,10 +122,23 @@ func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([
 	if err != nil {
 		return nil, err
 	}
-	if len(last) > 0 && last[0].Error != "" {
+	wait := row.RunAt.Time.Sub(now)
+	text := fmt.Sprintf("the job is due at %s, in %s", row.RunAt.Time.Format(time.RFC3339), spanText(max(wait, 0)))
+	var reasons []*heddlev1.Reason
+	switch {
+	case len(last) == 0:
+	case last[0].Declined && row.Flags&tables.FlagFlow == 0: // a flow is declined only while it is stuck
+		reasons = append(reasons, &heddlev1.Reason{
+			Code: "declined",
+			Text: fmt.Sprintf("the job %s; %s; or cancel the job", shownDecline(last[0].Error), flow.DeployNewerCode),
+		})
+	case last[0].Error != "":
 		text += "; its last attempt ended with: " + firstLine(last[0].Error) // without the stack of a panic
 	}
-	return []*heddlev1.Reason{{Code: "time", Text: text}}, nil
+	if wait > 0 {
+		reasons = append(reasons, &heddlev1.Reason{Code: "time", Text: text})
+	}
+	return reasons, nil
 }
 
 // CountJobsAhead counts the jobs that wait before a job in its lane, up to limit: due jobs of a more urgent

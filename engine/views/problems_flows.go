@@ -16,7 +16,7 @@ import (
 // maxUnreadFailuresRead bounds the flows that are read for the problems of unread failures.
 const maxUnreadFailuresRead = 1000
 
-// addStuckFlowProblems adds a problem for each kind of stuck flows and each cause.
+// addStuckFlowProblems adds a problem for each kind of stuck flows and each cause, and one for each kind of declined flows.
 func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
 	rows, err := v.readDB.StuckFlows(ctx, maxGroupedRows)
 	if err != nil {
@@ -25,8 +25,13 @@ func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSe
 	more := len(rows) == maxGroupedRows
 	found.Partial = found.Partial || more
 	stuck := &failures{}
+	var declined []declinedWork
 	for _, r := range rows {
-		if search.WithoutKey == "" || r.Key != search.WithoutKey {
+		switch {
+		case search.WithoutKey != "" && r.Key == search.WithoutKey:
+		case r.Declined:
+			declined = append(declined, declinedWork{route: r.Route, count: 1, more: more, error: r.Error, first: r.StuckAt.Time, last: r.FinishedAt.Time})
+		default:
 			stuck.all = append(stuck.all, failure{
 				job:   uid.Job{Workflow: r.WorkflowID, Node: r.Node},
 				route: r.Route,
@@ -36,6 +41,9 @@ func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSe
 				last:  laterOf(r.FinishedAt.Time, r.StuckAt.Time),
 			})
 		}
+	}
+	if err := v.addDeclinedProblems(ctx, declined, found); err != nil {
+		return err
 	}
 	causes, err := v.groupByCause(ctx, stuck)
 	for _, c := range causes {

@@ -184,20 +184,30 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 	}
 	heldBack, err := sinceClosing.readHeldBack(ctx, v.readDB, []string{holdMark}, maxSampledJobsOfClosing)
 	for _, r := range heldBack {
+		if r.Declined {
+			continue
+		}
 		closingOfPart[r.Part-1].Cause = refusalIn(r.Error)
 		closingOfPart[r.Part-1].Refusal = r.Error
 	}
 	return err
 }
 
-// addHeldBackProblems adds a problem for each kind that has held-back jobs in the sample.
+// addHeldBackProblems adds a problem for each kind that has held-back or declined jobs in the sample.
 func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, found *model.Problems) error {
 	rows, err := notDue.readHeldBack(ctx, v.readDB, heldBackMarks, maxSampledJobs)
 	if err != nil {
 		return err
 	}
 	byKind := map[string]*heddlev1.Problem{}
+	var declined []declinedWork
 	for _, r := range rows {
+		if r.Declined {
+			declined = append(declined, declinedWork{
+				route: notDue.Routes[r.Part-1], count: r.Jobs, more: r.Jobs == int64(notDue.MaxRows), error: r.Error, first: r.Since.Time, last: r.FinishedAt.Time,
+			})
+			continue
+		}
 		if errtext.HasCodec(r.Error) && found.At.Sub(r.Since.Time) < firstFailureGrace {
 			continue // during a deploy, the next worker may have the key
 		}
@@ -227,7 +237,7 @@ func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, f
 			p.First = tables.ProtoTimeOfColumn(r.Since)
 		}
 	}
-	return nil
+	return v.addDeclinedProblems(ctx, declined, found)
 }
 
 // HeldJobs returns up to maxJobs jobs of a kind that their workers have held before a time, and that are not due yet.

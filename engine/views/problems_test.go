@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
@@ -110,6 +111,45 @@ func TestJobsThatWereTurnedAway(t *testing.T) {
 	want := []string{
 		"kind/http is closed: 429 slow down, 0, false", "kind/print is closed: closed by ada, 0, false", "smtp is held back: refused, 2, true",
 		"http: held back: 429 slow down", "alarm: held back: busy", "poll: ", "poll: ", "smtp: held back: refused", "smtp: held back: no route",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+// The code decides, not the text. Declined and held-back jobs of one stream are separate problems, and the declines of an
+// earlier deploy do not make a problem older.
+func TestDeclinedJobs(t *testing.T) {
+	s, ctx := openStore(t), t.Context()
+	reign := newReign(t, s)
+	job := func(kind string) dispatch.Row { return submitOne(t, s, lone(kind)).Ready[0] }
+	const text = `waits for newer code: unknown field "Cents"`
+	decline := func(row dispatch.Row) dispatch.Row {
+		f := again(row, model.EndSnoozed)
+		f.Error, f.ErrorCodes, f.Delay = text, errcode.Set("other").With(errcode.Declined), time.Hour
+		return mustFlush(t, s, reign, f).Ready[0]
+	}
+	waiting := decline(job("refund"))
+	polling := tried(t, s, reign, decline(job("poll")), model.EndSnoozed, "not ready", time.Hour)
+	tried(t, s, reign, job("refund"), model.EndSnoozed, "codec: no key", time.Hour)
+	tried(t, s, reign, job("lookalike"), model.EndSnoozed, text, time.Hour)
+	exec(t, s, `UPDATE attempts SET finished_at = now() - interval '11 minutes'`)
+	decline(waiting)
+	decline(polling)
+	decline(tried(t, s, reign, job("refund"), model.EndFailed, "down", 0))
+
+	found, err := s.Problems(ctx, model.ProblemSearch{Serves: func(_, _ string) (bool, bool) { return true, true }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, p := range found.All {
+		got = append(got, fmt.Sprintf("%s: %s, %d, alerts: %v", p.GetTitle(), p.GetCause(), p.GetCount().GetN(), found.MayAlert(p)))
+	}
+	want := []string{
+		`poll waits for newer code: unknown field "Cents", 1, alerts: false`,
+		"refund is held back: codec: no key, 1, alerts: true",
+		`refund waits for newer code: unknown field "Cents", 2, alerts: true`,
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

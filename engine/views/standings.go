@@ -64,7 +64,7 @@ func (v *Views) Standings(ctx context.Context, req *heddlev1.FlowServiceStanding
 }
 
 // StandingsOfAllKinds is like Standings, but for metrics. It returns the rows of all kinds, in no
-// order and without errors, and leaves out the calls at which no flow stands.
+// order and without errors, and leaves out the calls at which no flow stands. Declined flows do not count as stuck.
 func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindStandings, error) {
 	kinds, err := v.countStandingsByKind(ctx, "")
 	if err != nil {
@@ -79,7 +79,7 @@ func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindSt
 		sums.Rows = append(sums.Rows, k.markRows()...)
 		all = append(all, sums)
 	}
-	return all, nil
+	return all, v.excludeDeclinedFromStuck(ctx, all)
 }
 
 // countStandingsByKind counts the flows of a kind, or of all if that is empty. It sorts the kinds by name.

@@ -13,12 +13,14 @@ import (
 )
 
 const (
-	// MaxPerError is how many codes one error carries, apart from Timeout.
+	// MaxPerError is how many codes one error carries, apart from Timeout and Declined.
 	MaxPerError = 16
 	// ReservedPrefix begins Heddle's own codes.
 	ReservedPrefix = "heddle."
 	// Timeout is the code of work that a time limit has ended.
 	Timeout = ReservedPrefix + "timeout"
+	// Declined is the code of an attempt whose worker has left the work to newer code, because it has an unknown field or change.
+	Declined = ReservedPrefix + "declined"
 )
 
 // Set has the codes of one error, each on a line of its own. That is also how they are stored. It is a string
@@ -43,7 +45,7 @@ func (s Set) Has(code string) bool { return slices.Contains(s.List(), code) }
 func (s Set) With(codes ...string) Set {
 	all := s.List()
 	for _, code := range codes {
-		if !slices.Contains(all, code) && (code == Timeout || len(withoutTimeout(all)) < MaxPerError) {
+		if !slices.Contains(all, code) && (isBuiltIn(code) || len(ofApplication(all)) < MaxPerError) {
 			all = append(all, code)
 		}
 	}
@@ -51,15 +53,20 @@ func (s Set) With(codes ...string) Set {
 }
 
 // OfApplication returns the codes that the application has defined.
-func (s Set) OfApplication() []string { return withoutTimeout(s.List()) }
+func (s Set) OfApplication() []string { return ofApplication(s.List()) }
 
-func withoutTimeout(codes []string) []string {
-	return slices.DeleteFunc(slices.Clone(codes), func(code string) bool { return code == Timeout })
+func ofApplication(codes []string) []string {
+	return slices.DeleteFunc(slices.Clone(codes), isBuiltIn)
 }
+
+// builtIn are the codes that Heddle sets itself.
+var builtIn = []string{Timeout, Declined}
+
+func isBuiltIn(code string) bool { return slices.Contains(builtIn, code) }
 
 // Check returns an error unless these can be the codes of one error.
 func Check(codes ...string) error {
-	if len(codes) > MaxPerError+1 || len(withoutTimeout(codes)) > MaxPerError {
+	if len(codes) > MaxPerError+len(builtIn) || len(ofApplication(codes)) > MaxPerError {
 		return fmt.Errorf("%d codes are over the limit of %d", len(codes), MaxPerError)
 	}
 	for _, code := range codes {

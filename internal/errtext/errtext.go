@@ -110,6 +110,14 @@ const Codec = "codec: "
 // HasCodec reports whether the error of an attempt has Codec.
 func HasCodec(text string) bool { return strings.Contains(text, Codec) }
 
+// WaitsForNewerCode begins the error of a declined attempt. It is only for people: programs decide by errcode.Declined.
+const WaitsForNewerCode = "waits for newer code"
+
+// WhyDeclined returns the part of a declined attempt's error that names the field or the change.
+func WhyDeclined(text string) string {
+	return strings.TrimPrefix(WhyTurnedAway(text), WaitsForNewerCode+": ")
+}
+
 // ClosedResource returns the resource that a reason calls closed, if there is one.
 func ClosedResource(text string) (name string, found bool) {
 	name, _, found = strings.Cut(text, ClosedUntil)

@@ -24,6 +24,8 @@ func ShownError(text string) string {
 type Stuck struct {
 	// Error is that of its last failed round.
 	Error string
+	// Declined is true if that round has the code errcode.Declined: its worker has left the flow to newer code.
+	Declined bool
 	// Owed is the number of undo functions that it owes or, once the undoing has begun, with which that began.
 	Owed int32
 	// Registered is how many the failed round had registered. It is nil if its worker did not say.
@@ -51,6 +53,9 @@ func (s *Stuck) waivable() bool {
 
 // CheckWaiver returns nil if a waiver lets the flow go on. Its error says what would help instead.
 func (s *Stuck) CheckWaiver() error {
+	if s.Declined {
+		return errors.New("the flow waits for newer code, so it cannot be dismissed; " + s.WaysOut())
+	}
 	if s.waivable() {
 		return nil
 	}
@@ -73,6 +78,8 @@ func (s *Stuck) CancelWaits() string {
 // obstacle says why a cancel cannot end the flow. It is empty if a cancel can.
 func (s *Stuck) obstacle() string {
 	switch {
+	case s.Declined:
+		return "until a worker with newer code takes it"
 	case s.Registered == nil:
 		return "on a worker whose SDK cannot undo the work of a stuck flow"
 	case s.wrongUndos() && s.Undoing:
@@ -98,8 +105,15 @@ func (s *Stuck) skipped() string {
 	return "its " + CountOfUndos(max(s.Owed, *s.Registered))
 }
 
+// DeployNewerCode is the first way out for a declined job or flow.
+const DeployNewerCode = "deploy code that knows the field or change, or list it in Versioned if it was removed on purpose"
+
 // WaysOut says what somebody can do about the flow.
 func (s *Stuck) WaysOut() string {
+	if s.Declined {
+		return DeployNewerCode + "; or, if an unread message has the field, drop that message; or cancel the flow with force, which skips " +
+			s.skipped() + " (a plain cancel may have to wait for newer code too)"
+	}
 	dismiss := "dismiss a call whose answer it cannot read, with another result, if no later call depends on that answer"
 	if s.waivable() {
 		dismiss = "dismiss the flow, so that it goes on with the undo functions that it has"
@@ -119,7 +133,9 @@ func (s *Stuck) WaysOut() string {
 // Reasons explains that the flow is stuck, whether a cancel is waiting for it, and the ways out.
 func (s *Stuck) Reasons() []*heddlev1.Reason {
 	reasons := []*heddlev1.Reason{{Code: "stuck", Text: "the flow is stuck: " + ShownError(s.Error)}}
-	if s.Waived && errtext.AsksForWaiver(s.Error) { // that error is from before the waiver
+	if s.Declined {
+		reasons[0].Text = "the flow " + errtext.WaitsForNewerCode + ": " + errtext.WhyDeclined(s.Error)
+	} else if s.Waived && errtext.AsksForWaiver(s.Error) { // that error is from before the waiver
 		text := "the missing undo functions have been waived, so it will go on without them"
 		if errtext.AsksToUndoAnyway(s.Error) {
 			text = "it has been dismissed, so it will run its undo functions anyway"

@@ -18,7 +18,7 @@ func StuckOf(r *db.FlowTroublesRow) *flow.Stuck {
 	}
 	line, _, _ := strings.Cut(r.Error, "\n") // without the stack of a panic
 	s := &flow.Stuck{
-		Error: line, Owed: r.Undos, Registered: r.UndosAtFailure, Waived: r.Waived,
+		Error: line, Declined: r.Declined, Owed: r.Undos, Registered: r.UndosAtFailure, Waived: r.Waived,
 		Stopping: r.Flags&tables.FlagStopping != 0, Overdue: r.Flags&tables.FlagOverdue != 0,
 	}
 	notes := &heddlev1.CallNotes{}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/kinds"
 	"github.com/heddle-io/heddle/internal/placeholder"
@@ -119,6 +120,10 @@ func fields(m message, page string) map[string]any {
 	case heddlev1.ProblemType_PROBLEM_TYPE_STUCK, heddlev1.ProblemType_PROBLEM_TYPE_MARKED, heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX,
 		heddlev1.ProblemType_PROBLEM_TYPE_UNREAD_FAILURE:
 		noun = "Flows"
+	case heddlev1.ProblemType_PROBLEM_TYPE_DECLINED:
+		if strings.HasPrefix(p.GetSubject(), flow.Prefix) {
+			noun = "Flows"
+		}
 	}
 	count := ""
 	if n := p.GetCount(); n.GetMore() {

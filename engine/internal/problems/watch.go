@@ -51,7 +51,7 @@ func (w *Watch) due(found *model.Problems, job *Job) (due []*heddlev1.Problem) {
 	}
 	waiting := map[string]time.Time{}
 	for _, p := range found.All {
-		worth := p.GetOngoing()
+		worth := found.MayAlert(p)
 		switch p.GetType() {
 		case heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER:
 			since, seen := w.waiting[p.GetSubject()]
@@ -137,7 +137,7 @@ func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Prob
 // readInPart reports whether a look finds the problems of a type among a limited number of jobs.
 func readInPart(t heddlev1.ProblemType) bool {
 	return t <= heddlev1.ProblemType_PROBLEM_TYPE_FAILURES || t == heddlev1.ProblemType_PROBLEM_TYPE_STUCK || t == heddlev1.ProblemType_PROBLEM_TYPE_MARKED ||
-		t == heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX
+		t == heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX || t == heddlev1.ProblemType_PROBLEM_TYPE_DECLINED
 }
 
 func (l *ledger) add(row told) *told {

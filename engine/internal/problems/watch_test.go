@@ -107,6 +107,14 @@ func TestJobsThatAreHeldBack(t *testing.T) {
 	want(t, "end", s.pass(time.Hour, schedule), "Over: held")
 }
 
+func TestDeclinedWorkIsReportedAfterTenMinutes(t *testing.T) {
+	s := newScene()
+	declined := &heddlev1.Problem{Type: heddlev1.ProblemType_PROBLEM_TYPE_DECLINED, Subject: "refund", Title: "waits", Ongoing: true, First: timestamppb.New(s.now)}
+	want(t, "during a deploy", s.pass(10*time.Minute, declined))
+	want(t, "after ten minutes", s.pass(10*time.Second, declined), "waits")
+	want(t, "end", s.pass(time.Hour), "Over: waits")
+}
+
 func TestFloodsShareAMessage(t *testing.T) {
 	s := newScene()
 	var said []string

@@ -76,9 +76,9 @@ func (q *Queries) KeepEnds(ctx context.Context, arg KeepEndsParams) error {
 }
 
 const lastErrors = `-- name: LastErrors :many
-SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
+SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, heddle_is_declined(a.error_codes)::bool AS declined
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) u
- CROSS JOIN LATERAL (SELECT i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+ CROSS JOIN LATERAL (SELECT i.error, i.error_codes FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
                         AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 1) a
 `
 
@@ -91,8 +91,9 @@ type LastErrorsParams struct {
 }
 
 type LastErrorsRow struct {
-	Ord   int32
-	Error string
+	Ord      int32
+	Error    string
+	Declined bool
 }
 
 // Errors of the latest attempts of jobs.
@@ -111,7 +112,7 @@ func (q *Queries) LastErrors(ctx context.Context, arg LastErrorsParams) ([]LastE
 	var items []LastErrorsRow
 	for rows.Next() {
 		var i LastErrorsRow
-		if err := rows.Scan(&i.Ord, &i.Error); err != nil {
+		if err := rows.Scan(&i.Ord, &i.Error, &i.Declined); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

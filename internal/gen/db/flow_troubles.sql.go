@@ -65,22 +65,22 @@ const flowTroubles = `-- name: FlowTroubles :many
 SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_reason, '')::text AS mark_reason, coalesce(x.mark_open, false)::bool AS mark_open,
        j.stuck_at, coalesce(j.flags, 0)::int4 AS flags, coalesce(x.undos, 0)::int4 AS undos, x.undos_at_failure, coalesce(x.waived, false)::bool AS waived,
        coalesce(x.earlier_mark <> 0 AND x.mark_reason = x.earlier_reason, false)::bool AS mark_is_earlier,
-       coalesce((SELECT left(a.error, 2000) FROM attempts a WHERE j.stuck_at IS NOT NULL AND a.workflow_id = r.id AND a.node = r.node AND a.how = 1
-                    AND a.workflow_id BETWEEN $1::uuid AND $2::uuid
-                  ORDER BY a.turn DESC LIMIT 1), '')::text AS error,
+       coalesce(left(a.error, 2000), '')::text AS error, heddle_is_declined(a.error_codes)::bool AS declined,
        (SELECT c.notes FROM calls c WHERE j.stuck_at IS NOT NULL AND c.workflow_id = r.id AND c.node = r.node AND c.name IS NULL AND c.notes <> ''
          ORDER BY c.place DESC LIMIT 1)::bytea AS undoing
-  FROM (SELECT generate_subscripts($3::int4[], 1) AS ord, unnest($4::uuid[]) AS id, unnest($3::int4[]) AS node) r
+  FROM (SELECT generate_subscripts($1::int4[], 1) AS ord, unnest($2::uuid[]) AS id, unnest($1::int4[]) AS node) r
   LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
   LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.stuck_at IS NOT NULL AND j.flags & 32 = 0
+  LEFT JOIN LATERAL (SELECT i.error, i.error_codes FROM attempts i WHERE j.stuck_at IS NOT NULL AND i.workflow_id = r.id AND i.node = r.node AND i.how = 1
+                        AND i.workflow_id BETWEEN $3::uuid AND $4::uuid ORDER BY i.turn DESC LIMIT 1) a ON true
  WHERE x.mark <> 0 OR j.stuck_at IS NOT NULL
 `
 
 type FlowTroublesParams struct {
-	First uid.Workflow
-	Last  uid.Workflow
 	Nodes []int32
 	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
 type FlowTroublesRow struct {
@@ -95,6 +95,7 @@ type FlowTroublesRow struct {
 	Waived         bool
 	MarkIsEarlier  bool
 	Error          string
+	Declined       bool
 	Undoing        []byte
 }
 
@@ -104,10 +105,10 @@ type FlowTroublesRow struct {
 // undoing: the notes of the call that begins the undoing.
 func (q *Queries) FlowTroubles(ctx context.Context, arg FlowTroublesParams) ([]FlowTroublesRow, error) {
 	rows, err := q.db.Query(ctx, flowTroubles,
-		arg.First,
-		arg.Last,
 		arg.Nodes,
 		arg.Ids,
+		arg.First,
+		arg.Last,
 	)
 	if err != nil {
 		return nil, err
@@ -128,6 +129,7 @@ func (q *Queries) FlowTroubles(ctx context.Context, arg FlowTroublesParams) ([]F
 			&i.Waived,
 			&i.MarkIsEarlier,
 			&i.Error,
+			&i.Declined,
 			&i.Undoing,
 		); err != nil {
 			return nil, err
@@ -428,10 +430,11 @@ func (q *Queries) StoppingFlows(ctx context.Context, arg StoppingFlowsParams) ([
 }
 
 const stuckFlows = `-- name: StuckFlows :many
-SELECT j.workflow_id, j.node, j.route, j.key, j.stuck_at, a.finished_at, left(coalesce(a.error, ''), 1000)::text AS error
+SELECT j.workflow_id, j.node, j.route, j.key, j.stuck_at, a.finished_at, left(coalesce(a.error, ''), 1000)::text AS error,
+       heddle_is_declined(a.error_codes)::bool AS declined
   FROM (SELECT i.workflow_id, i.node, i.route, i.key, i.stuck_at FROM jobs i WHERE i.stuck_at IS NOT NULL AND i.flags & 32 = 0
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT $1) j
-  LEFT JOIN LATERAL (SELECT i.error, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node AND i.how = 1 ORDER BY i.turn DESC LIMIT 1) a ON true
+  LEFT JOIN LATERAL (SELECT i.error, i.error_codes, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node AND i.how = 1 ORDER BY i.turn DESC LIMIT 1) a ON true
 `
 
 type StuckFlowsRow struct {
@@ -442,6 +445,7 @@ type StuckFlowsRow struct {
 	StuckAt    pgtype.Timestamptz
 	FinishedAt pgtype.Timestamptz
 	Error      string
+	Declined   bool
 }
 
 // The newest stuck flows, with their last failed rounds.
@@ -462,6 +466,7 @@ func (q *Queries) StuckFlows(ctx context.Context, maxRows int32) ([]StuckFlowsRo
 			&i.StuckAt,
 			&i.FinishedAt,
 			&i.Error,
+			&i.Declined,
 		); err != nil {
 			return nil, err
 		}

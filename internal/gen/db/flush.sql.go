@@ -427,16 +427,16 @@ WITH u AS (
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::bool[]) AS lone,
                    unnest($5::int2[]) AS counted, unnest($6::int2[]) AS how, unnest($7::int8[]) AS delay, unnest($8::int8[]) AS wait,
                    unnest($9::int8[]) AS ago, unnest($10::int8[]) AS ran, unnest($11::text[]) AS worker, unnest($12::text[]) AS error,
-                   unnest($13::bool[]) AS cut_off, unnest($14::bool[]) AS delayed) r
+                   unnest($13::bool[]) AS cut_off, unnest($14::bool[]) AS delayed, unnest($15::text[]) AS error_codes) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND (j.batch IS NULL) = r.lone
        AND coalesce(j.flags, 0) & (32 | 131072) = 0
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.counted)::int2 AS counted, (r.how)::int2 AS how,
-              (r.ago)::int8 AS ago, (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.error)::text AS error
+              (r.ago)::int8 AS ago, (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.error)::text AS error, (r.error_codes)::text AS error_codes
 ), a AS (
-    INSERT INTO attempts (workflow_id, started_at, finished_at, node, turn, attempt, how, worker, error)
+    INSERT INTO attempts (workflow_id, started_at, finished_at, node, turn, attempt, how, worker, error, error_codes)
     SELECT u.workflow_id, CASE WHEN u.ran >= 0 THEN now() - (u.ago + u.ran) * interval '1 microsecond' END, now() - u.ago * interval '1 microsecond', u.node, u.turn,
-           least(u.attempt + 1 - u.counted, 32767), u.how, nullif(u.worker, ''), nullif(u.error, '')
+           least(u.attempt + 1 - u.counted, 32767), u.how, nullif(u.worker, ''), nullif(u.error, ''), nullif(u.error_codes, '')
       FROM u
 )
 SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_at, u.expires_at, u.deadline_at, u.turn, u.attempt,
@@ -445,20 +445,21 @@ SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_
 `
 
 type RequeueJobsParams struct {
-	Ids      []uid.Workflow
-	Nodes    []int32
-	Turns    []int32
-	Lone     []bool
-	Counted  []int16
-	Hows     []int16
-	Delays   []int64
-	Waits    []int64
-	Agos     []int64
-	Rans     []int64
-	Workers  []string
-	Errors   []string
-	CutOffs  []bool
-	Delayeds []bool
+	Ids        []uid.Workflow
+	Nodes      []int32
+	Turns      []int32
+	Lone       []bool
+	Counted    []int16
+	Hows       []int16
+	Delays     []int64
+	Waits      []int64
+	Agos       []int64
+	Rans       []int64
+	Workers    []string
+	Errors     []string
+	CutOffs    []bool
+	Delayeds   []bool
+	ErrorCodes []string
 }
 
 type RequeueJobsRow struct {
@@ -503,6 +504,7 @@ func (q *Queries) RequeueJobs(ctx context.Context, arg RequeueJobsParams) ([]Req
 		arg.Errors,
 		arg.CutOffs,
 		arg.Delayeds,
+		arg.ErrorCodes,
 	)
 	if err != nil {
 		return nil, err

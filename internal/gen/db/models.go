@@ -56,6 +56,7 @@ type Attempt struct {
 	Worker     *string
 	Error      *string
 	UndoneAt   pgtype.Timestamptz
+	ErrorCodes *string
 }
 
 type Audit struct {

@@ -247,11 +247,11 @@ func (q *Queries) KeepProblems(ctx context.Context, arg KeepProblemsParams) erro
 }
 
 const lastRefusals = `-- name: LastRefusals :many
-SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error
+SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, heddle_is_declined(a.error_codes)::bool AS declined
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) u
- CROSS JOIN LATERAL (SELECT i.how, i.error FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
+ CROSS JOIN LATERAL (SELECT i.how, i.error, i.error_codes FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
                         AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 1) a
- WHERE a.how = 8 OR a.how = 3 AND a.error LIKE ANY ($6::text[])
+ WHERE a.how = 8 OR a.how = 3 AND (a.error LIKE ANY ($6::text[]) OR heddle_is_declined(a.error_codes))
 `
 
 type LastRefusalsParams struct {
@@ -264,11 +264,12 @@ type LastRefusalsParams struct {
 }
 
 type LastRefusalsRow struct {
-	Ord   int32
-	Error string
+	Ord      int32
+	Error    string
+	Declined bool
 }
 
-// Errors of the latest attempts of jobs, if those were turned away.
+// Errors of the latest attempts of jobs, if those were turned away or declined.
 func (q *Queries) LastRefusals(ctx context.Context, arg LastRefusalsParams) ([]LastRefusalsRow, error) {
 	rows, err := q.db.Query(ctx, lastRefusals,
 		arg.Ords,
@@ -285,7 +286,7 @@ func (q *Queries) LastRefusals(ctx context.Context, arg LastRefusalsParams) ([]L
 	var items []LastRefusalsRow
 	for rows.Next() {
 		var i LastRefusalsRow
-		if err := rows.Scan(&i.Ord, &i.Error); err != nil {
+		if err := rows.Scan(&i.Ord, &i.Error, &i.Declined); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -523,22 +524,26 @@ func (q *Queries) ToldProblems(ctx context.Context) ([]Problem, error) {
 }
 
 const turnedAwayFrom = `-- name: TurnedAwayFrom :many
-SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error,
+SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error, l.declined,
        (SELECT min(i.finished_at) FROM attempts i
          WHERE i.workflow_id = l.workflow_id AND i.node = l.node AND i.turn > l.turn - 1000 AND i.attempt = l.attempt
-           AND (i.how = 8 OR i.how = 3 AND i.error LIKE ANY ($1::text[])))::timestamptz AS since
+           AND CASE WHEN l.declined
+                    THEN i.turn > (SELECT coalesce(max(o.turn), -1) FROM attempts o
+                                    WHERE o.workflow_id = l.workflow_id AND o.node = l.node AND o.turn > l.turn - 1000 AND NOT heddle_is_declined(o.error_codes))
+                    ELSE i.how = 8 OR i.how = 3 AND i.error LIKE ANY ($1::text[]) END)::timestamptz AS since
   FROM (SELECT generate_subscripts($2::int4[], 1) AS part, unnest($2::int4[]) AS route, unnest($3::text[]) AS key,
                unnest($4::int2[]) AS priority, unnest($5::timestamptz[]) AS low) s
  CROSS JOIN LATERAL (
-    SELECT count(*) OVER () AS jobs, j.workflow_id, j.node, a.turn, a.attempt, max(a.finished_at) OVER ()::timestamptz AS finished_at,
-           first_value(left(COALESCE(a.error, ''), 1000)) OVER (ORDER BY a.finished_at DESC)::text AS error
+    SELECT DISTINCT ON (a.declined) a.declined, count(*) OVER (PARTITION BY a.declined) AS jobs, j.workflow_id, j.node, a.turn, a.attempt,
+           max(a.finished_at) OVER (PARTITION BY a.declined)::timestamptz AS finished_at,
+           first_value(left(COALESCE(a.error, ''), 1000)) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::text AS error
       FROM (SELECT n.workflow_id, n.node, n.turn, n.attempt FROM jobs n
              WHERE n.state = 1 AND n.route = s.route AND n.key = s.key AND n.priority = s.priority AND n.run_at >= COALESCE(s.low, statement_timestamp())
              ORDER BY n.run_at LIMIT $6::int4) j
-     CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.finished_at FROM attempts i
+     CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.finished_at, (i.how = 3 AND heddle_is_declined(i.error_codes))::bool AS declined FROM attempts i
                           WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
-     WHERE j.turn > j.attempt AND (a.how = 8 OR a.how = 3 AND a.error LIKE ANY ($1::text[]))
-     ORDER BY a.turn - a.attempt DESC, a.finished_at LIMIT 1) l
+     WHERE j.turn > j.attempt AND (a.declined OR a.how = 8 OR a.how = 3 AND a.error LIKE ANY ($1::text[]))
+     ORDER BY a.declined, a.turn - a.attempt DESC, a.finished_at) l
  ORDER BY l.finished_at
 `
 
@@ -556,11 +561,13 @@ type TurnedAwayFromRow struct {
 	Jobs       int64
 	FinishedAt pgtype.Timestamptz
 	Error      string
+	Declined   bool
 	Since      pgtype.Timestamptz
 }
 
 // Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with one of @marks in
 // its error: how many, the latest such attempt, and since when the job with the most of them is turned away.
+// Declined jobs get a separate row, whose since is the start of an unbroken series of declines.
 // part counts from 1. The latest comes last.
 func (q *Queries) TurnedAwayFrom(ctx context.Context, arg TurnedAwayFromParams) ([]TurnedAwayFromRow, error) {
 	rows, err := q.db.Query(ctx, turnedAwayFrom,
@@ -583,6 +590,7 @@ func (q *Queries) TurnedAwayFrom(ctx context.Context, arg TurnedAwayFromParams) 
 			&i.Jobs,
 			&i.FinishedAt,
 			&i.Error,
+			&i.Declined,
 			&i.Since,
 		); err != nil {
 			return nil, err

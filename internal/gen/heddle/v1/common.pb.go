@@ -2485,7 +2485,9 @@ type Stuck struct {
 	// If a cancel or a deadline is waiting for the flow: why, and what force would skip, in a sentence.
 	CancelWaits string `protobuf:"bytes,6,opt,name=cancel_waits,json=cancelWaits,proto3" json:"cancel_waits,omitempty"`
 	// What somebody can do about it, in a sentence.
-	WaysOut       string `protobuf:"bytes,7,opt,name=ways_out,json=waysOut,proto3" json:"ways_out,omitempty"`
+	WaysOut string `protobuf:"bytes,7,opt,name=ways_out,json=waysOut,proto3" json:"ways_out,omitempty"`
+	// Its code has not failed: the worker has declined the round with the error code "heddle.declined", so the flow waits for newer code.
+	Declined      bool `protobuf:"varint,8,opt,name=declined,proto3" json:"declined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2567,6 +2569,13 @@ func (x *Stuck) GetWaysOut() string {
 		return x.WaysOut
 	}
 	return ""
+}
+
+func (x *Stuck) GetDeclined() bool {
+	if x != nil {
+		return x.Declined
+	}
+	return false
 }
 
 // Step is a part of a handler's work that later attempts do not repeat.
@@ -3182,7 +3191,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x04lock\x18\a \x01(\tR\x04lock\"-\n" +
 	"\aRunName\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x8d\x02\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xa9\x02\n" +
 	"\x05Stuck\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1d\n" +
@@ -3191,7 +3200,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x10undos_registered\x18\x04 \x01(\x05H\x00R\x0fundosRegistered\x88\x01\x01\x12\x1a\n" +
 	"\bwaivable\x18\x05 \x01(\bR\bwaivable\x12!\n" +
 	"\fcancel_waits\x18\x06 \x01(\tR\vcancelWaits\x12\x19\n" +
-	"\bways_out\x18\a \x01(\tR\awaysOutB\x13\n" +
+	"\bways_out\x18\a \x01(\tR\awaysOut\x12\x1a\n" +
+	"\bdeclined\x18\b \x01(\bR\bdeclinedB\x13\n" +
 	"\x11_undos_registered\"\xe5\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +

@@ -54,6 +54,8 @@ const (
 	ProblemType_PROBLEM_TYPE_EXPIRY ProblemType = 13
 	// Within the last day, a failover of Postgres has lost a commit that was acknowledged.
 	ProblemType_PROBLEM_TYPE_LOST_COMMITS ProblemType = 14
+	// Jobs or flows of a kind wait for newer code, because they have a field or a change that their workers do not know.
+	ProblemType_PROBLEM_TYPE_DECLINED ProblemType = 15
 )
 
 // Enum value maps for ProblemType.
@@ -74,6 +76,7 @@ var (
 		12: "PROBLEM_TYPE_UNREAD_FAILURE",
 		13: "PROBLEM_TYPE_EXPIRY",
 		14: "PROBLEM_TYPE_LOST_COMMITS",
+		15: "PROBLEM_TYPE_DECLINED",
 	}
 	ProblemType_value = map[string]int32{
 		"PROBLEM_TYPE_UNSPECIFIED":    0,
@@ -91,6 +94,7 @@ var (
 		"PROBLEM_TYPE_UNREAD_FAILURE": 12,
 		"PROBLEM_TYPE_EXPIRY":         13,
 		"PROBLEM_TYPE_LOST_COMMITS":   14,
+		"PROBLEM_TYPE_DECLINED":       15,
 	}
 )
 
@@ -1732,7 +1736,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
 	"\vfinished_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"finishedAt*\xb0\x03\n" +
+	"finishedAt*\xcb\x03\n" +
 	"\vProblemType\x12\x1c\n" +
 	"\x18PROBLEM_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15PROBLEM_TYPE_FAILURES\x10\x01\x12\x17\n" +
@@ -1749,7 +1753,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\x13PROBLEM_TYPE_CIRCLE\x10\v\x12\x1f\n" +
 	"\x1bPROBLEM_TYPE_UNREAD_FAILURE\x10\f\x12\x17\n" +
 	"\x13PROBLEM_TYPE_EXPIRY\x10\r\x12\x1d\n" +
-	"\x19PROBLEM_TYPE_LOST_COMMITS\x10\x0e2\xb5\x01\n" +
+	"\x19PROBLEM_TYPE_LOST_COMMITS\x10\x0e\x12\x19\n" +
+	"\x15PROBLEM_TYPE_DECLINED\x10\x0f2\xb5\x01\n" +
 	"\vLiveService\x12R\n" +
 	"\x05Watch\x12\".heddle.v1.LiveServiceWatchRequest\x1a#.heddle.v1.LiveServiceWatchResponse0\x01\x12R\n" +
 	"\x04Look\x12!.heddle.v1.LiveServiceLookRequest\x1a\".heddle.v1.LiveServiceLookResponse\"\x03\x90\x02\x01B=Z;github.com/heddle-io/heddle/internal/gen/heddle/v1;heddlev1b\x06proto3"

@@ -1515,7 +1515,10 @@ type Plan struct {
 	// How many cancelled jobs and flows would go on after all. Ask before a command that takes back a cancel.
 	CancelsTakenBack int64 `protobuf:"varint,6,opt,name=cancels_taken_back,json=cancelsTakenBack,proto3" json:"cancels_taken_back,omitempty"`
 	// How many of the jobs a person has resolved; see JobFilter.resolved. In a large batch, there may be more.
-	Resolved      int64 `protobuf:"varint,7,opt,name=resolved,proto3" json:"resolved,omitempty"`
+	Resolved int64 `protobuf:"varint,7,opt,name=resolved,proto3" json:"resolved,omitempty"`
+	// Set if other work, such as a refund, has started after the failure that a retry would take back. It names that work, and is
+	// also among the notes. Do not recommend such a retry.
+	RetryWarning  string `protobuf:"bytes,8,opt,name=retry_warning,json=retryWarning,proto3" json:"retry_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1604,6 +1607,13 @@ func (x *Plan) GetResolved() int64 {
 		return x.Resolved
 	}
 	return 0
+}
+
+func (x *Plan) GetRetryWarning() string {
+	if x != nil {
+		return x.RetryWarning
+	}
+	return ""
 }
 
 var File_heddle_v1_operation_proto protoreflect.FileDescriptor
@@ -1731,7 +1741,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05rerun\x18\t \x01(\v2\x17.heddle.v1.RerunRequestH\x00R\x05rerunB\t\n" +
 	"\acommand\"E\n" +
 	"\x1cOperationServicePlanResponse\x12%\n" +
-	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xfd\x01\n" +
+	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xa2\x02\n" +
 	"\x04Plan\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
@@ -1740,7 +1750,8 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\arepeats\x18\x05 \x01(\x03R\arepeats\x129\n" +
 	"\fstarted_runs\x18\x14 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns\x12,\n" +
 	"\x12cancels_taken_back\x18\x06 \x01(\x03R\x10cancelsTakenBack\x12\x1a\n" +
-	"\bresolved\x18\a \x01(\x03R\bresolved*\xc1\x01\n" +
+	"\bresolved\x18\a \x01(\x03R\bresolved\x12#\n" +
+	"\rretry_warning\x18\b \x01(\tR\fretryWarning*\xc1\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +

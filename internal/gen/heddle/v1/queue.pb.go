@@ -1763,7 +1763,7 @@ type Reason struct {
 	// "queue paused", "no worker for this queue", "no worker for this kind",
 	// "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
 	// "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
-	// "run" (it waits for another run), "circle" (runs wait for each other),
+	// "run" (it waits for another run), "circle" (runs wait for each other), "declined" (the job waits for newer code),
 	// "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it).
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// The same in a sentence.

@@ -523,6 +523,8 @@ export interface Stuck {
   cancelWaits?: string;
   /** What somebody can do about it, in a sentence. */
   waysOut?: string;
+  /** Its code has not failed: the worker has declined the round with the error code "heddle.declined", so the flow waits for newer code. */
+  declined?: boolean;
 }
 
 /** Step is a part of a handler's work that later attempts do not repeat. */
@@ -1008,7 +1010,7 @@ export interface Reason {
    * "queue paused", "no worker for this queue", "no worker for this kind",
    * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
    * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
-   * "run" (it waits for another run), "circle" (runs wait for each other),
+   * "run" (it waits for another run), "circle" (runs wait for each other), "declined" (the job waits for newer code),
    * "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it).
    */
   code?: string;
@@ -2121,7 +2123,7 @@ export interface MembersResponse {
   nextPageToken?: string;
 }
 
-export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX" | "PROBLEM_TYPE_STALLED" | "PROBLEM_TYPE_CIRCLE" | "PROBLEM_TYPE_UNREAD_FAILURE" | "PROBLEM_TYPE_EXPIRY" | "PROBLEM_TYPE_LOST_COMMITS";
+export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX" | "PROBLEM_TYPE_STALLED" | "PROBLEM_TYPE_CIRCLE" | "PROBLEM_TYPE_UNREAD_FAILURE" | "PROBLEM_TYPE_EXPIRY" | "PROBLEM_TYPE_LOST_COMMITS" | "PROBLEM_TYPE_DECLINED";
 
 /** View says what someone looks at. Totals and health are always sent. */
 export interface View {
@@ -4244,6 +4246,11 @@ export interface Plan {
   cancelsTakenBack?: Int64;
   /** How many of the jobs a person has resolved; see JobFilter.resolved. In a large batch, there may be more. */
   resolved?: Int64;
+  /**
+   * Set if other work, such as a refund, has started after the failure that a retry would take back. It names that work, and is
+   * also among the notes. Do not recommend such a retry.
+   */
+  retryWarning?: string;
 }
 
 export interface ProgressServiceGetRequest {
