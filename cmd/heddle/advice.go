@@ -23,6 +23,9 @@ func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, key st
 		var plan *heddlev1.Plan
 		if row.Command == "retry" {
 			plan = planOfRetry(ctx, e, n)
+			if warning := retryWarning(ctx, e, n, plan); warning != "" {
+				return "none. " + warning
+			}
 		}
 		switch {
 		case plan.GetRefused() != "": // as for a call of an open flow
@@ -39,6 +42,25 @@ func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, key st
 func planOfRetry(ctx context.Context, e *dial.Engine, n node) *heddlev1.Plan {
 	retry := &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: n.workflow, Node: n.numberOrRoot()}}
 	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: retry})
+}
+
+// retryWarning says why the retry of a node must not be advised, or returns "". Without a complete plan, it reads the graph.
+func retryWarning(ctx context.Context, e *dial.Engine, n node, plan *heddlev1.Plan) string {
+	if plan.GetRetryWarning() != "" || plan != nil && !plan.GetMore() {
+		return plan.GetRetryWarning()
+	}
+	if started := spentAlarms(ctx, e, n); len(started) > 0 {
+		return advice.RetryWarning(labelsOf(started))
+	}
+	return ""
+}
+
+// retryOffer returns the command that retries a node, or the reason why that is not advised.
+func (p *program) retryOffer(ctx context.Context, e *dial.Engine, n node) string {
+	if warning := retryWarning(ctx, e, n, planOfRetry(ctx, e, n)); warning != "" {
+		return "not advised. " + warning
+	}
+	return p.commandLine("retry", p.shortID(n.String()))
 }
 
 // filterOfFailures selects the failed and cancelled jobs of a run or a batch that are resolved, or those that are not.
@@ -112,6 +134,8 @@ func (p *program) repairText(ctx context.Context, e *dial.Engine, j *heddlev1.Jo
 		batch := node{j.GetWorkflowId(), call.GetNode()}
 		switch plan := planOfRetry(ctx, e, batch); {
 		case plan == nil || plan.GetRefused() != "":
+		case plan.GetRetryWarning() != "":
+			return fmt.Sprintf("%s has %s. %s", call.GetName(), howMany(failed, "failed job"), plan.GetRetryWarning())
 		case plan.GetResolved() == 0:
 			return fmt.Sprintf("retry the %s in %s: %s", howMany(failed, "failed job"), call.GetName(), p.commandLine("retry", p.shortID(batch.String())))
 		case j.GetState() != heddlev1.State_STATE_FAILED: // a retry of a failed flow would take the resolved jobs along
@@ -222,4 +246,21 @@ func (p *program) lookUpAdvice(ctx context.Context, e *dial.Engine, n node) stri
 		return ""
 	}
 	return p.adviceForJob(ctx, e, res.Msg.GetJob(), run)
+}
+
+// declinedText says why a plain job waits for newer code, and names the ways out. It is empty for other jobs, and after an error.
+func declinedText(ctx context.Context, e *dial.Engine, j *heddlev1.Job) string {
+	if hasEnded(j.GetState()) || len(j.GetAttempts()) == 0 || strings.HasPrefix(j.GetKind(), flow.Prefix) {
+		return ""
+	}
+	res, err := e.Jobs.Explain(ctx, connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: j.GetId()}))
+	if err != nil {
+		return ""
+	}
+	for _, reason := range res.Msg.GetReasons() {
+		if reason.GetCode() == "declined" {
+			return reason.GetText()
+		}
+	}
+	return ""
 }

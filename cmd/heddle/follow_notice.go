@@ -110,7 +110,7 @@ func (f *follower) sayIfHeld(ctx context.Context, b *heddlev1.Batch) {
 	lines := []string{
 		fmt.Sprintf("%s has failed, and holds back what follows it; jobs %s", cmp.Or(b.GetPath(), id), countsText(b.GetMembers())),
 		"  to see why:                    " + f.p.commandLine("show", id),
-		"  to run the failed jobs again:  " + f.p.commandLine("retry", id),
+		"  to run the failed jobs again:  " + f.p.retryOffer(ctx, f.e, node{f.last.node.workflow, b.GetNode()}),
 		"  to continue without them:      " + f.p.commandLine("dismiss", id),
 		"  to skip what follows:          " + f.p.commandLine("give-up", id),
 	}

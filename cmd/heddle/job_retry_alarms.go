@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -54,7 +55,7 @@ func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan, advise f
 	targets := c.changedNodes(ctx, pl)
 	hasWarned := false
 	for _, target := range targets[:min(len(targets), maxRunsCompared)] {
-		alarms := c.spentAlarms(ctx, target)
+		alarms := spentAlarms(ctx, c.e, target)
 		if len(alarms) == 0 {
 			continue
 		}
@@ -117,8 +118,8 @@ func (c *change) changedNodes(ctx context.Context, pl *changePlan) (targets []no
 
 // spentAlarms returns the alarms that have begun, and follow what a change of the target takes back. It returns none if
 // the engine does not show the graph, since a warning must not stop the change.
-func (c *change) spentAlarms(ctx context.Context, target node) (alarms []*heddlev1.Card) {
-	res, err := c.e.Workflows.Graph(ctx, connect.NewRequest(&heddlev1.GraphRequest{WorkflowId: target.workflow}))
+func spentAlarms(ctx context.Context, e *dial.Engine, target node) (alarms []*heddlev1.Card) {
+	res, err := e.Workflows.Graph(ctx, connect.NewRequest(&heddlev1.GraphRequest{WorkflowId: target.workflow}))
 	if err != nil {
 		return nil
 	}
@@ -138,7 +139,7 @@ func (c *change) spentAlarms(ctx context.Context, target node) (alarms []*heddle
 	if len(alarms) == 0 || target.number <= 0 {
 		return alarms
 	}
-	lineage, err := c.e.Workflows.Lineage(ctx, connect.NewRequest(&heddlev1.LineageRequest{WorkflowId: target.workflow, Node: target.number}))
+	lineage, err := e.Workflows.Lineage(ctx, connect.NewRequest(&heddlev1.LineageRequest{WorkflowId: target.workflow, Node: target.number}))
 	if err != nil {
 		return nil
 	}

@@ -290,7 +290,7 @@ func (r *fileRun) nextSteps(ctx context.Context, run *account.Run, c *fileDiff) 
 	case hasEnded(state) && slices.ContainsFunc(r.file.Lists(), func(e *workfile.Entry) bool { return len(editsOfArguments(run, e)) > 0 }):
 		lines = append(lines, "it has ended without success, and a retry would send what the run began with, not your edits")
 	case hasEnded(state):
-		lines = append(lines, "it has ended without success; to continue it without repeating what has succeeded: "+r.commandLine("retry", id),
+		lines = append(lines, "it has ended without success; to continue it without repeating what has succeeded: "+r.retryOffer(ctx, r.e, node{run.ID, wholeRun}),
 			"with another once, or after heddle delete, all of it would run again")
 	case run.Workflow.GetPaused():
 		lines = append(lines, "it is paused; to let it continue: "+r.commandLine("resume", id))

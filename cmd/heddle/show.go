@@ -205,7 +205,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"given up by", givenUpByText(j)},
 		{"schedule", p.scheduleText(run)},
 		{"at", p.waitingAtText(j.GetStanding())},
-		{"why", f.GetWaiting()},
+		{"why", cmp.Or(f.GetWaiting(), declinedText(ctx, e, j))},
 		{"attempts", attempts},
 		{"progress", p.reportedProgress(ctx, e, j.GetWorkflowId(), j.GetNode())},
 		{"created", p.timeText(j.GetCreatedAt())},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -77,6 +78,9 @@ func stateText(s jobOrRun) string {
 	}
 	if j, isJob := s.(*heddlev1.Job); isJob && j.GetReplaced() {
 		words = append(words, "replaced")
+	}
+	if s.GetStuck().GetDeclined() {
+		words = append(words, errtext.WaitsForNewerCode)
 	}
 	if s.GetMark() != 0 {
 		words = append(words, flow.ShownMark(s.GetMark()))

@@ -37,7 +37,8 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		default:
 			res.Plans = append(res.Plans, &heddlev1.Plan{
 				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack, Notes: plan.Notes(),
-				StartedRuns: plan.StartedRuns, Resolved: plan.Resolved,
+				RetryWarning: plan.Retry.Warning(),
+				StartedRuns:  plan.StartedRuns, Resolved: plan.Resolved,
 			})
 		}
 	}

@@ -3,6 +3,8 @@ package model
 import (
 	"context"
 	"fmt"
+
+	"github.com/heddle-io/heddle/internal/advice"
 )
 
 // RetryFindings are what a retry does that its caller may not expect. Both its plan and its answer have them.
@@ -19,6 +21,9 @@ type RetryFindings struct {
 	OvertakenRuns int64
 	// OutOfDate are the continuations that have succeeded after the retried jobs, and do not run again.
 	OutOfDate Names
+	// Reactions are the nodes and calls that have started after a failure which the retry takes back. The engine cannot
+	// tell a compensation, such as a refund, from an alert.
+	Reactions Names
 	// KeepsAnswer is true if the retry repairs a batch of a flow that keeps the earlier outcome of that batch.
 	KeepsAnswer bool
 }
@@ -36,9 +41,20 @@ func RetryFindingsOf(ctx context.Context) *RetryFindings {
 	return f
 }
 
+// Warning says why the retry must not be recommended. It is empty if nothing has reacted to the failure.
+func (f *RetryFindings) Warning() string {
+	if len(f.Reactions) == 0 {
+		return ""
+	}
+	return advice.RetryWarning(f.Reactions.String())
+}
+
 // Notes returns the findings in sentences.
 func (f *RetryFindings) Notes() []string {
 	var notes []string
+	if warning := f.Warning(); warning != "" {
+		notes = append(notes, warning)
+	}
 	if f.CancelsTakenBack > 0 {
 		notes = append(notes, fmt.Sprintf("The retry takes back the cancel of %s, so that work is done after all.", countOf(f.CancelsTakenBack, "job")))
 	}
@@ -59,9 +75,9 @@ func (f *RetryFindings) Notes() []string {
 	if f.FlowsWithoutRepeats == 0 {
 		return notes
 	}
-	advice := "To make a call anew, retry with --from and its name."
+	wayOut := "To make a call anew, retry with --from and its name."
 	if f.HandledCall != "" {
-		advice = fmt.Sprintf("The function has gone on after the failure of %[1]q; to make that call anew, retry with --from %[1]q. If it is a batch, a retry of its path repeats only its failures.", f.HandledCall)
+		wayOut = fmt.Sprintf("The function has gone on after the failure of %[1]q; to make that call anew, retry with --from %[1]q. If it is a batch, a retry of its path repeats only its failures.", f.HandledCall)
 	}
-	return append(notes, fmt.Sprintf("The retry repeats no call of %s, so it only helps if the function has been corrected. %s", countOf(f.FlowsWithoutRepeats, "flow"), advice))
+	return append(notes, fmt.Sprintf("The retry repeats no call of %s, so it only helps if the function has been corrected. %s", countOf(f.FlowsWithoutRepeats, "flow"), wayOut))
 }

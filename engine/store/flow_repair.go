@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/heddle-io/heddle/dag"
@@ -38,7 +39,8 @@ func (cmd *lockedCommand) checkRepairs() error {
 	return nil
 }
 
-// checkRepairIn returns a refusal if a node is a call, and its flow allows no repair in it.
+// checkRepairIn returns a refusal if a node is a call, and its flow allows no repair in it. Otherwise it records
+// how the flow has reacted to a failure of that call.
 func (cmd *lockedCommand) checkRepairIn(node dag.Node) error {
 	if !node.Call {
 		return nil
@@ -49,6 +51,9 @@ func (cmd *lockedCommand) checkRepairIn(node dag.Node) error {
 	}
 	if why := flow.CheckRepair(calls, int32(node.ID)); why != nil {
 		return fmt.Errorf("%w: node %d is a call of flow %d, which has gone on after it; %w", model.ErrRefused, node.ID, node.Batch, why)
+	}
+	if cmp.Or(node.Answer, node.Outcome)&(dag.Failed|dag.Cancelled) != 0 {
+		cmd.graph.callsAfterFailure = append(cmd.graph.callsAfterFailure, flow.WorkAfter(calls, int32(node.ID))...)
 	}
 	return nil
 }

@@ -78,6 +78,9 @@ type graph struct {
 	storedAdditions     []db.AdditionsRow  // which job has added which nodes in earlier transactions
 	additionsReadQueued bool
 	leftOut             map[string]bool // the keys of new jobs that the workflow leaves out
+
+	// callsAfterFailure names the work that flows have started after the failures that the decision repairs. checkRepairs sets it.
+	callsAfterFailure []string
 }
 
 func newGraph(id uid.Workflow) *graph {

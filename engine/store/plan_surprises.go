@@ -33,6 +33,12 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 		return err
 	}
 	forgets := writer.flowsThatForgetCalls()
+	onlyUndoes := func(job uid.Job) bool {
+		return !forgets[job] && (marks[job] == heddlev1.Mark_MARK_UNDONE || marks[job] == heddlev1.Mark_MARK_UNDO_FAILED)
+	}
+	if err := addReactions(ctx, tx, findings, graphs, onlyUndoes); err != nil {
+		return err
+	}
 	var failedFlows nodeList // those for which the rules reset no call
 	for _, g := range graphs {
 		findings.CancelsTakenBack += g.countJobsResetLater().cancelled
@@ -48,12 +54,11 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 			row := g.rows[change.Node.ID]
 			was := &row.before
 			job := uid.Job{Workflow: g.id, Node: int32(was.ID)}
-			onlyUndoes := !forgets[job] && (marks[job] == heddlev1.Mark_MARK_UNDONE || marks[job] == heddlev1.Mark_MARK_UNDO_FAILED)
 			if was.FailedFast && !change.Node.FailedFast && !change.RetriesLater && !g.isRerun() {
 				findings.ResumedMembers += int64(was.NumStopped)
 			}
 			switch {
-			case !change.Reset || change.Node.State == dag.Ended || change.Node.LeftOut || was.IsBatch || was.Wait || was.Stopped || onlyUndoes:
+			case !change.Reset || change.Node.State == dag.Ended || change.Node.LeftOut || was.IsBatch || was.Wait || was.Stopped || onlyUndoes(job):
 			case was.Outcome == dag.Cancelled:
 				// A flow cancels its open calls when it fails, and the rows of lists have a note of their own.
 				if !g.isInCall(was.ID) && decodeJobOptions(row.opts).GetHeaders()[leftout.RowHeader] == "" {

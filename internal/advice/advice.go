@@ -15,6 +15,7 @@ import (
 const (
 	ended         = "ended"
 	stuck         = "stuck"
+	declined      = "declined" // the flow waits for newer code
 	openMark      = "open mark"
 	paused        = "paused"
 	hasFailedJobs = "has failed jobs"
@@ -33,6 +34,7 @@ type Row struct {
 }
 
 // Table has the rows in their order. The first that applies, and whose command the engine would carry out, wins.
+// A retry is never advised if its plan has a retry warning.
 var Table = []Row{
 	{When: []string{stuck}, Command: "trigger", Label: "Run now"},
 	{When: []string{ended, openMark, "undo failed"}, Command: "retry", Label: "Retry compensation"},
@@ -56,6 +58,7 @@ var Table = []Row{
 	{When: []string{hasFailedJobs}, Command: "retry", Label: "Retry failed"},
 	{When: []string{builtin.SignalKind}, Command: "signal", Label: "Send signal"},
 	{When: []string{builtin.ApprovalKind}, Command: "approve", Label: "Decide"},
+	{When: []string{declined}}, // the same workers would decline it again
 	{When: []string{"retryable"}, Command: "trigger", Label: "Run now"},
 }
 
@@ -82,7 +85,8 @@ func FactsOfJob(j *heddlev1.Job, isPaused bool) []string {
 	return factsThatHold(j.GetState(), map[string]bool{
 		j.GetKind():                j.GetQueue() == "", // only a wait has no queue, so no kind of the user's passes for a fact
 		flow.MarkText(j.GetMark()): j.GetMark() != 0,
-		stuck:                      j.GetStuck() != nil,
+		stuck:                      j.GetStuck() != nil && !j.GetStuck().GetDeclined(),
+		declined:                   j.GetStuck().GetDeclined(),
 		openMark:                   j.GetMarkOpen(),
 		paused:                     isPaused,
 		isSettled:                  j.GetHandled() || j.GetLeftOut() || j.GetResolved() || isGivenUp,
@@ -110,3 +114,8 @@ func factsThatHold(state heddlev1.State, holds map[string]bool) []string {
 
 // IsOfGroup reports whether facts are those of a batch or a graph.
 func IsOfGroup(facts []string) bool { return slices.Contains(facts, isGroup) }
+
+// RetryWarning explains why a retry is not advised. reactions names the work that has started after the failure.
+func RetryWarning(reactions string) string {
+	return "A retry does not revert what has started after the failure: " + reactions + ". That is harmless for an alert, but not for a compensation such as a refund."
+}

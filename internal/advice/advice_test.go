@@ -58,6 +58,7 @@ func TestAdviceForOtherStates(t *testing.T) {
 		want  string
 	}{
 		{FactsOfJob(&heddlev1.Job{State: scheduled, Stuck: &heddlev1.Stuck{}}, false), "Run now"},
+		{FactsOfJob(&heddlev1.Job{State: heddlev1.State_STATE_RETRYABLE, Stuck: &heddlev1.Stuck{Declined: true}}, false), ""},
 		{FactsOfJob(&heddlev1.Job{State: scheduled, Kind: builtin.SleepKind}, false), ""},
 		{FactsOfJob(&heddlev1.Job{State: scheduled, Kind: builtin.SignalKind}, false), "Send signal"},
 		{FactsOfJob(&heddlev1.Job{State: scheduled, Kind: "failed", Queue: "default"}, false), ""},

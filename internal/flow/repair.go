@@ -41,3 +41,19 @@ func CopyAnswer(c, stored *heddlev1.Call) {
 	c.Outcome, c.EndedUs, c.CancelRequested = stored.GetOutcome(), stored.GetEndedUs(), stored.GetCancelRequested()
 	c.Counts, c.Members = stored.GetCounts(), stored.GetMembers()
 }
+
+// WorkAfter returns the names of the steps and children that a flow has started after it read the outcome of a node.
+func WorkAfter(calls []*heddlev1.Call, node int32) (names []string) {
+	place := slices.IndexFunc(calls, func(c *heddlev1.Call) bool { return c.GetNode() == node })
+	if place < 0 {
+		return nil
+	}
+	hasRead := false
+	for _, c := range calls[place+1:] {
+		hasRead = hasRead || slices.Contains(c.GetAfter(), int32(place))
+		if hasRead && IsWork(c.GetType()) {
+			names = append(names, WithoutNumber(c.GetName()))
+		}
+	}
+	return names
+}

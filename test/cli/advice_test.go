@@ -1,8 +1,12 @@
 package cli
 
 import (
+	"errors"
+	"slices"
 	"strings"
 	"testing"
+
+	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // The end of a sleep sends what was to wait for days, so a terminal asks first. The advice follows the state of the run.
@@ -41,4 +45,59 @@ jobs:
 `)
 	o.id(o.write("chain.yaml", "name: chain\nonce: chain\njobs:\n  rest: {sleep: 3d}\n  remind: {after: rest, run: later.yaml}\n"))
 	o.want(o.line("trigger chain/rest --dry-run"), 0, `"remind" with one job for each row that later.yaml reads for it.`)
+}
+
+func TestNoRetryIsAdvisedAfterARefund(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	s.limit.Store(1)
+	refund := heddle.JobOptions{Name: "refund"}
+	sell := heddle.NewFlowKind[bool, heddle.None]("sell")
+	sell.Do(s.worker, func(f *heddle.Flow, usesUndo bool) error {
+		giveBack := func() error {
+			_, err := s.part.Run(f, partArgs{}, refund)
+			return err
+		}
+		if usesUndo {
+			f.Undo(giveBack)
+		}
+		_, err := s.part.Map(f, []partArgs{{1}, {2}})
+		if !usesUndo {
+			return errors.Join(err, giveBack())
+		}
+		return err
+	})
+	works(t, s.worker)
+	order := func(on heddle.Outcome, refundArgs partArgs) string {
+		wf := heddle.NewWorkflow("order")
+		parcels := wf.Batch("parcels")
+		parcels.AddAll(slices.Values(s.parts(3)))
+		wf.Add(s.part.Job(refundArgs, refund)).After(parcels.On(on))
+		return s.runToEnd(wf)
+	}
+	const warning = `A retry does not revert what has started after the failure: "refund"`
+	refunded := order(heddle.Failed, partArgs{})
+	for line, want := range map[string]string{
+		"show " + refunded:                          warning,
+		"show " + refunded + "/parcels":             warning,
+		"show " + refunded + "/parcels/part2":       warning,
+		"explain " + refunded:                       warning,
+		"explain " + refunded + "/parcels/part2":    warning,
+		"show " + order(heddle.Failed, partArgs{9}): warning, // the refund has failed, and would be retried too
+		"show " + s.runToEnd(sell.Job(false)):       warning,
+		"show " + s.runToEnd(sell.Job(true)):        "heddle give-up",
+	} {
+		result := s.line(line)
+		s.want(result, exitDone, want)
+		if strings.Contains(result.out, "heddle retry") {
+			t.Errorf("%q advises a retry:\n%s", line, result.out)
+		}
+	}
+	s.want(s.line("retry --dry-run "+refunded), exitDone, warning)
+	s.want(s.line("retry --dry-run workflow:"+refunded), exitDone, warning)
+
+	// Work that follows every outcome, or that has not started, is no reaction to the failure. A failed refund may be retried alone.
+	s.want(s.line("show "+order(heddle.Failed|heddle.Succeeded, partArgs{})), exitDone, "heddle retry")
+	s.want(s.line("show "+order(heddle.Cancelled, partArgs{})), exitDone, "heddle retry")
+	s.want(s.line("show "+order(heddle.Failed, partArgs{9})+"/refund"), exitDone, "heddle retry")
 }

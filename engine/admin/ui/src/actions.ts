@@ -82,7 +82,7 @@ type GroupTarget = Target & { open?: boolean; failed: number; cancelled: number;
 function withAdvice(list: Action[], t: Target, more: Facts = []): Action[] {
   const { trouble = {} } = t;
   const rows = adviceFor(t.state, [
-    t.kind?.startsWith("heddle.") && t.kind, markText(trouble.mark), trouble.stuck && "stuck", trouble.markOpen && "open mark",
+    t.kind?.startsWith("heddle.") && t.kind, markText(trouble.mark), trouble.stuck && (trouble.stuck.declined ? "declined" : "stuck"), trouble.markOpen && "open mark",
     t.paused && "paused", isSettled(trouble) && "settled", ...more,
   ]);
   return list.map((a) => {

@@ -8,7 +8,7 @@ export { batchActions, formActions, jobActions, loneFlowActions, perform, runNow
 export { argsFault, compact, distinctFields, indented } from "./args.ts";
 export { batchColumns, batchHref, batchLabel, batchQuery, BatchTags, pausedBatch } from "./batchrow.tsx";
 export { now, thisInstant } from "./clock.ts";
-export { ActionBar, advisedOf, More, useOffered } from "./components/actions.tsx";
+export { ActionBar, advisedOf, More, retriesOfExamples, RetryWarning, useOffered, useRetryWarning } from "./components/actions.tsx";
 export { BulkBar, tickableRowsOf, tickedOf } from "./components/bulk.tsx";
 export { confirm, Dialog, PlanNotes } from "./components/dialog.tsx";
 export { ErrorText, firstLine } from "./components/failure.tsx";

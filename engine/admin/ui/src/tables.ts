@@ -31,6 +31,7 @@ export const advice: readonly { when: string[]; command?: string; label?: string
   {"when":["has failed jobs"],"command":"retry","label":"Retry failed"},
   {"when":["heddle.signal"],"command":"signal","label":"Send signal"},
   {"when":["heddle.approval"],"command":"approve","label":"Decide"},
+  {"when":["declined"]},
   {"when":["retryable"],"command":"trigger","label":"Run now"},
 ];
 

@@ -22,7 +22,7 @@ import { eventWord, iconOf, isLockCall, lockAnswer, notesOf, stateWord, typeWord
 export function Chosen({ c, flow, subject }: { c: FlowCall; flow: FlowServiceGetResponse; subject: Subject }): JSX.Element {
   const { job } = subject;
   const [again] = useOffered(isOperator.value && !job.liveRun ? [runAgain(subject, c)] : [], true);
-  const replaceable = isOperator.value && job.stuck && c.state === "STATE_SUCCEEDED" && (c.type === "CALL_TYPE_STEP" || c.type === "CALL_TYPE_CHILD" || c.type === "CALL_TYPE_AWAIT")
+  const replaceable = isOperator.value && job.stuck && !job.stuck.declined && c.state === "STATE_SUCCEEDED" && (c.type === "CALL_TYPE_STEP" || c.type === "CALL_TYPE_CHILD" || c.type === "CALL_TYPE_AWAIT")
     && !flow.calls?.some((o) => o.after?.includes(c.place ?? 0));
   return (
     <section class="panel flow-call" aria-label="Selected call">

@@ -57,7 +57,10 @@ function Stuck({ subject: { job }, remedies }: StatusProps): JSX.Element {
   return (
     <Notice kind="error">
       <div class="stack tight">
-        <p><b>The flow is stuck.</b> Its code began to fail <Ago at={stuck.since} />{isRetryPending ? <>, and it is tried again <Ago at={job.runAt} /></> : null}.</p>
+        <p>
+          {stuck.declined ? <><b>The flow waits for newer code.</b> A worker first declined it </> : <><b>The flow is stuck.</b> Its code began to fail </>}
+          <Ago at={stuck.since} />{isRetryPending ? <>, and it is tried again <Ago at={job.runAt} /></> : null}.
+        </p>
         <pre class="code wrap error-text">{stuck.error}</pre>
         {stuck.cancelWaits ? <p><b>{capital(stuck.cancelWaits)}.</b></p> : null}
         <p>There are three ways out: {stuck.waysOut}.</p>

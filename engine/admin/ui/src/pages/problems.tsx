@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
 import { perform, type Action } from "../actions.ts";
 import { adviceFor } from "../advice.ts";
-import { More } from "../components/actions.tsx";
+import { More, retriesOfExamples, RetryWarning, useRetryWarning } from "../components/actions.tsx";
 import { confirm } from "../components/dialog.tsx";
 import { shownError } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
@@ -34,7 +34,7 @@ export function Problems({ o }: { o: Overview }): JSX.Element {
       {all.length === 0
         ? <p class="body muted">Nothing is failing, closed or waiting for a worker.</p>
         : <Table label="Problems" columns={columns} rows={open ? all : all.slice(0, INITIAL_PROBLEMS)} id={idOf} link={(p) => href(p.path ?? "/")} holds />}
-      {isOperator.value ? outages(all.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => <OutageRetry key={out.uses} of={out} />) : null}
+      {isOperator.value ? outages(all.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => <OutageRetry key={out.uses} of={out} problems={all} />) : null}
       {tolerated.length > 0 ? (
         <Fold class="fold tolerated" name="tolerated" summary={`${plural(tolerated.reduce((n, p) => n + Number(p.count?.n ?? 0), 0), "tolerated failure")} in batches that succeeded`}>
           <Table label="Tolerated failures" columns={columns} rows={tolerated} id={idOf} link={(p) => href(p.path ?? "/")} holds />
@@ -64,13 +64,15 @@ function errorOf(p: Problem): string {
 }
 
 /** Offers one retry for all causes with a resource in common. It shows the engine's count of what that would take. */
-function OutageRetry({ of }: { of: Outage }): JSX.Element | null {
+function OutageRetry({ of, problems }: { of: Outage; problems: Problem[] }): JSX.Element | null {
   const extent = useLoad(JSON.stringify(of), (signal) => extentOf("ACTION_RETRY", { filter: of.filter }, {}, signal)).data;
+  const warning = useRetryWarning(retriesOfExamples(problems.map((p) => p.failures).filter((g) => g?.uses?.includes(of.uses))));
   if (!extent?.jobs) return null;
   return (
     <div class="pager">
       <p class="row">
         <span class="grow">{extent.text} that use <b>{of.uses}</b> failed, with {of.causes} different errors.</span>
+        <RetryWarning text={warning} />
         <button type="button" class="small" aria-label={`Retry all of ${of.uses}`} onClick={() => void startBulk("ACTION_RETRY", { filter: of.filter })}>Retry all</button>
       </p>
     </div>
@@ -91,7 +93,7 @@ const columns: Column<Problem>[] = [
 
 function Counted({ p }: { p: Problem }): JSX.Element | null {
   if (!p.count) return null;
-  const noun = p.type?.includes("SCHEDULE") ? "time" : p.type === "PROBLEM_TYPE_STUCK" || p.type === "PROBLEM_TYPE_MAILBOX" || p.type === "PROBLEM_TYPE_UNREAD_FAILURE" || p.mark || isFlow(p.failures?.kind) ? "flow" : "job";
+  const noun = p.type?.includes("SCHEDULE") ? "time" : p.type === "PROBLEM_TYPE_STUCK" || p.type === "PROBLEM_TYPE_MAILBOX" || p.type === "PROBLEM_TYPE_UNREAD_FAILURE" || p.mark || isFlow(p.type === "PROBLEM_TYPE_DECLINED" ? p.subject : p.failures?.kind) ? "flow" : "job";
   const retrying = Number(p.failures?.retrying ?? 0);
   return (
     <>
@@ -113,6 +115,7 @@ function Remedy({ p }: { p: Problem }): JSX.Element | null {
   // A retry does nothing for a flow that has undone its work, so the advice goes by one of the flows.
   const asked = g && failed && isFlow(g.kind) ? `${g.example} ${failedOf(g)}` : "";
   const example = useLoad(asked, (signal) => call("JobService/Get", { id: g?.example ?? "" }, signal));
+  const warning = useRetryWarning(retriesOfExamples(failed ? [g] : []));
   const actions: Action[] = [];
   let advice = adviceFor("retryable", []);
   if (p.mark) {
@@ -134,6 +137,7 @@ function Remedy({ p }: { p: Problem }): JSX.Element | null {
   const others = actions.filter((a) => a !== best);
   return best ? (
     <div class="row">
+      {best.command === "retry" ? <RetryWarning text={warning} /> : null}
       <button type="button" class="small" onClick={best.run}>{row?.label}</button>
       {others.length > 0 ? <More actions={others} size="small" /> : null}
     </div>

@@ -1,6 +1,7 @@
 // Why the jobs of a run, a batch or a card have failed or are waiting, as the engine groups them.
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
+import { retriesOfExamples, RetryWarning, useRetryWarning } from "../components/actions.tsx";
 import { firstLine } from "../components/failure.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { Sentence } from "../components/time.tsx";
@@ -71,11 +72,13 @@ function Cause({ of: g, part }: { of: FailureGroup; part: Part }): JSX.Element {
   const isSingle = g.jobs?.n === "1" && !g.jobs.more;
   const link = isSingle ? { sel: g.example?.split("/")[1], fold: null } : jobsQuery(part, { state: "failed", kind: g.kind, like: g.error });
   const { filter } = g;
+  const warning = useRetryWarning(retriesOfExamples(filter && isOperator.value ? [g] : []));
   return (
     <li>
       <a class="num nowrap" href={withQuery(link)}><b>{count(g.jobs)}</b> × {kindLabel(g.kind)}</a>
       <span class={isTolerated(g) ? "grow clip mono muted" : "grow clip mono wf-err"} title={error}>{error}</span>
       {isTolerated(g) ? <span class="tag">tolerated</span> : null}
+      <RetryWarning text={warning} />
       {filter && isOperator.value
         ? <button type="button" class="small" aria-label={`Retry ${count(g.jobs)} with the error ${error}`} onClick={() => void startBulk("ACTION_RETRY", { filter })}>Retry {count(g.jobs)}</button>
         : null}

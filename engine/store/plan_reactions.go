@@ -1,0 +1,87 @@
+package store
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// addReactions names the work that has started after the failures which retries take back: the failure branches of graphs, and
+// the later calls of flows. onlyUndoes reports whether a job is a flow whose retry can only continue its compensation.
+func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph, onlyUndoes func(uid.Job) bool) error {
+	var parents nodeList
+	started := map[uid.Job]bool{}
+	for _, g := range graphs {
+		if !g.retriesWork(onlyUndoes) {
+			continue
+		}
+		for _, name := range g.callsAfterFailure {
+			findings.Reactions.Add(strconv.Quote(name))
+		}
+		for _, edge := range g.startedFailureBranches() {
+			if child := (uid.Job{Workflow: g.id, Node: int32(edge.Child)}); !started[child] && len(started) < maxFollowersRead {
+				started[child] = true
+				parents.add(g.id, edge.Parent)
+			}
+		}
+	}
+	if len(started) == 0 {
+		return nil
+	}
+	params := db.ContinuationsOfParams{Ids: parents.ids, Nodes: parents.nodes, Outcomes: int16(dag.Failed | dag.Cancelled | dag.Skipped), MaxRows: maxFollowersRead}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	continuations, err := tx.queries().ContinuationsOf(ctx, params)
+	for _, c := range continuations {
+		if started[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
+			findings.Reactions.Add(nameOfContinuation(c))
+		}
+	}
+	if len(findings.Reactions) == 0 { // the query has reached its limit among other continuations
+		findings.Reactions.Add("a failure branch")
+	}
+	return err
+}
+
+// retriesWork reports whether the decision is a retry that repeats more than the undo functions of flows.
+func (g *graph) retriesWork(onlyUndoes func(uid.Job) bool) bool {
+	if g.isRerun() || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Kind == dag.Retry }) {
+		return false
+	}
+	return slices.ContainsFunc(g.decision.Changes, func(change dag.Change) bool {
+		for id := change.Node.ID; id > dag.Root; id = g.rows[id].before.Batch {
+			if onlyUndoes(uid.Job{Workflow: g.id, Node: int32(id)}) {
+				return false
+			}
+		}
+		was := g.rows[change.Node.ID].before
+		return change.RetriesLater || change.Reset && !was.IsBatch && was.Outcome&(dag.Failed|dag.Cancelled) != 0
+	})
+}
+
+// startedFailureBranches returns the edges that do not follow a success, whose children have started, and whose parents
+// lose their outcomes in the decision.
+func (g *graph) startedFailureBranches() (started []dag.Edge) {
+	for i := range g.decision.Changes {
+		parent := &g.decision.Changes[i].Node
+		outcome := g.rows[parent.ID].before.Outcome
+		if parent.Outcome == outcome {
+			continue
+		}
+		edges, _ := g.region.Out(parent.ID)
+		for _, edge := range edges {
+			if edge.On&dag.Succeeded != 0 || edge.On&outcome == 0 {
+				continue
+			}
+			if child, isLoaded := g.rows[edge.Child]; isLoaded && child.before.Released && child.before.Outcome != dag.Skipped {
+				started = append(started, edge)
+			}
+		}
+	}
+	return started
+}
