@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
@@ -95,6 +96,12 @@ func (s *Store) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow, n
 		}
 	}
 	c.prepare = func(cmd *lockedCommand) error {
+		// The caller has looked up the live run, but the flow may have returned Again since.
+		if slices.Min(nodes) <= topLevelFlowNode && cmd.graph.isTopLevelFlow(topLevelFlowNode) {
+			if err := cmd.refuseContinuedRun(); err != nil {
+				return err
+			}
+		}
 		if len(args) > 0 {
 			if err := cmd.narrowToFlow(); err != nil { // it finds any job from SubmitAfter
 				return err

@@ -139,14 +139,19 @@ func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) (r
 	case !flow.CanRewind(calls, first):
 		return nil, nil, cmd.refuseAfterUndoing(request.Call, calls[first].GetNode())
 	}
-	liveRun, err := db.New(cmd.tx.conn).LastRun(cmd.ctx, cmd.graph.id)
-	if err != nil {
+	if err := cmd.refuseContinuedRun(); err != nil {
 		return nil, nil, err
 	}
-	if liveRun != cmd.graph.id {
-		return nil, nil, fmt.Errorf("%w: the flow has begun anew as run %s; retry that one", model.ErrRefused, liveRun)
-	}
 	return calls[:first], calls[first:], nil
+}
+
+// refuseContinuedRun returns an error if Again has continued the run. Only the last run of a chain may be open.
+func (cmd *lockedCommand) refuseContinuedRun() error {
+	liveRun, err := db.New(cmd.tx.conn).LastRun(cmd.ctx, cmd.graph.id)
+	if err == nil && liveRun != cmd.graph.id {
+		return fmt.Errorf("%w: the flow has begun anew as run %s; retry that one", model.ErrRefused, liveRun)
+	}
+	return err
 }
 
 // refuseAfterUndoing returns the error for a rewind of a flow that has begun to undo its work. child is the node of the

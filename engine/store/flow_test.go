@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -347,4 +348,14 @@ func TestRetainOfFlows(t *testing.T) {
 			t.Errorf("the flow of %v has %d rows, want %d", uid.Time(id), got, want)
 		}
 	}
+}
+
+func TestARerunDoesNotReviveAContinuedRun(t *testing.T) {
+	s := openStore(t)
+	f := playFlow(t, s, newReign(t, s))
+	f.flush(f.item(model.EndSucceeded, model.Round{ContinueArgs: []byte("1")}))
+	if _, _, err := s.Rerun(t.Context(), f.reign, f.id, []dag.ID{dag.Root}, nil, nil); !errors.Is(err, model.ErrRefused) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+	f.has(endOfFlow, int64(dag.Succeeded))
 }
