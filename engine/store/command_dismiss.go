@@ -90,7 +90,7 @@ func (d *dismissal) dismissJob() error {
 		}
 	}
 	d.queueChange = func(tx *pipelinedTx) {
-		var results tables.Results
+		var results Results
 		results.Add(id, d.result)
 		queueGenerated(tx, results.Write)
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/internal/targets"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -113,7 +112,7 @@ func (graphs *graphSet) decideWithoutWithdrawnWaits(ctx context.Context, tx *pip
 
 // queueAnswersOfWaits queues the writes of the results and errors of the waits that their targets have ended.
 func (graphs *graphSet) queueAnswersOfWaits(tx *pipelinedTx, decisions []targets.Decision) {
-	var results tables.Results
+	var results Results
 	var failed db.SetErrorsWithCodesParams
 	for i := range decisions {
 		d := &decisions[i]

@@ -99,16 +99,16 @@ func (graphs *graphSet) queueWaitLocks(tx *pipelinedTx, signals []FirstSignal, s
 
 // queueSignalValues stores the signals for blocked waits, and makes the others the results of their waits.
 func queueSignalValues(tx *pipelinedTx, signals []FirstSignal, states []heddlev1.State) {
-	var kept db.KeepSignalsParams
+	var blocked db.KeepSignalsParams
 	var audit db.AuditSignalsParams
-	var results tables.Results
+	var results Results
 	for i, sent := range signals {
 		switch states[i] {
 		case heddlev1.State_STATE_BLOCKED:
-			kept.Ids = append(kept.Ids, sent.Job.Workflow)
-			kept.Nodes = append(kept.Nodes, sent.Job.Node)
-			kept.Bodies = append(kept.Bodies, sent.Value)
-			kept.Senders = append(kept.Senders, sent.By)
+			blocked.Ids = append(blocked.Ids, sent.Job.Workflow)
+			blocked.Nodes = append(blocked.Nodes, sent.Job.Node)
+			blocked.Bodies = append(blocked.Bodies, sent.Value)
+			blocked.Senders = append(blocked.Senders, sent.By)
 		case heddlev1.State_STATE_SUCCEEDED:
 			results.Add(sent.Job, sent.Value)
 			audit.Ids = append(audit.Ids, sent.Job.Workflow)
@@ -116,8 +116,8 @@ func queueSignalValues(tx *pipelinedTx, signals []FirstSignal, states []heddlev1
 			audit.Senders = append(audit.Senders, sent.By)
 		}
 	}
-	if len(kept.Ids) > 0 {
-		tx.queue(db.KeepSignalsSQL, kept.Rejected, kept.Ids, kept.Nodes, kept.Bodies, kept.Senders)
+	if len(blocked.Ids) > 0 {
+		tx.queue(db.KeepSignalsSQL, blocked.Rejected, blocked.Ids, blocked.Nodes, blocked.Bodies, blocked.Senders)
 	}
 	if len(audit.Ids) > 0 {
 		queueGenerated(tx, results.Write)

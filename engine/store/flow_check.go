@@ -40,7 +40,7 @@ func (f *flush) checkAgainstCache(todo []int) {
 		if item.Round == nil {
 			continue
 		}
-		last := f.store.lastReports.take(f.reign.Epoch, item.Job)
+		last := f.store.lastReports.takeEntry(f.reign.Epoch, item.Job)
 		if item.Turn == 0 && item.Round.Writes == 0 {
 			last = newFlowReport
 		}

@@ -139,8 +139,8 @@ type reportCache struct {
 	bytes   int
 }
 
-// take removes the entry of a flow, and returns it if this reign has written it. Otherwise it returns nil.
-func (c *reportCache) take(epoch uint64, job uid.Job) *lastReport {
+// takeEntry removes the entry of a flow, and returns it if this reign has written it. Otherwise it returns nil.
+func (c *reportCache) takeEntry(epoch uint64, job uid.Job) *lastReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if epoch != c.epoch {

@@ -64,7 +64,7 @@ func TestCachedChecksAgreeWithTheWholeHistory(t *testing.T) {
 		for range 20 {
 			switch rapid.IntRange(0, 8).Draw(rt, "event") {
 			case 7:
-				s.lastReports.take(reign.Epoch, f.lease.Job)
+				s.lastReports.takeEntry(reign.Epoch, f.lease.Job)
 			case 8:
 				calls = calls[:len(calls)/2]
 				f.forgetCallsFrom(len(calls))

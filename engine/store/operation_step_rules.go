@@ -49,7 +49,7 @@ func (s *Store) operateByRules(ctx context.Context, tx *pipelinedTx, graphs *gra
 	}
 	effects, err := graphs.writeStep(ctx, tx, writer)
 	if op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS {
-		var results tables.Results
+		var results Results
 		for i, id := range result.changedIDs {
 			results.Add(uid.Job{Workflow: id, Node: result.changedNodes[i]}, nil)
 		}

@@ -182,7 +182,7 @@ func (ws *Waits) take(ctx context.Context, tx pgx.Tx, job uid.Job) (a model.Sign
 }
 
 func setResult(ctx context.Context, q *db.Queries, job uid.Job, result []byte) error {
-	var results tables.Results
+	var results store.Results
 	results.Add(job, result)
 	return results.Write(ctx, q)
 }

@@ -1,8 +1,9 @@
-package tables
+package store
 
 import (
 	"context"
 
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -16,12 +17,12 @@ type Results struct {
 // Add adds the result of a node. Each node may be added only once.
 func (r *Results) Add(job uid.Job, result []byte) {
 	var flags int32
-	if len(result) > PayloadThreshold {
-		r.large.Slot = SlotResult
+	if len(result) > tables.PayloadThreshold {
+		r.large.Slot = tables.SlotResult
 		r.large.Ids = append(r.large.Ids, job.Workflow)
 		r.large.Nodes = append(r.large.Nodes, job.Node)
 		r.large.Bodies = append(r.large.Bodies, result)
-		result, flags = nil, FlagResultInPayloads
+		result, flags = nil, tables.FlagResultInPayloads
 	}
 	r.rows.Ids = append(r.rows.Ids, job.Workflow)
 	r.rows.Nodes = append(r.rows.Nodes, job.Node)
@@ -39,6 +40,6 @@ func (r *Results) Write(ctx context.Context, q *db.Queries) error {
 			return err
 		}
 	}
-	r.rows.First, r.rows.Last = BoundsOf(r.rows.Ids)
+	r.rows.First, r.rows.Last = tables.BoundsOf(r.rows.Ids)
 	return q.SetResults(ctx, r.rows)
 }
