@@ -249,7 +249,7 @@ func readFlowResult(ctx context.Context, run *Run, path string, known *attempt.K
 	if err != nil {
 		return err
 	}
-	if decodeOrDecline(versionedReader(ctx, known), known, decode, body, into, inResult("")) != nil { // readResult fails in the same way, with a better error
+	if decodeOrDecline(ctx, versionedReader(ctx, known), known, decode, body, into, inResult("")) != nil { // readResult fails in the same way, with a better error
 		setZero(into)
 		return readResult(ctx, run, "", known, into)
 	}

@@ -206,7 +206,7 @@ func (k Kind[A, R]) Do(w Registry, fn func(ctx context.Context, args A) error) {
 // decodeArgs decodes the arguments of a job for its handler. If the kind is versioned, it extends that to the job's steps.
 func (k untypedKind) decodeArgs(ctx context.Context, raw []byte, into any) error {
 	reader := versionedReader(ctx, k.known)
-	err := decodeOrDecline(reader, k.known, decode, raw, into, inArguments(""))
+	err := decodeOrDecline(ctx, reader, k.known, decode, raw, into, inArguments(""))
 	if reader != nil {
 		reader.Known.Store(k.known)
 		if declined := reader.Declined(); declined != nil {
@@ -319,7 +319,7 @@ func (k Kind[A, R]) ArgsOf(m Member[R]) (A, error) {
 }
 
 func (k untypedKind) decodeMemberArgs(reader *attempt.Attempt, node int, args string, into any) error {
-	if err := decodeOrDecline(reader, k.known, decode, []byte(args), into, inArguments(k.name)); err != nil {
+	if err := decodeOrDecline(context.Background(), reader, k.known, decode, []byte(args), into, inArguments(k.name)); err != nil {
 		return fmt.Errorf("arguments of node %d as those of kind %q: %w", node, k.name, err)
 	}
 	return nil

@@ -56,7 +56,7 @@ func (k untypedKind) lastResult(ctx context.Context, into any) error {
 	case res.GetWorkflowId() == "":
 		return nil
 	}
-	err = decodeOrDecline(a, k.known, decodeResult, res.GetResult(), into, valueSource{"the last result", k.name})
+	err = decodeOrDecline(ctx, a, k.known, decodeResult, res.GetResult(), into, valueSource{"the last result", k.name})
 	if err != nil && a.Declined() != nil {
 		return a.Declined()
 	}

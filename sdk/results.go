@@ -161,7 +161,7 @@ func readResult(ctx context.Context, from resultSource, path string, known *atte
 		err = fmt.Errorf("result of %q: %w: the job ended as %s%s", path, ErrNoResult, outcome, why)
 		return attempt.WithCodes(err, found.GetErrorCodes())
 	}
-	if err := decodeOrDecline(versionedReader(ctx, known), known, decodeResult, found.GetResult(), into, inResult(path)); err != nil {
+	if err := decodeOrDecline(ctx, versionedReader(ctx, known), known, decodeResult, found.GetResult(), into, inResult(path)); err != nil {
 		setZero(into)
 		return fmt.Errorf("result of %q: %w", path, err)
 	}
@@ -222,7 +222,7 @@ func (q memberQuery) decodeMember(ctx context.Context, r *heddlev1.Result, resul
 	if m.outcome != Succeeded {
 		return m, nil
 	}
-	err := decodeOrDecline(m.reader, q.kind.known, decodeResult, r.GetResult(), m.value, inResult(q.kind.name))
+	err := decodeOrDecline(ctx, m.reader, q.kind.known, decodeResult, r.GetResult(), m.value, inResult(q.kind.name))
 	switch {
 	case err == nil:
 	case q.allOfKind:

@@ -98,7 +98,7 @@ func runJobStep(ctx context.Context, name string, do func(context.Context) (any,
 		return nil
 	}
 	known := a.Known.Load()
-	err = decodeOrDecline(a, known, decode, stored, into, inResult(name))
+	err = decodeOrDecline(ctx, a, known, decode, stored, into, inResult(name))
 	if err != nil && a.Declined() != nil {
 		return a.Declined()
 	}

@@ -122,14 +122,16 @@ func versionedReader(ctx context.Context, known *attempt.Known) *attempt.Attempt
 
 // decodeOrDecline decodes a value that a handler or a step reads, with decode or decodeResult. If the code does not know
 // the value, it declines the attempt and returns that error. If reader or known is nil, it only decodes.
-func decodeOrDecline(reader *attempt.Attempt, known *attempt.Known, decoder func([]byte, any) error, stored []byte, into any, source valueSource) error {
+func decodeOrDecline(
+	ctx context.Context, reader *attempt.Attempt, known *attempt.Known, decoder func([]byte, any) error, stored []byte, into any, source valueSource,
+) error {
 	err := decoder(stored, into)
 	if reader == nil {
 		return err
 	}
 	if why := findUnknown(known, stored, pointeeType(into), err, source); why != nil {
 		setZero(into)
-		return reader.Decline(why)
+		return reader.DeclineRead(ctx, why)
 	}
 	return err
 }

@@ -322,6 +322,20 @@ var readSites = map[string]readSite{
 	"a RunStep replaces the error": inFlowOfGraph(func(r *reading, f *heddle.Flow) (claim, error) {
 		return heddle.RunStep(f, "load", r.resultOrFinalError)
 	}),
+	"a Step reads with the handler's context": inHandler(func(ctx context.Context, r *reading) (claim, error) {
+		return heddle.Step(ctx, "load", func(context.Context) (claim, error) { return r.resultOrZero(ctx) })
+	}),
+	"a Step ignores the error of an inner Step": inHandler(func(ctx context.Context, r *reading) (claim, error) {
+		return heddle.Step(ctx, "outer", func(ctx context.Context) (claim, error) {
+			value, _ := heddle.Step(ctx, "inner", r.resultOrZero)
+			return value, nil
+		})
+	}),
+	"a Step reads with the context of an outer Step": inHandler(func(ctx context.Context, r *reading) (claim, error) {
+		return heddle.Step(ctx, "outer", func(ctx context.Context) (claim, error) {
+			return heddle.Step(ctx, "inner", func(context.Context) (claim, error) { return r.resultOrZero(ctx) })
+		})
+	}),
 	"a Step follows the ignored error": inHandler(func(ctx context.Context, r *reading) (claim, error) {
 		value, _ := r.resultOrZero(ctx)
 		return heddle.Step(ctx, "use", func(context.Context) (claim, error) { return value, nil })

@@ -98,6 +98,7 @@ func TestAStepBesideADeclineKeepsItsResult(t *testing.T) {
 			hasRead := make(chan struct{})
 			go func() { // stands for another goroutine of the handler
 				defer close(hasRead)
+				_, _ = heddle.Step(ctx, "read", r.resultOrZero)
 				_, _ = r.resultOrZero(ctx)
 			}()
 			<-hasRead

@@ -1,6 +1,8 @@
 package attempt
 
 import (
+	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/heddle-io/heddle/internal/errcode"
@@ -38,11 +40,44 @@ func (a *Attempt) Decline(why *UnknownError) error {
 		control.Ending = heddlev1.Ending_ENDING_FAILED
 		control.Delay = min(flowDeclineDelay*time.Duration(number*number), maxFlowDeclineDelay)
 	}
-	if steps := a.steps.Load(); steps != nil && calledByStep() {
-		steps.declinedInStep.Store(true)
-	}
 	a.declined.CompareAndSwap(nil, control)
 	return a.declined.Load()
+}
+
+// DeclineRead is Decline for a value that was read with ctx. If a step has read it, the outcome of that step is not stored.
+func (a *Attempt) DeclineRead(ctx context.Context, why *UnknownError) error {
+	a.noteDeclineInStep(ctx)
+	return a.Decline(why)
+}
+
+// stepDecline records whether a running step of a job has been given the error of a decline.
+type stepDecline struct {
+	seen  atomic.Bool
+	outer *stepDecline // that of the enclosing step, whose context this step may use
+}
+
+func (d *stepDecline) wasSeen() bool { return d != nil && (d.seen.Load() || d.outer.wasSeen()) }
+
+// stepDeclineOf returns nil unless ctx belongs to a step of a job.
+func stepDeclineOf(ctx context.Context) *stepDecline {
+	keys, _ := ctx.Value(stepContextKey{}).(stepKeys)
+	return keys.decline
+}
+
+// noteDeclineInStep marks the step that gets the error of a decline. If a step does not use its own context, all steps are marked.
+func (a *Attempt) noteDeclineInStep(ctx context.Context) {
+	if step := stepDeclineOf(ctx); step != nil {
+		step.seen.Store(true)
+	} else if steps := a.steps.Load(); steps != nil && calledByStep() {
+		steps.declinedInSomeStep.Store(true)
+	}
+}
+
+// MaximizeDeclineDelay gives a declined flow the longest delay. It does nothing if the attempt is not declined.
+func (a *Attempt) MaximizeDeclineDelay() {
+	if control := a.declined.Load(); control != nil {
+		a.declined.Store(&ControlError{Ending: control.Ending, Delay: maxFlowDeclineDelay, Err: control.Err})
+	}
 }
 
 // Declined returns the error of Decline, or nil if that has not been called.

@@ -13,6 +13,8 @@ type stepKeys struct {
 	name string
 	// deriveKey derives what heddle.IdempotencyKey returns from the key of the job. Any goroutine may call it.
 	deriveKey func(ofJob idempotency.Key) idempotency.Key
+	// decline is nil in a flow, whose steps run one at a time.
+	decline *stepDecline
 }
 
 // jobKey returns the idempotency key of the job.

@@ -28,9 +28,9 @@ var ErrDone = errors.New("an earlier attempt has finished the job already, and i
 
 // stepState is what an attempt knows of the steps of its job. A handler may run steps on several goroutines.
 type stepState struct {
-	runningSteps   atomic.Int32
-	thenInStep     atomic.Bool // a step has called Then, which is not allowed
-	declinedInStep atomic.Bool // a step has read a value that the code does not know
+	runningSteps       atomic.Int32
+	thenInStep         atomic.Bool // a step has called Then, which is not allowed
+	declinedInSomeStep atomic.Bool // a step has read an unknown value without its own context
 
 	mu        sync.Mutex
 	isLoaded  bool // stored has been read from the Backend
@@ -144,6 +144,7 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 		return nil, NoRetry(fmt.Errorf("step %q: %w", name, ErrInFlow))
 	}
 	if err := a.Declined(); err != nil {
+		a.noteDeclineInStep(ctx)
 		return nil, err
 	}
 	steps := a.stepState()
@@ -164,10 +165,12 @@ func (a *Attempt) Step(ctx context.Context, name string, do func(context.Context
 	}()
 	start := time.Now()
 	deriveKey := func(ofJob idempotency.Key) idempotency.Key { return ofJob.Step(name) }
-	stepCtx := context.WithValue(ctx, stepContextKey{}, stepKeys{attempt: a, name: name, deriveKey: deriveKey})
+	decline := &stepDecline{outer: stepDeclineOf(ctx)}
+	stepCtx := context.WithValue(ctx, stepContextKey{}, stepKeys{attempt: a, name: name, deriveKey: deriveKey, decline: decline})
 	result, err = steps.runStep(stepCtx, a.WrappedStep(name, do))
 	// An outcome that may rest on an unknown value is not stored. A step that has only run at the same time keeps its result.
-	if declined := a.Declined(); declined != nil && (err != nil || steps.declinedInStep.Load()) {
+	if declined := a.Declined(); declined != nil && (err != nil || decline.wasSeen() || steps.declinedInSomeStep.Load()) {
+		a.noteDeclineInStep(ctx) // an enclosing step may ignore the error
 		return nil, declined
 	}
 	if err != nil {

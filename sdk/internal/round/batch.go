@@ -58,6 +58,10 @@ func (r *Round) fillBatch(c *Call, fill Fill) {
 
 	err := r.runFill(func(ctx context.Context) error { return fill(ctx, c.GetName(), r.undoing, parts.add) })
 	r.exitIf(parts.roundEnd)
+	if parts.hasWritten {
+		// Each write resets the attempt, so the delay would never grow, and every round abandons a batch.
+		r.attempt.MaximizeDeclineDelay()
+	}
 	r.exitIfAttemptDeclined()
 	if err != nil {
 		r.failFill(c, err)
