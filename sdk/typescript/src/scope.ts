@@ -54,3 +54,12 @@ export interface RunningJob extends Decliner {
 
 /** Has the job whose handler is running. Handlers often use a client of their module, and not that of their context. */
 export const runningJob = sharedState("runningJob", () => new AsyncLocalStorage<RunningJob>());
+
+/** A step of a job or a flow whose function is running. */
+export interface RunningStep {
+  /** It has been given the error of a decline. It may have caught that, so its outcome must not be stored. */
+  hasSeenDecline: boolean;
+}
+
+/** Has the innermost step that is running. */
+export const runningStep = sharedState("runningStep", () => new AsyncLocalStorage<RunningStep>());

@@ -46,6 +46,11 @@ test("a value that does not fit is declined without being quoted, and a missing 
   assert.throws(() => read(schema, ["heddle_codec", 1, ["aes-gcm"], ""]), { name: "CodecError" });
 });
 
+test("a discriminated union does not take a field of another variant for known", () => {
+  const schema = z.discriminatedUnion("type", [newClaim.extend({ type: z.literal("a") }), oldClaim.extend({ type: z.literal("b") })]);
+  assert.throws(() => read(schema, { type: "b", ...claim }), unknownCents);
+});
+
 test("the option is a list of names", () => {
   for (const declare of [job, flow, signal] as ((name: string, options: object) => unknown)[]) {
     assert.throws(() => declare("k", { versioned: true }), /versioned true: .*use \[\]/);
@@ -123,6 +128,8 @@ const readsOfHandlers: Record<string, (context: JobContext, kinds: Kinds, args: 
   allResultsOf: async ({ client, runId }, { Source }) => (await first(Source.allResultsOf(client.run(runId), "batch"))).value,
   "a caught error": (context, { Source }) => Source.result(context, "batch/source").catch(() => "nothing"),
   "an error that a step catches": (context, { Source }) => context.step("a", () => Source.result(context, "batch/source").catch(() => "nothing")),
+  "an error of an inner step": (context, { Source }) =>
+    context.step("outer", () => context.step("inner", () => Source.result(context, "batch/source")).catch(() => "nothing")),
   "a step after the error": (context, { Source }) => Source.result(context, "batch/source").catch(ignore).then((got) => context.step("a", () => got)),
   signal: (context, { Claimed }) => Claimed.result(context, "claimed"),
 };
@@ -178,6 +185,66 @@ test("a flow is declined by a result that its step reads, even if the step catch
   assert.match(String((await run.status()).stuck), unknownCents);
   await t.release([main(newer)]);
   assert.deepEqual(await run.result(), claim);
+});
+
+test("members of other kinds are not declined", async () => {
+  const Other = job<unknown>("other");
+  const reader = older.Reader.handle(async (_, context) => {
+    const { args, value } = await first(older.Source.results(context, "batch"));
+    return [args, value];
+  });
+  await using t = await testEngine({ handlers: [reader, Other.stub(claim)], client });
+  const graph = workflow("claims");
+  const batch = graph.batch("batch");
+  batch.add(Other.job(claim));
+  graph.add(older.Reader.job(blank, { name: "reader" })).after(batch);
+  const run = await t.submit(graph);
+  await t.drain();
+  assert.deepEqual(await older.Reader.resultOf(run, "reader"), [{ id: 7 }, { id: 7 }]);
+});
+
+for (const name of ["Reader", "Main"] as const) {
+  test(`a step that succeeds beside a decline runs once: ${name}`, async () => {
+    await using t = await testEngine({ handlers: [newer.Source.stub(claim)], allowStuck: true, client });
+    const source = await t.submit(newer.Source.job(blank));
+    await t.drain();
+    let mails = 0;
+    const hasRead = gate();
+    async function send() {
+      await hasRead.opened;
+      await source.status(); // The other step ends meanwhile.
+      return ++mails;
+    }
+    function handlers({ Main, Reader, Source }: Kinds) {
+      const load = () => Source.resultOf(source).finally(() => hasRead.open());
+      return [
+        Main.handle((f) => Promise.all([f.step("mail", send), f.step("read", load)])),
+        Reader.handle((_, { step }) => Promise.all([step("mail", send), step("read", load)])),
+      ];
+    }
+    await t.release(handlers(older));
+    const run = await t.submit(newer[name].job(blank));
+    await t.drain();
+    await t.release(handlers(newer));
+    await t.advance("1m");
+    assert.deepEqual(await run.result(), [1, claim]);
+  });
+}
+
+test("code does not decline what it has written under a schema that makes an instance of a class", async () => {
+  class User {
+    constructor(readonly fields: { id: number }) {}
+  }
+  const { schema, Main, Source, Claimed } = kindsOf(oldClaim.transform((fields) => new User(fields)));
+  const row = { id: 1, etag: "x" };
+  const source = Source.handle((_, { step }) => step("load", () => row, { result: schema }).then(() => row));
+  const main = Main.handle(async (f, args) => [
+    args, await f.step("load", () => row, { result: schema }), await Source.run(f, row), await Claimed.receive(f),
+  ]);
+  await using t = await testEngine({ handlers: [main, source], client });
+  const run = await t.submit(Main.job(row));
+  await Claimed.post(run, row);
+  assert.deepEqual(await run.result(), Array(4).fill({ fields: { id: 1 } }));
 });
 
 test("an unknown message stays unread, and those before it are handled", async () => {

@@ -98,7 +98,11 @@ export async function* readMembers<A, R>(
   for await (const page of readPages(source, path)) {
     if (!page.batch) throw new InvalidError(`results of "${path}": it is a job; use result or resultOf`);
     warnOfMixedBatch(source.client.logger, page, kind.wireName);
-    for (const result of page.results) yield await memberOf(source, result, kind, reader);
+    for (const result of page.results) {
+      // No release of this kind would know the fields of another one.
+      const isOfKind = result.kind === "" || result.kind === kind.wireName;
+      yield await memberOf(source, result, kind, isOfKind ? reader : undefined);
+    }
   }
 }
 

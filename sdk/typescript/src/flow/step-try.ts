@@ -1,6 +1,8 @@
 import type { Client } from "../client/client.js";
 import type { JobContext } from "../context.js";
 import { messageOf, TimeoutError } from "../errors.js";
+import { stripUnknownFields } from "../jobs/versioning.js";
+import { type RunningStep, runningStep } from "../scope.js";
 import { millisOf } from "../values/duration.js";
 import { timedOut } from "../values/error-text.js";
 import { deriveKey } from "../values/keys.js";
@@ -45,7 +47,8 @@ export type StepOutput = { result: Uint8Array } | { error: unknown };
 const graceMs = 10_000;
 
 /** One try of a step, with its keys and time limits. */
-export class StepTry {
+export class StepTry implements RunningStep {
+  hasSeenDecline = false;
   /** It is made when the step asks for its signal, since most steps never do. */
   #controller?: AbortController;
   #abortReason?: Error;
@@ -66,12 +69,12 @@ export class StepTry {
     const { round } = this;
     const stopListening = round.host.onAbort((reason) => this.#abort(reason));
     try {
-      const value = await this.#workWithinLimits();
+      const value = await runningStep.run(this, () => this.#workWithinLimits());
       const what = `result of step "${this.spec.name}"`;
       const given = encodeResult(value);
       const partial = encodePartially(value, given, this.spec.schema, what);
-      if (partial && !(await round.excessOf(partial))) return { result: partial };
-      const result = withSchema(this.spec.schema, given, what);
+      if (partial && !(await round.excessOf(partial))) return { result: stripUnknownFields(round.versioning, this.spec.schema, partial) };
+      const result = stripUnknownFields(round.versioning, this.spec.schema, withSchema(this.spec.schema, given, what));
       const excess = await round.excessOf(result);
       return { result: excess ? lostResult(`it has ${excess}`) : result };
     } catch (error) {

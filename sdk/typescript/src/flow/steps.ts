@@ -37,6 +37,7 @@ interface FinishedStep {
   output: StepOutput;
   /** It may be the step that was running when an earlier attempt was lost. */
   followsLoss: boolean;
+  hasSeenDecline: boolean;
 }
 
 // What the steps need of the round.
@@ -140,7 +141,7 @@ export class Steps {
     // The step sees each AsyncLocalStorage as its caller does, but it is not a part of the flow's function.
     const running = scope.runInAsyncScope(() => runningFlow.run(undefined, () => stepTry.run()));
     void running.then((output) => {
-      if (this.#running.delete(stepTry)) this.#finished.push({ waiter, output, followsLoss });
+      if (this.#running.delete(stepTry)) this.#finished.push({ waiter, output, followsLoss, hasSeenDecline: stepTry.hasSeenDecline });
       this.#wake?.();
     });
   }
@@ -159,6 +160,8 @@ export class Steps {
       if (!exitOfStep) answered.push(step.waiter);
       else if (!exit || exitOfStep.type === "interrupted" || needsLongerDelay(exitOfStep, exit)) exit = exitOfStep;
     }
+    const { declined } = this.round.host;
+    if (declined) exit ??= { type: "declined", error: declined };
     const onStored = () => answered.forEach(({ call }) => this.#unstored.delete(call));
     if (!exit && this.#mayHoldBack(answered)) await writer.holdAnswer(onStored);
     else if (answered.length > 0) await writer.write(onStored);
@@ -176,12 +179,12 @@ export class Steps {
   }
 
   /** Puts the output of a step into its call. If that does not end the call, it returns how the round has to end. */
-  #record({ waiter: { call }, output, followsLoss }: FinishedStep): Exit | undefined {
+  #record({ waiter: { call }, output, followsLoss, hasSeenDecline }: FinishedStep): Exit | undefined {
     const { round } = this;
     round.advanceClock();
     const { declined } = round.host;
-    if (declined) {
-      // The step may have caught that error, so its outcome must not be stored.
+    if (declined && (hasSeenDecline || "error" in output)) {
+      // An outcome that may rest on an unknown value is not stored. A step that has only run at the same time keeps its result.
       if ("error" in output && causesOf(output.error).includes(declined)) this.#unstored.delete(call);
       return { type: "declined", error: declined };
     }

@@ -9,7 +9,7 @@ import { warnOnce } from "../values/warnings.js";
 import { Job } from "./job.js";
 import { jobChecks, type JobOptions, mergeOptions } from "./options.js";
 import { hasKeyRules } from "./unique.js";
-import { checkVersioned, Versioning } from "./versioning.js";
+import { checkVersioned, stripUnknownFields, Versioning } from "./versioning.js";
 
 const flowPrefix = "flow:";
 
@@ -72,7 +72,8 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
   /** Returns a job with these arguments. It throws an InvalidError if they or the options are wrong. */
   job(args: In, options?: JobOptions): Job<R> {
     const what = `arguments of kind "${this.name}"`;
-    const written = writeValue(this.#args, args, what);
+    const settled = writeValue(this.#args, args, what);
+    const written = { ...settled, payload: stripUnknownFields(this.versioning, this.#args, settled.payload) };
     this.versioning?.checkTransforms(this.#args, written.payload, what);
     const mistake = describeSecondTransform(this.#args, args, what);
     if (mistake) noteMistake(mistake);
@@ -100,7 +101,8 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
 
   /** @internal Returns what to store for the plain payload of a result. */
   settleResult(payload: Uint8Array): Uint8Array {
-    return this.#result ? withSchema(this.#result, payload, `result of kind "${this.name}"`) : payload;
+    if (!this.#result) return payload;
+    return stripUnknownFields(this.versioning, this.#result, withSchema(this.#result, payload, `result of kind "${this.name}"`));
   }
 
   /** @internal Describes the mistake if a handler returns what the schema of its result has already transformed. */

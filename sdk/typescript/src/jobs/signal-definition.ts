@@ -6,7 +6,7 @@ import { decodeResult } from "../values/result.js";
 import {
   checkSchema, readPayload, type Schema, settleResult, warnOfUnstableField, withoutDefaults, writeValue, type Written,
 } from "../values/schema.js";
-import { checkVersioned, Versioning } from "./versioning.js";
+import { checkVersioned, stripUnknownFields, Versioning } from "./versioning.js";
 
 /** The declaration of a signal. */
 export interface SignalOptions<T, Reply, In = unknown> {
@@ -81,6 +81,6 @@ export abstract class SignalDefinition<T = unknown, Reply = unknown> {
     const what = `value of signal "${this.name}"`;
     const written = writeValue(this.#schemas.value, value, what);
     this.versioning?.checkTransforms(this.#schemas.value, written.payload, what);
-    return written;
+    return { ...written, payload: stripUnknownFields(this.versioning, this.#schemas.value, written.payload) };
   }
 }

@@ -7,6 +7,7 @@ import { applyEdits, fieldOf, isBlank, isContainer, isPlain, type Path, watchFie
 import { decodeValue, encodeValue } from "../values/json.js";
 import { noteOutput } from "../values/outputs.js";
 import { checkPayloadTransformsOnce, checkTransformsOnce } from "../values/repeated-transform.js";
+import { whyLost } from "../values/result.js";
 import { applySchema, type Schema, whyUnreadable } from "../values/schema.js";
 
 const maxNames = 10_000;
@@ -102,6 +103,18 @@ export class Versioning {
     const names = [...new Set(unlisted.map(({ name }) => name.slice(0, maxFieldNameLength)))].sort();
     if (names.length > 0) throw new DeclinedError(`does not know the field ${JSON.stringify(names[0])} in ${what}`, names);
   }
+}
+
+/**
+ * Returns what a versioned writer stores for a settled payload, so that the same code never declines it. Settling keeps unknown
+ * fields if the output is an instance of a class. A value that the schema refuses stays as it is.
+ */
+export function stripUnknownFields(versioning: Versioning | undefined, schema: Schema<unknown> | undefined, payload: Uint8Array): Uint8Array {
+  if (!versioning || !schema || whyLost(payload) !== undefined) return payload;
+  const input = decodeValue(payload);
+  const output = outputIfAccepted(schema, input);
+  const unknown = output === undefined ? [] : unknownFields(schema, input, droppedFields(input, output));
+  return unknown.length === 0 ? payload : encodeValue(without(unknown, decodeValue(payload)));
 }
 
 function without(fields: UnknownField[], input: unknown): unknown {

@@ -4,6 +4,7 @@ import type { RoundResult } from "../flow/host.js";
 import { playRound } from "../flow/play.js";
 import type { Graph } from "../gen/heddle/v1/common_pb.js";
 import { type AttemptReport, Ending, type HeldLease, type Lease } from "../gen/heddle/v1/worker_pb.js";
+import { runningStep } from "../scope.js";
 import { Level, levelOf, needsUpgrade } from "../values/ability.js";
 import { millisOf } from "../values/duration.js";
 import { timedOut } from "../values/error-text.js";
@@ -146,6 +147,8 @@ export class Attempt implements LeaseHolder, RunningAttempt {
       await (settings.middleware.length === 0 ? this.#callHandler() : this.#callMiddleware());
       report = this.#reportOfSuccess();
     } catch (thrown) {
+      // Declines use no attempt, so a step that never gets to store its result would be repeated without limit.
+      if (this.declined) await this.startedWork?.untilSettled();
       report = this.#reportOfFailure(thrown);
     }
     this.#stopTimers();
@@ -192,10 +195,14 @@ export class Attempt implements LeaseHolder, RunningAttempt {
 
   decline(reason: Error): void {
     this.declined ??= reason;
+    const step = runningStep.getStore();
+    if (step) step.hasSeenDecline = true;
   }
 
   checkNotDeclined(): void {
-    if (this.declined) throw this.declined;
+    if (!this.declined) return;
+    this.decline(this.declined); // The calling step may catch the error.
+    throw this.declined;
   }
 
   /** Throws if the handler should begin nothing new. */

@@ -34,12 +34,17 @@ export class StartedWork {
     return promise;
   }
 
-  /** Waits until all the work has ended. It throws if some has failed, and nothing has awaited it. */
-  async finish(): Promise<void> {
+  /** Waits until all the work has ended. */
+  async untilSettled(): Promise<void> {
     do {
       await Promise.all(this.#unsettled);
       await nextTurn(); // The end of one step may start another.
     } while (this.#unsettled.size > 0);
+  }
+
+  /** Waits until all the work has ended. It throws if some has failed, and nothing has awaited it. */
+  async finish(): Promise<void> {
+    await this.untilSettled();
     const unseen = this.#failures.find(({ promise }) => !promise.isAwaited);
     if (!unseen) return;
     const { operation, cause } = unseen;

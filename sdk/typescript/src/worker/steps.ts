@@ -3,8 +3,9 @@ import type { JobContext, JobStep } from "../context.js";
 import { controlOf, noRetry } from "../control.js";
 import { codesOf, HeddleError, InvalidError, messageOf } from "../errors.js";
 import { Ending, ReportStatus, StepResultSchema, WorkerService } from "../gen/heddle/v1/worker_pb.js";
+import { stripUnknownFields, type Versioning } from "../jobs/versioning.js";
 import { Retries } from "../rpc/retries.js";
-import type { Decliner } from "../scope.js";
+import { type Decliner, runningStep } from "../scope.js";
 import { checkFields, checkRequiredText, invalid } from "../values/check.js";
 import { reasonText } from "../values/error-text.js";
 import { decodeValue, encodeValue } from "../values/json.js";
@@ -81,10 +82,14 @@ export class Steps {
       if (standIn === undefined) throw objectToUse(name, whyNotStored);
       return standIn as T;
     }
-    const { runtime, lease } = this.#attempt;
-    const versioning = runtime.settings.handlers.get(lease.kind)?.kind.versioning;
+    const versioning = this.#versioning;
     if (versioning) return versioning.readInAttempt(this.#attempt, options.result, result, `the result of the step "${name}"`);
     return readPayload(options.result, result, `stored result of step "${name}"`);
+  }
+
+  get #versioning(): Versioning | undefined {
+    const { runtime, lease } = this.#attempt;
+    return runtime.settings.handlers.get(lease.kind)?.kind.versioning;
   }
 
   async #load(): Promise<void> {
@@ -107,8 +112,12 @@ export class Steps {
     const startedAt = performance.now();
     let result: Uint8Array;
     try {
-      result = await this.#attempt.wrapStep(name, async () => this.#encode(name, await this.#work(name, work), schema));
+      const step = { hasSeenDecline: false };
+      const workAndEncode = async () => this.#encode(name, await this.#work(name, work), schema);
+      result = await runningStep.run(step, () => this.#attempt.wrapStep(name, workAndEncode));
+      if (step.hasSeenDecline) this.#attempt.checkNotDeclined();
     } catch (error) {
+      this.#attempt.checkNotDeclined(); // The decline may have caused the failure, which must not be stored then.
       if (controlOf(error)?.ending === Ending.FAILED_NO_RETRY) await this.#storeFailure(name, error, startedAt);
       this.#usedNames.delete(name); // The handler may try the step again.
       throw error;
@@ -135,7 +144,6 @@ export class Steps {
       });
     } finally {
       this.#working--;
-      this.#attempt.checkNotDeclined(); // The step may have caught that error, so its outcome must not be stored.
     }
   }
 
@@ -146,7 +154,8 @@ export class Steps {
     if (partial && (await codec.encode(partial)).length > grant.maxBody) partial = undefined;
     if (!schema) return partial ?? given;
     try {
-      return writePayload(schema, partial ? decodeValue(partial) : value, `step "${name}" has run, but its result cannot be stored`);
+      const payload = writePayload(schema, partial ? decodeValue(partial) : value, `step "${name}" has run, but its result cannot be stored`);
+      return stripUnknownFields(this.#versioning, schema, payload);
     } catch (error) {
       throw noRetry(error);
     }
