@@ -162,7 +162,7 @@ func (v *Views) adviceForMark(ctx context.Context, row *jobRow, r *db.FlowTroubl
 		return flow.UndoByHand, nil
 	}
 	around, err := v.readDB.Surroundings(ctx, db.SurroundingsParams{ID: row.WorkflowID, Node: row.Node})
-	if slices.ContainsFunc(around, func(n db.SurroundingsRow) bool { return n.Flags&tables.FlagFlow != 0 }) {
+	if slices.ContainsFunc(around, func(n db.SurroundingsRow) bool { return n.Node != row.Node && n.Flags&tables.FlagFlow != 0 }) {
 		return flow.UndoChildByHand, err
 	}
 	return flow.RetryUndoing, err

@@ -79,7 +79,7 @@ func (s *Stuck) CancelWaits() string {
 func (s *Stuck) obstacle() string {
 	switch {
 	case s.Declined:
-		return "until a worker with newer code takes it"
+		return "until a worker with newer code takes it (unless it has only declined an unread message)"
 	case s.Registered == nil:
 		return "on a worker whose SDK cannot undo the work of a stuck flow"
 	case s.wrongUndos() && s.Undoing:

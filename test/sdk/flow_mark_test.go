@@ -97,8 +97,13 @@ func TestMarksOutlastRetriesThatForget(t *testing.T) {
 	})
 }
 
-func TestMarkOfAChildNamesTheWayOut(t *testing.T) {
+func TestAMarkNamesTheWayOut(t *testing.T) {
 	playScenes(t, map[string]func(*scene){
+		"it has no parent": func(s *scene) {
+			s.refundFails()
+			run := s.cancelled(s.flow.Job(0))
+			s.says(must(run.Explain(s.ctx, "")), "retry it, which continues the undoing")
+		},
 		"its parent has undone its work": func(s *scene) {
 			s.serve(func(f *heddle.Flow, depth int) (int, error) {
 				if depth == 0 {

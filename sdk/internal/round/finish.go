@@ -194,7 +194,7 @@ func (r *Round) endError(functionEnd *exit) *attempt.ControlError {
 			why.Err = errors.New("the flow was cancelled")
 		}
 	case functionEnd.kind != exitReturned:
-		why.Err = errors.New("the flow has undone its work; to run all of it again, retry it with fresh")
+		why.Err = errors.New("the flow has undone its work after an earlier failure or cancel")
 	case control != nil && control.Ending == heddlev1.Ending_ENDING_CANCELLED:
 		why.Ending = control.Ending
 	default:

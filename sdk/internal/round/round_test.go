@@ -234,6 +234,14 @@ func TestMistakesOfTheFunction(t *testing.T) {
 			{code: stepThat("a", giveUp), want: `run a; try later: "a": no`},
 		},
 		"a deferred function does nothing new during a panic": {{code: deferring(step("a"), panics), want: "stuck: ...a deferred function has then made a call..."}},
+		"a replayed loop does not hide a call from another goroutine": {
+			{code: repeat(4, start("a")), want: "...park for a#4"},
+			{code: do(repeat(3, start("a")), onOtherGoroutine), want: "stuck: ...a call from another goroutine..."},
+		},
+		"a replayed loop does not hide a panic": {
+			{code: do(repeat(3, step("a")), child("b")), want: "...park for b"},
+			{code: deferring(repeat(4, step("a")), panics), want: "stuck: ...a deferred function has then made a call..."},
+		},
 		"a deferred function makes no call when the flow parks": {
 			{code: deferring(step("b"), child("a")), want: "start a; park for a"},
 			{after: succeeds("a"), want: "run b; write; return A B"},

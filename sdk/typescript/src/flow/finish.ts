@@ -136,7 +136,7 @@ function reasonOfEnd({ state }: Round, end: Exit): { ending: Ending; cause: Erro
   if (end.type === "failed") {
     return { ending: state.stopping || controlOf(end.error)?.ending === cancelled ? cancelled : failed, cause: end.error };
   }
-  if (!state.stopping) return { ending: failed, cause: "the flow has undone its work; to run all of it again, retry it with fresh" };
+  if (!state.stopping) return { ending: failed, cause: "the flow has undone its work after an earlier failure or cancel" };
   if (end.type === "stuck") return { ending: cancelled, cause: `the flow was cancelled where its code fails: ${end.error.message}` };
   return { ending: cancelled, cause: "the flow was cancelled" };
 }
