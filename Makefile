@@ -159,14 +159,16 @@ verify: node-modules ## check the API against the releases, that generated code 
 verify-generated: tools node-modules
 	tools/verify-generated.sh $(BIN)
 
-SHORT = job0,job4,flow0,flow4,flow4-strict,graph4,messages
+SHORT_PEERS = heddle,heddle-three,restate,dbos
 LONG = row100,replies100,wide1000,agent200
 
-bench: ## Heddle beside River, DBOS and Temporal (its last part needs the command temporal)
+bench: ## Heddle beside River, Restate, DBOS and Temporal (needs the commands restate-server and temporal)
 	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain,fan -seconds 3 -runs 3 -json
-	cd bench && $(GO) run . -peer heddle-embedded,heddle,dbos -w $(SHORT),children4 -seconds 2 -runs 3 -json
-	cd bench && $(GO) run . -peer heddle-embedded,dbos -w $(SHORT) -callers 1 -seconds 1 -runs 3 -json
-	cd bench && $(GO) run . -peer heddle-embedded,dbos -w $(SHORT) -callers 1 -away 2ms -seconds 1 -runs 3 -json
+	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,children4 -seconds 3 -runs 3 -json
+	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w row4,messages -callers 64 -seconds 3 -runs 3 -json
+	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,row4,messages -callers 1 -seconds 1 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle,dbos -w flow4,row4,messages -callers 1 -away 2ms -seconds 1 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle -w flow4,flow4-plain -seconds 3 -runs 7 -json
 	cd bench && $(GO) run . -peer heddle,heddle-resident -w call100,call9000,call100-open,call9000-open -runs 3 -json
 	cd bench && $(GO) run -tags temporal . -peer heddle,heddle-resident,temporal -w $(LONG) -runs 3 -json
 

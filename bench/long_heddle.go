@@ -8,11 +8,11 @@ import (
 )
 
 var (
-	rowFlow     = heddle.NewFlowKind[int, int]("row").Strict()
-	wideFlow    = heddle.NewFlowKind[int, int]("wide").Strict()
-	agentFlow   = heddle.NewFlowKind[int, int]("agent").Strict()
-	counterFlow = heddle.NewFlowKind[counterPlan, int]("counter").Strict()
-	sleeperFlow = heddle.NewFlowKind[heddle.None, heddle.None]("sleeper").Strict()
+	rowFlow     = heddle.NewFlowKind[int, int]("row").Versioned()
+	wideFlow    = heddle.NewFlowKind[int, int]("wide").Versioned()
+	agentFlow   = heddle.NewFlowKind[int, int]("agent").Versioned()
+	counterFlow = heddle.NewFlowKind[counterPlan, int]("counter").Versioned()
+	sleeperFlow = heddle.NewFlowKind[heddle.None, heddle.None]("sleeper").Versioned()
 	added       = heddle.NewSignal[int]("added")
 )
 

@@ -27,8 +27,8 @@ var (
 	stepsKind  = heddle.NewKind[work, int]("steps")
 	addKind    = heddle.NewKind[int, int]("add")
 	plainFlow  = heddle.NewFlowKind[work, int]("plain-steps")
-	strictFlow = heddle.NewFlowKind[work, int]("strict-steps").Strict()
-	listenFlow = heddle.NewFlowKind[int, heddle.None]("listen").Strict()
+	stepsFlow  = heddle.NewFlowKind[work, int]("steps").Versioned()
+	listenFlow = heddle.NewFlowKind[int, heddle.None]("listen").Versioned()
 	ping       = heddle.NewSignal[heddle.None]("ping")
 )
 
@@ -100,7 +100,7 @@ func (h *heddleCaller) register(w *heddle.Worker) {
 		return n, err
 	}
 	residentIf(h.resident, plainFlow).Handle(w, runSteps)
-	residentIf(h.resident, strictFlow).Handle(w, runSteps)
+	residentIf(h.resident, stepsFlow).Handle(w, runSteps)
 	residentIf(h.resident, listenFlow).Do(w, func(f *heddle.Flow, n int) error {
 		for range 100 {
 			ping.Receive(f)
@@ -143,7 +143,7 @@ func (h *heddleCaller) call(ctx context.Context, s shape, n int) (int, error) {
 	case s.plain:
 		return plainFlow.Call(ctx, h.client, s.work(n))
 	case s.flow:
-		return strictFlow.Call(ctx, h.client, s.work(n))
+		return stepsFlow.Call(ctx, h.client, s.work(n))
 	case !s.graph:
 		return stepsKind.Call(ctx, h.client, s.work(n))
 	}

@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"runtime"
+	"strconv"
 	"sync"
 	"sync/atomic"
 
@@ -74,7 +76,7 @@ func (r *restateCaller) startServer() error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command(program, "--no-logo", "--log-filter", "error", "--base-dir", r.dir, "--default-num-partitions", "2",
+	cmd := exec.Command(program, "--no-logo", "--log-filter", "error", "--base-dir", r.dir, "--default-num-partitions", strconv.Itoa(runtime.NumCPU()),
 		"--listen-mode", "tcp", "--bind-ip", "127.0.0.1", "--advertised-host", "127.0.0.1", "--bind-address", node)
 	cmd.Env = append(os.Environ(), "RESTATE_INGRESS__BIND_ADDRESS="+ingress, "RESTATE_ADMIN__BIND_ADDRESS="+admin,
 		"RESTATE_DISABLE_TELEMETRY=true", "DO_NOT_TRACK=1")

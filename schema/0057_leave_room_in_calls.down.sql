@@ -1,1 +1,2 @@
+-- Takes SHARE UPDATE EXCLUSIVE on calls.
 ALTER TABLE calls RESET (fillfactor);

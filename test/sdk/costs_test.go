@@ -244,9 +244,9 @@ func costedWorkloads(p *place) []costedWorkload {
 	job := heddle.NewKind[int, int]("costs.job")
 	gated := heddle.NewKind[int, int]("costs.gated")
 	steps := heddle.NewFlowKind[int, int]("costs.steps")
-	strictSteps := heddle.NewFlowKind[int, int]("costs.strict").Strict()
-	echo := heddle.NewFlowKind[int, int]("costs.echo")
-	row := heddle.NewFlowKind[int, int]("costs.row")
+	strictSteps := heddle.NewFlowKind[int, int]("costs.strict").Versioned()
+	echo := heddle.NewFlowKind[int, int]("costs.echo").Versioned()
+	row := heddle.NewFlowKind[int, int]("costs.row").Versioned()
 	started, mayEnd := make(chan struct{}, 1), make(chan struct{}, 1)
 	runSteps := func(f *heddle.Flow, n int) (int, error) {
 		for range n {
@@ -342,9 +342,9 @@ func costedWorkloads(p *place) []costedWorkload {
 	return []costedWorkload{
 		{name: "job0", jobs: 1, run: toEnd(func() heddle.Work { return job.Job(0) })},
 		{name: "job4", jobs: 1, run: toEnd(func() heddle.Work { return job.Job(4) })},
-		{name: "flow0", jobs: 1, run: toEnd(func() heddle.Work { return steps.Job(0) })},
-		{name: "flow4", jobs: 1, run: toEnd(func() heddle.Work { return steps.Job(4) })},
-		{name: "flow4-strict", jobs: 1, run: toEnd(func() heddle.Work { return strictSteps.Job(4) })},
+		{name: "flow0", jobs: 1, run: toEnd(func() heddle.Work { return strictSteps.Job(0) })},
+		{name: "flow4-plain", jobs: 1, run: toEnd(func() heddle.Work { return steps.Job(4) })},
+		{name: "flow4", jobs: 1, run: toEnd(func() heddle.Work { return strictSteps.Job(4) })},
 		{name: "graph4", jobs: 1, run: toEnd(func() heddle.Work { return inARow(job, 4) })},
 		{name: "batch", jobs: jobsInBatch, run: toEnd(sideBySide)},
 		{name: "reply", jobs: 1, begin: beginEcho, run: postAndWait},
