@@ -42,6 +42,9 @@ func TestRecipesSurviveCrashesAndARelease(t *testing.T) {
 		}
 		sources[i] = strings.Replace(sources[i], line, `if f.Since("audit") { audit(f) }; `+line, 1)
 	}
+	for i := range sources {
+		sources[i] = strings.ReplaceAll(sources[i], ".Versioned()", `.Versioned("audit")`)
+	}
 	secondRelease := buildTests(t, sources)
 
 	customers := exec.CommandContext(t.Context(), firstRelease, "-test.v", "-engine", startEngine(t), "-second-release", secondRelease,

@@ -10,7 +10,7 @@ Greet.Handle(w, func(ctx context.Context, name string) (string, error) {
 })
 go w.Run(ctx)
 
-answer, err := Greet.Call(ctx, c, "world") // submit and wait`),e("h3",null,"A flow in Go"),e("p",null,"A flow is a workflow that you write as one function. It calls jobs, and can wait for days without holding a worker."),e("pre",{class:"code",tabIndex:0,"aria-label":"A first flow in Go"},`var Welcome = heddle.NewFlowKind[string, string]("welcome").Strict()
+answer, err := Greet.Call(ctx, c, "world") // submit and wait`),e("h3",null,"A flow in Go"),e("p",null,"A flow is a workflow that you write as one function. It calls jobs, and can wait for days without holding a worker."),e("pre",{class:"code",tabIndex:0,"aria-label":"A first flow in Go"},`var Welcome = heddle.NewFlowKind[string, string]("welcome").Versioned()
 
 Welcome.Handle(w, func(f *heddle.Flow, name string) (string, error) { // before w.Run
 	f.Sleep("a day later", 24*time.Hour)

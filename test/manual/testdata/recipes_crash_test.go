@@ -70,7 +70,7 @@ func audit(f *heddle.Flow) {
 }
 
 var (
-	Collect = heddle.NewFlowKind[heddle.None, heddle.None]("collect").Strict()
+	Collect = heddle.NewFlowKind[heddle.None, heddle.None]("collect").Versioned()
 	Upload  = heddle.NewKind[[]string, heddle.None]("upload")
 	Row     = heddle.NewSignal[string]("row")
 )

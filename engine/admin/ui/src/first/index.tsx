@@ -44,7 +44,7 @@ go w.Run(ctx)
 answer, err := Greet.Call(ctx, c, "world") // submit and wait`}</pre>
       <h3>A flow in Go</h3>
       <p>A flow is a workflow that you write as one function. It calls jobs, and can wait for days without holding a worker.</p>
-      <pre class="code" tabIndex={0} aria-label="A first flow in Go">{`var Welcome = heddle.NewFlowKind[string, string]("welcome").Strict()
+      <pre class="code" tabIndex={0} aria-label="A first flow in Go">{`var Welcome = heddle.NewFlowKind[string, string]("welcome").Versioned()
 
 Welcome.Handle(w, func(f *heddle.Flow, name string) (string, error) { // before w.Run
 	f.Sleep("a day later", 24*time.Hour)
