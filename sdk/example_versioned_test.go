@@ -47,7 +47,7 @@ func ExampleFlowKind_Versioned() {
 		return cents, nil
 	}
 	newCode := func(f *heddle.Flow, cents int) (int, error) {
-		if f.Since("postage") {
+		if f.Since("add-postage") {
 			cents += 490
 		}
 		f.Sleep("delivery", time.Hour)
@@ -56,7 +56,7 @@ func ExampleFlowKind_Versioned() {
 
 	e := sdktest.New(t)
 	e.AllowStuck()
-	sell.Versioned("postage").Handle(e, newCode)
+	sell.Versioned("add-postage").Handle(e, newCode)
 	run := e.Submit(sell.Job(1000))
 	e.Drain()
 
@@ -64,10 +64,10 @@ func ExampleFlowKind_Versioned() {
 	e.Advance(time.Hour)
 	fmt.Println(run.Stuck(""))
 
-	sell.Versioned("postage").Handle(e, newCode)
+	sell.Versioned("add-postage").Handle(e, newCode)
 	e.Drain()
 	fmt.Println(sdktest.Result(run, sell, ""))
 	// Output:
-	// waits for newer code: this worker does not know the change "postage"
+	// waits for newer code: this worker does not know the change "add-postage"
 	// 1490
 }

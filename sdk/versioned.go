@@ -44,14 +44,15 @@ func (k Kind[A, R]) Versioned(known ...string) Kind[A, R] {
 // Versioned is [Kind.Versioned] for a flow, and includes [FlowKind.Strict]. Use it for every kind of flow. A worker also
 // declines a flow that has taken the new branch of a change which its kind does not list.
 //
-//	var Sell = heddle.NewFlowKind[Order, string]("sell").Versioned("postage")
+//	var Sell = heddle.NewFlowKind[Order, string]("sell").Versioned("add-postage")
 //
 // known lists the name of every [Flow.Since] that the function calls or has ever called, and the fields that you have
 // removed from its arguments, its result and the results of its steps. Do not name a later field exactly like a listed
 // change, because older code would take it for a removed field. Children and signals have their own Versioned.
 //
 // A declined flow is stuck, and continues by itself once a worker with newer code gets it. Until then it runs no undo
-// function, even after a cancel or its Deadline. [Worker.Preview] reports the flows that a release would decline.
+// function, even after a cancel or its Deadline, unless it has only declined an unread message.
+// [Worker.Preview] reports the flows that a release would decline.
 //
 //go:noinline
 func (k FlowKind[A, R]) Versioned(known ...string) FlowKind[A, R] {
