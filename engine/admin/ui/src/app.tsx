@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
 import { accessError, me, whoAmI } from "./access.ts";
+import { loadBundle } from "./bundle.ts";
 import { Loading, Notice } from "./components/notice.tsx";
 import { Frame } from "./frame.tsx";
 import { useLoad } from "./load.ts";
@@ -10,7 +11,6 @@ import { OverviewPage } from "./pages/overview.tsx";
 import { QueuesPage } from "./pages/queues.tsx";
 import { WorkflowsPage } from "./pages/workflows.tsx";
 import { path, pathSegments } from "./router.ts";
-import { RpcError } from "./rpc.ts";
 
 /** The whole page. It shows the login if one is needed, and otherwise the frame with the page that the address names. */
 export function App(): JSX.Element {
@@ -85,7 +85,7 @@ const lazyPages = {
 };
 
 function LazyPage({ name, subpath }: { name: keyof typeof lazyPages; subpath?: string }): JSX.Element {
-  const part = useLoad<{ Page: (p: { subpath?: string | undefined }) => JSX.Element }>(name, () => lazyPages[name]().catch(() => Promise.reject(new RpcError("offline", "this page did not load; reload it"))));
+  const part = useLoad(name, () => loadBundle<{ Page: (p: { subpath?: string | undefined }) => JSX.Element }>(name, lazyPages[name]));
   if (name === "workflow" && part.data && !part.stale) return <part.data.Page subpath={subpath} />; // it fills the window, so nothing may wrap it
   return <Loading of={part}>{({ Page }) => <Page subpath={subpath} />}</Loading>;
 }

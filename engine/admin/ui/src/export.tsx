@@ -1,6 +1,7 @@
 // The button that saves all rows of a list. What writes the file is loaded when it is pressed.
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { loadBundle } from "./bundle.ts";
 import { Icon } from "./components/icon.tsx";
 import { toast } from "./components/toast.tsx";
 import type { Source } from "./csv/source.ts";
@@ -15,7 +16,7 @@ export function Export({ name, from }: { name: string; from: Source }): JSX.Elem
     running.current = new AbortController();
     setRows(0);
     try {
-      await (await import("./csv/index.tsx")).save(name, from, running.current.signal, setRows);
+      await (await loadBundle("csv", () => import("./csv/index.tsx"))).save(name, from, running.current.signal, setRows);
     } catch (e) {
       toast(isAbort(e) ? "The export was stopped, and nothing was saved" : `Nothing was saved: ${explain(e)}`, "error");
     }
