@@ -3,6 +3,7 @@ package sdk
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -55,19 +56,26 @@ func (r *roundReads) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 		defer r.mu.Unlock()
 		if poll, isPoll := res.Any().(*heddlev1.PollResponse); isPoll {
 			for _, leased := range poll.GetStates() {
-				r.states[poll.GetLeases()[leased.GetLease()].GetNode()] = proto.CloneOf(leased.GetState())
+				r.merge(poll.GetLeases()[leased.GetLease()].GetNode(), leased.GetState())
 			}
 		}
 		if !reads || asked.GetPath() {
 			return res, err
 		}
-		state := proto.CloneOf(res.Any().(*heddlev1.ReadCallsResponse).GetState())
-		if asked.GetFrom() > 0 {
-			state.Calls = slices.Concat(r.states[asked.GetLease().GetNode()].GetCalls()[:asked.GetFrom()], state.GetCalls())
-		}
-		r.states[asked.GetLease().GetNode()] = state
+		r.merge(asked.GetLease().GetNode(), res.Any().(*heddlev1.ReadCallsResponse).GetState())
 		return res, err
 	}
+}
+
+// merge records a read. It keeps the earlier calls that the read omits, as the worker's cache does.
+func (r *roundReads) merge(node int32, read *heddlev1.FlowState) {
+	state := proto.CloneOf(read)
+	byPlace := map[int32]*heddlev1.Call{}
+	for _, call := range slices.Concat(r.states[node].GetCalls(), state.GetCalls()) {
+		byPlace[call.GetPlace()] = call
+	}
+	state.Calls = slices.SortedFunc(maps.Values(byPlace), func(a, b *heddlev1.Call) int { return int(a.GetPlace() - b.GetPlace()) })
+	r.states[node] = state
 }
 
 func TestAnExportHasWhatARoundReads(t *testing.T) {
