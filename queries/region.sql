@@ -199,7 +199,13 @@ UPDATE finished_jobs f
 UPDATE finished_jobs f
    SET entered = coalesce(f.entered, f.xmin), result = r.result, flags = nullif(coalesce(f.flags, 0) & ~128 | r.flags, 0)
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@results::bytea[]) AS result, unnest(@flags::int4[]) AS flags) r
- WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND f.workflow_id BETWEEN @first::uuid AND @last::uuid;
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node;
+
+-- SetResults for one node. With a custom plan, it locks only that node's partition.
+-- name: SetResult :exec
+UPDATE finished_jobs f
+   SET entered = coalesce(f.entered, f.xmin), result = sqlc.narg(result), flags = nullif(coalesce(f.flags, 0) & ~128 | @flags::int4, 0)
+ WHERE f.workflow_id = @id AND f.node = @node;
 
 -- name: SetBatches :exec
 UPDATE batches b

@@ -40,6 +40,8 @@ func (r *Results) Write(ctx context.Context, q *db.Queries) error {
 			return err
 		}
 	}
-	r.rows.First, r.rows.Last = tables.BoundsOf(r.rows.Ids)
+	if p := r.rows; len(p.Ids) == 1 {
+		return q.SetResult(ctx, db.SetResultParams{ID: p.Ids[0], Node: p.Nodes[0], Result: p.Results[0], Flags: p.Flags[0]})
+	}
 	return q.SetResults(ctx, r.rows)
 }

@@ -1263,16 +1263,38 @@ func (q *Queries) SetNextNodes(ctx context.Context, arg SetNextNodesParams) erro
 	return err
 }
 
+const setResult = `-- name: SetResult :exec
+UPDATE finished_jobs f
+   SET entered = coalesce(f.entered, f.xmin), result = $1, flags = nullif(coalesce(f.flags, 0) & ~128 | $2::int4, 0)
+ WHERE f.workflow_id = $3 AND f.node = $4
+`
+
+type SetResultParams struct {
+	Result []byte
+	Flags  int32
+	ID     uid.Workflow
+	Node   int32
+}
+
+// SetResults for one node. With a custom plan, it locks only that node's partition.
+func (q *Queries) SetResult(ctx context.Context, arg SetResultParams) error {
+	_, err := q.db.Exec(ctx, setResult,
+		arg.Result,
+		arg.Flags,
+		arg.ID,
+		arg.Node,
+	)
+	return err
+}
+
 const setResults = `-- name: SetResults :exec
 UPDATE finished_jobs f
    SET entered = coalesce(f.entered, f.xmin), result = r.result, flags = nullif(coalesce(f.flags, 0) & ~128 | r.flags, 0)
-  FROM (SELECT unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node, unnest($5::bytea[]) AS result, unnest($6::int4[]) AS flags) r
- WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND f.workflow_id BETWEEN $1::uuid AND $2::uuid
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::bytea[]) AS result, unnest($4::int4[]) AS flags) r
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
 `
 
 type SetResultsParams struct {
-	First   uid.Workflow
-	Last    uid.Workflow
 	Ids     []uid.Workflow
 	Nodes   []int32
 	Results [][]byte
@@ -1282,8 +1304,6 @@ type SetResultsParams struct {
 // The results of nodes that have succeeded without running.
 func (q *Queries) SetResults(ctx context.Context, arg SetResultsParams) error {
 	_, err := q.db.Exec(ctx, setResults,
-		arg.First,
-		arg.Last,
 		arg.Ids,
 		arg.Nodes,
 		arg.Results,
