@@ -21,7 +21,7 @@ type RetryFindings struct {
 	OvertakenRuns int64
 	// OutOfDate are the continuations that have succeeded after the retried jobs, and do not run again.
 	OutOfDate Names
-	// Reactions are the nodes and calls that have started after a failure which the retry takes back. The engine cannot
+	// Reactions are the nodes and calls that started after the failure being retried. The engine cannot
 	// tell a compensation, such as a refund, from an alert.
 	Reactions Names
 	// KeepsAnswer is true if the retry repairs a batch of a flow that keeps the earlier outcome of that batch.

@@ -28,7 +28,7 @@ type conflictingCalls struct {
 	cached *lastReport
 }
 
-// newFlowReport stands for the lastReport of a flow that has never written.
+// newFlowReport is the lastReport of a flow that has not stored anything yet.
 var newFlowReport = &lastReport{knowsCalls: true}
 
 // checkAgainstCache takes the entries of the items' flows out of the cache, and sets f.checkedByCache.

@@ -19,7 +19,7 @@ type flowRow struct {
 	maxAttempts int16
 	version     callsVersion // a round that knows another number of writes is outdated
 	listens     []byte       // the signals that it is parked for, as encodeListens writes them
-	hasStanding bool         // the row says where the flow stands now
+	hasStanding bool         // the row records the flow's current position
 
 	// update is set by the roundPlanner, and is nil again once flowWrites has taken it.
 	update *roundUpdate

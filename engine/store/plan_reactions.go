@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// addReactions names the work that has started after the failures which retries take back: the failure branches of graphs, and
+// addReactions lists the work that started after the failures being retried: the failure branches of graphs, and
 // the later calls of flows. onlyUndoes reports whether a job is a flow whose retry can only continue its compensation.
 func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph, onlyUndoes func(uid.Job) bool) error {
 	var parents nodeList

@@ -64,7 +64,7 @@ func (v *Views) Standings(ctx context.Context, req *heddlev1.FlowServiceStanding
 }
 
 // StandingsOfAllKinds is like Standings, but for metrics. It returns the rows of all kinds, in no
-// order and without errors, and leaves out the calls at which no flow stands. Declined flows do not count as stuck.
+// order and without errors, and omits calls that no flow is currently at. Declined flows do not count as stuck.
 func (v *Views) StandingsOfAllKinds(ctx context.Context) ([]*heddlev1.FlowKindStandings, error) {
 	kinds, err := v.countStandingsByKind(ctx, "")
 	if err != nil {

@@ -96,7 +96,7 @@ func TestAStepBesideADeclineKeepsItsResult(t *testing.T) {
 		_, _ = heddle.Step(ctx, "charge", func(context.Context) (int, error) {
 			charges++
 			hasRead := make(chan struct{})
-			go func() { // stands for another goroutine of the handler
+			go func() { // simulates a second goroutine in the handler
 				defer close(hasRead)
 				_, _ = heddle.Step(ctx, "read", r.resultOrZero)
 				_, _ = r.resultOrZero(ctx)

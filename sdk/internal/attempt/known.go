@@ -7,7 +7,7 @@ import (
 )
 
 // Known has the names that a kind or a signal has passed to Versioned: its changes, and the fields that were removed
-// on purpose. It is immutable. A nil *Known stands for a kind or signal that is not versioned.
+// on purpose. It is immutable. A nil *Known represents a kind or signal that is not versioned.
 type Known struct {
 	names []string // sorted
 }

@@ -1516,7 +1516,7 @@ type Plan struct {
 	CancelsTakenBack int64 `protobuf:"varint,6,opt,name=cancels_taken_back,json=cancelsTakenBack,proto3" json:"cancels_taken_back,omitempty"`
 	// How many of the jobs a person has resolved; see JobFilter.resolved. In a large batch, there may be more.
 	Resolved int64 `protobuf:"varint,7,opt,name=resolved,proto3" json:"resolved,omitempty"`
-	// Set if other work, such as a refund, has started after the failure that a retry would take back. It names that work, and is
+	// Set if other work, such as a refund, started after the failure being retried. It names that work, and is
 	// also among the notes. Do not recommend such a retry.
 	RetryWarning  string `protobuf:"bytes,8,opt,name=retry_warning,json=retryWarning,proto3" json:"retry_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields

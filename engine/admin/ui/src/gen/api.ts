@@ -4247,7 +4247,7 @@ export interface Plan {
   /** How many of the jobs a person has resolved; see JobFilter.resolved. In a large batch, there may be more. */
   resolved?: Int64;
   /**
-   * Set if other work, such as a refund, has started after the failure that a retry would take back. It names that work, and is
+   * Set if other work, such as a refund, started after the failure being retried. It names that work, and is
    * also among the notes. Do not recommend such a retry.
    */
   retryWarning?: string;

@@ -803,7 +803,7 @@ export type Plan = Message<"heddle.v1.Plan"> & {
   resolved: bigint;
 
   /**
-   * Set if other work, such as a refund, has started after the failure that a retry would take back. It names that work, and is
+   * Set if other work, such as a refund, started after the failure being retried. It names that work, and is
    * also among the notes. Do not recommend such a retry.
    *
    * @generated from field: string retry_warning = 8;
