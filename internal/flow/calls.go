@@ -9,7 +9,7 @@ import (
 )
 
 // ErrThenInChild refuses the graph that a child has returned. Its flow waits only for the child, so nothing would wait for those nodes.
-var ErrThenInChild = errors.New("a job that a flow has started cannot add nodes with Then; start it inside Flow.Batch")
+var ErrThenInChild = errors.New("a child job of a flow cannot add nodes with Then; start the job inside Flow.Batch")
 
 // MaxNodes returns how many nodes a workflow may have with those of a call. engineLimit is the limit for one submission.
 // The calls of undo functions have a higher limit, so that a flow which has reached its limit can still undo its work.
@@ -42,5 +42,5 @@ func CanRewind(calls []*heddlev1.Call, place int) bool {
 
 // ExplainNoRewind says why CanRewind is false for a call. wayOut is what its reader can do instead.
 func ExplainNoRewind(call, wayOut string) error {
-	return fmt.Errorf("the flow has begun to undo its work, so what came before %q may no longer hold; %s", call, wayOut)
+	return fmt.Errorf("the flow has started compensation, so the work before %q may already be undone; %s", call, wayOut)
 }

@@ -15,9 +15,9 @@ const RecipientBytes = 256
 
 // The errors of deliveries that the engine and sdktest share.
 const (
-	NoOpenFlowText = "the flow has ended, or has never existed"
+	NoOpenFlowText = "the flow has finished or never existed"
 	WithdrawnText  = "it was withdrawn before it could be delivered"
-	NoParentText   = "the flow is not the child of another flow; a detached child needs the Address of its starter"
+	NoParentText   = "the flow is not the child of another flow; pass a detached child the Address of the flow that started it"
 	OwnKeyText     = "the flow's own run holds that unique key; give the child another key, or return Again"
 )
 
@@ -52,7 +52,7 @@ func SenderOfTell(id string) string {
 // CheckMessageID returns an error if only a flow may give this id to a message.
 func CheckMessageID(id string) error {
 	if _, namesSender := target.ParseID(SenderOfTell(id)); namesSender {
-		return fmt.Errorf("id is %q, which would pass for the message of a flow; choose another", id)
+		return fmt.Errorf("id is %q, which is reserved for messages sent by flows; choose another ID", id)
 	}
 	return nil
 }

@@ -9,17 +9,17 @@ import (
 )
 
 // ErrWaived refuses to declare a flow succeeded whose undo functions were waived. Such a Dismiss may be a repeat of the waiver.
-var ErrWaived = errors.New("the flow has ended after its undo functions were waived, so it cannot count as succeeded; " +
-	"undo its work by hand, and then dismiss its mark with heddle dismiss-mark or DismissMark")
+var ErrWaived = errors.New("the flow finished after its undo functions were waived, so it cannot count as succeeded; " +
+	"undo its work manually, and then dismiss its compensation status (mark) with heddle dismiss-mark or DismissMark")
 
 // CheckDismissal returns nil if a Dismiss with this result may waive what an open flow is stuck on: undo functions, or calls below a Since.
 // stuck is nil if the flow is not stuck.
 func CheckDismissal(stuck *Stuck, result []byte) error {
 	switch {
 	case stuck == nil:
-		return errors.New("the flow has not ended and is not stuck, so there is nothing to dismiss; to stop it, cancel it")
+		return errors.New("the flow has not finished and is not stuck, so there is nothing to dismiss; to stop it, cancel it")
 	case len(result) > 0:
-		return errors.New("the flow has not ended, so it takes no result; leave the result out, or name the call whose answer it replaces")
+		return errors.New("the flow has not finished, so you cannot set its result; omit the result, or name the call whose result you want to replace")
 	}
 	return stuck.CheckWaiver()
 }
@@ -71,13 +71,13 @@ type Reader struct {
 func (r Reader) CheckReplace(place int32) error {
 	switch {
 	case !r.IsOpen:
-		return errors.New("the call has succeeded, and its flow has ended")
+		return errors.New("the call succeeded, and its flow has already finished")
 	case r.IsRunning:
 		return ErrRunning
 	}
 	for _, c := range r.Calls {
 		if slices.Contains(c.GetAfter(), place) {
-			return fmt.Errorf("the flow has read this answer and has made the call %q after it; change the code so that it can read the answer", c.GetName())
+			return fmt.Errorf("the flow already read this result and then made the call %q; change the code so that it can read the stored result", c.GetName())
 		}
 	}
 	return nil

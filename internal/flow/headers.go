@@ -16,7 +16,7 @@ func HeaderBytes(headers map[string]string) (size int) {
 // CheckHeaderBytes returns an error if headers are too large for a message.
 func CheckHeaderBytes(headers map[string]string) error {
 	if size := HeaderBytes(headers); size > MessageHeaderBytes {
-		return fmt.Errorf("%d bytes are over the limit of %d; put large data into the value of the message", size, MessageHeaderBytes)
+		return fmt.Errorf("%d bytes are over the limit of %d; put large data in the message value", size, MessageHeaderBytes)
 	}
 	return nil
 }

@@ -50,13 +50,13 @@ func (r *Remains) Verdict() Verdict {
 	undoFailed := r.Undoing.GetFailed() || r.Undoing == nil && start != nil && hasUndoError
 	switch {
 	case undoFailed && FailedUndoIsMarked.Applies():
-		return Verdict{heddlev1.Mark_MARK_UNDO_FAILED, "an undo function has returned an error", true}
+		return Verdict{heddlev1.Mark_MARK_UNDO_FAILED, "an undo function returned an error", true}
 	case !r.ByFunction && hasUndos && ForceIsMarked.Applies():
-		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "it was ended by force before its undo functions had finished", true}
+		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "it was cancelled with force before its undo functions finished", true}
 	case r.Undoing.GetWaived(), start.GetNotes().GetUndoing().GetWaived():
-		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "somebody has waived undo functions that its code no longer registers", true}
+		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "someone dismissed the stuck flow, which waived the undo functions that its code no longer registers", true}
 	case r.ByFunction && r.Undoing == nil && start == nil && r.Undos > 0:
-		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "a worker with an older SDK has ended it without its undo functions", true}
+		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "a worker with an older SDK finished the flow without running its undo functions", true}
 	}
 	doubts := r.doubts(start)
 	if i := slices.IndexFunc(doubts, func(d doubt) bool { return hasUndos || d.mayHideUndo }); i >= 0 {
@@ -83,7 +83,7 @@ type doubt struct {
 func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 	var all []doubt
 	if wasCutOff := start == nil && r.CutOff || start.GetNotes().GetAfterLostAttempt(); wasCutOff && LostWorkIsUnsure.Applies() {
-		all = append(all, doubt{"an attempt was lost, so a step may have run whose answer is not stored", true})
+		all = append(all, doubt{"an attempt was lost, so a step may have run without its result being stored", true})
 	}
 	lastWork := r.lastWork()
 	unaccounted := r.unaccountedInterruptions()
@@ -95,29 +95,29 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 		switch {
 		case r.ByFunction && unreached[c.GetPlace()] && c.GetNotes() == nil:
 			// Nobody has counted the undo functions that were registered on the way to this call.
-			all = append(all, doubt{fmt.Sprintf("its last round did not reach %q, which a worker with an older SDK has made", c.GetName()), true})
+			all = append(all, doubt{fmt.Sprintf("its last replay did not reach %q, a call made by a worker with an older SDK", c.GetName()), true})
 		case !IsWork(c.GetType()):
 		case (c.GetMayHaveRun() || c.GetNotes().GetCutOff()) && LostWorkIsUnsure.Applies():
 			all = append(all, doubt{fmt.Sprintf("an attempt of %q was lost or timed out, so it may have run", c.GetName()), lastWork[c.GetPlace()]})
 		case unaccounted[c.GetPlace()] && InterruptedWorkIsUnsure.Applies():
 			all = append(all, doubt{fmt.Sprintf("%q was cancelled while it was running, so it may have done its work", c.GetName()), lastWork[c.GetPlace()]})
 		case r.ByFunction && unreached[c.GetPlace()] && UnreachedWorkIsUnsure.Applies():
-			all = append(all, doubt{fmt.Sprintf("its last round did not reach %q", c.GetName()), lastWork[c.GetPlace()]})
+			all = append(all, doubt{fmt.Sprintf("its last replay did not reach %q", c.GetName()), lastWork[c.GetPlace()]})
 		}
 	}
 	atStart := start.GetNotes().GetUndoing()
 	if r.Undoing.GetCodeFailed() || atStart.GetCodeFailed() {
-		all = append(all, doubt{"it was stopped where its code fails", len(lastWork) > 0})
+		all = append(all, doubt{"it was stopped while stuck on an error in its code", len(lastWork) > 0})
 	}
 	moved := (r.Undoing.GetMoved() || atStart.GetMoved()) && MovedUndosAreUnsure.Applies()
 	if moved || r.UndosSeen > r.Undos && UndosOfFailedRoundsCount.Applies() || r.lacksUndoOfLastLap() {
-		all = append(all, doubt{"its code has changed, and its last round may have left out an undo function that an earlier one registered", true})
+		all = append(all, doubt{"its code changed, and its last replay may have missed an undo function that an earlier replay registered", true})
 	}
 	if r.ByFunction && r.Undos > 0 && start != nil && atStart == nil {
-		all = append(all, doubt{"a worker with an older SDK has run its undo functions, and has not counted them", true})
+		all = append(all, doubt{"a worker with an older SDK ran its undo functions, but did not report how many", true})
 	}
 	if !r.ByFunction && r.lastCallLacksNotes() && slices.ContainsFunc(r.Calls, func(c *heddlev1.Call) bool { return IsWork(c.GetType()) }) {
-		all = append(all, doubt{"it was ended by force, and its worker's SDK does not say whether it had undo functions", true})
+		all = append(all, doubt{"it was cancelled with force, and its worker's SDK does not report whether it had undo functions", true})
 	}
 	return all
 }

@@ -11,9 +11,9 @@ import (
 func CheckRepair(calls []*heddlev1.Call, node int32) error {
 	switch {
 	case !slices.ContainsFunc(calls, func(c *heddlev1.Call) bool { return c.GetNode() == node }):
-		return errors.New("the flow has forgotten this call, so there is nothing left to repeat")
+		return errors.New("this call is no longer in the flow's history, so it cannot be repeated")
 	case slices.ContainsFunc(calls, BeginsUndoing):
-		return errors.New("the flow has begun to undo its work, so it can only start over: retry the flow with fresh")
+		return errors.New("the flow has started compensation, so it can only start over; retry the flow with the fresh option")
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func (s *Stuck) CheckWaiver() error {
 	if s.waivable() {
 		return nil
 	}
-	return errors.New("the flow is not stuck on the number of its undo functions, so there is nothing to waive; " + s.WaysOut())
+	return errors.New("the flow is not stuck because of missing or extra undo functions, so dismissing it would not help; " + s.WaysOut())
 }
 
 // CancelWaits says why a cancel or a deadline is waiting for the flow, and what force would skip. It is empty if none is waiting.
@@ -68,28 +68,28 @@ func (s *Stuck) CancelWaits() string {
 	if !s.Stopping || why == "" {
 		return ""
 	}
-	what := "the cancel is waiting"
+	what := "the cancellation is pending"
 	if s.Overdue {
-		what = "its deadline is over, but it cannot end"
+		what = "the deadline has passed but cannot take effect"
 	}
-	return fmt.Sprintf("%s, because the flow is stuck %s; a cancel with force would end it and skip %s", what, why, s.skipped())
+	return fmt.Sprintf("%s, because the flow is stuck %s; cancelling with force would end the flow and skip %s", what, why, s.skipped())
 }
 
 // obstacle says why a cancel cannot end the flow. It is empty if a cancel can.
 func (s *Stuck) obstacle() string {
 	switch {
 	case s.Declined:
-		return "until a worker with newer code takes it (unless it has only declined an unread message)"
+		return "until a worker with newer code runs it (unless only an unread message was declined)"
 	case s.Registered == nil:
 		return "on a worker whose SDK cannot undo the work of a stuck flow"
 	case s.wrongUndos() && s.Undoing:
-		return fmt.Sprintf("with %s, although its undoing began with %d", CountOfUndos(*s.Registered), s.Owed)
+		return fmt.Sprintf("with %s, although compensation started with %d", CountOfUndos(*s.Registered), s.Owed)
 	case s.wrongUndos():
-		return fmt.Sprintf("where it has registered %d of the %s that it has to run", *s.Registered, CountOfUndos(s.Owed))
+		return fmt.Sprintf("after registering only %d of the %s that it has to run", *s.Registered, CountOfUndos(s.Owed))
 	case s.Undoing:
-		return "while it undoes its work"
+		return "during compensation"
 	case !s.Waived && errtext.AsksToUndoAnyway(s.Error):
-		return "before it has got back to its stored calls"
+		return "before replaying all of its stored calls"
 	}
 	return ""
 }
@@ -98,7 +98,7 @@ func (s *Stuck) obstacle() string {
 func (s *Stuck) skipped() string {
 	switch {
 	case s.Undoing:
-		return "the rest of the undoing"
+		return "the remaining undo functions"
 	case s.Registered == nil || max(s.Owed, *s.Registered) == 0:
 		return "any undo functions that it has"
 	}
@@ -106,7 +106,7 @@ func (s *Stuck) skipped() string {
 }
 
 // DeployNewerCode is the first way out for a declined job or flow.
-const DeployNewerCode = "deploy code that knows the field or change, or list it in Versioned if it was removed on purpose"
+const DeployNewerCode = "deploy code that knows the field or change (if it was removed on purpose, list it in Versioned)"
 
 // WaysOut says what somebody can do about the flow.
 func (s *Stuck) WaysOut() string {
@@ -114,14 +114,14 @@ func (s *Stuck) WaysOut() string {
 		return DeployNewerCode + "; or, if an unread message has the field, drop that message; or cancel the flow with force, which skips " +
 			s.skipped() + " (a plain cancel may have to wait for newer code too)"
 	}
-	dismiss := "dismiss a call whose answer it cannot read, with another result, if no later call depends on that answer"
+	dismiss := "if the code cannot read a call's result and no later call depends on it, dismiss that call with a replacement result"
 	if s.waivable() {
-		dismiss = "dismiss the flow, so that it goes on with the undo functions that it has"
+		dismiss = "dismiss the flow, so that it continues with the undo functions that are registered"
 	}
-	correct := "correct its code or roll the release back"
+	correct := "fix the flow's code or roll back the release"
 	if errtext.AsksToPassOver(s.Error) {
-		correct = "finish the deploy, or restore the line with f.Since"
-		dismiss = "dismiss the flow, so that it goes on without that call and may do its work again"
+		correct = "finish the deploy, or restore the f.Since call"
+		dismiss = "dismiss the flow, so that it continues without that call and may repeat the call's work"
 	}
 	cancel := "cancel it with force, which skips " + s.skipped()
 	if !s.Stopping && s.obstacle() == "" {
@@ -136,34 +136,34 @@ func (s *Stuck) Reasons() []*heddlev1.Reason {
 	if s.Declined {
 		reasons[0].Text = "the flow " + errtext.WaitsForNewerCode + ": " + errtext.WhyDeclined(s.Error)
 	} else if s.Waived && errtext.AsksForWaiver(s.Error) { // that error is from before the waiver
-		text := "the missing undo functions have been waived, so it will go on without them"
+		text := "the missing undo functions were waived, so the flow will continue without them"
 		if errtext.AsksToUndoAnyway(s.Error) {
-			text = "it has been dismissed, so it will run its undo functions anyway"
+			text = "the flow was dismissed, so it will run its undo functions anyway"
 		}
 		if errtext.AsksToPassOver(s.Error) {
-			text = "it has been dismissed, so it will go on without that call"
+			text = "the flow was dismissed, so it will continue without that call"
 		}
 		return append(reasons, &heddlev1.Reason{Code: "stuck", Text: text})
 	}
 	if waits := s.CancelWaits(); waits != "" {
 		reasons = append(reasons, &heddlev1.Reason{Code: "cancel waits", Text: waits})
 	}
-	return append(reasons, &heddlev1.Reason{Code: "stuck", Text: "there are three ways out: " + s.WaysOut()})
+	return append(reasons, &heddlev1.Reason{Code: "stuck", Text: "you have three options: " + s.WaysOut()})
 }
 
 // The ways out of a mark that is a problem.
 const (
 	// UndoByHand is for every mark.
-	UndoByHand = "undo by hand what it has left behind, and then dismiss the mark"
+	UndoByHand = "undo the remaining work manually, and then dismiss the mark"
 	// RetryUndoing is for a flow whose undo function has failed, and which no flow has called.
-	RetryUndoing = "remove the cause and retry it, which continues the undoing; or " + UndoByHand
+	RetryUndoing = "fix the cause and retry the flow, which resumes compensation; or " + UndoByHand
 	// UndoChildByHand is for such a flow inside another.
-	UndoChildByHand = UndoByHand + "; a retry cannot continue its undoing once the flow around it has gone on or has undone its own work"
+	UndoChildByHand = UndoByHand + "; a retry cannot resume compensation after the parent flow has continued or has undone its own work"
 )
 
 // MarkReason explains the mark of a flow. wayOut is empty unless the mark is a problem that nobody has dismissed.
 func MarkReason(mark heddlev1.Mark, why, wayOut string) *heddlev1.Reason {
-	text := fmt.Sprintf("the flow has the mark %q", MarkText(mark))
+	text := fmt.Sprintf("the flow has the compensation status (mark) %q", MarkText(mark))
 	if why != "" {
 		text += ": " + why
 	}

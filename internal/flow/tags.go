@@ -15,7 +15,7 @@ func CheckTag(name, value string) error {
 	tag := name + "=" + value
 	switch {
 	case name == "" || strings.Contains(name, "="):
-		return fmt.Errorf(`the name %.220q of a tag must not be empty or contain "="`, name)
+		return fmt.Errorf(`the tag name %.220q must not be empty or contain "="`, name)
 	case len(tag) > bounds.Text:
 		return fmt.Errorf("the tag %.220q has %d bytes with its value, but at most %d are allowed; shorten the value", name, len(tag), bounds.Text)
 	case !utf8.ValidString(tag) || strings.ContainsRune(tag, 0):

@@ -34,7 +34,7 @@ func (h *History) Check(calls []*heddlev1.Call, withNewNode map[int32]bool, aban
 				return err
 			}
 			if old.GetNode() != 0 && withNewNode[c.GetPlace()] && !slices.Contains(abandoned, old.GetNode()) {
-				return fmt.Errorf("the call %q gets a node, but has node %d already; list that as abandoned", c.GetName(), old.GetNode())
+				return fmt.Errorf("the call %q is assigned a new node, but already has node %d; list the old node as abandoned", c.GetName(), old.GetNode())
 			}
 			continue
 		}
@@ -43,7 +43,7 @@ func (h *History) Check(calls []*heddlev1.Call, withNewNode map[int32]bool, aban
 			continue
 		}
 		if _, stored := h.PlaceOf[c.GetName()]; stored || newNames[c.GetName()] {
-			return fmt.Errorf("the flow has a call named %q already; number a repeated name, as in %q", c.GetName(), c.GetName()+"#2")
+			return fmt.Errorf("the flow already has a call named %q; number a repeated name, as in %q", c.GetName(), c.GetName()+"#2")
 		}
 		newNames[c.GetName()] = true
 	}
@@ -67,7 +67,7 @@ func (h *History) checkChange(old, c *heddlev1.Call) error {
 		return nil
 	}
 	if c.GetOutcome() != old.GetOutcome() || c.GetWinner() != old.GetWinner() || c.GetMessage() != old.GetMessage() || !bytes.Equal(c.GetResult(), old.GetResult()) {
-		return fmt.Errorf("the call %q has ended, so its answer cannot change; send it as it was read", old.GetName())
+		return fmt.Errorf("the call %q has finished, so its result cannot change; send the call back unchanged", old.GetName())
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 func (r *Round) StartAwait(wait ChildSpec) *Call {
 	if !r.enginesHave(ability.Together) {
 		wait.BuildNode = func(string, bool) (*heddlev1.Graph, error) {
-			return nil, errors.New("it needs engines that know Await; upgrade all engines of the cluster")
+			return nil, errors.New("it needs engines that support Await; upgrade all engines in the cluster")
 		}
 	}
 	return r.Start(wait)

@@ -15,7 +15,7 @@ import (
 type Fill func(ctx context.Context, name string, cleanup bool, add func(graph *heddlev1.Graph, into *int32) error) error
 
 // errRoundOver stops a Fill after a write has ended the round.
-var errRoundOver = errors.New("the round of the flow is over")
+var errRoundOver = errors.New("this replay of the flow has already finished")
 
 // Batch returns a call whose node is a batch. A large batch is stored in parts, and starts after the last one. If an earlier
 // round has stored only some parts, that batch is cancelled and a new one is filled. An error of fill is treated like that of a step.

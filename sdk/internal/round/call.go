@@ -113,7 +113,7 @@ var callTypeNames = map[heddlev1.CallType]string{
 	heddlev1.CallType_CALL_TYPE_TELL: "a Tell", heddlev1.CallType_CALL_TYPE_DETACH: "a Detach",
 	heddlev1.CallType_CALL_TYPE_CHILD: "a job", heddlev1.CallType_CALL_TYPE_MAP: "a Map", heddlev1.CallType_CALL_TYPE_BATCH: "a Batch",
 	heddlev1.CallType_CALL_TYPE_APPROVAL: "an approval", heddlev1.CallType_CALL_TYPE_STEP: "a step", heddlev1.CallType_CALL_TYPE_SLEEP: "a sleep",
-	heddlev1.CallType_CALL_TYPE_RECEIVE: "a Receive", heddlev1.CallType_CALL_TYPE_FIRST: "a First", heddlev1.CallType_CALL_TYPE_UNDO: "the start of the undoing",
+	heddlev1.CallType_CALL_TYPE_RECEIVE: "a Receive", heddlev1.CallType_CALL_TYPE_FIRST: "a First", heddlev1.CallType_CALL_TYPE_UNDO: "the start of compensation",
 	heddlev1.CallType_CALL_TYPE_SINCE: "a Since", heddlev1.CallType_CALL_TYPE_AWAIT: "an Await",
 }
 
@@ -149,11 +149,11 @@ func (r *Round) findCall(key CallKey) (name string, stored *Call) {
 	case c.GetUndo() && !r.undoing && flow.UndosHaveOwnAnswers.Applies():
 		return name, nil // an undo function has the name, but the function is halted and will not store a second call
 	case !c.GetUndo() && r.undoing && flow.UndosHaveOwnAnswers.Applies():
-		r.ExitStuck("an undo function has used the name %q, which a call of the flow's function has; give each call a name of its own, or none", name)
+		r.ExitStuck("an undo function used the name %q, which the flow function also uses; give each call a unique name, or omit the name", name)
 	case c.GetType() != key.Type || c.GetKind() != key.Kind:
 		r.ExitStuck("the call %q is stored as %s, but is now %s; give one of them another name", name, describeCall(c.GetType(), c.GetKind()), describeCall(key.Type, key.Kind))
 	case c.reached:
-		r.ExitStuck("the flow has used the name %q twice; give each call a name of its own, or none", name)
+		r.ExitStuck("the flow used the name %q twice; give each call a unique name, or omit the name", name)
 	}
 	c.reached = true
 	if c.isUnsuccessful() && !c.GetUsed() {
@@ -177,7 +177,7 @@ func (r *Round) fullName(key CallKey) string {
 	name := key.Name
 	switch {
 	case name == "":
-		r.ExitStuck("%s has no name; later rounds find its answer by the name", callTypeNames[key.Type])
+		r.ExitStuck("%s has no name; give it one, because replays look up its result by name", callTypeNames[key.Type])
 	case len(name) > bounds.Text || !utf8.ValidString(name) || strings.ContainsRune(name, 0):
 		r.ExitStuck("the name %.220q of %s must be UTF-8 without zero bytes, and have at most %d bytes", name, callTypeNames[key.Type], bounds.Text)
 	case flow.HasNode(key.Type) && strings.Contains(name, "/"):
@@ -211,9 +211,9 @@ func (r *Round) exitIfTooLarge() {
 	}
 	switch {
 	case len(r.calls) >= maxCalls:
-		r.ExitTooLarge("the flow has made %d calls, and more are not allowed; return Again before a loop gets that far, and use Map or Batch for many jobs", maxCalls)
+		r.ExitTooLarge("the flow has made %d calls, which is the limit; return Again before a loop reaches the limit, and use Map or Batch for many jobs", maxCalls)
 	case r.bytesSeen > maxBytes:
-		r.ExitTooLarge("the arguments and answers of the flow's calls have more than %d MiB; return Again earlier, or keep large values elsewhere and pass a key", maxBytes>>20)
+		r.ExitTooLarge("the arguments and results of the flow's calls exceed %d MiB; return Again earlier, or store large values elsewhere and pass a key", maxBytes>>20)
 	}
 }
 
@@ -345,12 +345,12 @@ func (c *Call) NoteOtherArgs(isExact bool, part, difference string) {
 		r.previewOtherArgs(c, difference)
 		return
 	}
-	wayOut := fmt.Sprintf("if it is still the same work, give it the Name %q, which also heals a rollback", c.GetName())
+	wayOut := fmt.Sprintf("if it is still the same work, give it the Name %q, which also works after a rollback", c.GetName())
 	if c.GetUndo() {
 		wayOut += "; to run it with the new arguments, give it another Name"
 	}
-	c.ExitUnreadable("%s %q was started with other arguments than it has now: %s; %s; "+
-		"otherwise restore the old code, take clocks and random numbers from a step, and sort the keys of a map", part, c.GetName(), difference, wayOut)
+	c.ExitUnreadable("%s %q was started with different arguments than the code now passes: %s; %s; "+
+		"otherwise restore the old code or make it deterministic (read clocks and random numbers in a step, and sort map keys)", part, c.GetName(), difference, wayOut)
 }
 
 // ExitOtherArgs is ExitUnreadable for a call whose arguments differ so much from today's that no name makes up for it.
@@ -379,7 +379,7 @@ func (r *Round) Start(child ChildSpec) *Call {
 		return r.neverStoredCall(name)
 	}
 	if size := r.StoredBytes(child.Args); size > r.MaxBodyBytes() {
-		r.ExitTooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", name, size, r.MaxBodyBytes())
+		r.ExitTooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; store the data elsewhere and pass a key", name, size, r.MaxBodyBytes())
 	}
 	r.checkRenamed(name, &child)
 	graph, err := child.BuildNode(name, r.undoing)
@@ -410,7 +410,8 @@ func (r *Round) checkRenamed(name string, child *ChildSpec) {
 			continue
 		}
 		if c.GetType() == child.Type && c.GetKind() == child.Kind && child.differenceFrom(c) == "" {
-			r.ExitStuck("the new call %q has the kind and the arguments of the stored call %q, which the function has not made in this round; if it was renamed, keep the old name until its flows have ended",
+			r.ExitStuck("the new call %q has the same kind and arguments as the stored call %q, which this replay did not reach; "+
+				"if you renamed the call, keep the old name until the flows that use it have finished",
 				name, c.GetName())
 		}
 	}
@@ -419,7 +420,7 @@ func (r *Round) checkRenamed(name string, child *ChildSpec) {
 // checkOwnCall makes the flow stuck unless the call of a Future belongs to this round.
 func (r *Round) checkOwnCall(c *Call) {
 	if c == nil || c.round != r {
-		r.ExitStuck("a Future is nil, or comes from another flow or an earlier round; keep futures in local variables of the function")
+		r.ExitStuck("a Future is nil, or comes from another flow or an earlier replay; keep futures in local variables of the flow function")
 	}
 }
 

@@ -63,13 +63,13 @@ func NoticeClientCall() {
 	line := lineOutsideSDK(slices.Clone(stack))
 	switch {
 	case r.preview != nil:
-		r.preview.addFinding(NotPlayed, fmt.Sprintf("cannot be previewed: the function uses a client at %s; move that into a step", line))
+		r.preview.addFinding(NotPlayed, fmt.Sprintf("cannot be previewed: the function uses a client at %s; move that call into a step", line))
 		r.exitWith(&exit{kind: exitParked})
 	case r.checksMistakes:
-		r.ExitStuck("the function uses a client at %s, so it does that again in every round; move the call into a step, or start a child", line)
+		r.ExitStuck("the flow function uses a client at %s, so every replay repeats the request; move the call into a step, or start a child", line)
 	}
 	if _, warned := warnedLines.LoadOrStore(line, true); !warned && r.attempt.BaseLogger != nil {
-		r.attempt.Logger().Warn("the function of a flow uses a client, so it does that again in every round; move the call into a step, or start a child", "line", line)
+		r.attempt.Logger().Warn("a flow function uses a client, so every replay repeats the request; move the call into a step, or start a child", "line", line)
 	}
 }
 

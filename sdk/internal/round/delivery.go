@@ -38,7 +38,7 @@ func (r *Round) Send(spec DeliverySpec) *Call {
 		return r.neverStoredCall(name)
 	}
 	if !r.enginesHave(ability.Together) {
-		r.ExitStuck("the call %q needs engines that know Tell and Detach; upgrade all engines of the cluster", name)
+		r.ExitStuck("the call %q needs engines that support Tell and Detach; upgrade all engines in the cluster", name)
 	}
 	r.checkRenamed(name, &spec.ChildSpec)
 	r.exitIfCallRefused(name)
@@ -65,7 +65,8 @@ func (r *Round) checkSameDelivery(c *Call, spec *DeliverySpec) {
 		c.markOtherArgs()
 	}
 	if hasOtherRecipient && !spec.IsExact {
-		r.ExitStuck("the call %q was sent to %q, but is now for %q; restore the old code, take clocks and random numbers from a step, and sort the keys of a map",
+		r.ExitStuck("the call %q was sent to %q, but the code now sends it to %q; "+
+			"restore the old code or make it deterministic (read clocks and random numbers in a step, and sort map keys)",
 			c.GetName(), c.GetRecipient(), spec.Recipient)
 	}
 	r.checkSameArgs(c, &spec.ChildSpec)
@@ -109,7 +110,7 @@ func (r *Round) buildDelivery(name string, spec *DeliverySpec) (*heddlev1.Delive
 	message := delivery.GetMessage()
 	for _, value := range [][]byte{spec.Args, message.GetValue(), message.GetStart().GetFlow().GetArgs()} {
 		if size := r.StoredBytes(value); size > r.MaxBodyBytes() {
-			r.ExitTooLarge("the call %q sends %d bytes, but at most %d are allowed; keep them elsewhere and pass a key", name, size, r.MaxBodyBytes())
+			r.ExitTooLarge("the call %q sends %d bytes, but at most %d are allowed; store the data elsewhere and pass a key", name, size, r.MaxBodyBytes())
 		}
 	}
 	return delivery, err

@@ -38,7 +38,7 @@ func (r *Round) codesToStore(c *Call, err error) []string {
 		return codes.List()
 	}
 	if own := codes.OfApplication(); len(own) > 0 {
-		r.ExitStuck("the error %q of the call %q needs engines that know heddle.NewError; upgrade all engines of the cluster", own[0], c.GetName())
+		r.ExitStuck("the error %q of the call %q needs engines that support heddle.NewError; upgrade all engines in the cluster", own[0], c.GetName())
 	}
 	return nil
 }

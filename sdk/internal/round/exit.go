@@ -114,9 +114,9 @@ func (r *Round) checkCaller() {
 	}
 	var misuse error
 	if r.inStepOrFill.Load() {
-		misuse = errors.New("the flow has made a call inside a step or while it was filling a batch; later rounds skip those, so make the call before or after")
+		misuse = errors.New("the flow made a call inside a step or while it was filling a batch; replays skip that code, so move the call outside the step or batch")
 	} else if !r.isOnOwnGoroutine() {
-		misuse = errors.New("the flow has made a call from another goroutine; to do things side by side, Start several jobs and then Get their results")
+		misuse = errors.New("the flow made a call from another goroutine; to run work concurrently, Start several jobs and then Get their results")
 	}
 	if misuse != nil {
 		select {
@@ -182,7 +182,7 @@ func callers(buffer []uintptr) []uintptr {
 // will be tried again, so whatever the deferred function would release or undo is still needed.
 func (r *Round) exitIfPanicking() {
 	if r.callerMayPanic && slices.ContainsFunc(callers(make([]uintptr, 32)), isInPanic) {
-		r.exitWith(&exit{kind: exitStuck, err: attempt.NewPanicError("the function of the flow has panicked, and a deferred function has then made a call")})
+		r.exitWith(&exit{kind: exitStuck, err: attempt.NewPanicError("the flow function panicked, and a deferred function then made a call")})
 	}
 }
 

@@ -23,7 +23,7 @@ type AgainError struct {
 	OptionsErr error
 }
 
-func (a *AgainError) Error() string { return fmt.Sprintf("the flow %q is to begin anew", a.Kind) }
+func (a *AgainError) Error() string { return fmt.Sprintf("the flow %q continues as new", a.Kind) }
 
 // check returns an error if a flow of this kind cannot begin anew with these arguments and options.
 func (a *AgainError) check(kind string, argsBytes, maxBytes int) error {
@@ -33,9 +33,9 @@ func (a *AgainError) check(kind string, argsBytes, maxBytes int) error {
 	case a.OptionsErr != nil:
 		return fmt.Errorf("AgainWith: %v", a.OptionsErr)
 	case argsBytes > maxBytes:
-		return fmt.Errorf("the arguments for Again have %d bytes, but at most %d are allowed; keep the state elsewhere, and pass a key", argsBytes, maxBytes)
+		return fmt.Errorf("the arguments for Again have %d bytes, but at most %d are allowed; store the state elsewhere, and pass a key", argsBytes, maxBytes)
 	case flow.Prefix+a.Kind != kind:
-		return fmt.Errorf("%s has returned Again of the kind %q; a flow can only begin anew as its own kind", kind, a.Kind)
+		return fmt.Errorf("%s returned Again of the kind %q; a flow can only continue as new with its own kind", kind, a.Kind)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func checkAgainIsAlone(returned error) error {
 		}
 		for _, part := range joined.Unwrap() {
 			if !errors.As(part, new(*AgainError)) {
-				return fmt.Errorf("the flow has returned Again together with an error, which is ignored; return only one of them; the error is: %s", attempt.TextOf(part))
+				return fmt.Errorf("the flow returned Again together with an error, which is ignored; return only one of them; the error is: %s", attempt.TextOf(part))
 			}
 			if err := checkAgainIsAlone(part); err != nil {
 				return err
@@ -189,7 +189,7 @@ func (r *Round) endError(functionEnd *exit) *attempt.ControlError {
 	case r.stopping:
 		why.Ending = heddlev1.Ending_ENDING_CANCELLED
 		if functionEnd.kind == exitStuck {
-			why.Err = fmt.Errorf("the flow was cancelled where its code fails: %s", attempt.TextOf(functionEnd.err))
+			why.Err = fmt.Errorf("the flow was cancelled while stuck on an error in its code: %s", attempt.TextOf(functionEnd.err))
 		} else if why.Err == nil {
 			why.Err = errors.New("the flow was cancelled")
 		}

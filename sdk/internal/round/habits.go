@@ -63,7 +63,7 @@ func (r *Round) noteSince(change string, isNew bool, caller uintptr) {
 	if lines[true] == lines[false] {
 		return
 	}
-	text := fmt.Sprintf("f.Since(%q) is false at %s and true at %s; call it once, and keep its answer in a variable", change, lines[false], lines[true])
+	text := fmt.Sprintf("f.Since(%q) is false at %s and true at %s; call it once, and keep its result in a variable", change, lines[false], lines[true])
 	switch {
 	case r.preview != nil:
 		r.preview.addFinding(SplitSince, "would take both the old and the new branch: "+text)
@@ -103,7 +103,7 @@ func (r *Round) noteSignalSeen(c *Call, signal string) {
 		}
 		h.timesSeen[signal]++
 		if h.timesSeen[signal] == 2 {
-			r.Warn("First has returned a signal again for the same message; call Receive after First, or the message stays in the mailbox", "signal", signal)
+			r.Warn("First returned a signal twice for the same message; call Receive after First, or the message stays in the mailbox", "signal", signal)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (r *Round) warnOfDroppedCall(end *exit) {
 		return strings.HasSuffix(frame.Function, "/sdklock.(*Place).Release")
 	})
 	if !releasesLock {
-		r.warnAt(stack, "the flow was stopped, so a call in a deferred function is not made; to clean up after a cancel, use f.Undo")
+		r.warnAt(stack, "the flow was stopped, so a call in a deferred function was skipped; to clean up after a cancellation, use f.Undo")
 	}
 }
 
@@ -129,7 +129,7 @@ func (r *Round) warnOfDroppedCall(end *exit) {
 func (r *Round) warnOfIgnoredFailures() (found bool) {
 	for _, c := range r.calls {
 		if c.isIgnoredFailure() {
-			r.warnAt(c.madeAt, "the flow succeeds, but one of its calls has failed and was never read; call Get, and handle the error", "call", c.GetName())
+			r.warnAt(c.madeAt, "the flow succeeded, but never read the error of a failed call; call Get, and handle the error", "call", c.GetName())
 			found = true
 		}
 	}

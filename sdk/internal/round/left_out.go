@@ -44,7 +44,7 @@ type branches struct {
 }
 
 // errOldBranch ends a run of the function that another one is to replace.
-var errOldBranch = errors.New("the flow has yet to get back to the calls that code without one of its f.Since has made; the next round tries again")
+var errOldBranch = errors.New("this replay did not reach the calls that older code made without one of the flow's f.Since checks; the next replay will try again")
 
 // findGuards returns the guards among the stored calls.
 func findGuards(calls []*Call) []*guard {
@@ -110,14 +110,14 @@ func (r *Round) checkNewBranchIsKept() error {
 			var difference string
 			switch {
 			case r.hasPassedOver(c.GetPlace()) && !g.isSkippedBy(c) && !r.hasGoneOnWithout(c):
-				difference = "has neither, and might do that work again"
+				difference = "has neither that f.Since nor the call, and might repeat the call's work"
 			case c.hasOtherArgs && !g.isSkippedBy(c) && !g.hasOldCodeGoneOn() && r.state.GetNowUs()-c.GetAtUs() < deployTime.Microseconds():
-				difference = "lacks that line, and has other arguments for the call, which it accepts two hours after that call"
+				difference = "lacks that f.Since and passes different arguments (this check expires two hours after the call)"
 			default:
 				continue
 			}
-			return fmt.Errorf("the flow has made the call %q after %q, but its code now %s; "+
-				"it continues on a worker whose code has that f.Since, so finish the deploy or restore that line%s", c.GetName(), g.marker.GetName(), difference, errtext.PassOver)
+			return fmt.Errorf("the flow made the call %q after %q, but this worker's code %s; "+
+				"the flow is waiting for a worker that has the f.Since, so finish the deploy or restore that line%s", c.GetName(), g.marker.GetName(), difference, errtext.PassOver)
 		}
 	}
 	return nil

@@ -37,7 +37,7 @@ func (r *Round) BeginHold(keeperKey, name string) string {
 	call := r.fullName(CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_CHILD})
 	for _, held := range r.locks.held {
 		if held.keeperKey == keeperKey && !r.undoing {
-			r.ExitStuck("the call %q asks for the lock that the flow holds since the call %q; release that first", call, held.call)
+			r.ExitStuck("the call %q requests a lock that the flow already acquired in the call %q; release the lock first", call, held.call)
 		}
 	}
 	r.locks.held = append(r.locks.held, heldLock{keeperKey, call})
@@ -62,7 +62,7 @@ func (r *Round) exitIfPlaceIsGone(newCall string) {
 	}
 	for _, held := range r.locks.held {
 		if r.HasCall(ReleaseCall(held.call)) {
-			r.ExitStuck("the flow has released the lock of the call %q, but its code now makes the new call %q under it; wrap that call in f.Since", held.call, newCall)
+			r.ExitStuck("the flow already released the lock acquired in the call %q, but its code now makes the new call %q under that lock; wrap the new call in f.Since", held.call, newCall)
 		}
 	}
 }
@@ -126,12 +126,12 @@ func (r *Round) NoteBusy(call string, err error) {
 // withRetryAdvice adds to the error of a flow how to repeat a call that a plain retry leaves alone.
 func (l *lockState) withRetryAdvice(err error) error {
 	if l.busyErr != nil && attempt.Is(err, l.busyErr) {
-		return fmt.Errorf("%w; to ask for the lock again, retry the flow from the call %q", err, l.busyCall)
+		return fmt.Errorf("%w; to request the lock again, retry the flow from the call %q", err, l.busyCall)
 	}
 	if l.notRetried == "" {
 		return err
 	}
-	return fmt.Errorf("%w; the call %q ran under a lock, so the retry has not repeated it; to repeat it, retry the flow from that call", err, l.notRetried)
+	return fmt.Errorf("%w; the call %q ran under a lock, so the retry did not repeat it; to repeat it, retry the flow from that call", err, l.notRetried)
 }
 
 // checkNoneHeld returns an error if the function holds a lock when it returns Again. The next run could not release it.
@@ -139,5 +139,5 @@ func (l *lockState) checkNoneHeld() error {
 	if len(l.held) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the flow returns Again while it holds the lock of the call %q; release that first", l.held[0].call)
+	return fmt.Errorf("the flow returned Again while holding the lock acquired in the call %q; release the lock first", l.held[0].call)
 }

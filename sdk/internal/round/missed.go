@@ -59,15 +59,15 @@ func (r *Round) checkNoCallIsMissed(end *exit) error {
 	if missed == nil {
 		return nil
 	}
-	action, advice := "stops", "restore the old code, or keep it for such flows with f.Since"
+	action, advice := "stops", "restore the old code, or use f.Since to keep it for existing flows"
 	switch {
 	case end.kind == exitStuck:
-		action, advice = "fails", "correct the code"
+		action, advice = "fails", "fix the code"
 	case end.newCall != "":
 		action, advice = fmt.Sprintf("stops at the new call %q", end.newCall), "wrap that call in f.Since"
 	case end.kind == exitReturned:
 		action, advice = "returns an error", "wrap the new check in f.Since"
 	}
-	return fmt.Errorf("the flow has stored the call %q, but its code now %s before it gets there, so its undo functions would not know of that call; %s%s%s",
+	return fmt.Errorf("the flow has stored the call %q, but its code now %s before reaching the stored call, so compensation would miss that call's work; %s%s%s",
 		missed.GetName(), action, advice, errtext.UndoAnyway, end.errorSuffix())
 }

@@ -36,7 +36,7 @@ type Gaps interface {
 	Dropped(first *heddlev1.FieldGaps) string
 }
 
-const renameAdvice = "keep the old name in a json tag until such flows have ended"
+const renameAdvice = "keep the old name in a json tag until existing flows have finished"
 
 // CheckArgs makes the flow stuck if a release has renamed a field of the flow's arguments.
 func (r *Round) CheckArgs(gaps Gaps) {
@@ -66,8 +66,7 @@ func (r *Round) warnOfDroppedField() {
 		return
 	}
 	if field := r.stateGaps.Dropped(r.argsGaps); field != "" {
-		r.attempt.Logger().Warn("the flow has lost a field of its arguments at Again, because this code lacks it; "+
-			"if a newer release has added it, its value is gone", "field", field)
+		r.attempt.Logger().Warn("Again dropped a field of the flow's arguments that this code does not define; if a newer release added the field, its value is lost", "field", field)
 	}
 }
 
@@ -117,9 +116,9 @@ func (r *Round) gapsAtFirstRead(gaps Gaps, what string) *heddlev1.FieldGaps {
 		return &heddlev1.FieldGaps{}
 	}
 	if r.preview != nil {
-		r.preview.addFinding(ReadsZero, fmt.Sprintf("would read zero for %q in %s, and ignore %q", all.GetMissing()[0], what, all.GetExtra()[0]))
+		r.preview.addFinding(ReadsZero, fmt.Sprintf("would read the zero value for %q in %s, and ignore %q", all.GetMissing()[0], what, all.GetExtra()[0]))
 	} else if r.attempt.BaseLogger != nil && r.enginesHave(ability.FlowNotes) {
-		r.attempt.Logger().Warn("the flow reads zero for one field and ignores another; a release may have renamed it", "in", what, "zero", all.GetMissing()[0], "ignored", all.GetExtra()[0])
+		r.attempt.Logger().Warn("the flow read the zero value for one field and ignored another; a release may have renamed the field", "in", what, "zero", all.GetMissing()[0], "ignored", all.GetExtra()[0])
 	}
 	return all
 }

@@ -134,7 +134,7 @@ func (r *Round) checkMayProceed(what string) error {
 	case r.locks.isRenewing:
 		return nil
 	case r.undoing && r.undoHasSince && r.unreachedUndoCalls > 0:
-		return fmt.Errorf("an undo function has taken the new branch of f.Since, but its code now %s before it gets back to its stored calls; restore the code that it began with", what)
+		return fmt.Errorf("an undo function took the new branch of f.Since, but its code now %s before replaying its stored calls; restore the code that started the compensation", what)
 	case r.undoing:
 		return nil
 	case r.owedRejection != nil:
@@ -142,7 +142,8 @@ func (r *Round) checkMayProceed(what string) error {
 	case r.rejectionOwedToTake() != nil:
 		return notRejectedAgain(r.rejectionOwedToTake(), what)
 	case r.isStrict() && r.position.isBehind() && flow.StrictRefusesLateCalls.Applies():
-		return fmt.Errorf("the flow is strict and has stored the call %q, but its code now %s before it gets there; restore the old code, or keep it for such flows with f.Since",
+		return fmt.Errorf("the flow is strict and has stored the call %q, but its code now %s before reaching the stored call; "+
+			"restore the old code, or use f.Since to keep it for existing flows",
 			r.nextAhead(), what)
 	}
 	return r.checkNoCallIsPassedOver()
@@ -187,7 +188,7 @@ func (r *Round) takesNewBranch(name string) bool {
 	case r.HasCall(name), r.isPastThisLine(): // the first is a marker that this round ignores
 		return false
 	case !r.enginesHave(ability.FlowNotes):
-		r.ExitStuck("the call %q needs engines that know f.Since; upgrade all engines of the cluster", name)
+		r.ExitStuck("the call %q needs engines that support f.Since; upgrade all engines in the cluster", name)
 	}
 	r.exitIfTooLarge()
 	r.exitIfPanicking()

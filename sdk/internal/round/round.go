@@ -219,10 +219,10 @@ func loadState(ctx context.Context, engine attempt.FlowBackend) (state *heddlev1
 func notLeasedAsFlow(a *attempt.Attempt) error {
 	if a != nil {
 		if engine, ok := a.Backend.(interface{ KnowsFlows() bool }); ok && !engine.KnowsFlows() {
-			return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: earlierEngineDelay, Err: errors.New("the leader does not know flows; upgrade all engines")}
+			return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: earlierEngineDelay, Err: errors.New("the leader does not support flows; upgrade all engines")}
 		}
 	}
-	return attempt.NoRetry(errors.New("the kind is that of a flow, but the job was not submitted as one; submit it with FlowKind.Job, or as flow instead of job"))
+	return attempt.NoRetry(errors.New(`this kind is a flow, but it was submitted as a plain job; submit it with FlowKind.Job, or in the "flow" field instead of "job"`))
 }
 
 func newRound(ctx context.Context, a *attempt.Attempt, engine attempt.FlowBackend, state *heddlev1.FlowState) *Round {
@@ -357,7 +357,7 @@ func (r *Round) Path() string {
 	kind := exitFailed
 	if err == nil {
 		kind = exitStuck
-		err = errors.New("the flow has no path, because it or a batch around it has no name; give each of them a Name")
+		err = errors.New("the flow has no path, because it or an enclosing batch has no name; give each of them a Name")
 	}
 	if r.inStepOrFill.Load() { // a step may be on another goroutine than the function, so it fails by a panic
 		panic(err)

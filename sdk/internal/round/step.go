@@ -278,7 +278,7 @@ func (r *Round) runAbandonable(ctx context.Context, do attempt.StepFunc) ([]byte
 		select {
 		case output = <-done:
 		case <-graceOver:
-			return nil, fmt.Errorf("%w, and the step has not returned %v later", context.Cause(ctx), stepGrace)
+			return nil, fmt.Errorf("%w, and the step had still not returned %v later", context.Cause(ctx), stepGrace)
 		}
 	}
 	cause := context.Cause(ctx)

@@ -22,7 +22,7 @@ func (r *Round) Tag(name, value string) {
 		r.ExitStuck("%v", err)
 	}
 	if !r.enginesHave(ability.Together) {
-		r.ExitStuck("the tag %q needs engines that know f.Tag; upgrade all engines of the cluster", name)
+		r.ExitStuck("the tag %q needs engines that support f.Tag; upgrade all engines in the cluster", name)
 	}
 	tag := findTag(r.tags, name)
 	if tag == nil {

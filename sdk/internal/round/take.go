@@ -16,7 +16,7 @@ import (
 func (r *Round) Take(key CallKey, events []Event) (winner int, c *Call) {
 	if !r.enginesHave(ability.Together) {
 		r.checkCaller() // otherwise Wait does
-		r.ExitStuck("the call %q needs engines that know Take; upgrade all engines of the cluster", key.Name)
+		r.ExitStuck("the call %q needs engines that support Take; upgrade all engines in the cluster", key.Name)
 	}
 	key.isTake = true
 	return r.Wait(key, events)
@@ -59,6 +59,6 @@ func (r *Round) rejectionOwedToTake() *Call {
 // exitIfTakeIsNotRejected makes the flow stuck if it has yet to repeat the rejection of a message that it has taken.
 func (r *Round) exitIfTakeIsNotRejected() {
 	if c := r.rejectionOwedToTake(); c != nil {
-		r.exitWith(&exit{kind: exitStuck, err: notRejectedAgain(c, "goes on")})
+		r.exitWith(&exit{kind: exitStuck, err: notRejectedAgain(c, "continues")})
 	}
 }

@@ -26,7 +26,7 @@ func (r *Round) Undo(fn func() error) {
 	case fn == nil:
 		r.ExitStuck("Undo: the function is nil")
 	case r.undoing:
-		r.ExitStuck("Undo was called by an undo function; register all of them in the function of the flow")
+		r.ExitStuck("Undo was called by an undo function; register all undo functions in the flow function")
 	}
 	r.undos = append(r.undos, undoFunction{run: fn, position: r.position.lastReached + 1})
 	if len(r.undos) > int(r.owedUndos.GetCount()) && r.enginesHave(ability.FlowNotes) {
@@ -109,10 +109,11 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 	var difference error
 	if begun := r.undoMarker.GetNotes().GetUndoing(); begun != nil && flow.UndosKeepTheirNumber.Applies() {
 		if functions := int(begun.GetFunctions()); functions != registered {
-			difference = fmt.Errorf("the flow has begun to undo its work with %s, but its code now registers %d; restore the old code until such flows have ended", flow.CountOfUndos(begun.GetFunctions()), registered)
+			difference = fmt.Errorf("the flow started compensation with %s, but its code now registers %d; restore the old code until the affected flows have finished", flow.CountOfUndos(begun.GetFunctions()), registered)
 			registered = min(registered, functions) // additional ones would run first, and find the answers of the others
 		} else if added, _ := r.compareUndos(); len(added) > 0 {
-			difference = errors.New("the flow has begun to undo its work, but its code no longer registers the undo functions where it did; restore the old code until such flows have ended")
+			difference = errors.New("the flow started compensation, but its code no longer registers the undo functions at the same points; " +
+				"restore the old code until the affected flows have finished")
 		}
 	} else if registered < owed && flow.UndosAreOwed.Applies() {
 		difference = fmt.Errorf("the flow has to run %s, but its code has registered %d %s", flow.CountOfUndos(r.owedUndos.GetCount()), registered, end.whyNoMoreUndos())
@@ -134,13 +135,13 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 func (end *exit) whyNoMoreUndos() string {
 	switch {
 	case end.kind == exitStuck:
-		return "when it fails; correct the code"
+		return "when it fails; fix the code"
 	case end.newCall != "":
 		return fmt.Sprintf("when the flow stops at the new call %q; wrap that call in f.Since", end.newCall)
 	case end.kind == exitStopped:
-		return "when the flow stops; register them as early as before"
+		return "when the flow stops; register the undo functions as early as the old code did"
 	}
-	return "when it returns an error; wrap the new check in f.Since, or register them before it"
+	return "when it returns an error; wrap the new check in f.Since, or register the undo functions before the check"
 }
 
 // errorSuffix returns the error of the function in a form that can end another error's text, or "" if there is none.
@@ -172,8 +173,8 @@ func (r *Round) runUndos(plan *heddlev1.Undoing) *exit {
 func (r *Round) unreadUndoFailure() error {
 	for _, c := range r.calls {
 		if c.GetUndo() && c.isIgnoredFailure() {
-			return fmt.Errorf("the call %q has not succeeded, and its undo function has not read that; "+
-				"if it may fail, call Get and ignore the error; it says: %s", c.GetName(), c.GetError())
+			return fmt.Errorf("the call %q has not succeeded, and the undo function that started it never checked the result; "+
+				"if failure is acceptable, call Get and ignore the error; the error is: %s", c.GetName(), c.GetError())
 		}
 	}
 	return nil

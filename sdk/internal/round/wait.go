@@ -102,7 +102,7 @@ func (r *Round) eventKeys(events []Event, beganUs int64) (keys []string, timer i
 			keys = append(keys, "call:"+e.Call.GetName())
 		case e.IsSignal:
 			if e.Signal == "" || len(e.Signal) > bounds.Text {
-				r.ExitStuck("the name of the signal %.220q must have 1 to %d bytes; give NewSignal one", e.Signal, bounds.Text)
+				r.ExitStuck("the signal name %.220q must have 1 to %d bytes; pass a valid name to NewSignal", e.Signal, bounds.Text)
 			}
 			keys = append(keys, "signal:"+e.Signal)
 		default:
@@ -121,11 +121,12 @@ func (r *Round) eventKeys(events []Event, beganUs int64) (keys []string, timer i
 func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
 	name, c := r.findCall(key)
 	if len(events) == 0 || len(events) > flow.Events {
-		r.ExitStuck("the call %q waits for %d events, but 1 to %d are allowed; for more, make each job and what follows it a flow, and Map that", name, len(events), flow.Events)
+		r.ExitStuck("the call %q waits for %d events, but 1 to %d are allowed; "+
+			"to wait for more, move each job and its follow-up work into a child flow, and start the children with Map", name, len(events), flow.Events)
 	}
 	isReceive := key.Type == heddlev1.CallType_CALL_TYPE_RECEIVE
 	if isReceive && r.owedRejection != nil && !r.undoing {
-		r.exitWith(&exit{kind: exitStuck, err: r.checkMayProceed("receives the next one")})
+		r.exitWith(&exit{kind: exitStuck, err: r.checkMayProceed("receives the next message")})
 	}
 	if r.mailNotRead && slices.ContainsFunc(events, func(e Event) bool { return e.IsSignal }) {
 		r.readMail()
@@ -152,7 +153,7 @@ func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
 	r.followHeaders(c, wasOpen)
 	winner = slices.Index(keys, c.GetWinner())
 	if winner < 0 {
-		r.ExitStuck("the call %q has ended by %s, which it no longer waits for; keep that event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
+		r.ExitStuck("the call %q was completed by %s, but the code no longer waits for that event; restore the event, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
 	}
 	r.noteAnswerRead(c)
 	r.noteSignalSeen(c, events[winner].Signal)
@@ -271,7 +272,7 @@ func (r *Round) rejectUnreadable(e *Event) *mailbox {
 		}
 		why := errorText(fmt.Errorf("the message does not fit the Go type of the signal %q: %w", e.Signal, err), "rejected")
 		if r.attempt.BaseLogger != nil {
-			r.attempt.Logger().Warn("the flow has rejected a message", "error", why)
+			r.attempt.Logger().Warn("the flow rejected a message", "error", why)
 		}
 		r.pending.replies = append(r.pending.replies, &heddlev1.Reply{Message: box.messages[0].GetNumber(), Error: why})
 		box.messages = box.messages[1:]

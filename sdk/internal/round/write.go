@@ -116,7 +116,7 @@ func (r *Round) publishedState() ([]byte, error) {
 	state, err := encodeState(r.pending.published)
 	if jsonvalue.IsEmptied(err) { // no flow reads its published state, so that must not hold one up
 		if _, warned := warnedLines.LoadOrStore(r.attempt.Lease.GetKind()+err.Error(), true); !warned {
-			r.warnAt(nil, "a part of the published state is lost", "error", err)
+			r.warnAt(nil, "part of the published state is lost", "error", err)
 		}
 		err = nil
 	}
@@ -302,7 +302,7 @@ func (r *Round) attachPending(end *exit) *exit {
 	if !slices.Equal(places, r.state.GetUnreached()) {
 		end.round.Unreached = &heddlev1.Places{Places: places}
 		if len(names) > 0 && r.attempt.BaseLogger != nil {
-			r.attempt.Logger().Warn("the flow has not made some of its stored calls again; a release may have removed, renamed or moved them", "calls", names[:min(len(names), 20)])
+			r.attempt.Logger().Warn("the replay did not reach some of the flow's stored calls; a release may have removed, renamed or moved them", "calls", names[:min(len(names), 20)])
 		}
 	}
 	return end
