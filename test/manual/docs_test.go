@@ -50,11 +50,12 @@ var imports = map[string]string{
 }
 
 var (
-	goBlock   = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
-	anyBlock  = regexp.MustCompile("(?ms)^```.*?^```$")
-	link      = regexp.MustCompile(`\]\(([^):]+)\)`)
-	heading   = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	notInName = regexp.MustCompile(`[^\pL\pN _-]`)
+	goBlock    = regexp.MustCompile("(?ms)^```go\n(.*?)^```$")
+	anyBlock   = regexp.MustCompile("(?ms)^```.*?^```$")
+	link       = regexp.MustCompile(`\]\(([^):]+)\)`)
+	heading    = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	htmlAnchor = regexp.MustCompile(`<a id="([^"]+)"></a>`)
+	notInName  = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
 // The Go blocks of a page are checked as one package. A block is a whole program, declarations, or statements of a
@@ -156,9 +157,11 @@ func TestLinksLeadSomewhere(t *testing.T) {
 				t.Errorf("%s: %v", page, err)
 				continue
 			}
-			named := func(h []string) bool { return anchorOf(h[1]) == anchor }
-			if anchor != "" && !slices.ContainsFunc(heading.FindAllStringSubmatch(prose(target), -1), named) {
-				t.Errorf("%s: %s has no heading for #%s", page, target, anchor)
+			if anchor == "" {
+				continue
+			}
+			if _, ok := sections(read(t, target))[anchor]; !ok {
+				t.Errorf("%s: %s has no heading or HTML anchor for #%s", page, target, anchor)
 			}
 		}
 	}

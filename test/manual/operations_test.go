@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// Released programs name sections of OPERATIONS.md in their messages, and people link to them. So each heading
-// stays, and leads to its text. TestLinksLeadSomewhere checks the other end.
-func TestHeadingsOfOperationsLeadOn(t *testing.T) {
+// Released programs cite sections of OPERATIONS.md in their messages, and people link to them. Each section that moved
+// therefore keeps a table row with its name, its anchor and a link. TestLinksLeadSomewhere checks the link's target.
+func TestOperationsKeepsCitedSections(t *testing.T) {
 	found := sections(read(t, "../OPERATIONS.md"))
 	for _, anchor := range []string{"running-heddle", "the-shortest-way-to-production", "sizing"} {
 		if strings.TrimSpace(found[anchor]) == "" {
@@ -23,17 +23,17 @@ func TestHeadingsOfOperationsLeadOn(t *testing.T) {
 		"access":                       "docs/operations/access.md",
 		"amazon-aurora":                "docs/operations/postgres.md#amazon-aurora",
 		"backups":                      "docs/operations/backups.md",
-		"being-told":                   "docs/operations/monitoring.md#being-told",
+		"being-told":                   "docs/operations/monitoring.md#notifications",
 		"certificates":                 "docs/operations/access.md#certificates",
-		"configured-clusters":          "docs/operations/engines.md#configured-clusters",
+		"configured-clusters":          "docs/operations/engines.md#raft-clusters",
 		"connections":                  "docs/operations/postgres.md#connections",
-		"databases-that-sleep":         "docs/operations/postgres.md#databases-that-sleep",
-		"engines-that-find-each-other": "docs/operations/engines.md#engines-that-find-each-other",
+		"databases-that-sleep":         "docs/operations/postgres.md#serverless-postgres",
+		"engines-that-find-each-other": "docs/operations/engines.md#discovery-mode",
 		"going-back":                   "docs/operations/upgrades.md#going-back",
 		"health-and-metrics":           "docs/operations/monitoring.md",
 		"logical-replication":          "docs/operations/postgres.md#logical-replication",
 		"on-kubernetes":                "docs/operations/engines.md#on-kubernetes",
-		"passwords-that-change":        "docs/operations/postgres.md#passwords-that-change",
+		"passwords-that-change":        "docs/operations/postgres.md#password-rotation",
 		"poolers-and-proxies":          "docs/operations/postgres.md#poolers-and-proxies",
 		"postgres":                     "docs/operations/postgres.md",
 		"proxies":                      "docs/operations/access.md#proxies",
@@ -51,10 +51,15 @@ func TestHeadingsOfOperationsLeadOn(t *testing.T) {
 		if !strings.Contains(found[anchor], "]("+target+")") {
 			t.Errorf("OPERATIONS.md#%s does not lead to %s", anchor, target)
 		}
+		name, _, _ := strings.Cut(found[anchor], " |")
+		if anchorOf(name) != strings.TrimSuffix(anchor, "-1") { // two sections are named "Roles"
+			t.Errorf("OPERATIONS.md#%s is named %q; keep the name that messages cite", anchor, name)
+		}
 	}
 }
 
 // sections returns the text below each heading of a page, by its anchor. Like GitHub, it numbers repeated anchors.
+// For an HTML anchor, the text is the rest of its line.
 func sections(page string) map[string]string {
 	prose := anyBlock.ReplaceAllString(page, "")
 	texts := heading.Split(prose, -1)[1:]
@@ -67,6 +72,10 @@ func sections(page string) map[string]string {
 		}
 		seen[name]++
 		found[anchor] = texts[i]
+	}
+	for _, at := range htmlAnchor.FindAllStringSubmatchIndex(prose, -1) {
+		line, _, _ := strings.Cut(prose[at[1]:], "\n")
+		found[prose[at[2]:at[3]]] = line
 	}
 	return found
 }
