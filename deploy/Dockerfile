@@ -1,4 +1,4 @@
-# The programs engine, worker and heddle, and no shell. "make image" builds it, from the root of the repository.
+# An image with engine, worker and heddle, and no shell. Build it with "make image" in the root of the repository.
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -15,13 +15,13 @@ FROM scratch
 LABEL org.opencontainers.image.title=Heddle \
       org.opencontainers.image.source=https://github.com/heddle-io/heddle \
       org.opencontainers.image.licenses=Apache-2.0
-# For TLS to Postgres, to mail servers and to the URLs of jobs. The programs have their own time zones.
+# CA certificates for TLS to Postgres, mail servers and job URLs. Time zone data is built into the programs.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/licenses/ /licenses/
 COPY --from=build /out/bin/ /usr/local/bin/
-# Only --data-dir writes files. A volume that Docker mounts here gets this owner.
+# The engine writes files only with --data-dir. A Docker volume mounted here inherits this owner.
 COPY --from=build --chown=65532:65532 /out/data/ /data/
-# A number, so that Kubernetes can tell that it is not root.
+# The user is numeric, so that Kubernetes can verify that it is not root.
 USER 65532:65532
 ENV PATH=/usr/local/bin HEDDLE_LISTEN=:7400
 EXPOSE 7400 7401

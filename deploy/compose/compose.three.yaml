@@ -1,4 +1,4 @@
-# Postgres, three engines and the ready-made worker. The settings are those of compose.yaml, and so is the database.
+# Postgres, three engines and the built-in worker. Uses the same settings and database as compose.yaml.
 # To use this file, add the line COMPOSE_FILE=compose.three.yaml to .env.
 name: heddle
 

@@ -1,4 +1,4 @@
-# Postgres, one engine and the ready-made worker. Run "make image" and ./setup.sh first: see ../README.md.
+# Postgres, one engine and the built-in worker. Run "make image" and ./setup.sh first; see ../README.md.
 name: heddle
 
 x-heddle: &heddle
@@ -21,7 +21,7 @@ services:
     networks: [database]
     shm_size: 256m
     healthcheck:
-      # Over TCP: while the image sets up the database, a temporary server answers on the socket.
+      # Check over TCP, because a temporary server listens on the Unix socket during initialization.
       test: [CMD, pg_isready, --host=127.0.0.1, --port=5432, --username=postgres]
       interval: 5s
       start_period: 1m
@@ -37,10 +37,10 @@ services:
       HEDDLE_LISTEN: ":7400"
       HEDDLE_DISCOVER_LISTEN: ":7401"
       HEDDLE_TOKENS: /etc/heddle/tokens
-      HEDDLE_ALLOW_PLAINTEXT: "true" # calls stay on this machine
-    # A directory, so that the engine also sees a file that an editor has replaced.
+      HEDDLE_ALLOW_PLAINTEXT: "true" # traffic stays on this machine
+    # Mount the directory, so that the engine still sees the token file after an editor replaces it.
     volumes: [{type: bind, source: ./tokens, target: /etc/heddle, read_only: true, bind: {selinux: z}}]
-    # Keep 127.0.0.1: Docker opens ports past the machine's firewall. For other machines, see ../proxy.
+    # Keep 127.0.0.1, because Docker's published ports bypass the host firewall. For remote access, see ../proxy.
     ports: ["127.0.0.1:7400:7400"]
     networks: [default, database]
     depends_on:
@@ -50,7 +50,7 @@ services:
       interval: 5s
       timeout: 10s
       start_period: 5m # for migrations
-    stop_grace_period: 30s # an engine ends within 23 seconds
+    stop_grace_period: 30s # an engine shuts down within 23 seconds
 
   worker:
     <<: *heddle
@@ -58,7 +58,7 @@ services:
     env_file: [worker.env] # its token, the mail server and other settings
     environment:
       HEDDLE_ENGINE: http://engine:7400
-    # For the programs of exec jobs: init collects the processes that they leave behind.
+    # init reaps orphaned processes that exec jobs leave behind.
     init: true
     tmpfs: [/tmp]
     depends_on:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Creates the secrets of the Compose files beside them, and prints the token of an admin.
+# Creates the secrets for the Compose files in this directory, and prints an admin token.
 set -eu
 cd "$(dirname "$0")"
 image=${HEDDLE_IMAGE:-heddle:local}
@@ -19,7 +19,7 @@ worker=$(docker run --rm "$image" engine token worker worker)
 secret() { echo "$1" | sed -n 's/^token: //p'; }
 line() { echo "$1" | sed -n 's/^line of the token file: //p'; }
 
-# The file has only hashes, and the user of the containers has to read it.
+# The container user must be able to read the file, which contains only hashes.
 mkdir -p tokens
 { line "$admin" && line "$worker"; } >tokens/tokens
 chmod 755 tokens
@@ -31,17 +31,17 @@ HEDDLE_IMAGE=$image
 POSTGRES_PASSWORD=$(od -An -N24 -tx1 /dev/urandom | tr -d ' \n')
 END
 cat >engine.env <<'END'
-# Each flag of "engine serve --help" is a variable here. Put a value with a $ in single quotes.
+# Set any flag from "engine serve --help" as a variable here. Use single quotes if a value contains a $ sign.
 #HEDDLE_AUDIT_LOG=true
 #HEDDLE_PUBLIC_URL=https://heddle.example.com
 #HEDDLE_RETENTION=30d
 #HEDDLE_ON_PROBLEM='{"kind": "smtp", "args": {"to": ["ops@example.com"], "subject": "${problem.title}", "text": "${problem.text}"}}'
 END
 cat >worker.env <<END
-# Each flag of "worker --help" is a variable here. Put a value with a \$ in single quotes.
+# Set any flag from "worker --help" as a variable here. Use single quotes if a value contains a \$ sign.
 HEDDLE_TOKEN=$(secret "$worker")
 
-# Without this list, jobs may call every server that the worker can reach.
+# Without this allowlist, jobs can send requests to any server that the worker can reach.
 #HEDDLE_ALLOW_HTTP=api.example.com
 
 #HEDDLE_SMTP_ADDR=smtp.example.com:587

@@ -1,5 +1,5 @@
-# Alert rules for Prometheus. Name this file in rule_files, and change the thresholds to suit your work.
-# They expect that the scrape job of the engines is called "heddle", or begins so. Give each cluster a job of its own.
+# Prometheus alert rules. Add this file to rule_files, and adjust the thresholds to your workload.
+# The name of the engines' scrape job must start with "heddle". Use a separate scrape job for each cluster.
 groups:
   - name: heddle-work
     rules:
@@ -12,7 +12,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: More than a fifth of the attempts of {{ $labels.kind }} fail. The overview has the cause.
+          summary: More than a fifth of the attempts of {{ $labels.kind }} fail. The admin page shows the cause.
       - alert: HeddleJobsWaitLong
         expr: |
           max by (job, queue) (heddle_queue_longest_wait_seconds) > 900
@@ -20,41 +20,41 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A job in the queue {{ $labels.queue }} has been due for more than 15 minutes. Its page says what it waits for.
+          summary: A job in the queue {{ $labels.queue }} has been due for more than 15 minutes. Open the job on the admin page to see why.
       - alert: HeddleNoWorker
         expr: max by (job) (heddle_problems{type="no_worker"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Jobs are due, but no connected worker takes them. The overview names the queue.
+          summary: Jobs are due, but no connected worker takes them. The admin page shows the queue.
       - alert: HeddleJobsHeldBack
         expr: max by (job) (max_over_time(heddle_problems{type="held_back"}[2m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: For 15 minutes, a provider has been turning jobs away, or workers cannot decrypt them. The overview has the reason.
+          summary: For 15 minutes, a provider has been throttling or rejecting jobs, or workers cannot decrypt them. The admin page shows the reason.
       - alert: HeddleWorkWaitsForNewerCode
         # The metric counts only work that has waited for ten minutes.
         expr: max by (job) (max_over_time(heddle_problems{type="declined"}[2m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: Jobs or flows have been waiting for newer code for ten minutes. The overview names the field or change.
+          summary: Jobs or flows have been waiting for newer code for ten minutes. The admin page shows the field or change.
       - alert: HeddleCommitsLost
         expr: max by (job) (heddle_problems{type="lost_commits"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: A failover of Postgres has lost acknowledged commits. Follow the checklist of a restore.
+          summary: A Postgres failover lost acknowledged commits. Follow the restore checklist in docs/operations/backups.md.
       - alert: HeddleScheduleSkips
         expr: sum by (job, schedule) (increase(heddle_schedule_skipped_total[1h])) > 1.5
         labels: {severity: warning}
         annotations:
-          summary: The schedule {{ $labels.schedule }} has skipped several times in the last hour, because an earlier run has not ended.
+          summary: The schedule {{ $labels.schedule }} skipped several occurrences in the last hour, because an earlier run had not finished.
       - alert: HeddleScheduleInTrouble
         expr: sum by (job) (heddle_problems{type=~"schedule_fails|schedule_skips"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A schedule has failed, or has not run at its last two times. The overview names it.
+          summary: A schedule failed, or did not run at its last two occurrences. The admin page shows which one.
   - name: heddle-flows
     rules:
       - alert: HeddleFlowsStuck
@@ -62,7 +62,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Flows of {{ $labels.kind }} are stuck, because their code fails. The overview has the error.
+          summary: Flows of {{ $labels.kind }} are stuck, because their code fails. The admin page shows the error.
       - alert: HeddleUndoTakesLong
         # Flows that wait for newer code have the label "fix" too, but are not in heddle_flows_stuck.
         expr: |
@@ -79,13 +79,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Flows of {{ $labels.kind }} have ended, and their work may not be undone. Search for problem:mark.
+          summary: Flows of {{ $labels.kind }} finished, but their compensation may be incomplete. Search for problem:mark.
       - alert: HeddleMailboxFills
         expr: max by (job, kind) (heddle_flows_filling_mailboxes) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Mailboxes of {{ $labels.kind }} are more than half full, and a full one refuses posts. Search for problem:mailbox.
+          summary: Mailboxes of {{ $labels.kind }} are more than half full, and a full mailbox rejects new messages. Search for problem:mailbox.
   - name: heddle-engines
     rules:
       - alert: HeddleEngineDown
@@ -101,7 +101,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No engine hands out jobs. Run "engine cluster status".
+          summary: No engine is dispatching jobs. Run "engine cluster status".
       - alert: HeddleTrouble
         expr: heddle_trouble == 1
         for: 5m
@@ -113,13 +113,13 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: The leader cannot record how jobs end. Its log has the error of Postgres.
+          summary: The leader cannot record job results. Check its log for the Postgres error.
       - alert: HeddleOldTransaction
         expr: max by (job) (heddle_postgres_oldest_transaction_seconds) > 1800
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A transaction has been open for more than 30 minutes, so Postgres cannot clear away dead rows. The page Cluster shows it.
+          summary: A transaction has been open for more than 30 minutes, so Postgres cannot vacuum dead rows. See Cluster on the admin page.
       - alert: HeddleCertificateExpires
         expr: heddle_certificate_not_after_seconds - time() < 7 * 86400
         labels: {severity: warning}

@@ -18,13 +18,13 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, kind: pay, severity: critical}
             exp_annotations:
-              summary: More than a fifth of the attempts of pay fail. The overview has the cause.
+              summary: More than a fifth of the attempts of pay fail. The admin page shows the cause.
       - eval_time: 24m
         alertname: HeddleKindFails
         exp_alerts:
           - exp_labels: {job: heddle, kind: pay, severity: critical}
             exp_annotations:
-              summary: More than a fifth of the attempts of pay fail. The overview has the cause.
+              summary: More than a fifth of the attempts of pay fail. The admin page shows the cause.
       - {eval_time: 38m, alertname: HeddleKindFails}
   - name: jobs wait, but not in a queue that somebody has paused
     interval: 1m
@@ -40,7 +40,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, queue: mail, severity: warning}
             exp_annotations:
-              summary: A job in the queue mail has been due for more than 15 minutes. Its page says what it waits for.
+              summary: A job in the queue mail has been due for more than 15 minutes. Open the job on the admin page to see why.
   - name: workers are away for a deploy, and later for good
     interval: 1m
     input_series:
@@ -52,7 +52,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, severity: critical}
             exp_annotations:
-              summary: Jobs are due, but no connected worker takes them. The overview names the queue.
+              summary: Jobs are due, but no connected worker takes them. The admin page shows the queue.
   - name: the mail server is away for a moment, and later for good, while the jobs try again now and then
     interval: 1m
     input_series:
@@ -64,7 +64,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, severity: warning}
             exp_annotations:
-              summary: For 15 minutes, a provider has been turning jobs away, or workers cannot decrypt them. The overview has the reason.
+              summary: For 15 minutes, a provider has been throttling or rejecting jobs, or workers cannot decrypt them. The admin page shows the reason.
   - name: work waits for newer code after a rollback, and one scrape misses it while a worker has it
     interval: 1m
     input_series:
@@ -76,7 +76,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, severity: critical}
             exp_annotations:
-              summary: Jobs or flows have been waiting for newer code for ten minutes. The overview names the field or change.
+              summary: Jobs or flows have been waiting for newer code for ten minutes. The admin page shows the field or change.
   - name: a failover loses commits
     interval: 1m
     input_series:
@@ -88,7 +88,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, severity: critical}
             exp_annotations:
-              summary: A failover of Postgres has lost acknowledged commits. Follow the checklist of a restore.
+              summary: A Postgres failover lost acknowledged commits. Follow the restore checklist in docs/operations/backups.md.
   - name: one schedule skips once, another keeps skipping
     interval: 1m
     input_series:
@@ -103,13 +103,13 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, schedule: backup, severity: warning}
             exp_annotations:
-              summary: The schedule backup has skipped several times in the last hour, because an earlier run has not ended.
+              summary: The schedule backup skipped several occurrences in the last hour, because an earlier run had not finished.
       - eval_time: 25m
         alertname: HeddleScheduleInTrouble
         exp_alerts:
           - exp_labels: {job: heddle, severity: warning}
             exp_annotations:
-              summary: A schedule has failed, or has not run at its last two times. The overview names it.
+              summary: A schedule failed, or did not run at its last two occurrences. The admin page shows which one.
   - name: the leader dies and another takes over; then that one no longer leads
     interval: 1m
     input_series:
@@ -133,7 +133,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, severity: critical}
             exp_annotations:
-              summary: No engine hands out jobs. Run "engine cluster status".
+              summary: No engine is dispatching jobs. Run "engine cluster status".
       - eval_time: 23m
         alertname: HeddleTrouble
         exp_alerts:
@@ -150,7 +150,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: No engine hands out jobs. Run "engine cluster status".
+              summary: No engine is dispatching jobs. Run "engine cluster status".
   - name: Postgres fails once, and later for long; a transaction stays open; a certificate runs out
     interval: 1m
     input_series:
@@ -164,14 +164,14 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, severity: critical}
             exp_annotations:
-              summary: The leader cannot record how jobs end. Its log has the error of Postgres.
+              summary: The leader cannot record job results. Check its log for the Postgres error.
       - {eval_time: 7m, alertname: HeddleOldTransaction}
       - eval_time: 38m
         alertname: HeddleOldTransaction
         exp_alerts:
           - exp_labels: {job: heddle, severity: warning}
             exp_annotations:
-              summary: A transaction has been open for more than 30 minutes, so Postgres cannot clear away dead rows. The page Cluster shows it.
+              summary: A transaction has been open for more than 30 minutes, so Postgres cannot vacuum dead rows. See Cluster on the admin page.
       - {eval_time: 7m, alertname: HeddleCertificateExpires}
       - eval_time: 38m
         alertname: HeddleCertificateExpires
@@ -190,7 +190,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, kind: "flow:sell", severity: critical}
             exp_annotations:
-              summary: Flows of flow:sell are stuck, because their code fails. The overview has the error.
+              summary: Flows of flow:sell are stuck, because their code fails. The admin page shows the error.
   - name: a refund keeps failing, while another flow sleeps for days before its refund, and a third waits for newer code
     interval: 1m
     input_series:
@@ -217,7 +217,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, kind: "flow:sell", severity: warning}
             exp_annotations:
-              summary: Flows of flow:sell have ended, and their work may not be undone. Search for problem:mark.
+              summary: Flows of flow:sell finished, but their compensation may be incomplete. Search for problem:mark.
   - name: a burst of messages is worked off, and later nobody receives them
     interval: 1m
     input_series:
@@ -229,4 +229,4 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, kind: "flow:sell", severity: warning}
             exp_annotations:
-              summary: Mailboxes of flow:sell are more than half full, and a full one refuses posts. Search for problem:mailbox.
+              summary: Mailboxes of flow:sell are more than half full, and a full mailbox rejects new messages. Search for problem:mailbox.

@@ -9,7 +9,7 @@ metadata:
   labels: {{- include "heddle.labels" (list $ $component) | nindent 4 }}
 spec:
   maxUnavailable: 1
-  # While Postgres is down, no engine is ready. That must not hold up a drain.
+  # While Postgres is down, no engine is ready. Unready pods must not block a node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{- include "heddle.selector" (list $ $component) | nindent 6 }}

@@ -16,7 +16,7 @@ spec:
   template:
     {{- include "heddle.pod" $engine | nindent 4 }}
       {{- include "heddle.spread" $engine | nindent 6 }}
-      # The hook takes 5 seconds, and an engine ends within 23.
+      # The preStop hook takes 5 seconds, and an engine shuts down within 23.
       terminationGracePeriodSeconds: 30
       containers:
         - name: engine
@@ -61,14 +61,14 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A change of the leader is over before three probes have failed.
+          # A leader failover completes before three probes can fail.
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
           lifecycle:
-            # Calls still arrive until the Service has dropped the pod on every node.
+            # Requests keep arriving until every node has removed the pod from the Service.
             preStop: {sleep: {seconds: 5}}
           volumeMounts:
             - {name: heddle-tokens, mountPath: /etc/heddle/tokens, readOnly: true}

@@ -13,7 +13,7 @@ metadata:
   labels: {{- include "heddle.labels" $migrate | nindent 4 }}
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
-    # A Job that has failed stays, with its log.
+    # A failed Job is kept, so that you can read its log.
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 3

@@ -21,7 +21,7 @@ spec:
         serverName: {{ include "heddle.host" $ }}
         ca: {secret: {name: {{ quote . }}, key: ca.crt}}
       {{- end }}
-      # The alert rules need a job for each cluster, with a name that begins with "heddle".
+      # The alert rules need one scrape job per cluster, with a name that starts with "heddle".
       relabelings:
         - {action: replace, targetLabel: job, replacement: heddle-{{ .Release.Namespace }}-{{ .Release.Name }}}
 {{- end }}

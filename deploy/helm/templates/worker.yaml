@@ -9,7 +9,7 @@ metadata:
   labels: {{- include "heddle.labels" $worker | nindent 4 }}
 spec:
   replicas: {{ .Values.worker.replicas }}
-  # A worker has no port to probe. One with a wrong setting exits at once, and this keeps it from replacing the old ones.
+  # A worker has no port to probe. A misconfigured worker exits immediately, and this delay then stops the rollout.
   minReadySeconds: 10
   strategy:
     rollingUpdate: {maxSurge: 25%, maxUnavailable: 0}
@@ -19,7 +19,7 @@ spec:
     {{- include "heddle.pod" $worker | nindent 4 }}
       {{- include "heddle.spread" $worker | nindent 6 }}
       terminationGracePeriodSeconds: {{ int64 .Values.worker.terminationGracePeriodSeconds }}
-      # The pod's first process then collects those that the programs of exec jobs leave behind.
+      # Lets the pod's first process reap orphaned processes that exec jobs leave behind.
       shareProcessNamespace: true
       containers:
         - name: worker
