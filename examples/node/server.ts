@@ -6,7 +6,7 @@ import { createClient, createWorker, errorType, flow, job, NotFoundError, Refuse
 import pg from "pg";
 import { z } from "zod";
 
-// The warehouse has the handlers of these jobs, in Go.
+// The handlers for these jobs are in the Go program in warehouse/.
 const Reserve = job<string, string>("reserve");
 const Release = job<string>("release");
 const Ship = job<{ order: number; reservations: string[] }, string>("ship");
@@ -68,7 +68,7 @@ async function answer(request: IncomingMessage): Promise<unknown> {
       if (!(Number(request.headers["content-length"]) <= 10_000)) throw new SyntaxError("send JSON of at most 10,000 bytes");
       return { id: await placeOrder(Cart.parse(await json(request)).items) };
     case `POST /orders/${id}/payment`:
-      await Paid.post(await runOfOrder(id), { method: "card" }, { id: "payment" }); // With an id, a second click changes nothing.
+      await Paid.post(await runOfOrder(id), { method: "card" }, { id: "payment" }); // The ID deduplicates a second click.
       return {};
     case `GET /orders/${id}`: {
       const run = await runOfOrder(id);
