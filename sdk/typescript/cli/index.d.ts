@@ -1,2 +1,2 @@
-/** Returns the path of the program heddle for this machine. If its package is not installed, it throws an error that says what to do. */
+/** Returns the path of the `heddle` binary for this platform. Throws, with instructions, if its package is not installed. */
 export function programPath(): string;

@@ -15,7 +15,7 @@ function programPath() {
     const problem = `${platformPackage}, the package with the program for this machine, is not installed`;
     const reasons = "That happens with --omit=optional, and with a lock file or node_modules from another system";
     const file = `heddle-io-cli-${process.platform}-${process.arch}-${version}.tgz`;
-    const advice = `run "npm install --include=optional --save-optional FOLDER/${file}", with the folder of the release's files`;
+    const advice = `run "npm install --include=optional --save-optional FOLDER/${file}", where FOLDER contains the release files`;
     throw new Error(`${problem}. ${reasons}; ${advice}`, { cause });
   }
   return join(dirname(manifest), process.platform === "win32" ? "heddle.exe" : "heddle");

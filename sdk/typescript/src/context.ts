@@ -9,25 +9,26 @@ import { uuidText } from "./values/uuid.js";
 
 type StepWork<T> = (step: JobStep) => T | PromiseLike<T>;
 
-/** What the handler of a job gets beside its arguments. You can destructure it, functions included. */
+/** The context passed to a job handler. You can destructure it, including its functions. */
 export interface JobContext {
   /** The worker's client. To submit other runs, its token needs the role worker+submitter. */
   readonly client: Client;
   readonly runId: string;
-  /** The job's number in its run. */
+  /** The job's node number in its run. */
   readonly node: number;
   readonly job: JobInfo;
   /** Aborts when the handler should stop. Its reason is a CancelledError, TimeoutError, ShutdownError or LeaseLostError. */
   readonly signal: AbortSignal;
   /** The job's idempotency key: a UUID that is the same in every attempt. */
   readonly key: string;
-  /** Writes to the worker's log. Lines from the level info up are also stored with the job. */
+  /** Writes to the worker's log. Lines at info level or above are also stored with the job. */
   readonly log: Logger;
-  /** Says that the handler is alive, and how far it is. Call it as often as you like: only the newest state is sent. */
+  /** Reports progress, and acts as a heartbeat. You can call it as often as you like, because only the latest value is sent. */
   readonly progress: (done: number, total?: number, note?: string) => void;
   /**
-   * Does work that must not be repeated, and stores its result. A later attempt gets that result by the name, and skips the work.
-   * The result has been through JSON, also the first time. An error is only stored if it comes from `noRetry`.
+   * Runs work that must not be repeated, and stores its result under the step's name. Later attempts skip the work and get
+   * the stored result. The result is always serialized as JSON, even on the first attempt. An error is stored only if it is
+   * wrapped in `noRetry`.
    */
   readonly step: {
     <T>(name: string, work: StepWork<unknown>, options: { result: Schema<T> }): Promise<T>;
@@ -35,35 +36,35 @@ export interface JobContext {
     <T>(name: string, work: StepWork<T>, options?: { result?: Schema<T> }): Promise<T>;
   };
   /**
-   * Adds nodes to the job's batch if and only if this attempt succeeds. `build` runs when the handler has returned. An error in it
-   * fails the job permanently, unless it comes from an iterable in `addAll`: that fails only the attempt.
+   * Adds nodes to the job's batch if and only if this attempt succeeds. `build` runs after the handler returns. If `build`
+   * throws, the job fails permanently. If an iterable passed to `addAll` throws, only the attempt fails.
    */
   readonly continueWith: (build: (group: Group) => unknown) => void;
-  /** Adds nodes to the job's batch at once. If a later attempt uses the same key, nothing is added again. */
+  /** Adds nodes to the job's batch immediately. If a later attempt uses the same key, nothing is added again. */
   readonly addNow: (key: string, build: (group: Group) => unknown) => Promise<void>;
   // This is a method, so that a context in a user's test may declare its parameter as a Kind.
-  /** Returns the result of the job of this kind in the schedule's last successful run, or undefined until there is one. */
+  /** Returns the result that the job of this kind had in the schedule's last successful run, or undefined if there is none yet. */
   lastResult<A, R>(this: void, kind: KindDefinition<A, R, never>): Promise<R | undefined>;
 }
 
-/** What the work of a job's step gets. */
+/** The context passed to a step's callback in a job. */
 export interface JobStep {
   /** The step's idempotency key. If the worker dies before the result is stored, the step runs again with the same key. */
   readonly key: string;
-  /** The job's signal. */
+  /** The job's abort signal. */
   readonly signal: AbortSignal;
 }
 
 /** Describes the job that a handler runs. */
 export interface JobInfo {
-  /** The id of the run, a slash, and the job's number. */
+  /** The job ID: the run ID, a slash, and the job's node number. */
   readonly id: string;
-  /** That of a flow begins with "flow:". */
+  /** The job kind. A flow's kind has the prefix "flow:". */
   readonly kind: string;
-  /** Is empty if the job has none. */
+  /** The job's name, or an empty string if it has none. */
   readonly name: string;
   readonly queue: string;
-  /** Counts from 1. After an attempt that was snoozed or given back, the next one has the same number. */
+  /** The attempt number, starting at 1. It does not increase when the job is snoozed or a worker returns it to its queue. */
   readonly attempt: number;
   readonly maxAttempts: number;
   readonly priority: number;
@@ -72,7 +73,7 @@ export interface JobInfo {
   readonly uses: readonly string[];
   readonly createdAt: Date;
   readonly runAt: Date;
-  /** If a schedule has started the run: the time for which it did. */
+  /** The scheduled time of the occurrence, if a schedule started the run. */
   readonly fireTime: Date | undefined;
 }
 

@@ -4,13 +4,13 @@ import { Ending } from "./gen/heddle/v1/worker_pb.js";
 import { shareClasses } from "./values/copies.js";
 import { type Duration, toMillis } from "./values/duration.js";
 
-/** An error that overrides the retry policy. {@link noRetry} and its like return one. */
+/** An error that overrides the retry policy. {@link noRetry} and the related functions return one. */
 export class ControlError extends HeddleError {
   /** @internal */
   readonly ending: Ending;
-  /** When the job runs again, if the error says so. */
+  /** The delay before the job runs again, if the error specifies one. */
   readonly delayMs?: number;
-  /** The resource that has turned the job away. */
+  /** The resource that throttled the job. */
   readonly throttled?: string;
 
   /** @internal */
@@ -30,41 +30,41 @@ export class DeclinedError extends ControlError {
   }
 }
 
-/** Wraps an error or a text. Throw the result to fail the job for good, whatever its retry policy says. */
+/** Wraps an error or a message. Throw the returned error to fail the job permanently, regardless of its retry policy. */
 export function noRetry(error: unknown): ControlError {
   return new ControlError(messageOf(error), { ending: Ending.FAILED_NO_RETRY, cause: error });
 }
 
-/** Wraps an error or a text. Throw the result to have the next attempt start after this delay. The attempt counts. */
+/** Wraps an error or a message. Throw the returned error to retry the job after this delay. This uses up an attempt. */
 export function retryAfter(error: unknown, delay: Duration): ControlError {
   // On the wire, a delay of zero would leave the choice to the retry policy.
   return new ControlError(messageOf(error), { ending: Ending.FAILED, delayMs: delayMillis(delay) || 0.001, cause: error });
 }
 
-/** Throw the result to have the job run again after a delay. The attempt does not count. */
+/** Throw the returned error to run the job again after a delay, without using up an attempt. */
 export function snooze(delay: Duration): ControlError {
   const delayMs = delayMillis(delay);
   return new ControlError(`snoozed for ${delayMs / 1000}s`, { ending: Ending.SNOOZED, delayMs });
 }
 
 /**
- * Throw the result when a provider turns requests away. The attempt does not count. If the job `uses` the resource,
- * no job that uses it starts before the delay is over. The default delay is a minute.
+ * Throw the returned error when a provider rate limits you. This does not use up an attempt. If the job lists the resource
+ * in `uses`, no job that uses the resource starts until the delay has passed. The default delay is one minute.
  */
 export function throttled(resource: string, delay: Duration = 0): ControlError {
   const delayMs = delayMillis(delay) || 60_000;
   return new ControlError(`${resource} is throttled for ${delayMs / 1000}s`, { ending: Ending.SNOOZED, delayMs, throttled: resource });
 }
 
-/** Throw the result to end the job as cancelled. */
+/** Throw the returned error to cancel the job from its own handler. */
 export function cancelSelf(reason = ""): ControlError {
   return new ControlError(reason || "cancelled by its handler", { ending: Ending.CANCELLED });
 }
 
 /**
- * Throw the result to end the job as skipped, because there is nothing to do. Nodes that wait for its success are skipped too, but
- * its batch does not count it as a failure. Its `continueWith` is dropped, and a retry does not run it again.
- * In the function or a step of a flow, it is a final error like {@link noRetry}.
+ * Throw the returned error to skip the job when there is nothing to do. Nodes that depend on its success are skipped too,
+ * but its batch does not count it as a failure. Its `continueWith` is discarded, and a manual retry does not run it again.
+ * In a flow function or a flow step, it is a non-retryable error, like {@link noRetry}.
  */
 export function skip(reason = ""): ControlError {
   return new ControlError(reason || "skipped by its handler", { ending: Ending.SKIPPED });

@@ -17,7 +17,7 @@ export interface HeddleErrorOptions {
   codes?: readonly string[];
 }
 
-/** The base of all errors of this package. */
+/** The base class of all errors in this package. */
 export class HeddleError extends Error {
   /** The codes of the original error. Test for one with {@link ErrorType.is}. */
   readonly codes: readonly string[];
@@ -29,55 +29,55 @@ export class HeddleError extends Error {
   }
 }
 
-/** The input is wrong, so the same call will always fail. */
+/** The input is invalid, so the same call will always fail. */
 export class InvalidError extends HeddleError {}
 
 /** There is no such run, node, schedule or limit. */
 export class NotFoundError extends HeddleError {}
 
-/** The id or the unique key belongs to another run. */
+/** The ID or the unique key belongs to another run. */
 export class AlreadyExistsError extends HeddleError {}
 
 /** The current state does not allow the call. */
 export class RefusedError extends HeddleError {}
 
-/** No engine has answered for as long as the client tries. The call may have taken effect anyway. */
+/** No engine responded before the client stopped retrying. The call may still have taken effect. */
 export class UnavailableError extends HeddleError {}
 
-/** The engine was too busy for as long as the client tries. */
+/** The engine was still overloaded when the client stopped retrying. */
 export class OverloadedError extends HeddleError {}
 
 /** The token is missing, or does not allow the call. */
 export class DeniedError extends HeddleError {}
 
-/** There is no result or reply: the work has not ended or not succeeded, or its result could not be kept. */
+/** There is no result or reply, because the work is unfinished, did not succeed, or returned a result that could not be stored. */
 export class NoResultError extends HeddleError {}
 
 /** A payload cannot be encoded or decoded: a codec or a key is missing, or a codec has failed. */
 export class CodecError extends HeddleError {}
 
-/** Somebody has cancelled the job. */
+/** The job was cancelled. */
 export class CancelledError extends HeddleError {}
 
-/** The engine has taken the job away from this worker. */
+/** The engine revoked this worker's lease on the job. */
 export class LeaseLostError extends HeddleError {}
 
 /** The worker is stopping. */
 export class ShutdownError extends HeddleError {}
 
-/** Somebody has said no to an approval, or a flow has replied with an error. */
+/** An approval was rejected, or a flow replied to a message with an error. */
 export class RejectedError extends HeddleError {}
 
-/** Nobody has decided about an approval in time. */
+/** An approval timed out before anyone decided. */
 export class UndecidedError extends HeddleError {}
 
-/** A time limit is over. */
+/** A timeout or deadline expired. */
 export class TimeoutError extends HeddleError {
   constructor(message?: string, options?: HeddleErrorOptions) {
     super(message, { ...options, codes: [...(options?.codes ?? []), timeoutCode] });
   }
 
-  /** Reports whether a time limit is behind an error, even if that comes from another process. */
+  /** Reports whether an error was caused by a timeout or deadline, even if the error comes from another process. */
   static is(error: unknown): boolean {
     for (const each of causesOf(error)) {
       if (each instanceof OutcomeError && each.codes.includes(timeoutCode)) each.noteFoundTimeout();
@@ -86,13 +86,13 @@ export class TimeoutError extends HeddleError {
   }
 }
 
-/** Work has ended without succeeding. */
+/** The work finished without succeeding. */
 export class OutcomeError extends HeddleError {
   readonly runId: string;
   readonly outcome: Outcome;
   /** The last error of the handler, or empty. */
   readonly reason: string;
-  /** The work may have been done anyway, because an attempt was lost or interrupted. Only the calls of a flow set it. */
+  /** True if the work may have taken effect, because an attempt was lost or interrupted. Set only for calls made by a flow. */
   readonly mayHaveRun: boolean;
 
   constructor(end: { runId: string; outcome: Outcome; reason: string; codes?: readonly string[]; mayHaveRun?: boolean }) {
@@ -117,7 +117,7 @@ shareClasses({
 
 /** A class of errors that callers recognize in any process and language. */
 export interface ErrorType {
-  /** Without a message, the code is the message. */
+  /** Creates an error. The message defaults to the code. */
   new (message?: string, options?: { cause?: unknown }): CodedError;
   readonly code: string;
   /** Reports whether an error, or one of its causes, has the code. `instanceof` does the same, but ignores causes. */
@@ -125,11 +125,11 @@ export interface ErrorType {
 }
 
 /**
- * Returns a class of errors whose code is stored beside their text, as Go's `heddle.NewError` does.
- * The code has 1 to 200 bytes, and does not begin with "heddle.". Codecs do not encode it.
+ * Returns an error class whose code is stored with the error message, like Go's `heddle.NewError`. The code must be 1 to
+ * 200 bytes long, and must not start with "heddle.". Codecs do not encode it.
  *
  *     const Declined = errorType("declined");
- *     throw new Declined("the card has expired"); // the caller asks Declined.is(error)
+ *     throw new Declined("the card has expired"); // the caller checks Declined.is(error)
  */
 export function errorType(code: string): ErrorType {
   if (typeof code !== "string" || !/^[^\p{Cc}\p{Cs}]+$/u.test(code) || Buffer.byteLength(code) > 200) {
@@ -186,7 +186,7 @@ export function messageOf(error: unknown): string {
     if (error instanceof AggregateError) return error.errors.map(messageOf).join("; ");
     return error instanceof Error ? error.name : JSON.stringify(error);
   } catch {
-    return "an error without a text";
+    return "an error without a message";
   }
 }
 

@@ -41,7 +41,7 @@ async function startBehindProxy(t: TestContext, handlers: Handler[], revision?: 
 
 test("wrong options of batches are refused at their line", () => {
   const graph = workflow("wrong");
-  assert.throws(() => graph.batch("a", { concurrency: 0 }), /InvalidError: batch "a": concurrency.*for no limit, leave it out/);
+  assert.throws(() => graph.batch("a", { concurrency: 0 }), /InvalidError: batch "a": concurrency.*for no limit, omit it/);
   assert.throws(() => graph.batch("a", { concurrency: 1.5 }), /concurrency.*whole number/);
   assert.throws(() => graph.batch("a", { failFast: "yes" as never }), /failFast.*true or false/);
   assert.throws(() => workflow("root", { failFast: true } as never), /only a batch inside the workflow can have "failFast"/);
@@ -196,7 +196,7 @@ test("results warns once of other kinds and of inner batches", async (t) => {
   await toArray(Own.resultsOf(run, "pure"));
   assert.deepEqual(warnings(), []);
   for (let i = 0; i < 2; i++) assert.equal((await toArray(Own.resultsOf(run, "mixed"))).length, 2);
-  assert.deepEqual(warnings().map((text) => /other kinds|inner batches/.exec(text)?.[0]), ["other kinds", "inner batches"]);
+  assert.deepEqual(warnings().map((text) => /other kinds|nested batches/.exec(text)?.[0]), ["other kinds", "nested batches"]);
 });
 
 test("the warnings about a limit are logged", async (t) => {

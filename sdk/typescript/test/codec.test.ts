@@ -29,7 +29,7 @@ test("encryption gives the bytes in the manual, however its key file was saved",
 test("a damaged payload or a missing key is an error", async () => {
   const decode = (keys: string, payload: string) => new CodecChain([encryption(keys)]).decode(Buffer.from(payload));
   await assert.rejects(decode(keyFile, stored.replace(/....(?="\]$)/, "AAAA")), /damaged/);
-  await assert.rejects(decode(keyFile, stored.replace(",1,", ",2,")), /later release/);
+  await assert.rejects(decode(keyFile, stored.replace(",1,", ",2,")), /newer release/);
   await assert.rejects(decode(keyFile.replaceAll("example", "other"), stored), /the key "example" is not in/);
   assert.throws(() => encryption("payload.keys"), /not its path/);
 });
@@ -44,7 +44,7 @@ test("large values go to the store, and are checked when they come back", async 
   assert.deepEqual(await uncached.decode(reference), plain);
   for (const name of values.keys()) values.set(name, Buffer.from("other"));
   assert.deepEqual(await cached.decode(reference), plain);
-  await assert.rejects(uncached.decode(reference), /other bytes/);
+  await assert.rejects(uncached.decode(reference), /the wrong content/);
 });
 
 test("callers share the write of a large value, and it is not repeated for a minute", async (t) => {

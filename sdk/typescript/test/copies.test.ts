@@ -78,6 +78,6 @@ test("a client and a worker run what another copy has declared", async (t) => {
   assert.deepEqual([await run.wait(), await Double.resultOf(run, "six")], ["succeeded", 6]);
 
   const careless = await client.submit(Careless.job(undefined, { queue }));
-  while (!lines.some(({ error }) => /the flow has used a client/.test(String(error)))) await careless.status();
+  while (!lines.some(({ error }) => /the flow function uses a client/.test(String(error)))) await careless.status();
   await careless.cancel({ force: true });
 });

@@ -54,7 +54,7 @@ test("the input is stored with its defaults, and without what the schema strips"
   assert.equal(warnings(), "");
 
   assert.deepEqual(Object.keys(stored(z.object({ id, code: id.transform((text) => `c-${text}`) }), { secret: "x" }) as object), ["id"]);
-  assert.match(warnings(), /gives the field "code" another value each time/);
+  assert.match(warnings(), /gives the field "code" a different value on every attempt/);
 });
 
 test("a large integer is a number or a bigint, as its schema wants", () => {
@@ -70,7 +70,7 @@ test("a default changes neither a unique key nor a stored child, and the runs of
   assert.equal(order("a", { uniqueByArgs: true }).uniqueKey, job<unknown>("order", { uniqueByArgs: true }).job({ item: "a", secret: "x" }).uniqueKey);
   for (const earlier of [order("a").args, encodeValue({ item: "a", secret: "x" }), encodeValue({ item: "a", secret: "y" })]) {
     assert.equal(argsDifference(Order.schemas.args, earlier, order("a")), undefined);
-    assert.equal(argsDifference(Order.schemas.args, earlier, order("b")), "they have another value");
+    assert.equal(argsDifference(Order.schemas.args, earlier, order("b")), "the values differ");
   }
   const alone = submissionOf(order("a"), new CodecChain(undefined)).work;
   const graph = submissionOf(workflow("w").addAll([order("a")]), new CodecChain(undefined)).work;
@@ -121,7 +121,7 @@ test("a signal can be sent again, before its wait is reached and after the workf
     assert.equal(await Paid.send(run, "paid", itemWithSecret("a")), true);
     await assert.rejects(Paid.send(run, "paid", itemWithSecret("b")), { name: "RefusedError" });
   }
-  assert.match(warnings(), /signal "paid": the schema gives the field "id" another value/);
+  assert.match(warnings(), /signal "paid": the schema gives the field "id" a different value/);
 });
 
 test("a stored uniqueByArgs makes its key from the arguments as they are passed", async () => {
@@ -191,5 +191,5 @@ test("a job that is awaited and never used is reported with its line", () => {
     const graph = workflow("w").addAll([await build()]);
     await (await import("${new URL("../src/graph/encode.js", import.meta.url)}")).encodeGraph(graph, {});`;
   const { stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" });
-  assert.match(stderr, /^\S+ WARN a job of kind "forgotten" was awaited at .*:2:\d+\)?, which runs nothing; .*\n$/);
+  assert.match(stderr, /^\S+ WARN a job of kind "forgotten" was awaited at .*:2:\d+\)?, which does not run it; .*\n$/);
 });

@@ -72,11 +72,11 @@ test("what is not a transaction, or cannot be submitted, is refused", async (t) 
     await assert.rejects(client.submit(Echo.job(1), { tx: tx as never }), /InvalidError: tx/);
   }
   await assert.rejects(withPg((tx) => client.submit(Echo.job("x".repeat(2e6)), { tx })), InvalidError);
-  await assert.rejects(withPg((tx) => createClient({ engine: url, schema: 'a"b' }).submit(Echo.job(1), { tx })), /a"b.*option schema/);
+  await assert.rejects(withPg((tx) => createClient({ engine: url, schema: 'a"b' }).submit(Echo.job(1), { tx })), /a"b.*schema option/);
   const circle = workflow("circle");
   const node = circle.add(Echo.job(1));
   node.after(circle.add(Echo.job(2)).after(node));
-  await assert.rejects((await withPg((tx) => client.submit(circle, { tx }))).wait(), /refused after.*cycle/);
+  await assert.rejects((await withPg((tx) => client.submit(circle, { tx }))).wait(), /rejected after.*cycle/);
 });
 
 test("a change that cannot be part of a transaction refuses one", async () => {

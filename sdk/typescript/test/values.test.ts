@@ -68,10 +68,10 @@ test("mistakes throw where they are made", () => {
   const one = job("one").job(undefined, { name: "one" });
   const mistakes: [() => unknown, RegExp][] = [
     [() => job(""), /must not be empty/],
-    [() => job("flow:x"), /declare it with flow/],
+    [() => job("flow:x"), /declare flows with flow/],
     [() => job("k", { uniqueFor: "1h" }), /set uniqueByArgs/],
     [() => job("k", { retry: { initial: "1s" } }), /needs the backoff/],
-    [() => flow("f").job(undefined, { uses: ["smtp"] }), /holds nothing/],
+    [() => flow("f").job(undefined, { uses: ["smtp"] }), /cannot hold resources/],
     [() => errorType("heddle.mine"), /reserved/],
     [() => workflow("w").addAll([one, one]), /two nodes are named "one"/],
     [() => workflow("w").add(job("k", { uniqueByArgs: true }).job()), /cannot have a unique key/],

@@ -40,7 +40,7 @@ test("only a field that is unknown, unlisted and not blank is declined", () => {
 
 test("a value that does not fit is declined without being quoted, and a missing codec keeps its error", () => {
   const schema = z.object({ id: z.number({ error: ({ input }) => String(input) }) });
-  const message = 'waits for newer code: this worker cannot decode the arguments: the schema refuses the field "id"';
+  const message = 'waits for newer code: this worker cannot decode the arguments: the schema rejects the field "id"';
   assert.throws(() => read(schema, { id: "secret" }), { message });
   assert.throws(() => new Versioning([]).read(undefined, Buffer.from("secret"), "it"), /waits for newer code: .* not JSON/);
   assert.throws(() => read(schema, ["heddle_codec", 1, ["aes-gcm"], ""]), { name: "CodecError" });
@@ -104,7 +104,7 @@ for (const [name, readValue] of Object.entries(readsOfFlows)) {
 
     await t.release([main(older)]);
     const report = await t.preview();
-    assert.throws(() => report.check(), /waits for newer code.*list "cents" in the option versioned/);
+    assert.throws(() => report.check(), /waits for newer code.*list "cents" in the versioned option/);
     await run.cancel();
     await t.drain();
     assert.match(String((await run.status()).stuck), unknownCents);
@@ -275,7 +275,7 @@ test("a flow declines an unlisted change before its function runs, and goes on i
   await using t = await testEngine({ handlers: [sell([], changes)], allowStuck: true, allowUnreached: ["audit"], client });
   const run = await t.submit(flow("sell").job());
   await t.drain();
-  assert.match(String((await run.status()).stuck), /add "postage" to the option versioned/);
+  assert.match(String((await run.status()).stuck), /add "postage" to the versioned option/);
   await t.release([sell(changes, changes)]);
   await t.drain();
 

@@ -67,7 +67,7 @@ describe("the neighbours of a handler", { concurrency: true }, () => {
     const blocker = await client.submit(job("block-later").job(undefined, { queue: worker.queue, timeout: 1, ...onlyOnce }));
     assert.equal(await nextLine(), "blocks");
     await worker.startHealthy();
-    await worker.logged("the worker has given up its jobs");
+    await worker.logged("the worker abandoned its jobs");
     assert.equal(await mail!.result(), 1);
     await assert.rejects(single!.result(), { outcome: "failed", mayHaveRun: true });
     assert.equal(await blocker.wait(), "failed");

@@ -41,7 +41,7 @@ const failingCalls: Record<string, (context: JobContext) => Promise<unknown>> = 
 for (const [name, call] of Object.entries(failingCalls)) {
   test(`a failure of ${name} fails the attempt if nothing awaits it`, async (t) => {
     const { queue } = await startWorker(t, [Task.handle((_, context) => void call(context))]);
-    await assert.rejects(Task.call(client, undefined, { queue }), /"charge" has failed, and the handler has not awaited it: declined/);
+    await assert.rejects(Task.call(client, undefined, { queue }), /"charge" failed, and the handler did not await it: declined/);
   });
 
   test(`a handler may catch a failure of ${name} late`, async (t) => {

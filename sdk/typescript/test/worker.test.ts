@@ -19,12 +19,12 @@ const Other = job<unknown>("other");
 
 test("wrong options are refused with their field", () => {
   const cases: [object, RegExp][] = [
-    [{ handlers: undefined }, /handlers: there are none/],
+    [{ handlers: undefined }, /handlers: the list is empty/],
     [{ handlers: [Task] }, /handlers\[0\].*Kind.handle/],
     [{ handlers: [Task.stub(), Task.stub()] }, /"task" has two/],
     [{ concurrency: 3 }, /"concurrency" is unknown.*slots/],
     [{ queues: "mail" }, /queues 'mail': must be a list/],
-    [{ queues: [] }, /queues: there are none/],
+    [{ queues: [] }, /queues: the list is empty/],
     [{ queues: ["a", "a"] }, /'a': is listed twice/],
     [{ queues: { a: 0 } }, /queues.a 0/],
     [{ slots: NaN }, /slots NaN/],
@@ -142,16 +142,16 @@ test("steps run once, side by side, and keep a final error with its code", async
 
 test("mistakes in a handler name their cure", async (t) => {
   const cases: [(context: JobContext) => unknown, RegExp][] = [
-    [({ step }) => Promise.all([step("a", () => 1), step("a", () => 2)]), /used the name already/],
+    [({ step }) => Promise.all([step("a", () => 1), step("a", () => 2)]), /already used the step name/],
     [({ step }) => step("a", 5 as never), /pass a function/],
-    [({ step }) => step("a", () => Buffer.from("x")).then(Buffer.isBuffer), /has run, but its result is used and was not stored.*bytes/],
-    [({ step }) => step("a", () => new Set()).then((set) => set.size), /has run, but its result is used and was not stored.*Set/],
+    [({ step }) => step("a", () => Buffer.from("x")).then(Buffer.isBuffer), /ran and its result is used, but the result could not be stored.*bytes/],
+    [({ step }) => step("a", () => new Set()).then((set) => set.size), /ran and its result is used, but the result could not be stored.*Set/],
     [({ step }) => step("a", () => [Promise.resolve()]).then(() => {}), /a promise; await it first/],
-    [({ step }) => step("a", () => "x".repeat(2 << 20)), /has run, but its result is not stored/],
+    [({ step }) => step("a", () => "x".repeat(2 << 20)), /ran, but its result was not stored/],
     [({ step, continueWith }) => step("a", () => continueWith(() => {})), /after the step, or use addNow/],
     [({ continueWith }) => continueWith(async () => {}), /must not be async/],
     [({ continueWith }) => continueWith((group) => group.add(Other.job("x".repeat(2 << 20)))), /args/],
-    [({ lastResult }) => lastResult(Task), /belongs to no schedule/],
+    [({ lastResult }) => lastResult(Task), /was not started by a schedule/],
   ];
   const { client, queue } = await startWorker(t, [Task.handle((i, context) => cases[Number(i)]![0](context))]);
   for (const [i, [, reason]] of cases.entries()) await assert.rejects(Task.call(client, i, { queue }), { reason });
@@ -265,5 +265,5 @@ test("run throws if it is refused or finds no engine's API, and waits for one th
   await asked.opened;
   await worker.stop();
   await running;
-  await assert.rejects(worker.run(), /called already/);
+  await assert.rejects(worker.run(), /already called/);
 });

@@ -31,41 +31,41 @@ import { Submitter } from "./submitter.js";
 import { submitInTransaction, type Transaction } from "./transaction.js";
 import { Waiter } from "./waiter.js";
 
-/** The settings of a client. */
+/** Options for {@link createClient}. */
 export interface ClientOptions extends ConnectionOptions {
-  /** Encode the payloads of the client and its workers, in this order. Plain payloads stay readable. */
+  /** Codecs that encode the payloads of this client and its workers, applied in order. Unencoded payloads can still be read. */
   codecs?: readonly Codec[];
-  /** Wraps what the client sends, the first one outermost. */
+  /** Middleware for outgoing submissions and messages. The first in the list is the outermost. */
   middleware?: readonly ClientMiddleware[];
-  /** The log of the client and its workers. Default: standard error. */
+  /** The logger for the client and its workers. Default: standard error. */
   logger?: Logger;
   /** The engines' schema in Postgres, for calls with `tx`. Default "heddle". */
   schema?: string;
 }
 
-/** The settings of one submission. */
+/** Options for a single submission. */
 export interface SubmitOptions extends CallOptions {
-  /** The work starts if and only if this transaction commits. Commit before you wait for the run. */
+  /** The work is enqueued if and only if this transaction commits. Commit before you wait for the run. */
   tx?: Transaction;
-  /** The id of the run, from `newRunId`. Submitting the same work with the same id again changes nothing. */
+  /** The run ID, from `newRunId`. Submitting the same work again with the same ID has no effect. */
   id?: string;
 }
 
-/** Some of the work of `submitMany` has failed. The rest was submitted. */
+/** Thrown by `submitMany` when some submissions failed. The others were submitted. */
 export class SubmitManyError extends HeddleError {
-  /** What has become of each, in their order. */
+  /** The outcome of each submission, in input order. */
   readonly results: readonly PromiseSettledResult<Run>[];
 
   /** @internal */
   constructor(results: PromiseSettledResult<Run>[]) {
     const failed = results.filter((result) => result.status === "rejected");
     const cause: unknown = failed[0]?.reason;
-    super(`${failed.length} of ${results.length} submissions have failed, the first with: ${messageOf(cause)}`, { cause });
+    super(`${failed.length} of ${results.length} submissions failed; the first error is: ${messageOf(cause)}`, { cause });
     this.results = results;
   }
 }
 
-/** Returns a client. It does not connect yet, so the engines may start later. One for each process is enough. */
+/** Creates a client. It connects on first use, so the engines may start later. One client per process is enough. */
 export function createClient(options: ClientOptions = {}): Client {
   return createClientWith(options);
 }
@@ -77,7 +77,7 @@ export function createClientWith(options: ClientOptions, wrapTransport?: WrapTra
   checkRequiredText("schema", schema, 63);
   checkList("middleware", middleware, 100, (field, each) => {
     const { submit, message }: ClientMiddleware = Object(each);
-    if (!submit && !message) throw invalid(field, each, "must have a method submit or message");
+    if (!submit && !message) throw invalid(field, each, "must have a submit or message method");
   });
   checkLogger("logger", givenLogger);
   const logger = adaptPino(givenLogger);
@@ -131,14 +131,15 @@ export class Client {
     return this.#parts.connection;
   }
 
-  /** The whole API, for what the client has no method for. It applies neither codecs nor middleware. */
+  /** The full engine API, for operations that have no client method. Codecs and middleware are not applied. */
   get raw(): RawClient {
     return (this.#parts.raw ??= rawClient(this.connection));
   }
 
   /**
-   * Stores a job, a flow or a workflow, completely or not at all. Concurrent calls share requests, and a lost answer submits nothing
-   * twice. After an UnavailableError or an abort, the run may exist anyway; with `id` or a unique key, you can safely submit again.
+   * Atomically submits a job, a flow or a workflow. Concurrent calls are batched into shared requests, and a lost response
+   * never causes a duplicate. After an UnavailableError or an abort, the run may still have been created. To resubmit
+   * safely, use the `id` option or a unique key.
    */
   async submit<R = void>(work: Work<R>, options: SubmitOptions = {}): Promise<Run<R>> {
     checkKeys("options of submit", options, ["tx", "id", "signal"]);
@@ -147,8 +148,8 @@ export class Client {
   }
 
   /**
-   * Submits several pieces of work, each as a run of its own, and returns the runs in the same order. If the engine refuses some,
-   * it throws a SubmitManyError. In a transaction, all are written or none.
+   * Submits each item as a separate run, and returns the runs in input order. Throws a SubmitManyError if the engine rejects
+   * some items. With `tx`, either all items are written or none.
    */
   async submitMany<R = void>(works: Iterable<Work<R>>, options: Omit<SubmitOptions, "id"> = {}): Promise<Run<R>[]> {
     checkKeys("options of submitMany", options, ["tx", "signal"]);
@@ -161,9 +162,9 @@ export class Client {
     return Promise.all(runs);
   }
 
-  /** Returns the handle of the run with this id. It does not call an engine. */
+  /** Returns a handle for the run with this ID, without contacting an engine. */
   run<R = unknown>(id: string): Run<R> {
-    checkRequiredText("id of the run", id);
+    checkRequiredText("run ID", id);
     return new Run(this, id);
   }
 
@@ -174,22 +175,28 @@ export class Client {
     return new Run(this, found.workflowId);
   }
 
-  /** Stores the defaults of a kind in the engines. They then apply to its jobs from any language, from HTTP and from SQL. */
+  /** Stores a kind's default options in the engine. They then apply to its jobs submitted from any language, HTTP or SQL. */
   async putKind<A, R>(kind: KindDefinition<A, R, never>, options?: CallOptions): Promise<void> {
-    if (!kind?.wireName) throw invalid("kind", kind, "must be what job or flow has returned");
+    if (!kind?.wireName) throw invalid("kind", kind, "must be a kind declared with job() or flow()");
     const defaults = kindDefaultsProto(kind);
     await this.connection.ask(`put kind ${kind.name}`, KindService.method.put, { defaults }, options);
     this.#parts.storedKeys.forget();
   }
 
-  /** Creates or changes a schedule. A program may do so at every start: edits by operators stay until it puts something else. */
+  /**
+   * Creates or updates a schedule. It is safe to call at every startup: an operator's edits are kept until your program
+   * passes a different definition.
+   */
   async putSchedule(schedule: Schedule, options?: CallOptions): Promise<void> {
     const request = { schedule: await scheduleProto(schedule, this.codecs) };
     const answer = await this.connection.ask(`put schedule ${schedule.name}`, ScheduleService.method.put, request, options);
     for (const warning of answer.schedule?.warnings ?? []) this.#warnOfSchedule(schedule.name, warning);
   }
 
-  /** Puts these schedules and deletes the owner's others, all or nothing. The owner is a name such as that of your program. */
+  /**
+   * Atomically creates or updates these schedules, and deletes all other schedules that have the same owner. `owner` is a
+   * name that you choose, such as your program's name.
+   */
   async applySchedules(owner: string, schedules: readonly Schedule[], options?: CallOptions): Promise<void> {
     checkRequiredText("owner", owner);
     const request = { owner, schedules: await Promise.all(schedules.map((schedule) => scheduleProto(schedule, this.codecs))) };
@@ -198,21 +205,21 @@ export class Client {
     if (deleted.length > 0) this.logger.info("deleted schedules that their owner no longer lists", { owner, schedules: deleted });
   }
 
-  /** Starts a run of a schedule now, even if another one is still going or the schedule is paused. */
+  /** Starts a run of a schedule now, even if an earlier run is unfinished or the schedule is paused. */
   async triggerSchedule(name: string, options?: CallOptions): Promise<Run> {
     const request = { name, workflowId: uuidV7() };
     return this.run((await this.connection.ask(`trigger schedule ${name}`, ScheduleService.method.trigger, request, options)).workflowId);
   }
 
-  /** Removes a schedule. Runs that have started go on. */
+  /** Deletes a schedule. Runs that already started continue. */
   deleteSchedule(name: string, options?: CallOptions): Promise<void> {
     return this.connection.remove(`delete schedule ${name}`, (engine, call) => engine.api(ScheduleService).delete({ name }, call), options);
   }
 
-  /** Creates or replaces the limit with this `match`. A program may do so at every start, as with a schedule. */
+  /** Creates or replaces the limit with this `match`. Like `putSchedule`, it is safe to call at every startup. */
   async putLimit(limit: Limit, options?: CallOptions): Promise<void> {
     const { kept, warnings } = await this.connection.ask("put limit", LimitService.method.put, limitRequest(limit), options);
-    if (kept) this.logger.warn("somebody has changed a limit, and their change stays; set overwrite to undo it", { match: limit.match });
+    if (kept) this.logger.warn("limit not updated, because an operator changed it; set overwrite to replace their change", { match: limit.match });
     for (const warning of warnings) this.logger.warn("a limit may not do what you expect", { match: limit.match, warning });
   }
 
@@ -221,7 +228,7 @@ export class Client {
     return this.connection.remove(`delete limit ${match}`, (engine, call) => engine.api(LimitService).delete({ match }, call), options);
   }
 
-  /** Closes idle connections. Calls in progress continue. A process can end without it. */
+  /** Closes idle connections. Calls in progress continue. The process can exit without calling this method. */
   close(): void {
     this.connection.close();
   }
@@ -258,7 +265,7 @@ export class Client {
       else await submitInTransaction(tx, this.schema, [submission]);
       return new Run(this, plain.id, { work });
     });
-    if (!(run instanceof Run)) throw new InvalidError("middleware: submit must return the run that next() gives it");
+    if (!(run instanceof Run)) throw new InvalidError("middleware: submit must return the run that next() returns");
     return run as Run<R>;
   }
 
@@ -270,7 +277,7 @@ export class Client {
     }
     const { id, submitted, open, unique } = await this.#submitOrRepeat(work, submission, options);
     if (mayGetWrongKey && unique && !submission.unique && unique !== work.keyOfArgs) {
-      warnOnce(`kind "${work.kind}": the engine has made a unique key from arguments that the schema has changed; declare it with uniqueByArgs`);
+      warnOnce(`kind "${work.kind}": the unique key was computed after the schema changed the arguments; declare the kind with uniqueByArgs`);
     }
     return new Run(this, id, { work, submitted: (submitted || "created") as Submitted, openSince: open ? began : undefined });
   }

@@ -3,21 +3,24 @@ import { type LimitServicePutRequest, LimitServicePutRequestSchema } from "../ge
 import { checkInteger, checkKeys } from "../values/check.js";
 import { type Duration, optionalDuration } from "../values/duration.js";
 
-/** A rule about what jobs use: the names in their `uses`, and "queue/Q", "kind/K", "key/K" and "tenant/T". */
+/**
+ * A concurrency or rate limit on a resource. A job's resources are the names in its `uses` option, plus "queue/Q",
+ * "kind/K", "key/K" and "tenant/T" for its queue, kind, key and tenant.
+ */
 export interface Limit {
-  /** A name, or the beginning of names and a star, such as "smtp/*". Each name that matches is counted by itself. */
+  /** A resource name, or a prefix followed by "*", such as "smtp/*". Each matching resource is limited separately. */
   match: string;
-  /** How many jobs may run at once. Infinity lifts a wider limit. */
+  /** How many jobs may run at once. Use Infinity to exempt the resource from a limit with a broader `match`. */
   running?: number;
-  /** How many jobs may start in any time of the length `per`. Infinity lifts a wider limit. */
+  /** How many jobs may start in any window of length `per`. Use Infinity to exempt the resource from a broader limit. */
   rate?: number;
-  /** From a second to 31 days. */
+  /** The time window for `rate`, from one second to 31 days. */
   per?: Duration;
-  /** Spreads the starts evenly. */
+  /** Spreads job starts evenly over the window. */
   smooth?: boolean;
-  /** The share of the slots that a key or tenant gets, 0.01 to 100. */
+  /** The relative share of worker slots that a key or tenant gets, from 0.01 to 100. */
   weight?: number;
-  /** Takes effect even if an operator has changed the limit. Leave it out in what a program puts at its start. */
+  /** Overwrites the limit even if an operator changed it. Do not set this in calls that run at every startup. */
   overwrite?: boolean;
 }
 

@@ -18,17 +18,17 @@ import { clientOf } from "./sources.js";
 import { submissionOf } from "./submission.js";
 import { postInTransaction, type Transaction } from "./transaction.js";
 
-/** The settings of a message that waits for a reply. */
+/** Options for sending a message and waiting for the reply. */
 export interface RequestOptions extends CallOptions {
-  /** Makes the message count once, however often you post it. In a webhook, use the id of the event. */
+  /** Deduplicates the message: posting the same ID again has no effect. In a webhook, use the event ID. */
   id?: string;
   /** The path of the flow in its run. Default: the run itself. */
   path?: string;
 }
 
-/** The settings of a message. */
+/** Options for posting a message. */
 export interface PostOptions extends RequestOptions {
-  /** Posts the message if this transaction commits. If the flow does not exist then, or has ended, the message is dropped. */
+  /** Posts the message if this transaction commits. If the flow does not exist or has finished by then, the message is dropped. */
   tx?: Transaction;
 }
 
@@ -88,7 +88,7 @@ class Post {
     checkRequiredText("id", id);
     this.#operation = `post ${signal}`;
     this.#client = "run" in to ? clientOf(to.run) : to.client;
-    if (!this.#client?.connection) throw new InvalidError(`${this.#operation}: pass the client first`);
+    if (!this.#client?.connection) throw new InvalidError(`${this.#operation}: pass the client as the first argument`);
     this.#options = options;
     this.#plain = create(PostRequestSchema, { signal, value, id, path });
     if ("run" in to) {
@@ -100,7 +100,7 @@ class Post {
       this.#flow = to.start;
       this.#plain.start = submissionOf(to.start, this.#client.codecs, uuidV7());
     } else {
-      throw new InvalidError(`${this.#operation}: pass a flow with a unique key, by which the message finds its run`);
+      throw new InvalidError(`${this.#operation}: pass a flow with a unique key, which identifies the run that receives the message`);
     }
   }
 
@@ -114,7 +114,7 @@ class Post {
     await aroundMessage(middleware, { signal, headers }, async () => {
       await (flow && start ? aroundSubmit(middleware, { name: flow.kind, work: flow, headers: start.headers }, send) : send());
     });
-    if (!run) throw new RefusedError(`${this.#operation}: the client's middleware has not passed the message on; let it await next()`);
+    if (!run) throw new RefusedError(`${this.#operation}: a client middleware did not forward the message; it must await next()`);
     return run;
   }
 
@@ -130,9 +130,9 @@ class Post {
         case MessageState.REJECTED:
           throw new RejectedError(`${this.#operation}: rejected: ${answer.error}`, { codes: answer.errorCodes });
         case MessageState.NO_REPLY:
-          throw new NoResultError(`${this.#operation}: the flow has received the message, and has gone on without a reply`);
+          throw new NoResultError(`${this.#operation}: the flow received the message, but continued without replying`);
         case MessageState.UNREAD:
-          throw new NoResultError(`${this.#operation}: the flow has ended without receiving the message`);
+          throw new NoResultError(`${this.#operation}: the flow finished without receiving the message`);
         default:
           await this.#ask({ ...request, wait: durationProto(longPollMs) });
       }

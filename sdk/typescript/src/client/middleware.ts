@@ -1,26 +1,26 @@
 import type { Run } from "./run.js";
 import type { Work } from "./submission.js";
 
-/** Work on its way to the engine. */
+/** An outgoing submission, as seen by client middleware. */
 export interface OutgoingWork {
-  /** The kind of the job, "flow:" and the kind of the flow, or the name of the workflow. */
+  /** The job kind, the flow kind prefixed with "flow:", or the workflow name. */
   readonly name: string;
   readonly work: Work;
-  /** Headers for all its jobs. Add yours before you call `next`. */
+  /** Headers for all jobs in the submission. Add yours before you call `next`. */
   readonly headers: Record<string, string>;
 }
 
-/** A message on its way to a flow, or a signal on its way to a wait. */
+/** An outgoing message to a flow, or an outgoing signal to a wait node, as seen by client middleware. */
 export interface OutgoingMessage {
   /** The name of the signal. */
   readonly signal: string;
-  /** Headers for the flow that receives it. Add yours before you call `next`. A wait in a graph takes none. */
+  /** Headers for the receiving flow. Add yours before you call `next`. Wait nodes in a graph do not receive headers. */
   readonly headers: Record<string, string>;
 }
 
-/** Wraps what a client sends. A method calls `next` and returns its result, or throws to refuse. */
+/** Intercepts a client's submissions and messages. Each method must call `next` and return its result, or throw to reject. */
 export interface ClientMiddleware {
-  /** Wraps every submission, including the flow of `postOrStart`. */
+  /** Wraps every submission, including the flow that `postOrStart` submits. */
   submit?(outgoing: OutgoingWork, next: () => Promise<Run>): Promise<Run>;
   /** Wraps the sending of every message and signal, but not the wait for a reply. */
   message?(outgoing: OutgoingMessage, next: () => Promise<void>): Promise<void>;

@@ -65,7 +65,10 @@ interface ContextValues {
   delete(key: { id: symbol; defaultValue: unknown }): this;
 }
 
-/** The generated clients of the engine's services. "@heddle-io/sdk/proto/common" and its like export their messages and enums. */
+/**
+ * The generated clients for the engine's services. Import their messages and enums from modules such as
+ * "@heddle-io/sdk/proto/common".
+ */
 export type RawClient = { readonly [Name in keyof typeof services]: ServiceClient<(typeof services)[Name]> };
 
 /** @internal Returns clients that repeat a call only if it reads, or if the engine has surely done nothing. Streams are not repeated. */

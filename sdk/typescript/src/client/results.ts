@@ -14,19 +14,19 @@ import type { Logger } from "../values/logger.js";
 import { type Outcome, outcomeOf } from "../values/outcome.js";
 import { warnOnce } from "../values/warnings.js";
 
-/** A member of a batch that has ended. It has a `value` unless it has an `error`. */
+/** A finished member of a batch. It has either a `value` or an `error`. */
 export type Member<A, R> = {
-  /** Its number in the workflow. */
+  /** The member's node number in the workflow. */
   readonly node: number;
   readonly name: string;
   readonly outcome: Outcome;
-  /** Its arguments, so that a report can name the jobs that have failed. */
+  /** The member's arguments, for example to identify failed jobs in a report. */
   readonly args: A;
 } & ({ readonly value: R; readonly error?: undefined } | { readonly value?: undefined; readonly error: OutcomeError | NoResultError });
 
-/** A job that `allResults` has found, in a batch or in one of its inner batches. */
+/** A job that `allResults` found in a batch or in one of its nested batches. */
 export type MemberWithPath<A, R> = Member<A, R> & {
-  /** Its path from the root of the run. A node without a name appears as its number. */
+  /** The job's path from the root of the run. A node without a name appears as its number. */
   readonly path: string;
 };
 
@@ -60,7 +60,7 @@ export async function readOneResult(source: ResultSource, path: string): Promise
     if (live) return readOneResult(live, path);
     throw error;
   }
-  if (!result?.outcome) throw new NoResultError(`result of "${path}": it has not ended`);
+  if (!result?.outcome) throw new NoResultError(`result of "${path}": it has not finished`);
   if (result.outcome !== OutcomeProto.SUCCEEDED) {
     const end = `the job ended as ${outcomeOf(result.outcome)}${result.error && `: ${result.error}`}`;
     throw new NoResultError(`result of "${path}": ${end}`, { codes: result.errorCodes });
@@ -128,7 +128,7 @@ export async function* readMembersOfKind<A, R>(
 function warnOfMixedBatch(logger: Logger, { results, hasInnerBatches }: ResultsResponse, kind: string): void {
   const warn = (problem: string) => warnOnce(`results of kind "${kind}": ${problem}; use allResults or allResultsOf`, logger);
   if (results.some((result) => result.kind !== "" && result.kind !== kind)) warn("the batch has members of other kinds, which are included");
-  if (hasInnerBatches) warn("the batch has inner batches, whose jobs are omitted");
+  if (hasInnerBatches) warn("the batch has nested batches, whose jobs are omitted");
 }
 
 async function memberOf<A, R>(source: ResultSource, result: Result, kind: KindDefinition<A, R, never>, reader?: Decliner): Promise<Member<A, R>> {

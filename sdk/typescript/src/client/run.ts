@@ -24,25 +24,28 @@ import { type RunStatus, statusOf } from "./status.js";
 import type { Work } from "./submission.js";
 import type { Waiter } from "./waiter.js";
 
-/** What every call to an engine takes. */
+/** Options that every call to an engine accepts. */
 export interface CallOptions {
-  /** Ends the call, which then throws the signal's reason. For a time limit, pass `AbortSignal.timeout(ms)`. */
+  /** Aborts the call, which then throws the signal's reason. For a time limit, pass `AbortSignal.timeout(ms)`. */
   signal?: AbortSignal;
 }
 
-/** The options of a call that is about a run, or about one of its nodes. */
+/** Options for a call that targets a run or one of its nodes. */
 export interface PathOptions extends CallOptions {
-  /** The names that lead from the root to a node, such as "emails/render". Default: the run itself. */
+  /** The path of a node from the root of the run, such as "emails/render". Default: the run itself. */
   path?: string;
 }
 
-/** The options for reading what a flow has published. */
+/** Options for reading a flow's published state. */
 export interface PublishedOptions<T> extends PathOptions {
-  /** Checks the state. */
+  /** Validates the published state. */
   schema?: Schema<T>;
 }
 
-/** How a submission has come to its run. With "waits", the run starts after the one that holds its unique key. */
+/**
+ * The effect of a submission, such as creating a run or joining an existing one. "waits" means that the new run starts
+ * after the run that currently holds its unique key.
+ */
 export type Submitted = "created" | "joined" | "replaced" | "waits";
 
 /** The job whose handler uses a client. */
@@ -59,11 +62,11 @@ interface ClientOfRun extends ResultReader {
 
 const methods = WorkflowService.method;
 
-/** The handle of submitted work with the result R. Its calls throw a NotFoundError for a run or a path that does not exist. */
+/** A handle for submitted work whose result type is R. Its methods throw a NotFoundError if the run or path does not exist. */
 export class Run<R = unknown> {
-  /** A UUID. `client.run(id)` returns the handle again. */
+  /** The run ID, a UUID. Pass it to `client.run(id)` to get a handle later. */
   readonly id: string;
-  /** Is set if the handle comes from a submission outside a transaction. */
+  /** The effect of the submission. Set only if this handle was returned by a submission without `tx`. */
   readonly submitted: Submitted | undefined;
   readonly #client: ClientOfRun;
   readonly #job: Job<R> | undefined;
@@ -84,13 +87,16 @@ export class Run<R = unknown> {
     return this.#client;
   }
 
-  /** Waits until the run or a node has ended, and returns its outcome. It keeps waiting while engines restart. */
+  /** Waits until the run or a node finishes, and returns its outcome. It keeps waiting while engines restart. */
   async wait(options: PathOptions = {}): Promise<Outcome> {
     checkKeys("options", options, ["path", "signal"]);
     return stateOf((await this.#waitForEnd(options, false)).state) as Outcome;
   }
 
-  /** Waits until the run has ended, and returns its result. It throws an OutcomeError unless it has succeeded. A workflow has none. */
+  /**
+   * Waits for the run to finish, and returns its result. Throws an OutcomeError if the run did not succeed. A workflow
+   * (graph) has no result.
+   */
   async result(options: CallOptions = {}): Promise<R> {
     checkKeys("options", options, ["signal"]);
     const end = await this.#waitForEnd(options, true);
@@ -103,20 +109,20 @@ export class Run<R = unknown> {
     return this.#job ? this.#job.readResult(payload) : (decodeResult(payload) as R);
   }
 
-  /** Returns where the run stands now. */
+  /** Returns the current status of the run. */
   async status(options?: CallOptions): Promise<RunStatus> {
     return statusOf((await this.#ask(methods.get, {}, options)).workflow!);
   }
 
-  /** Cancels the run or a node, unless it has ended. `force` also skips cleanup jobs and the undo functions of flows. */
+  /** Cancels the run or a node, unless it has finished. `force` also skips cleanup jobs and the undo functions of flows. */
   async cancel(options: PathOptions & { force?: boolean; note?: string } = {}): Promise<void> {
     checkKeys("options", options, ["path", "force", "note", "signal"]);
     await this.#ask(methods.cancel, options, options);
   }
 
   /**
-   * Lets failed and cancelled jobs run again, and returns how many. `downstream` also repeats what has run after them, and
-   * `fresh` forgets their steps. After an UnavailableError, they may or may not run again.
+   * Retries failed and cancelled jobs, and returns their number. `downstream` also reruns the jobs that ran after them, and
+   * `fresh` discards stored step results. After an UnavailableError, the retry may or may not have taken effect.
    */
   async retry(options: PathOptions & { downstream?: boolean; fresh?: boolean; note?: string } = {}): Promise<number> {
     checkKeys("options", options, ["path", "downstream", "fresh", "note", "signal"]);
@@ -124,8 +130,9 @@ export class Run<R = unknown> {
   }
 
   /**
-   * Repeats the job or batch at the path, or the whole run, with everything inside and after it, and returns how many jobs run again.
-   * They get new idempotency keys, forget their steps, and what they had added is replaced. `args` replace the arguments of the job.
+   * Reruns the job or batch at `path`, or the whole run, including everything inside it and downstream of it. Returns the
+   * number of jobs that run again. The jobs get new idempotency keys, their stored step results are discarded, and any nodes
+   * that they added are replaced. `args` replaces the job's arguments.
    */
   async rerun(options: PathOptions & { args?: unknown; note?: string } = {}): Promise<number> {
     checkKeys("options", options, ["path", "args", "note", "signal"]);
@@ -133,7 +140,10 @@ export class Run<R = unknown> {
     return (await this.#ask(methods.rerun, { ...options, args }, { signal: options.signal, onceOnly: true })).jobs;
   }
 
-  /** Marks a failed or cancelled job as succeeded, with a result if you like. It also replaces an answer that a flow cannot read. */
+  /**
+   * Marks a failed or cancelled job as succeeded, with an optional result. Can also replace a stored call result that a flow
+   * cannot read.
+   */
   async dismiss(options: PathOptions & { result?: unknown; note?: string } = {}): Promise<void> {
     checkKeys("options", options, ["path", "result", "note", "signal"]);
     const result = await this.#client.codecs.encode(encodeValue(options.result));
@@ -143,12 +153,12 @@ export class Run<R = unknown> {
     await this.#ask(methods.dismiss, { ...options, node, result }, { signal: options.signal, onceOnly: true });
   }
 
-  /** Ends the hold of a failed node that has `holdOnFailure`. */
+  /** Accepts the failure of a node that has `holdOnFailure`, so that its dependents are no longer blocked. */
   async giveUp(path: string, options?: CallOptions): Promise<void> {
     await this.#ask(methods.giveUp, { path }, options);
   }
 
-  /** Adds nodes to the workflow, or to the batch at the path, all or none. They are added once, even if an answer gets lost. */
+  /** Atomically adds nodes to the workflow, or to the batch at `path`. A lost response never causes duplicates. */
   async append(build: (group: Group) => unknown, options: PathOptions = {}): Promise<void> {
     checkKeys("options", options, ["path", "signal"]);
     const { codecs, connection } = this.#client;
@@ -157,32 +167,38 @@ export class Run<R = unknown> {
     await appendGraph(connection, "append", { workflowId: this.id, batch: options.path, graph, key: `append/${uuidV7()}` }, options);
   }
 
-  /** Lets an open workflow or batch end once its members have ended. */
+  /** Seals a workflow or batch created with `open: true`, so that it finishes once its members have finished. */
   async seal(options: PathOptions = {}): Promise<void> {
     checkKeys("options", options, ["path", "signal"]);
     await this.#ask(methods.seal, options, options);
   }
 
-  /** Says yes to the approval at a path. Set `by` if you pass on somebody's decision. It throws a RefusedError after a no. */
+  /** Approves the approval at `path`. Set `by` to record who decided. Throws a RefusedError if it was already rejected. */
   async approve(path: string, options: CallOptions & Partial<Omit<Decision, "at">> = {}): Promise<void> {
     checkKeys("options", options, ["by", "note", "values", "signal"]);
     const decision = { by: options.by, note: options.note, valuesJson: stringify(options.values) };
     checkWaitEnded(`approve ${path}`, await this.#ask(ApprovalService.method.decide, { path, decision }, options), "succeeded");
   }
 
-  /** Says no to the approval at a path, or fails a node that waits for a signal. It throws a RefusedError if that has succeeded. */
+  /**
+   * Rejects the approval at `path`, or fails a node that waits for a signal. Throws a RefusedError if the node already
+   * succeeded.
+   */
   async reject(path: string, reason: string, options?: CallOptions): Promise<void> {
     checkRequiredText("reason", reason, Infinity);
     checkWaitEnded(`reject ${path}`, await this.#ask(methods.signal, { path, reject: reason }, options), "failed");
   }
 
-  /** Returns who has said yes to the approval at a path. It throws a NoResultError if nobody has. */
+  /** Returns the decision for the approval at `path`, including who approved. Throws a NoResultError if it has not been approved. */
   async decision(path: string, options?: CallOptions): Promise<Decision> {
     const source = { client: this.#client, runId: this.id, node: 0, signal: options?.signal };
     return decodeValue(await readOneResult(source, path)) as Decision;
   }
 
-  /** Returns a link by which the person `by` can decide once, without an account. The engines need --public-url. */
+  /**
+   * Returns a single-use link that lets the person `by` approve or reject without an account. The engines must run with
+   * --public-url.
+   */
   async approvalLink(path: string, by: string, options?: CallOptions): Promise<string> {
     checkRequiredText("by", by);
     return (await this.#ask(ApprovalService.method.link, { path, by }, options)).url;
@@ -195,7 +211,10 @@ export class Run<R = unknown> {
     return answer.published ? this.#readState(answer.state, options) : undefined;
   }
 
-  /** Yields the published state, and each new one until the flow has ended. It may skip states, but never the last one. */
+  /**
+   * Yields the flow's published state, and then each update until the flow finishes. It may skip intermediate states, but
+   * never the final one.
+   */
   async *watchPublished<T = unknown>(options: PublishedOptions<T> = {}): AsyncIterable<T> {
     checkKeys("options", options, ["path", "schema", "signal"]);
     let last: { workflowId: string; seen?: string; state: Uint8Array } = { workflowId: this.id, state: new Uint8Array() };
@@ -222,7 +241,7 @@ export class Run<R = unknown> {
     }
     for (;;) {
       const answer = await this.#ask(methods.wait, { path, lease: handler?.lease, timeout: durationProto(longPollMs) }, { signal });
-      if (answer.refused) throw new InvalidError(`wait: the work was refused after its transaction had committed: ${answer.error}`);
+      if (answer.refused) throw new InvalidError(`wait: the work was rejected after its transaction committed: ${answer.error}`);
       if (answer.ended) return answer;
       if (!path) void waiter.warnOfMissingWorker(this.id);
     }

@@ -6,28 +6,31 @@ import { checkKeys, choose } from "../values/check.js";
 import { type Duration, optionalDuration, timeProto } from "../values/duration.js";
 import { submissionOf, type Work } from "./submission.js";
 
-/** Starts work at the times of a clock. */
+/** A cron schedule that starts recurring work. */
 export interface Schedule {
   name: string;
-  /** Five fields, or six with seconds first, or a form such as "@daily" or "@every 90s". */
+  /** A cron expression with five fields, or six with seconds first, or a shorthand such as "@daily" or "@every 90s". */
   cron: string;
-  /** What each run does. It is stored as it is now, and no middleware sees it. */
+  /** The work that each occurrence starts. It is stored once, with the schedule, and does not pass through middleware. */
   work: Work;
-  /** The time zone whose clock counts, such as "Europe/Berlin". Default UTC. */
+  /** The time zone of the cron expression, such as "Europe/Berlin". Default UTC. */
   zone?: string;
-  /** What happens while an earlier run is still going. Default "skip". */
+  /** What to do if an occurrence is due while an earlier run is unfinished. Default "skip". */
   overlap?: "skip" | "queue" | "allow" | "cancel";
-  /** How many times may wait with the overlap "queue". Default 1. */
+  /** How many occurrences may be queued when `overlap` is "queue". Default 1. */
   queueMax?: number;
-  /** What happens to times at which no engine was running. The default, "once", starts one run for all of them. */
+  /**
+   * What to do with occurrences that were missed while no engine was running. The default, "once", starts one run for all of
+   * them.
+   */
   missed?: "once" | "skip" | "all";
   /** Delays each run by up to this much. */
   jitter?: Duration;
-  /** Drops a time whose first job can only start later than this. */
+  /** Drops an occurrence if its first job cannot start within this duration. */
   startWithin?: Duration;
-  /** There is no time before this one. */
+  /** The schedule has no occurrences before this time. */
   start?: Date;
-  /** There is no time at or after this one. */
+  /** The schedule has no occurrences at or after this time. */
   end?: Date;
   /** Also starts a run when the schedule is created. */
   runOnCreate?: boolean;

@@ -14,7 +14,7 @@ export function clientOf(run: Run): Client {
 
 /** Returns the source for a running handler. */
 export function sourceOfHandler(context: ResultSource): ResultSource {
-  if (!context?.runId) throw new InvalidError("pass the context of a handler first; with a run, use resultOf or resultsOf");
+  if (!context?.runId) throw new InvalidError("pass the handler's context as the first argument; to read from a run, use resultOf or resultsOf");
   return context;
 }
 

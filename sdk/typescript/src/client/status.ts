@@ -6,7 +6,7 @@ import { type State, stateOf } from "../values/outcome.js";
 /** How many nodes are in each state. */
 export type Counts = Record<State | "total", number>;
 
-/** A snapshot of a run. `client.raw.workflows.get` has more. */
+/** A snapshot of a run. For more detail, use `client.raw.workflows.get`. */
 export interface RunStatus {
   id: string;
   name: string;
@@ -14,21 +14,21 @@ export interface RunStatus {
   paused: boolean;
   createdAt: Date;
   finishedAt: Date | undefined;
-  /** All its jobs. A flow counts as one. */
+  /** The run's job counts by state. A flow counts as one job. */
   jobs: Counts;
-  /** Its first 1,000 batches, with their direct members. */
+  /** The run's first 1,000 batches, with the counts of their direct members. */
   batches: { path: string; state: State; members: Counts }[];
   tags: string[];
   unique: string | undefined;
-  /** The beginning of the error that has made the run fail. */
+  /** The error that caused the run to fail, possibly truncated. */
   error: string | undefined;
-  /** The error of a flow whose rounds keep failing. */
+  /** If the flow is stuck, the error with which its replays keep failing. */
   stuck: string | undefined;
-  /** What became of the work of a flow that has ended without success. It is undefined if there was nothing to undo. */
+  /** The compensation status of a flow that failed or was cancelled. Undefined if there was nothing to undo. */
   mark: "undone" | "undo failed" | "undo skipped" | "unsure" | undefined;
-  /** Why the flow has a mark other than "undone". */
+  /** The reason why `mark` is not "undone". */
   markReason: string | undefined;
-  /** For a flow that has begun anew, the id of the run in which it goes on. */
+  /** If the flow continued as new with `again`, the ID of its current run. */
   liveRun: string | undefined;
 }
 

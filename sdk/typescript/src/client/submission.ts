@@ -9,7 +9,7 @@ import { hasKeyRules, keyRulesProto, type UniqueOptions } from "../jobs/unique.j
 import { invalid } from "../values/check.js";
 import { timeProto } from "../values/duration.js";
 
-/** What can be submitted: a job or a flow on its own, or a workflow. */
+/** Anything that can be submitted: a single job, a single flow, or a workflow. */
 export type Work<R = unknown> = Job<R> | Workflow;
 
 /** Returns the message for some work, with plain arguments. The codecs only hash unique keys. The work of a schedule has no id. */
@@ -43,12 +43,12 @@ function unsharedKey(id: string) {
 
 function keyFields(unique: string | undefined, options: UniqueOptions) {
   if (unique) return { unique, ...keyRulesProto(options) };
-  if (hasKeyRules(options)) throw new InvalidError("uniqueFor, onConflict and freeOnFailure need a key; set unique");
+  if (hasKeyRules(options)) throw new InvalidError("uniqueFor, onConflict and freeOnFailure need a unique key; set the unique option");
   return undefined;
 }
 
 /** Returns an id that the user has chosen, in the form that engines take. */
 export function checkedId(id: string): string {
   if (/^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/i.test(id)) return id.toLowerCase();
-  throw invalid("id", id, "must be a UUID of version 7, as newRunId returns; for a key of your own, use the option unique");
+  throw invalid("id", id, "must be a version 7 UUID, such as one from newRunId(); to use your own key, set the unique option");
 }

@@ -7,8 +7,9 @@ import { asBuffer } from "../values/bytes.js";
 type Execute = (sql: string, parameters: string[]) => PromiseLike<unknown>;
 
 /**
- * An open transaction in the engines' database: a client of `pg` after BEGIN, or what `sql.begin` of `postgres` passes.
- * For any other library, even one with a method `query`, pass a function that runs a statement with `$1` in your transaction.
+ * An open transaction on the engines' database: a `pg` client after BEGIN, or the transaction that `sql.begin` provides in
+ * the `postgres` package. For any other library, even one with a `query` method, pass a function that runs a statement
+ * with a `$1` placeholder in your transaction.
  */
 export type Transaction = { query: Execute } | { unsafe: Execute } | Execute;
 
@@ -53,7 +54,7 @@ async function execute(tx: Transaction, sql: string, parameter: string): Promise
   const executor = executorOf(tx);
   try {
     const running = executor(sql, [parameter]);
-    if (typeof running?.then !== "function") throw new InvalidError("tx: it must run the statement, and return a promise for its end");
+    if (typeof running?.then !== "function") throw new InvalidError("tx: it must run the statement and return a promise for the result");
     await running;
   } catch (error) {
     throw translated(error);
@@ -75,7 +76,7 @@ function executorOf(tx: Transaction): Execute {
   const isOfKnex = "queryBuilder" in members;
   if (isOfPg && typeof members.query === "function") return members.query.bind(tx);
   if (!isOfKnex && typeof tx === "function") return tx;
-  throw new InvalidError("tx: pass a client of pg, a transaction of postgres, or a function (sql, parameters) that runs a statement");
+  throw new InvalidError("tx: pass a pg client, a postgres.js transaction, or a function (sql, parameters) that runs a statement");
 }
 
 // Other errors stay the driver's own, so that callers still recognize a serialization failure, for example.
@@ -88,7 +89,7 @@ function translated(error: unknown): unknown {
       return new RefusedError(messageOf(error), options);
     case "3F000": // invalid_schema_name
     case "42883": // undefined_function
-      return new RefusedError(`${messageOf(error)}; use the engines' database, and check the option schema of createClient`, options);
+      return new RefusedError(`${messageOf(error)}; use the engines' database, and check the schema option of createClient`, options);
     default:
       return error;
   }

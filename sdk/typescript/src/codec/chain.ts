@@ -5,15 +5,24 @@ import { invalid } from "../values/check.js";
 import { encryptionName, isEncoded, largeValuesName, missingCodec, unwrap, wrap } from "../values/stored-form.js";
 import { transformPayloads } from "./fields.js";
 
-/** Changes payloads on their way to the engine, and changes them back. Its errors are stored and logged in clear. */
+/**
+ * Encodes payloads before they are sent to the engine, and decodes them when they are read, for example to encrypt them.
+ * Errors that a codec throws are stored and logged unencrypted.
+ */
 export interface Codec {
-  /** Is stored with each payload, and must never change. It has 1 to 64 letters, digits or characters of "._/-". */
+  /**
+   * The codec's name: 1 to 64 letters, digits or characters from "._/-". It is stored with each payload, so it must never
+   * change.
+   */
   readonly name: string;
-  /** Returns the encoded value, or undefined to leave this one as it is. Equal values should give equal bytes. */
+  /** Returns the encoded value, or undefined to leave the value unchanged. Equal values should encode to equal bytes. */
   encode(value: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined>;
-  /** Returns the value for bytes that `encode` has returned. */
+  /** Decodes the output of `encode`, and returns the original value. */
   decode(encoded: Uint8Array): Uint8Array | Promise<Uint8Array>;
-  /** Returns 16 bytes that replace the hash in a key of `uniqueByArgs`, so that nobody can check a guess of the arguments. */
+  /**
+   * Returns 16 bytes that replace the argument hash in a `uniqueByArgs` key, so that the key cannot be used to confirm a
+   * guess of the arguments.
+   */
   hashUniqueKey?(key: string): Uint8Array | undefined;
 }
 
@@ -28,11 +37,11 @@ export class CodecChain {
         throw new InvalidError(`codecs[${i}]: must have a name, and the methods encode and decode`);
       }
       if (!/^[\w./-]{1,64}$/.test(codec.name ?? "")) {
-        throw invalid(`codecs[${i}].name`, codec.name, "must be 1 to 64 letters, digits or characters of ._/-");
+        throw invalid(`codecs[${i}].name`, codec.name, "must be 1 to 64 letters, digits or characters from ._/-");
       }
-      if (this.#codecs.has(codec.name)) throw invalid(`codecs[${i}].name`, codec.name, "another codec has it too; list each codec once");
+      if (this.#codecs.has(codec.name)) throw invalid(`codecs[${i}].name`, codec.name, "another codec has the same name; list each codec once");
       if (codec.name === encryptionName && this.#codecs.has(largeValuesName)) {
-        throw new InvalidError(`codecs[${i}]: the store would get large values in clear; list the encryption before it`);
+        throw new InvalidError(`codecs[${i}]: large values would be stored unencrypted; list encryption before largeValues`);
       }
       this.#codecs.set(codec.name, codec);
     }
@@ -66,7 +75,7 @@ export class CodecChain {
       if (!codec) throw missingCodec(name);
       value = (await callCodec(codec, "decode", value)) ?? new Uint8Array();
     }
-    if (value.length === 0) throw new CodecError(`codec: the codecs ${JSON.stringify(names)} have decoded a payload to nothing`);
+    if (value.length === 0) throw new CodecError(`codec: the codecs ${JSON.stringify(names)} decoded a payload to an empty value`);
     return value;
   }
 

@@ -15,8 +15,8 @@ interface Key {
 }
 
 /**
- * Returns the codec that encrypts payloads with AES-256-GCM, as Go's `sdkcodec.Encryption` does.
- * Pass the content of a file that "heddle codec add-key" has written.
+ * Returns the codec that encrypts payloads with AES-256-GCM, as Go's `sdkcodec.Encryption` does. Pass the content of a key
+ * file created by "heddle codec add-key".
  */
 export function encryption(keyFile: string | Uint8Array): Codec {
   const { secrets, inUse, hashSecret } = parseKeyFile(keyFile);
@@ -48,13 +48,13 @@ function decrypt(keys: Map<string, Key>, encrypted: Buffer): Uint8Array {
   if (colon < 0 || sealed.length < nonceBytes + tagBytes) throw new Error("it is damaged");
   const name = encrypted.toString("utf8", 0, colon);
   const key = keys.get(name);
-  if (!key) throw new Error(`the key "${name.slice(0, 32)}" is not in this program's key file; restart it with a file that has the key`);
+  if (!key) throw new Error(`the key "${name.slice(0, 32)}" is not in this program's key file; add the key and restart the program`);
   const cipher = createDecipheriv("aes-256-gcm", key.cipherKey, sealed.subarray(0, nonceBytes));
   cipher.setAAD(Buffer.from(name));
   cipher.setAuthTag(sealed.subarray(-tagBytes));
   try {
     return Buffer.concat([cipher.update(sealed.subarray(nonceBytes, -tagBytes)), cipher.final()]);
   } catch {
-    throw new Error(`it is damaged, or the key "${name}" had another secret when it was encrypted`);
+    throw new Error(`it is damaged, or the key "${name}" had a different secret when the payload was encrypted`);
   }
 }

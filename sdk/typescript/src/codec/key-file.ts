@@ -17,7 +17,7 @@ export function parseKeyFile(content: string | Uint8Array): KeyFile {
     const words = line.replace(/#.*/s, "").match(/\S+/g);
     if (words) withLocation(`key file: line ${i + 1}`, () => parseLine(file, words));
   }
-  if (file.secrets.size === 0) throw new InvalidError('key file: there is no key; make a file with "heddle codec add-key FILE"');
+  if (file.secrets.size === 0) throw new InvalidError('key file: it contains no key; create one with "heddle codec add-key FILE"');
   if (file.inUse !== "none" && !file.secrets.has(file.inUse)) {
     throw new InvalidError(`key file: it needs a line "use NAME" with one of ${[...file.secrets.keys(), "none"].join(", ")}`);
   }
@@ -44,9 +44,9 @@ function parseLine(file: KeyFile, words: string[]): void {
   } else if (keyword !== "key" || words.length !== 3) {
     throw new InvalidError('it is not "key NAME SECRET", "use NAME" or "hash SECRET"; pass the content of the file, and not its path');
   } else if (!/^[\w.-]{1,32}$/.test(first) || first === "none") {
-    throw new InvalidError('the name of a key must be 1 to 32 letters, digits or characters of ._-, and not "none"');
+    throw new InvalidError('the name of a key must be 1 to 32 letters, digits or characters from ._-, and not "none"');
   } else if (file.secrets.has(first)) {
-    throw new InvalidError("an earlier key has the same name; keep the one that has encrypted your payloads");
+    throw new InvalidError("an earlier key has the same name; keep the one that encrypted your payloads");
   } else {
     file.secrets.set(first, parseSecret(second));
   }

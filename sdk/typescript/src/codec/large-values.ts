@@ -6,9 +6,9 @@ import { type Duration, toMillis } from "../values/duration.js";
 import { largeValuesName } from "../values/stored-form.js";
 import type { Codec } from "./chain.js";
 
-/** Keeps large values, as a bucket of S3 does. A name has 64 hexadecimal digits, and always stands for the same value. */
+/** External storage for large values, such as an S3 bucket. A name is 64 hexadecimal digits, and always refers to the same value. */
 export interface ValueStore {
-  /** Stores a value durably. It also succeeds if the name exists. */
+  /** Stores a value durably. It must also succeed if the name already exists. */
   put(name: string, value: Uint8Array, options: { signal: AbortSignal }): Promise<unknown>;
   /** Returns a value, and throws if there is none. */
   get(name: string, options: { signal: AbortSignal }): Promise<Uint8Array>;
@@ -17,15 +17,15 @@ export interface ValueStore {
 /** The settings of {@link largeValues}. */
 export interface LargeValuesOptions {
   store: ValueStore;
-  /** The size above which a value goes to the store. Default 128 KiB. With Infinity, the codec only reads. */
+  /** Values larger than this are written to the store. Default 128 KiB. With Infinity, the codec only reads from the store. */
   thresholdBytes?: number;
-  /** How much is kept in memory, because a flow reads its values again in each round. Default 64 MiB. */
+  /** The size of the in-memory cache, which avoids fetching a flow's values again on each replay. Default 64 MiB. */
   cacheBytes?: number;
-  /** When the signal of a call to the store aborts. Default one minute. */
+  /** The timeout for each call to the store, after which the call's signal aborts. Default one minute. */
   timeout?: Duration;
 }
 
-/** Returns the codec that keeps large payloads in your store, as Go's `sdkcodec.LargeValues` does. List it last. */
+/** Returns the codec that keeps large payloads in your store, as Go's `sdkcodec.LargeValues` does. List it last in `codecs`. */
 export function largeValues(options: LargeValuesOptions): Codec {
   checkKeys("largeValues", options, ["store", "thresholdBytes", "cacheBytes", "timeout"]);
   const { store, thresholdBytes = 128 << 10, cacheBytes = 64 << 20, timeout = "1m" } = options;
@@ -48,11 +48,11 @@ export function largeValues(options: LargeValuesOptions): Codec {
     async decode(encoded) {
       const name = asBuffer(encoded).toString();
       // Whoever submits a job must not be able to choose a path in the store.
-      if (!/^[0-9a-f]{64}$/.test(name)) throw new Error("its name is damaged");
+      if (!/^[0-9a-f]{64}$/.test(name)) throw new Error("the reference to the stored value is damaged");
       let value = cache.get(name);
       if (!value) {
         value = await store.get(name, { signal: AbortSignal.timeout(timeoutMs) });
-        if (nameOf(value) !== name) throw new Error(`the store has returned other bytes for ${name}; restore the value there`);
+        if (nameOf(value) !== name) throw new Error(`the store returned the wrong content for ${name}; restore the original value`);
       }
       cache.keep(name, value);
       return value;

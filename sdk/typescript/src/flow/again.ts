@@ -14,10 +14,13 @@ const unchangeable = [
 ] as const;
 const changeable = Object.keys(jobChecks).filter((option) => !unchangeable.some((fixed) => fixed === option));
 
-/** The options that a flow can change when it begins anew. The name, the times and the unique key belong to the whole flow. */
+/**
+ * The options that a flow can change when it continues as new. Its name, start time, `waitTimeout`, `deadline` and
+ * unique key apply to all its runs, and cannot change.
+ */
 export type AgainOptions = Omit<JobOptions, (typeof unchangeable)[number]>;
 
-/** What the `again` of a kind returns. A function that returns it makes its flow begin anew. */
+/** The return value of a kind's `again` method. Return it from the flow function to continue as new. */
 export class Again {
   /** @internal */
   readonly args: Uint8Array;
@@ -36,15 +39,15 @@ export class Again {
 
   /** @internal Refuses to be stored as the result of a step or a job. */
   toJSON(): never {
-    throw new InvalidError("JSON cannot hold what again returns; return that from the function of the flow");
+    throw new InvalidError("JSON cannot hold what again returns; return that from the flow function");
   }
 
   /** @internal Throws if the flow cannot begin anew in this way. */
   async check(round: Ledger): Promise<void> {
     const { kind } = round.host.lease;
-    if (kind !== this.#kind) throw stuck(`${kind} has returned again of ${quote(this.#kind)}; a flow can only begin anew as its own kind`);
+    if (kind !== this.#kind) throw stuck(`${kind} returned again() of ${quote(this.#kind)}; a flow can only continue as new with its own kind`);
     const excess = await round.excessOf(this.args);
-    if (excess) throw stuck(`the arguments for again have ${excess}; keep the state elsewhere, and pass a key`);
+    if (excess) throw stuck(`the arguments for again() have ${excess}; store the state elsewhere, and pass a key`);
   }
 }
 

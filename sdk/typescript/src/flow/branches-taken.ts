@@ -14,7 +14,7 @@ const deployTimeUs = 2 * 3_600_000_000;
 
 /** Ends a run of the function that another one is to replace. */
 const oldBranchText =
-  "the flow has yet to get back to the calls that code without one of its f.since has made; the next round tries again";
+  "this replay did not reach the calls that older code made without one of the flow's f.since checks; the next replay will try again";
 
 /** Which branches one run of the function takes. */
 export interface BranchChoice {
@@ -137,11 +137,11 @@ export class BranchesTaken {
       const call = calls.find((each) => !hasSkipped(each, marker) && isLost(each));
       if (!call) continue;
       const difference = call.reached
-        ? "lacks that line, and has other arguments for the call, which it accepts two hours after that call"
-        : "has neither, and might do that work again";
+        ? "lacks that f.since and passes different arguments (this check expires two hours after the call)"
+        : "has neither that f.since nor the call, and might repeat the call's work";
       return (
-        `the flow has made the call ${quote(call.name)} after ${quote(marker.name)}, but its code now ${difference}; ` +
-        "it continues on a worker whose code has that f.since, " +
+        `the flow made the call ${quote(call.name)} after ${quote(marker.name)}, but this worker's code ${difference}; ` +
+        "the flow is waiting for a worker that has the f.since, " +
         `so finish the deploy or restore that line${waive}${passOver}`
       );
     }

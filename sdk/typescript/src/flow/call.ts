@@ -19,9 +19,9 @@ export const callTypeNames: Partial<Record<CallType, string>> = {
   [CallType.STEP]: "a step",
   [CallType.SLEEP]: "a sleep",
   [CallType.RECEIVE]: "a receive",
-  [CallType.FIRST]: "a first",
-  [CallType.UNDO]: "the start of the undoing",
-  [CallType.SINCE]: "a since",
+  [CallType.FIRST]: "an f.first call",
+  [CallType.UNDO]: "the start of compensation",
+  [CallType.SINCE]: "an f.since call",
 };
 
 /** Reports whether calls of a type have a node in the run. */

@@ -9,7 +9,7 @@ const callInCatchArrow = /\.catch\(\s*(?:async\s*)?(?:\([^)]*\)|\w+)\s*=>\s*(?:\
 const namedCatchHandler = /\.catch\(\s*(\w+)\s*\)/g;
 
 /** What to do about a block that a cancel skips. */
-export const cleanupAdvice = "register what cleans up with f.undo, before the call that it takes back";
+export const cleanupAdvice = "register the cleanup with f.undo, before the call that it compensates";
 
 /** Reports whether the source of a function has a catch or finally block that awaits something, or such an arrow in `.catch`. */
 export function awaitsInCleanup(fn: Function): boolean {
@@ -26,6 +26,6 @@ export function warnOfSkippedCleanup(round: Round, fn: Function): void {
   // Beside undo functions, a catch block most likely handles a failure, unless it throws again.
   const seemsToCleanUp = round.undos.count === 0 ? awaitsInCleanup(fn) : [awaitInFinally, awaitBeforeRethrow].some((block) => block.test(String(fn)));
   if (!seemsToCleanUp) return;
-  const text = "the flow was cancelled, and so makes no calls in its catch and finally blocks";
+  const text = "the flow was cancelled, so calls in its catch and finally blocks are skipped";
   round.host.context.log.warn(`${text}; ${cleanupAdvice}`);
 }

@@ -23,11 +23,17 @@ import type { Round } from "./round.js";
 import { checkAtFlowTime } from "./schema-clock.js";
 import { quote } from "./text.js";
 
-/** The options of a child. Its `name` is that of the call, and may be used once. Without one, the kind's name is numbered. */
+/**
+ * Options for a flow's child. `name` names the call, and must be unique within the flow. It defaults to the kind's name,
+ * with a number added for repeated calls.
+ */
 export interface ChildOptions<R> extends Omit<JobOptions, keyof UniqueOptions> {
   /** A child cannot have a unique key. If its kind has `uniqueByArgs`, set this to false. */
   uniqueByArgs?: boolean;
-  /** Takes the work back if it has succeeded, and the flow then fails or is cancelled. It makes calls as the flow does. */
+  /**
+   * The compensation for this call. It runs if the call succeeded and the flow later fails or is cancelled. It can make the
+   * same calls as the flow function.
+   */
   undo?(result: R): unknown;
 }
 
@@ -50,7 +56,7 @@ export function callKeyOf(job: Job, type: CallType, ownName: string | undefined)
 /** Returns the node of a job or a wait, with the headers of the flow's trace. */
 export function nodeOf(round: Round, work: Job | Wait, name: string): NodeSpec {
   if (work instanceof Job && work.hasUniqueOptions) {
-    const cure = work.options.uniqueByArgs ? "pass uniqueByArgs: false" : "leave out unique and its options";
+    const cure = work.options.uniqueByArgs ? "pass uniqueByArgs: false" : "omit unique and its related options";
     throw stuck(`the child of kind ${quote(work.kind)} cannot have a unique key; ${cure}, or submit it in a step as a run of its own`);
   }
   const spec = buildGraph((group) => group.add(work)).nodes[0] as NodeSpec;
@@ -69,7 +75,7 @@ export function whyTooLarge(round: Round, job: Job): string | undefined {
   const { args } = job;
   const { maxBody } = round.state;
   if (round.leastStoredBytes(args) <= maxBody) return undefined;
-  return `has ${args.length} bytes of arguments, but at most ${maxBody} are allowed; keep them elsewhere and pass a key`;
+  return `has ${args.length} bytes of arguments, but at most ${maxBody} are allowed; store the data elsewhere and pass a key`;
 }
 
 /** Returns the job of a child. One that may be stored is judged as it was then. A new one has to fit its schema today. */
@@ -119,8 +125,8 @@ function checkNotRenamed(round: Round, name: string, job: Job, schema: Schema<un
     const isAlike = !reached && data.undo === round.isUndoing && data.type === CallType.CHILD && data.kind === job.kind;
     if (!isAlike || argsDifference(schema, data.args, job)) continue;
     throw stuck(
-      `the new call ${quote(name)} has the kind and the arguments of the stored call ${quote(data.name)}, which the function ` +
-        "has not made in this round; if it was renamed, keep the old name until its flows have ended",
+      `the new call ${quote(name)} has the same kind and arguments as the stored call ${quote(data.name)}, which this replay ` +
+        "did not reach; if you renamed the call, keep the old name until the flows that use it have finished",
     );
   }
 }

@@ -13,7 +13,7 @@ import type { Ledger } from "./ledger.js";
 import { quote } from "./text.js";
 
 /** What to do about a call that has other arguments than before. */
-export const argsAdvice = "restore the old code, and take clocks and random numbers from a step";
+export const argsAdvice = "restore the old code or make it deterministic (read clocks and random numbers in a step)";
 
 /** Takes a stored call whose arguments differ from today's. It throws, unless the call has an exact name. */
 export function noteOtherArgs(round: Ledger, call: Call, { isExact }: CallKey, difference: string, part = "the call"): void {
@@ -21,8 +21,8 @@ export function noteOtherArgs(round: Ledger, call: Call, { isExact }: CallKey, d
   if (isExact) return round.preview?.noteOtherArgs(call, difference);
   const name = quote(call.name);
   const runAnew = call.data.undo ? "; to run it with the new arguments, give it another name" : "";
-  const wayOut = `if it is still the same work, give it the name ${name}, which also heals a rollback${runAnew}; otherwise ${argsAdvice}`;
-  throw stuck(`${part} ${name} was started with other arguments than it has now: ${difference}; ${wayOut}`);
+  const wayOut = `if it is still the same work, give it the name ${name}, which also works after a rollback${runAnew}; otherwise ${argsAdvice}`;
+  throw stuck(`${part} ${name} was started with different arguments than the code now passes: ${difference}; ${wayOut}`);
 }
 
 /** Returns a text that is equal for arguments that today's schema reads as the same. An empty field counts as one that is left out. */
@@ -61,7 +61,7 @@ export function argsDifference(schema: Schema<unknown> | undefined, stored: Uint
     const [before, now] = [withDefaults(stored, defaults), decodeValue(payload)];
     if (isDeepStrictEqual(before, now)) return undefined;
     const rename = describeRename(gapsOf(schema, decodeValue(stored)), gapsOf(schema, decodeValue(given)));
-    return rename ?? (fingerprint(schema, stored, defaults) === fingerprint(schema, payload) ? undefined : "they have another value");
+    return rename ?? (fingerprint(schema, stored, defaults) === fingerprint(schema, payload) ? undefined : "the values differ");
   } catch (error) {
     return whyUnreadable(error);
   }

@@ -21,7 +21,7 @@ const { nextTick } = process;
 
 /** A function that makes so many calls after it was stopped is in a loop without await, and would block the worker for ever. */
 const maxIgnoredRequests = 100_000;
-const endlessLoop = "the flow has made over 100,000 calls without an await between them; await each call of the loop";
+const endlessLoop = "the flow made over 100,000 calls without an await between them; await each call of the loop";
 
 /** If it is called from a microtask, it resolves once all microtasks have run, and before any timer or I/O. */
 function microtasksDone(): Promise<void> {
@@ -151,7 +151,7 @@ export class Driver implements FunctionDriver, RunningFlow {
     const onEnd = (exit: Exit) => {
       if (number !== this.functionNumber) return;
       if (this.#mayCall) this.#functionEnd = exit;
-      else this.endAsStuck(new Error(`the flow has waited for ${this.#foreign.describe()}`));
+      else this.endAsStuck(new Error(`the flow waited for ${this.#foreign.describe()}`));
     };
     new Promise((resolve) => resolve(fn())).then(
       (value) => onEnd(exitAfterReturn(value)),
@@ -227,7 +227,7 @@ export class Driver implements FunctionDriver, RunningFlow {
   #exitAtRest(): Exit {
     const { answers, waits, isHalted, isUndoing } = this.round;
     if (answers.waiters.size === 0 && !this.round.refusedCall) {
-      const hint = "; it cannot await a promise of the flow's function either, so keep a future from start, and call its get";
+      const hint = "; it cannot await a promise from the flow function either, so save the future from start() and call its get()";
       const foreignPromise = this.#foreign.describe();
       throw stuck(isUndoing ? `an undo function waits for ${foreignPromise}${hint}` : `the flow waits for ${foreignPromise}`);
     }
@@ -276,9 +276,9 @@ export class Driver implements FunctionDriver, RunningFlow {
 
   /** Makes the flow stuck, because other code has done what only its function may. `action` names that, as in "made a call". */
   refuseOutsideFunction(action: string, awaited?: Call): void {
-    const cure = `do that in the function, before or after the step; ${limiterAdvice}`;
-    const inStep = `${action} inside a step or a callback${atLine(traceHere())}, which later rounds skip; ${cure}`;
-    this.refuse(new Error(`the flow has ${runningFlow.getStore() === this ? `waited for ${this.#foreign.describe()}` : inStep}`), awaited);
+    const cure = `move it to the flow function, before or after the step; ${limiterAdvice}`;
+    const inStep = `${action} inside a step or a callback${atLine(traceHere())}, which replays skip; ${cure}`;
+    this.refuse(new Error(`the flow ${runningFlow.getStore() === this ? `waited for ${this.#foreign.describe()}` : inStep}`), awaited);
   }
 
   /** Makes the flow stuck, and gives up its running steps apart from the awaited one. */

@@ -17,9 +17,9 @@ import type { SignalEvent, WaitEvent } from "./waits.js";
 /** What `f.first` can wait for: the end of a future, a message of a signal, a while, or a time. Every FlowEvent is one. */
 export type EventOfFirst = Future | SignalDefinition | Duration | Date;
 
-/** The options of a receive. */
+/** Options for receiving a message. */
 export interface ReceiveOptions {
-  /** How long to wait. With 0, the receive only takes a message that is there. Default: no limit. */
+  /** How long to wait. With 0, `receive` only returns a message that is already in the mailbox. Default: no limit. */
   within?: Duration;
 }
 
@@ -35,7 +35,7 @@ export function durationEvent(duration: Duration, field: string): WaitEvent {
 
 /** Returns the event that comes at a time. */
 export function timeEvent(time: Date, field: string): WaitEvent {
-  if (typeof time === "string") throw stuck(`${field} is a string, as every Date is once it has been stored; pass it to new Date`);
+  if (typeof time === "string") throw stuck(`${field} is a string (stored Dates come back as strings); pass it to new Date()`);
   if (!types.isDate(time) || Number.isNaN(time.getTime())) throw invalid(field, typeof time, "must be a valid Date");
   const dueUs = Math.max(Math.min(time.getTime(), maxDueMs) * 1000, 1); // 0 would stand for no time.
   return { dueUs: () => dueUs };
@@ -65,12 +65,12 @@ export function eventOf(round: Round, key: string, event: EventOfFirst): WaitEve
   const field = `the event ${quote(key)}`;
   if (event instanceof Future) {
     if (event.call?.round === round) return { call: event.call };
-    throw stuck(`${field} comes from another flow or an earlier round; keep futures in local variables of the function`);
+    throw stuck(`${field} comes from another flow or an earlier replay; keep futures in local variables of the flow function`);
   }
   if (types.isDate(event)) return timeEvent(event, field);
   if (typeof event === "number" || typeof event === "string") return durationEvent(event, field);
   if (event && "valueSchema" in event) return signalEvent(event);
-  throw stuck(`${field} must be a future, a signal, a duration or a Date; use start instead of run, and a signal instead of its receive`);
+  throw stuck(`${field} must be a future, a signal, a duration or a Date; use start() instead of run(), and Signal instead of Signal.receive()`);
 }
 
 /** Takes the oldest message of a signal, or returns undefined once the limit is over. */

@@ -81,7 +81,7 @@ export class BugError extends Error {
     const isError = thrown instanceof Error;
     const what = isError ? `${thrown.name}: ${messageOf(thrown)}` : `a value of the type ${typeof thrown}`;
     const frames = isError ? (String(thrown.stack).match(/\n +at .*/g) ?? []) : [];
-    super(`the function has thrown ${what}; correct the code, or throw f.fail(...) to end the flow\n${frames.join("")}`.trimEnd());
+    super(`the flow function threw ${what}; fix the code, or throw f.fail(...) to fail the flow\n${frames.join("")}`.trimEnd());
   }
 }
 

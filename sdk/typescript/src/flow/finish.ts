@@ -71,7 +71,7 @@ async function succeed(round: Round, value: unknown, kind: KindDefinition): Prom
   const carriesAnswer = round.writer.holdsAnswer;
   const write = await round.writer.takeLast();
   if (value instanceof Again && round.droppedField !== undefined) {
-    const text = "the flow has lost a field of its arguments at again, because this code lacks it; if a newer release has added it, its value is gone";
+    const text = "again() dropped an argument field that this code does not define; if a newer release added the field, its value is lost";
     round.host.context.log.warn(text, { field: round.droppedField });
   }
   if (value instanceof Again) return { round: { ...write, again: value.args, againWith: value.options, tags: round.state.tags } };
@@ -120,8 +120,9 @@ function describeUnreadUndoFailure({ calls }: Round): string | undefined {
   const isIgnored = (call: Call) => call.reached && !call.answerRead && !call.isAccountedFor;
   const call = calls.find((each) => each.data.undo && each.isWork && each.isUnsuccessful && isIgnored(each));
   if (!call) return undefined;
-  const advice = "if it may fail, await it and catch the error";
-  return `the call ${quote(call.name)} has not succeeded, and its undo function has not read that; ${advice}; it says: ${call.data.error}`;
+  const advice = "if failure is acceptable, await it and catch the error";
+  const problem = `the call ${quote(call.name)} has not succeeded, and the undo function that started it never checked the result`;
+  return `${problem}; ${advice}; the error is: ${call.data.error}`;
 }
 
 /** The error of Promise.any only says that all promises were rejected. */
@@ -136,8 +137,8 @@ function reasonOfEnd({ state }: Round, end: Exit): { ending: Ending; cause: Erro
   if (end.type === "failed") {
     return { ending: state.stopping || controlOf(end.error)?.ending === cancelled ? cancelled : failed, cause: end.error };
   }
-  if (!state.stopping) return { ending: failed, cause: "the flow has undone its work after an earlier failure or cancel" };
-  if (end.type === "stuck") return { ending: cancelled, cause: `the flow was cancelled where its code fails: ${end.error.message}` };
+  if (!state.stopping) return { ending: failed, cause: "the flow has undone its work after an earlier failure or cancellation" };
+  if (end.type === "stuck") return { ending: cancelled, cause: `the flow was cancelled while stuck on an error in its code: ${end.error.message}` };
   return { ending: cancelled, cause: "the flow was cancelled" };
 }
 

@@ -23,11 +23,14 @@ import type { WaitEvent } from "./waits.js";
 
 /** The options of a flow's step. */
 export interface FlowStepOptions<T> {
-  /** Checks the stored result in every round. */
+  /** Validates the stored result on every replay. */
   result?: Schema<T>;
-  /** Limits one try. Default: the `timeout` of the flow. */
+  /** The timeout for one attempt of the step. Default: the flow's `timeout`. */
   timeout?: Duration;
-  /** Takes the work back if it has succeeded, and the flow then fails or is cancelled. It makes calls as the flow does. */
+  /**
+   * The compensation for this call. It runs if the call succeeded and the flow later fails or is cancelled. It can make the
+   * same calls as the flow function.
+   */
   undo?(result: T): unknown;
 }
 
@@ -38,8 +41,9 @@ const stepChecks: Checks<FlowStepOptions<unknown>> = {
 };
 
 /**
- * What the function of a flow makes its calls with. The function runs again from its first line each time the flow wakes,
- * so everything that changes the world or reads it belongs in a call. It may await only calls, and promises that are made of them.
+ * The handle through which a flow function makes durable calls, such as steps and sleeps. The function is replayed from
+ * its first line each time the flow resumes, so all side effects and reads of external state must happen inside a call.
+ * The function may await only flow calls, and promises built from them.
  */
 export class Flow {
   /** @internal */
@@ -52,12 +56,12 @@ export class Flow {
     for (const [name, method] of methods) Reflect.set(this, name, method.bind(this)); // So users can destructure f.
   }
 
-  /** The id of the flow's run. */
+  /** The ID of the flow's run. */
   get runId(): string {
     return uuidText(this.round.host.lease.workflowId);
   }
 
-  /** Logs with the job of the flow. It is silent while the function repeats what an earlier round has done. */
+  /** Writes to the flow's job log. It is silent while the function replays code that already ran. */
   get log(): Logger {
     const { round } = this;
     const at = (level: keyof Logger): Logger["info"] => {
@@ -68,16 +72,17 @@ export class Flow {
     return this.#log;
   }
 
-  /** Runs a step whose stored result is read by a schema. */
+  /** Runs a step, and parses its stored result with a schema. */
   step<T>(name: string, work: (context: FlowStepContext) => unknown, options: FlowStepOptions<T> & { result: Schema<T> }): Promise<T>;
   /**
-   * Runs `work` in this worker, and stores its result before it returns. If that throws, the flow's retry policy repeats it, and only
-   * the last error is thrown here, as an OutcomeError. If the worker dies, the step runs again, so pass its `key` on.
+   * Runs `work` in this worker, stores its result, and returns the result. If `work` throws, it is retried according to the
+   * flow's retry policy, and only the final error is thrown here, as an OutcomeError. If the worker dies, the step runs
+   * again, so pass its idempotency `key` to the services that it calls.
    */
   step<T>(name: string, work: (context: FlowStepContext) => T, options?: FlowStepOptions<Stored<Awaited<T>>>): Promise<Stored<Awaited<T>>>;
   step(name: string, work: (context: FlowStepContext) => unknown, options?: FlowStepOptions<unknown>): Promise<unknown> {
     return this.#call("step", name, work, () => {
-      checkFunction(`the work of the step ${quote(name)}`, work);
+      checkFunction(`the callback of the step ${quote(name)}`, work);
       if (options) checkFields(`the options of the step ${quote(name)}`, options, stepChecks);
       const { result, timeout, undo } = options ?? {};
       const read = (ended: Call) => readAnswer(ended, result, this.round.versioning);
@@ -91,12 +96,12 @@ export class Flow {
     });
   }
 
-  /** Waits for a while, counted from when the flow first gets here. */
+  /** Waits for a duration, measured from when the flow first reaches this call. */
   sleep(name: string, duration: Duration): Promise<void> {
     return this.#call("sleep", name, duration, () => this.#sleep(name, durationEvent(duration, `the duration of the sleep ${quote(name)}`)));
   }
 
-  /** Waits until a time, by the engine's clock. */
+  /** Waits until the given time on the engine's clock. */
   sleepUntil(name: string, time: Date): Promise<void> {
     return this.#call("sleepUntil", name, time, () => this.#sleep(name, timeEvent(time, `the time of the sleep ${quote(name)}`)));
   }
@@ -106,8 +111,9 @@ export class Flow {
   }
 
   /**
-   * Waits for one of up to 100 events, and returns its key. If several have happened already, the first in the object wins.
-   * It cancels nothing, and it leaves a message in the mailbox: call `receive` next.
+   * Waits for the first of up to 100 events, and returns its key. If several events already happened, the first one in the
+   * object wins. The other events are not cancelled. If a signal wins, its message stays in the mailbox, so call `receive`
+   * next.
    */
   first<K extends string>(name: string, events: Record<K, EventOfFirst>): Promise<K> {
     return this.#call("first", name, events, () => {
@@ -119,36 +125,43 @@ export class Flow {
   }
 
   /**
-   * Puts a question to people, and waits for a yes. It throws a RejectedError after a no, and an UndecidedError once `within`
-   * is over. A question that is open when the flow ends is withdrawn.
+   * Requests approval from a person, and waits for the decision. Throws a RejectedError if the request is rejected, and an
+   * UndecidedError if `within` expires. A request that is still pending when the flow finishes is withdrawn.
    */
   ask(name: string, question: Question, options?: { within?: Duration }): Promise<Decision> {
     return this.startAsking(name, question, options).get();
   }
 
-  /** Puts a question to people as {@link ask} does, but does not wait. */
+  /** Requests approval like {@link ask}, but does not wait for the decision. */
   startAsking(name: string, question: Question, options?: { within?: Duration }): Future<Decision> {
     return askQuestion(this.round, name, question, options);
   }
 
-  /** Answers the message that was received last. Only the first answer counts. It is sent before the next step or wait. */
+  /** Replies to the most recently received message. Only the first reply counts. It is sent before the next step or wait. */
   reply(value?: unknown): void {
     this.round.driver.request(() => this.round.replies.reply({ value }));
   }
 
-  /** Answers the last message with an error or a text. The sender gets a RejectedError. Later rounds have to reject it too. */
+  /**
+   * Rejects the most recently received message with an error or a string. The sender gets a RejectedError. Every later
+   * replay must also reject that message.
+   */
   reject(reason: unknown): void {
     this.round.driver.request(() => this.round.replies.reply({ rejection: reason }));
   }
 
-  /** Sets what `run.published` reads. The value is encoded whenever the flow stores something, so pass an object just once. */
+  /**
+   * Sets the state that `run.published` returns. The value is serialized again on each of the flow's writes, so you can
+   * publish an object once and then mutate it.
+   */
   publish(state: unknown): void {
     this.round.driver.request(() => (this.round.writer.published = state));
   }
 
   /**
-   * Registers a function that runs if the flow fails or is cancelled: the last one first, until one fails. In a branch, use
-   * the option `undo` of the call instead, because the line after an await is never reached if another branch fails first.
+   * Registers a compensation that runs if the flow fails or is cancelled. Undo functions run in reverse order, and stop at
+   * the first failure. In a concurrent branch, use the call's `undo` option instead, because the line after an await is
+   * never reached if another branch fails first.
    */
   undo(fn: () => unknown): void {
     this.round.driver.request(() => {
@@ -158,29 +171,35 @@ export class Flow {
   }
 
   /**
-   * Reports whether the flow takes the new branch of a change that has this name. It is false in flows that an earlier release
-   * has brought past this line, and it stays the same in later rounds. List the name in the option `versioned` of the kind, or the
-   * flow is stuck.
+   * Reports whether the flow should take the new code path of the named change. It returns false in flows that passed this
+   * line under an earlier release, and returns the same value on every replay. List the name in the kind's `versioned`
+   * option, or the flow gets stuck.
    *
-   * In a kind without that option, it turns false if a worker whose code lacks this line has meanwhile made a call of the old branch, and
-   * a flow in which it has been true is strict from then on.
-   * In such a kind, give the steps in which the branches differ names of their own, because a stored step does not show which body it has run.
+   * In a kind without `versioned`, the result changes to false if an old worker, whose code lacks this line, has since made
+   * a call on the old path. Once the result has been true, the flow is strict (see the `strict` option). Use different step
+   * names on the two paths, because a stored step does not record which code it ran.
    */
   since(change: string): boolean {
     return this.round.driver.request(() => this.round.since(change)) ?? false;
   }
 
-  /** Throws an error that ends the flow as failed. Write `throw f.fail(...)`, so that TypeScript knows that the code ends there. */
+  /** Throws an error that fails the flow. Write `throw f.fail(...)`, so that TypeScript knows that execution stops there. */
   fail(reason: unknown): never {
     throw noRetry(reason);
   }
 
-  /** Returns the time of the newest answer that the function has got, or else that of the start. It is the same in every round. */
+  /**
+   * Returns the flow's deterministic time, which is the same on every replay: the completion time of the latest call result
+   * that the function has read, or the flow's start time if there is none.
+   */
   now(): Date {
     return new Date(Math.floor(this.round.flowNowUs / 1000));
   }
 
-  /** Returns where the flow is in its run, which is empty if it was submitted alone. It asks the engine, so call it in a step. */
+  /**
+   * Returns the flow's path within its run, or an empty string for a top-level flow. It queries the engine, so call it in a
+   * step.
+   */
   path(): Promise<string> {
     return pathOfFlow(this.round);
   }
@@ -201,7 +220,7 @@ const methods = Object.entries(Object.getOwnPropertyDescriptors(Flow.prototype))
 /** Returns the round behind the first argument of a method such as `run`. */
 export function roundOf(f: Flow): Round {
   if (f instanceof Flow) return f.round;
-  throw new InvalidError("this is a call of a flow, so pass the flow's f first; outside a flow, use a client");
+  throw new InvalidError("this method is for flows, so pass the flow's f as the first argument; outside a flow, use a client");
 }
 
 shareClasses({ Flow });

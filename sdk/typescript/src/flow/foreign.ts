@@ -10,10 +10,10 @@ const tracesKept = 8;
 const maxQuickTraces = 32;
 
 /** Why a limiter that outlives the function fails. */
-export const limiterAdvice = "make a limiter or a mutex inside the function, since a shared one loses a slot whenever a flow waits";
+export const limiterAdvice = "create any limiter or mutex inside the flow function, because a shared one leaks a slot when a flow waits";
 
 const advice = "put that work into f.step, and use f.sleep for timers";
-const libraryAdvice = `to retry, let a step throw, which the flow's option retry repeats; ${limiterAdvice}`;
+const libraryAdvice = `to retry, let the step throw and set the flow's retry option; ${limiterAdvice}`;
 
 /** Remembers where a function that waits for none of its calls has made its last promises. */
 export class ForeignPromises {

@@ -15,7 +15,7 @@ interface RoundOfFuture extends Ledger {
   readonly driver: FunctionDriver;
 }
 
-/** A child that a flow has started, or a question that it has asked. Keep it in a local variable of the function. */
+/** A handle for a child or an approval request that a flow started. Keep it in a local variable of the flow function. */
 export class Future<R = unknown> {
   /** @internal It is undefined if the round was over before the call was made. */
   readonly call: Call | undefined;
@@ -30,7 +30,7 @@ export class Future<R = unknown> {
     this.#read = read;
   }
 
-  /** Waits for the end, and returns the result. It throws an OutcomeError if the child has not succeeded. */
+  /** Waits for completion, and returns the result. Throws an OutcomeError if the child did not succeed. */
   get(): Promise<R> {
     if (this.call && this.#round.isUndoing) this.call.isAccountedFor = true;
     return this.peek();
@@ -57,7 +57,10 @@ export class Future<R = unknown> {
     return promise;
   }
 
-  /** Asks the child to stop, or withdraws the question. It may still succeed: {@link get} has the outcome. */
+  /**
+   * Requests cancellation of the child, or withdraws the approval request. It may still succeed: call {@link get} for the
+   * outcome.
+   */
   cancel(): void {
     const { call } = this;
     if (!call) return;
@@ -73,7 +76,7 @@ export class Future<R = unknown> {
     });
   }
 
-  /** Returns the path of its node in the run, as `run.approvalLink` needs it. It asks the engine, so call it in a step. */
+  /** Returns the node's path in the run, for use with `run.approvalLink`. It queries the engine, so call it in a step. */
   async path(): Promise<string> {
     if (!this.call) return never();
     const flowPath = await pathOfFlow(this.#round);
@@ -89,7 +92,7 @@ export class Future<R = unknown> {
 /** Returns the path of a flow in its run, and throws if it has none. */
 export async function pathOfFlow(round: Ledger): Promise<string> {
   const path = await round.host.path();
-  if (path === undefined) throw new InvalidError("the flow has no path, because it or a batch around it has no name; give each a name");
+  if (path === undefined) throw new InvalidError("the flow has no path, because it or an enclosing batch has no name; give each a name");
   return path;
 }
 

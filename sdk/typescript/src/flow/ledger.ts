@@ -158,15 +158,15 @@ export abstract class Ledger implements CallOwner {
   }
 
   #checkFits({ name, data, reached }: Call, key: CallKey): void {
-    const advice = "give each call a name of its own, or none";
+    const advice = "give each call a unique name, or omit the name";
     if (this.isUndoing && !data.undo) {
-      throw stuck(`an undo function has used the name ${quote(name)}, which a call of the flow's function has; ${advice}`);
+      throw stuck(`an undo function used the name ${quote(name)}, which the flow function also uses; ${advice}`);
     }
     if (data.type !== key.type || data.kind !== key.kind) {
       const difference = `is stored as ${describeCall(data)}, but is now ${describeCall(key)}`;
       throw stuck(`the call ${quote(name)} ${difference}; give one of them another name`);
     }
-    if (reached) throw stuck(`the flow has used the name ${quote(name)} twice; ${advice}`);
+    if (reached) throw stuck(`the flow used the name ${quote(name)} twice; ${advice}`);
   }
 
   #reach(call: Call): void {
@@ -223,15 +223,15 @@ export abstract class Ledger implements CallOwner {
     if (this.isUndoing) {
       if (!this.#undoHasSince || this.unreachedUndoCalls === 0) return;
       throw stuck(
-        `an undo function has taken the new branch of f.since, but its code now ${action} before it gets back to its stored calls; ` +
-          "restore the code that it began with",
+        `an undo function took the new branch of f.since, but its code now ${action} before replaying its stored calls; ` +
+          "restore the code that started the compensation",
       );
     }
     this.replies.checkNoRejectionOwed(action);
     if (this.isStrict && this.position.isBehind) {
       throw stuck(
-        `the flow is strict and has stored the call ${quote(this.position.nextAhead)}, but its code now ${action} before it gets there; ` +
-          "restore the old code, or keep it for such flows with f.since",
+        `the flow is strict and has stored the call ${quote(this.position.nextAhead)}, but its code now ${action} before reaching the stored call; ` +
+          "restore the old code, or use f.since to keep it for existing flows",
       );
     }
     this.checkNoCallIsPassedOver();
@@ -246,12 +246,12 @@ export abstract class Ledger implements CallOwner {
   checkSize(): void {
     const factor = this.isUndoing ? 2 : 1;
     if (this.calls.length >= factor * maxCalls) {
-      const advice = "return again before a loop gets that far, and use map for many jobs";
-      throw tooLarge(`the flow has made ${factor * maxCalls} calls, and more are not allowed; ${advice}`);
+      const advice = "return again() before a loop reaches the limit, and use map for many jobs";
+      throw tooLarge(`the flow has made ${factor * maxCalls} calls, which is the limit; ${advice}`);
     }
     if (this.#bytesSeen > factor * maxBytes) {
-      const advice = "return again earlier, or keep large values elsewhere and pass a key";
-      throw tooLarge(`the arguments and answers of the flow's calls have more than ${(factor * maxBytes) >> 20} MiB; ${advice}`);
+      const advice = "return again() earlier, or store large values elsewhere and pass a key";
+      throw tooLarge(`the arguments and results of the flow's calls exceed ${(factor * maxBytes) >> 20} MiB; ${advice}`);
     }
   }
 

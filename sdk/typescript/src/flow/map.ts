@@ -26,11 +26,11 @@ const jobsPerPart = 2000;
 const bytesPerPart = 1 << 20;
 const bytesPerJob = 48;
 
-/** The options of a map. All but `name` and `concurrency` apply to each child. */
+/** Options for `map`. All except `name` and `concurrency` apply to each child. */
 export interface MapOptions<R> extends ChildOptions<R> {
   /**
-   * How many children may be under way at once, at least 1. They start in the order of the list. Changing it does not affect a map
-   * that has started. Default: no limit.
+   * How many children may be in progress at once, at least 1. They start in the order of the list. Changing it does not
+   * affect a map that has started. Default: no limit.
    */
   concurrency?: number;
 }
@@ -146,7 +146,7 @@ function reportedMember(members: CallMember[]): CallMember | undefined {
 
 function allMembers({ name, data: { members, counts } }: Call): CallMember[] {
   if (members.length >= Number(counts?.total ?? 0)) return members;
-  const advice = "keep large values elsewhere and pass a key";
+  const advice = "store large values elsewhere and pass a key";
   throw tooLarge(`the arguments and results of the call ${quote(name)} have more than ${maxBytes >> 20} MiB; ${advice}`);
 }
 

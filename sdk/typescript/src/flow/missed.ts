@@ -12,15 +12,15 @@ export function describeMissedCall(round: Ledger, end: Exit): string | undefined
   const missed = findMissedCall(round);
   if (!missed) return undefined;
   const [action, advice] = describeEnd(end);
-  const consequence = "so its undo functions would not know of that call";
-  return `the flow has stored the call ${quote(missed.name)}, but its code now ${action} before it gets there, ${consequence}; ${advice}`;
+  const consequence = "so compensation would miss that call's work";
+  return `the flow has stored the call ${quote(missed.name)}, but its code now ${action} before reaching the stored call, ${consequence}; ${advice}`;
 }
 
 function describeEnd(end: Exit): [action: string, advice: string] {
-  if (end.type === "stuck") return ["fails", "correct the code"];
+  if (end.type === "stuck") return ["fails", "fix the code"];
   if (end.type !== "stopped") return ["throws", "wrap the new check in f.since"];
   if (end.newCall) return [`stops at the new call ${quote(end.newCall)}`, "wrap that call in f.since"];
-  return ["stops", "restore the old code, or keep it for such flows with f.since"];
+  return ["stops", "restore the old code, or use f.since to keep it for existing flows"];
 }
 
 /** Returns a stored step, child or ended wait that the function has ended before. */

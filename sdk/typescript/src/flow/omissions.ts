@@ -54,7 +54,7 @@ export class Omissions {
     const call = this.#recent.find((promise) => !promise.isAwaited && !promise.call.isWork)?.call;
     if (!call) return undefined;
     const alternative = call.data.type === CallType.APPROVAL ? "use f.startAsking" : "pass it to Promise.all or Promise.race";
-    return `the flow has not awaited its call ${nameAndLine(call)}, and would go on without waiting; await it at once, or ${alternative}`;
+    return `the flow did not await its call ${nameAndLine(call)}, and would continue without waiting; await it at once, or ${alternative}`;
   }
 
   /** Says what is wrong with a function that is waiting. After one `again`, a finally block or another branch may still have to wait. */
@@ -74,7 +74,7 @@ export class Omissions {
     const kept = this.#keptWork.find(({ isAwaited }) => !isAwaited);
     // A flow may leave work behind. An undo function may not, because a refund that fails would then count as done.
     const left = isUndoing ? (kept ?? this.#recent.find(({ call }) => call.isWork)) : undefined;
-    if (left) return `an undo function has not awaited its call ${nameAndLine(left.call)}; await it, or return its promise`;
+    if (left) return `an undo function did not await its call ${nameAndLine(left.call)}; await it, or return its promise`;
     const forgotten = kept ?? this.#recent.find(({ isAwaited }) => !isAwaited);
     if (forgotten) this.#noteForgotten(forgotten.call);
     else this.#noteUnfinishedBranch();
@@ -83,7 +83,7 @@ export class Omissions {
 
   #noteForgotten(call: Call): void {
     const cure = "await it, or use start for a child whose outcome does not matter";
-    this.round.noteMistake(`the flow has returned without awaiting its call ${nameAndLine(call)}, and ignores its outcome; ${cure}`);
+    this.round.noteMistake(`the flow returned without awaiting its call ${nameAndLine(call)}, and ignores its outcome; ${cure}`);
   }
 
   /** A branch may well be waiting for a message or a time when the flow ends, but not for work, nor for a time that it has just set. */
@@ -93,23 +93,23 @@ export class Omissions {
     const open = [...this.#open].filter((promise) => !promise.isAbandoned && !losers.known.has(promise));
     const call = open.find((promise) => promise.call.isWork || isNewWait(promise))?.call;
     if (!call) return;
-    const text = `the flow has returned without awaiting a branch, which never gets past its call ${nameAndLine(call)}`;
-    const cure = "await each async function before the flow returns, and write for or Promise.all in place of forEach";
+    const text = `the flow returned without awaiting a branch, which never gets past its call ${nameAndLine(call)}`;
+    const cure = "await each async function before the flow returns, and use a for loop or Promise.all instead of forEach";
     if (!losers.hasOthers) this.round.noteMistake(`${text}; ${cure}`);
-    else if (this.round.isPastReplay) this.round.host.context.log.warn(`${text}; it may have lost a race, or another branch has failed`);
+    else if (this.round.isPastReplay) this.round.host.context.log.warn(`${text}; it may have lost a race, or another branch failed`);
   }
 
   /** Called when the function has ended in any way. Until then, it could still have awaited the loser. */
   noteLostMessage(): void {
     const call = this.races.findLostMessage();
     if (!call) return;
-    const cure = "pass the receive itself to Promise.race, or use f.first or the option within";
-    const text = `the receive ${nameAndLine(call)} has taken a message after it had lost a race, and the flow has ignored that`;
+    const cure = "pass the receive itself to Promise.race, or use f.first or the within option";
+    const text = `the receive ${nameAndLine(call)} consumed a message after losing a race, and the flow ignored the message`;
     this.round.noteMistake(`${text}; ${cure}`);
   }
 
   #describeLostAgain(): string {
-    if (this.round.isUndoing) return "an undo function has called again; return that from the function of the flow";
-    return "the flow has called again without returning it, so it would not begin anew; write return before it";
+    if (this.round.isUndoing) return "an undo function called again(); return that from the flow function";
+    return "the flow called again() without returning the result, so it would not continue as new; add return before the call";
   }
 }

@@ -42,7 +42,7 @@ const callsOfGo: Partial<Record<CallType, string>> = {
 /** Plays one round of a flow: its function from the first line, until that has to wait or ends. */
 export async function playRound(handler: FlowCode, host: FlowHost, preview?: RoundWatcher): Promise<RoundResult> {
   if (!host.lease.flow) {
-    return { error: noRetry("the kind is that of a flow, but the job was not submitted as one; submit it as flow instead of job") };
+    return { error: noRetry("this kind is a flow, but it was submitted as a plain job; submit it as a flow") };
   }
   const stateWithoutMail = host.stateOfNewFlow();
   const state = stateWithoutMail ?? (await host.readCalls());
@@ -112,10 +112,10 @@ function isStoppedAfterWork({ state, undoMarker, calls }: Round, end: Exit): boo
 
 /** A flow whose history has calls that this package does not know must stay as it is, for a worker that knows them. */
 function whyNotPlayable(state: FlowState): string | undefined {
-  if (levelOf(state) < Level.together) return "the engines are too old for flows in TypeScript; upgrade all engines of the cluster";
+  if (levelOf(state) < Level.together) return "the engines are too old for flows in TypeScript; upgrade all engines in the cluster";
   for (const call of state.calls) {
     const sort = describeUnknownCall(call);
-    if (sort) return `the stored call ${quote(call.name)} is ${sort}, which the TypeScript SDK lacks; let a Go worker finish such flows`;
+    if (sort) return `the stored call ${quote(call.name)} is ${sort}, which the TypeScript SDK does not support; use a Go worker for this flow`;
   }
   return undefined;
 }

@@ -122,7 +122,7 @@ export class Races {
     if (!step || !calls.some((call) => call?.data.type === CallType.SLEEP)) return;
     this.round.noteMistake(
       `the flow races its step ${quote(step.name)}${atLine(step.trace)} against a sleep, which cannot end while the step runs; ` +
-        "give the step the option timeout, or make it a child",
+        "set the step's timeout option, or make it a child",
     );
   }
 

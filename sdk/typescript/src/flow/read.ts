@@ -21,8 +21,9 @@ import { atLine, traceHere } from "./lines.js";
 import { checkAtFlowTime } from "./schema-clock.js";
 import { quote } from "./text.js";
 
-const renameAdvice = "keep the old field in the schema until such flows have ended";
-const sameSchemaAdvice = "if the schema has not changed, it must not depend on when the worker has started, and again must get its input";
+const renameAdvice = "keep the old field in the schema until the affected flows have finished";
+const sameSchemaAdvice =
+  "if the schema did not change, check that it does not depend on the worker's start time, and that again() gets the schema's input";
 
 /** Applies a schema to a stored value that the function is about to get. */
 function readStored<T>(round: CallOwner, schema: Schema<T> | undefined, value: unknown): T {
@@ -87,15 +88,15 @@ function describeUnreadable(call: Call, error: unknown): string {
   const sort = call.data.type === CallType.STEP ? "step" : "job";
   const cure = error instanceof NoResultError ? "return small, plain data from now on, and" : "change the schema, or";
   return (
-    `the answer of the call ${quote(call.name)} cannot be read: ${whyUnreadable(error)}; ` +
-    `${cure} dismiss the ${sort} with a result that fits, if no later call depends on it`
+    `the result of the call ${quote(call.name)} cannot be read: ${whyUnreadable(error)}; ` +
+    `${cure} dismiss the ${sort} with a valid replacement result, if no later call depends on it`
   );
 }
 
 /** The flow is stuck even if its code catches the error, which it could take for a failure of the work. */
 function refuseUse(call: Call, why: string): Error {
   const lost = new NoResultError(`it is used${atLine(traceHere())}, but ${why}`);
-  const error = new InvalidError(`${describeUnreadable(call, lost)}; code that does not use the answer goes on`);
+  const error = new InvalidError(`${describeUnreadable(call, lost)}; the flow also continues if you change it not to use the result`);
   call.round.refuseStandIn(error);
   return error;
 }
@@ -109,7 +110,7 @@ export function readArgs(round: Ledger, schema: Schema<unknown> | undefined): un
   const dropped = first && !first.tooMany ? gaps.extra.find((path) => !first.extra.includes(path)) : undefined;
   if (dropped !== undefined) {
     // Arguments from again are the flow's state, and the next again would lose the field for good.
-    const text = `would ignore the field ${quote(dropped)} of their arguments, and lose it at the next again`;
+    const text = `would ignore the field ${quote(dropped)} of their arguments, and lose it at the next again()`;
     round.preview?.add(state.continued ? "drops field" : "changed", text);
     if (state.continued && !round.preview) round.droppedField = dropped;
   }
@@ -161,7 +162,7 @@ function gapsAtFirstRead(round: Ledger, found: FieldGaps, what: string): FieldGa
   if (ignored !== undefined && absent !== undefined) {
     round.preview?.add("reads zero", `would find no value for ${quote(absent)} in ${what}, and ignore ${quote(ignored)}`);
     const { log } = round.host.context;
-    log.warn("the flow lacks one field and ignores another; a release may have renamed it", { in: what, absent, ignored });
+    log.warn("the flow found no value for one field and ignored another; a release may have renamed it", { in: what, absent, ignored });
   }
   return gaps;
 }

@@ -35,14 +35,14 @@ export class Rejections {
   #noteRejection(promise: Promise<unknown>, reason: unknown): void {
     if (this.#parents.has(promise)) return;
     if (endsFlow(reason)) this.#failures.set(promise, reason);
-    else this.round.host.context.log.warn("a branch of the flow has thrown, and nothing awaits it yet", { error: messageOf(reason) });
+    else this.round.host.context.log.warn("a branch of the flow threw an error, and nothing awaits it yet", { error: messageOf(reason) });
   }
 
   /** Called when the function has returned. Logs the failures of branches that it has never awaited. */
   logIgnoredFailures(): void {
     for (const [promise, { message }] of this.#failures) {
       if (this.#parents.has(promise)) continue;
-      this.round.noteMistake(`the flow has returned without awaiting a branch that has failed: ${message}`);
+      this.round.noteMistake(`the flow returned without awaiting a branch that failed: ${message}`);
     }
   }
 }

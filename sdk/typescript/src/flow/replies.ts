@@ -10,7 +10,7 @@ import type { Ledger } from "./ledger.js";
 import { errorText, quote } from "./text.js";
 import type { Writer } from "./writer.js";
 
-const advice = "keep the old check for such messages, with f.since after the receive";
+const advice = "use f.since after the receive to keep the old check for messages already received";
 
 // What the replies need of the round.
 interface RoundOfReplies extends Ledger {
@@ -71,14 +71,14 @@ export class Replies {
   checkNoRejectionOwed(action: string): void {
     if (!this.#owedRejection) return;
     const name = quote(this.#owedRejection.name);
-    throw stuck(`the flow has rejected the message of the call ${name}, but its code now ${action} without rejecting it again; ${advice}`);
+    throw stuck(`the flow previously rejected the message of the call ${name}, but its code now ${action} without rejecting it again; ${advice}`);
   }
 
   /** Replies to the last message. Only the first reply to it counts. */
   reply(answer: { value: unknown } | { rejection: unknown }): void {
     const { round } = this;
     const call = this.#lastReceive;
-    if (!call) throw stuck("the flow has replied before it has received a message; await the receive first");
+    if (!call) throw stuck("the flow replied before receiving a message; await the receive first");
     // In a halted function, starting a child returns but starts nothing. A reply would promise work that nobody does.
     const followsSkippedCall = round.hasSkippedCall && !round.isUndoing && (!call.data.replied || round.undoMarker);
     if (call.hasReplied || followsSkippedCall) return;
@@ -109,13 +109,13 @@ export class Replies {
       const cure = "reply before the next await, or receive in one branch only";
       throw stuck(`the reply would go to ${message}, but may be meant for the message of another branch; ${cure}`);
     }
-    if (this.#owedRejection === call && !rejects) throw stuck(`the flow has rejected ${message}, but its code now accepts it; ${advice}`);
+    if (this.#owedRejection === call && !rejects) throw stuck(`the flow previously rejected ${message}, but its code now accepts it; ${advice}`);
     if (!rejects) return;
     if (this.#mustRepeatReply(call) && !this.#hasRejected(call)) {
-      throw stuck(`the flow has accepted ${message}, but its code now rejects it; ${advice}`);
+      throw stuck(`the flow previously accepted ${message}, but its code now rejects it; ${advice}`);
     }
     if (!call.data.replied && position.hasWorkAhead) {
-      throw stuck(`the flow has gone on to ${quote(position.nextAhead)} after ${message}, but its code now rejects it; ${advice}`);
+      throw stuck(`the flow previously continued to ${quote(position.nextAhead)} after ${message}, but its code now rejects it; ${advice}`);
     }
   }
 }

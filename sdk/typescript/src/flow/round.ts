@@ -35,7 +35,7 @@ export class Round extends Ledger {
   }
 
   #takesNewBranch(change: string): boolean {
-    checkRequiredText("the name of a since", change);
+    checkRequiredText("the name passed to f.since", change);
     checkChangeIsListed(this, change);
     const { name, stored } = this.findCall({ name: markerPrefix + change, type: CallType.SINCE, kind: "" });
     let marker = stored;

@@ -14,19 +14,19 @@ import { startTimer } from "../values/timers.js";
 import type { Call } from "./call.js";
 import type { Ledger } from "./ledger.js";
 
-/** What the function of a flow's step gets. */
+/** The context passed to a step's callback in a flow. */
 export interface FlowStepContext {
-  /** The idempotency key, which is the same in every try of this step. Pass it to whatever the step calls. */
+  /** The idempotency key, which is the same in every attempt of this step. Pass it to the services that the step calls. */
   readonly key: string;
-  /** Is aborted at a time limit, a cancel with force, a lost lease and the worker's stop. A plain cancel lets the step finish. */
+  /** Aborts on a timeout, a forced cancellation, a lost lease or worker shutdown. A normal cancellation lets the step finish. */
   readonly signal: AbortSignal;
-  /** The job of the flow. */
+  /** Describes the job that runs the flow. */
   readonly job: JobContext["job"];
-  /** The client of the worker. */
+  /** The worker's client. */
   readonly client: Client;
-  /** Logs with the job of the flow. */
+  /** Writes to the flow's job log. */
   readonly log: Logger;
-  /** Says how far the step is, and restarts the flow's `heartbeatTimeout`. */
+  /** Reports the step's progress, and resets the flow's `heartbeatTimeout`. */
   readonly progress: (done: number, total?: number, note?: string) => void;
 }
 
@@ -113,7 +113,7 @@ export class StepTry implements RunningStep {
   #expire(why: string): void {
     const text = `${timedOut}: ${why}`;
     this.#abort(new TimeoutError(text));
-    this.#after(graceMs, () => this.#giveUp?.(new TimeoutError(`${text}, and the step has not returned ${graceMs / 1000}s later`)));
+    this.#after(graceMs, () => this.#giveUp?.(new TimeoutError(`${text}, and the step had still not returned ${graceMs / 1000}s later`)));
   }
 
   #abort(reason: Error): void {

@@ -39,7 +39,7 @@ export class Undos {
   }
 
   register(run: () => unknown): void {
-    if (this.round.isUndoing) throw stuck("an undo function has registered another one; register all of them in the function of the flow");
+    if (this.round.isUndoing) throw stuck("an undo function registered another one; register all of them in the flow function");
     const scope = new AsyncResource("HeddleUndo"); // The function sees each AsyncLocalStorage as the line that registers it does.
     this.#registered.push({ run: () => scope.runInAsyncScope(run), position: this.round.position.lastReached + 1 });
     // If a retry let one of the failed calls succeed, the function could take a branch that does not register this one.
@@ -125,12 +125,12 @@ export class Undos {
   }
 
   #differenceFromBegun({ functions }: Undoing): string | undefined {
-    const begun = "the flow has begun to undo its work";
-    const advice = "restore the old code until such flows have ended";
+    const begun = "the flow started compensation";
+    const advice = "restore the old code until the affected flows have finished";
     if (functions !== this.count) {
       return `${begun} with ${counted(functions, "undo function")}, but its code now registers ${this.count}; ${advice}`;
     }
-    if (this.#newPositions().length > 0) return `${begun}, but its code no longer registers the undo functions where it did; ${advice}`;
+    if (this.#newPositions().length > 0) return `${begun}, but its code no longer registers the undo functions at the same points; ${advice}`;
     return undefined;
   }
 
@@ -164,8 +164,8 @@ export class Undos {
 
 /** Returns the second half of the error about too few undo functions: where the function has ended, and what to do. */
 function whyNoMore(end: Exit): string {
-  if (end.type === "stuck") return "when it fails; correct the code";
-  if (end.type !== "stopped") return "when it throws; wrap the new check in f.since, or register them before it";
+  if (end.type === "stuck") return "when it fails; fix the code";
+  if (end.type !== "stopped") return "when it throws; wrap the new check in f.since, or register the undo functions before the check";
   if (end.newCall) return `when the flow stops at the new call ${quote(end.newCall)}; wrap that call in f.since`;
-  return "when the flow stops; register them as early as before";
+  return "when the flow stops; register the undo functions as early as the old code did";
 }

@@ -23,5 +23,5 @@ export function checkStoredChanges({ versioning, calls }: Ledger): void {
 /** Makes a versioned flow stuck if its function asks for a change that its kind does not list. */
 export function checkChangeIsListed({ versioning }: Ledger, change: string): void {
   if (!versioning || versioning.names.has(change)) return;
-  throw stuck(`the flow calls f.since(${quote(change)}), but its kind does not list that change; add ${quote(change)} to the option versioned`);
+  throw stuck(`the flow calls f.since(${quote(change)}), but its kind does not list that change; add ${quote(change)} to the versioned option`);
 }

@@ -91,7 +91,7 @@ export class Waits {
   /** Reads the mail. Parking instead would cost one more round if a message is already there. */
   async readMail(): Promise<void> {
     const state = await this.round.host.readCalls().catch((error: unknown) => {
-      throw interrupted("read the mail of the flow", error);
+      throw interrupted("read the flow's mailbox", error);
     });
     if (state.writes !== this.round.writer.writes || state.stopping) throw new ExitSignal({ type: "rerun" });
     this.isMailUnread = false;
@@ -119,7 +119,7 @@ export class Waits {
     const isReceive = key.type === CallType.RECEIVE;
     // With branches, the one that owes the rejection may just not have got to it yet.
     const isOnlyBranch = round.answers.waiters.size === 0 && !round.refusedCall;
-    if (isReceive && isOnlyBranch && !round.isUndoing) round.replies.checkNoRejectionOwed("receives the next one");
+    if (isReceive && isOnlyBranch && !round.isUndoing) round.replies.checkNoRejectionOwed("receives the next message");
     const call = stored ?? round.addCallIfAllowed(name, key);
     const keys = keysOf(events);
     const wasOpen = !call.hasEnded;
@@ -148,7 +148,7 @@ export class Waits {
       if (isResting(earlier) && (isStored || !earlier.call.hasEnded)) continue;
       throw stuck(
         `the receive ${quote(earlier.call.name)} is still open, and would take the message that ${quote(name)} waits for; ` +
-          "await it first or, if it has lost a Promise.race, use f.first or the option within instead",
+          "await it first or, if it lost a Promise.race, use f.first or the within option instead",
       );
     }
   }
@@ -158,8 +158,8 @@ export class Waits {
     if (call.guessed && !call.hasSucceeded) throw new CallError(call);
     const index = call.guessed ? 0 : keys.indexOf(winner);
     if (index < 0) {
-      const advice = "keep that event, or give the call another name";
-      throw stuck(`the call ${quote(call.name)} has ended by ${winner.replace(":", " ")}, which it no longer waits for; ${advice}`);
+      const advice = "restore the event, or give the call another name";
+      throw stuck(`the call ${quote(call.name)} was completed by ${winner.replace(":", " ")}, which the code no longer waits for; ${advice}`);
     }
     if (message !== 0n || (call.guessed && type === CallType.RECEIVE)) {
       this.round.host.afterMessage(kind, call.notes.messageHeaders, wasOpen);
@@ -212,7 +212,7 @@ export class Waits {
       const misfit = event.misfit(value);
       if (misfit === undefined) break;
       const error = errorText(`the message does not fit the signal ${quote(event.signal)}: ${misfit}`, "rejected");
-      this.round.host.context.log.warn("the flow has rejected a message", { error });
+      this.round.host.context.log.warn("the flow rejected a message", { error });
       this.round.writer.addReply(create(ReplySchema, { message: number, error }));
       box.messages.shift();
     }
@@ -254,7 +254,7 @@ export class Waits {
       if (call.data.dueUs !== 0n) wakers.untilUs = Math.min(wakers.untilUs || Infinity, Number(call.data.dueUs));
     }
     if (wakers.signals.size > maxEvents) {
-      throw stuck(`the flow waits for ${wakers.signals.size} signals, but at most ${maxEvents} are allowed; use one signal with a field`);
+      throw stuck(`the flow waits for ${wakers.signals.size} signals, but at most ${maxEvents} are allowed; use one signal with a type field`);
     }
   }
 }

@@ -289,7 +289,7 @@ export class Writer {
     if (places.join() === state.unreached.join()) return;
     write.unreached = create(PlacesSchema, { places });
     if (unreached.length === 0) return;
-    host.context.log.warn("the flow has not made some of its stored calls again; a release may have removed, renamed or moved them", {
+    host.context.log.warn("the replay did not reach some of the flow's stored calls; a release may have removed, renamed or moved them", {
       calls: unreached.slice(0, 20).map((call) => call.name),
     });
   }

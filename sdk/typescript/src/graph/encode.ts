@@ -16,7 +16,7 @@ export function buildGraph(build: (group: Group) => unknown, codecs?: CodecChain
   const returned = build(group);
   if (returned instanceof Promise) {
     returned.catch(() => {}); // Nobody waits for it, so a rejection would end the process.
-    throw new InvalidError("the function that adds nodes must not be async; await what it needs before");
+    throw new InvalidError("the function that adds nodes must not be async; await its data beforehand");
   }
   return encodeGraph(group, { isAppended: true, codecs });
 }
@@ -48,12 +48,12 @@ export function encodeGraph(root: Nodes, encoding: Encoding): Graph {
     for (const { parent, bits } of node.conditions) {
       child.spec.parents++;
       if (typeof parent === "string") {
-        if (!isAppended) throw invalid("parent", parent, "existing only works for nodes that are added to a submitted workflow");
+        if (!isAppended) throw invalid("parent", parent, "existing() only works for nodes that are added to a submitted workflow");
         child.spec.after.push(create(ParentRefSchema, { path: parent, on: Object.values(outcomeBits).filter((bit) => bits & bit) }));
         continue;
       }
       const from = encoded.get(parent);
-      if (!from) throw new InvalidError(`a parent of node ${node.name || child.number} is in another graph; use existing or ended`);
+      if (!from) throw new InvalidError(`a parent of node ${node.name || child.number} is in another graph; refer to it with existing() or ended()`);
       from.spec.children++;
       graph.edges.push(create(EdgeSchema, { parent: from.number, child: child.number, on: bits }));
     }

@@ -11,11 +11,14 @@ import { Wait } from "./waits.js";
 
 /** The settings of a batch. */
 export interface BatchOptions {
-  /** How many direct members may fail or be cancelled without failing the batch: a number, or a share such as "5%". Default none. */
+  /**
+   * How many direct members may fail or be cancelled without failing the batch: a count, or a percentage such as "5%".
+   * Default none.
+   */
   tolerance?: number | `${number}%`;
-  /** Keeps the batch from ending until `run.seal` is called. */
+  /** Keeps the batch from finishing until `run.seal` is called. */
   open?: boolean;
-  /** The priority of members that have none of their own, 1 to 4. */
+  /** The default priority of the members, from 1 to 4. */
   priority?: number;
   /**
    * Stops the batch once its failures exceed its tolerance, or a producer fails. Waiting members are cancelled, and running jobs finish
@@ -23,8 +26,8 @@ export interface BatchOptions {
    */
   failFast?: boolean;
   /**
-   * How many direct members may be under way at once, at least 1. A member keeps its place until it ends, also between attempts.
-   * Producers and waits take no place. Default: no limit.
+   * How many direct members may be in progress at once, at least 1. A member counts until it finishes, even between
+   * attempts. Producers and waits do not count. Default: no limit.
    */
   concurrency?: number;
 }
@@ -36,7 +39,7 @@ type RootOptions = Omit<BatchOptions, (typeof innerBatchOptions)[number]>;
 /** The settings of a workflow. `runAt` and `headers` apply to all its jobs, and `tags` only to the workflow. */
 export interface WorkflowOptions extends RootOptions, UniqueOptions, Pick<JobOptions, "runAt" | "headers" | "tags"> {}
 
-/** What a node can wait for: the success of another node, or a condition from its `on`. */
+/** A dependency of a node: another node, which must succeed, or a condition returned by that node's `on` method. */
 export type Parent = GraphNode | Condition;
 
 const { priority, runAt, headers, tags } = jobChecks;
@@ -44,18 +47,18 @@ const rootChecks: Checks<RootOptions> = { tolerance: (_, value) => toleranceProt
 const batchChecks: Checks<BatchOptions> = { ...rootChecks, failFast: checkBoolean, concurrency: checkConcurrency };
 const workflowChecks: Checks<WorkflowOptions> = { ...rootChecks, ...uniqueChecks, runAt, headers, tags };
 
-/** Returns an empty workflow. People see its name, and can filter by it. */
+/** Returns an empty workflow. Its name appears in lists of runs, and can be used as a filter. */
 export function workflow(name: string, options: WorkflowOptions = {}): Workflow {
   checkName("workflow", name);
   withLocation(`workflow "${name}"`, () => {
     const misplaced = innerBatchOptions.find((field) => field in Object(options));
-    if (misplaced) throw new InvalidError(`options: only a batch inside the workflow can have "${misplaced}"; put the jobs into one`);
+    if (misplaced) throw new InvalidError(`options: only a batch inside the workflow can have "${misplaced}"; put the jobs in a batch`);
     checkFields("options", options, workflowChecks);
   });
   return new Workflow(name, options);
 }
 
-/** Names a node that is already in the workflow, as a parent of nodes that are added later. Default outcome: "succeeded". */
+/** Refers to a node that is already in the workflow, so that appended nodes can depend on it. Default outcome: "succeeded". */
 export function existing(path: string, ...outcomes: (Outcome | "always")[]): Condition {
   if (typeof path !== "string" || path === "") throw invalid("path", path, "must name a node");
   return new Condition(path, outcomes.length > 0 ? outcomes : ["succeeded"]);
@@ -68,30 +71,31 @@ export function toleranceProto(tolerance: unknown): { toleranceCount?: number; t
     return { toleranceCount: tolerance };
   }
   const percent = Number(/^([\d.]+)%$/.exec(String(tolerance))?.[1]);
-  if (!(percent <= 100)) throw invalid("tolerance", tolerance, 'must be a number of members, or a share from "0%" to "100%"');
+  if (!(percent <= 100)) throw invalid("tolerance", tolerance, 'must be a number of members, or a percentage from "0%" to "100%"');
   return { tolerancePercent: percent };
 }
 
 /** Throws unless a value is the concurrency of a batch or a map. */
 export function checkConcurrency(field: string, value: unknown): void {
-  if (value === 0) throw invalid(field, value, "must be at least 1; for no limit, leave it out");
+  if (value === 0) throw invalid(field, value, "must be at least 1; for no limit, omit it");
   checkInteger(field, value, 1);
 }
 
-/** Something that takes nodes: a workflow, a batch, or what is added to one of them later. */
+/** A container for nodes: a workflow, a batch, or a set of nodes being appended to either. */
 export interface Group {
   /** Adds a job, a flow or a wait. */
   add(work: Job | Wait): GraphNode;
   /** Adds several jobs or flows. */
   addAll(jobs: Iterable<Job>): this;
   /**
-   * Adds a producer: a job that fills this group with `continueWith` or `addNow`, and is not one of its items. Its failure or
-   * cancel is never tolerated, and it counts in no percentage or list of results. It cannot be a flow, and has no parents.
+   * Adds a producer: a job that fills this group with `continueWith` or `addNow`. If the producer fails or is cancelled, the
+   * group fails regardless of its tolerance. The producer does not count toward a percentage tolerance, and is not listed in
+   * the results. It cannot be a flow or depend on other nodes.
    */
   addFrom(producer: Job): this;
-  /** Adds a batch. Its name is unique in this group, or empty. */
+  /** Adds a batch. Its name must be unique in this group, or empty. */
   batch(name: string, options?: BatchOptions): Batch;
-  /** Adds a node that waits for a while after its parents have ended, or until a time. */
+  /** Adds a node that waits for a duration after its parents finish, or until a date. */
   sleep(time: Duration | Date, options?: { name?: string }): GraphNode;
 }
 
@@ -111,7 +115,7 @@ export class Nodes implements Group {
     if (work instanceof Wait) return this.#push(new GraphNode(work.name, work));
     if (!(work instanceof Job)) throw new InvalidError("add: pass a job, as in Kind.job(args), or a wait");
     if (work.hasUniqueOptions) {
-      const cure = work.options.uniqueByArgs ? "pass uniqueByArgs: false, and give a key to the workflow" : "give one to the workflow";
+      const cure = work.options.uniqueByArgs ? "pass uniqueByArgs: false, and set unique on the workflow" : "set unique on the workflow";
       throw new InvalidError(`job of kind "${work.kind}": a node of a graph cannot have a unique key; ${cure}`);
     }
     return this.#push(new GraphNode(work.options.name ?? "", work));
@@ -174,7 +178,7 @@ export class Workflow extends Nodes {
   }
 }
 
-/** Some outcomes of a node, for which another node can wait. */
+/** A dependency that is met when a node finishes with one of the given outcomes. */
 export class Condition {
   /** The node, or the path of one that is already in the workflow. */
   readonly parent: GraphNode | string;
@@ -196,7 +200,7 @@ interface BatchContent {
 
 /** A job, wait or batch in a graph under construction. */
 export class GraphNode {
-  /** Is empty if the node has none. */
+  /** The node's name, or an empty string if it has none. */
   readonly name: string;
   /** @internal */
   readonly content: Job | Wait | BatchContent;
@@ -228,18 +232,18 @@ export class GraphNode {
     return this.#addParents(count, parents);
   }
 
-  /** Returns the condition that the node ends with one of these outcomes. */
+  /** Returns a condition that is met when this node finishes with one of these outcomes. */
   on(...outcomes: (Outcome | "always")[]): Condition {
     return new Condition(this, outcomes);
   }
 
-  /** Lets the node run when its edges fire, even if the batches around it were cancelled. */
+  /** Marks the node as cleanup: it runs when its dependencies are met, even if its enclosing batches were cancelled. */
   cleanup(): this {
     this.rules.cleanup = true;
     return this;
   }
 
-  /** If the node fails, what waits for it stays blocked until somebody retries the node or gives it up. */
+  /** If this node fails, keeps its dependents blocked until someone retries the node or calls `giveUp` on it. */
   holdOnFailure(): this {
     this.rules.hold = true;
     return this;
@@ -247,19 +251,23 @@ export class GraphNode {
 
   #addParents(join: number, parents: Parent[]): this {
     if (this.conditions.length > 0 && (join !== this.rules.join || join > 1)) {
-      throw new InvalidError("a node can use after, afterAny or one afterAtLeast; to combine two, put an empty batch in between");
+      const advice = "move one condition to an empty batch, and depend on that batch";
+      throw new InvalidError(`a node cannot mix after, afterAny and afterAtLeast, or repeat afterAtLeast; ${advice}`);
     }
     this.rules.join = join;
     for (const parent of parents) {
       const condition = parent instanceof GraphNode ? parent.on("succeeded") : parent;
-      if (!(condition instanceof Condition)) throw invalid("parent", parent, "must be what add, batch, on or existing has returned");
+      if (!(condition instanceof Condition)) throw invalid("parent", parent, "must be a value returned by add, batch, on or existing");
       this.conditions.push(condition);
     }
     return this;
   }
 }
 
-/** A node that groups other nodes. They can start once it has started, and it ends when all of them have ended. */
+/**
+ * A node that groups other nodes, its members. They can start once the batch starts, and the batch finishes when they all
+ * finish.
+ */
 export class Batch extends GraphNode implements Group {
   /** @internal */
   declare readonly content: BatchContent;

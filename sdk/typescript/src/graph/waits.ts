@@ -5,15 +5,15 @@ import { checkKeys, checkName, checkRequiredText, checkText, invalid } from "../
 import { shareClasses } from "../values/copies.js";
 import { type Duration, optionalDuration, toMillis } from "../values/duration.js";
 
-/** The settings of a node that waits. */
+/** Options for a wait node. */
 export interface WaitOptions {
   /** The name of the node. */
   name?: string;
-  /** How long it waits once it is reached. After that it fails. Default: no limit. */
+  /** The timeout, measured from when the node starts waiting. The node fails when it expires. Default: no limit. */
   within?: Duration;
 }
 
-/** A node for a graph that needs no worker. It waits for a signal, a decision, a time or another run. */
+/** A graph node that waits for a signal, an approval, a time or another run, without occupying a worker. */
 export class Wait {
   readonly name: string;
   readonly #spec: WaitSpec;
@@ -35,23 +35,23 @@ export class Wait {
 export function limitedWait(spec: MessageInitShape<typeof WaitSpecSchema>, options: WaitOptions = {}): Wait {
   checkKeys("options", options, ["name", "within"]);
   const { name, within } = options;
-  if (within !== undefined && toMillis(within, "within") === 0) throw invalid("within", within, "must be longer than 0, or left out");
+  if (within !== undefined && toMillis(within, "within") === 0) throw invalid("within", within, "must be longer than 0, or omitted");
   return new Wait({ ...spec, for: optionalDuration(within) }, name);
 }
 
-/** Returns a node that waits for somebody's decision. A yes makes it succeed, and a no makes it fail. */
+/** Returns a node that waits for a person's decision. It succeeds if approved, and fails if rejected. */
 export function approval(question: Question, options?: WaitOptions): Wait {
   return limitedWait({ question: questionProto(question) }, options);
 }
 
 /**
- * Returns a node that waits for another run, or for the node at `path` in it, and ends with the same outcome and result.
- * Pass a run, its id, or the unique key that it holds.
+ * Returns a node that waits for another run, or for the node at `path` in that run, and finishes with the same outcome and
+ * result. Pass a run, its ID, or its unique key.
  */
 export function ended(run: string | { id: string } | { unique: string }, options: WaitOptions & { path?: string } = {}): Wait {
   const { id, unique }: { id?: string; unique?: string } = typeof run === "string" ? { id: run } : { ...run };
   const { path = "", ...limits } = options;
-  checkRequiredText("the id or unique key of the run", id ?? unique);
+  checkRequiredText("the run's ID or unique key", id ?? unique);
   checkText("path", path, Infinity);
   return limitedWait({ ended: { id, unique, path } }, limits);
 }

@@ -29,5 +29,5 @@ export function noteUse(awaited: AwaitedJob): void {
 function report(awaited: AwaitedJob): void {
   if (!unused.delete(awaited)) return;
   const cure = "use client.submit(job) or Kind.call(client, args), or Kind.run(f, args) in a flow";
-  warnOnce(`a job of kind "${awaited.kind}" was awaited ${describeCaller(awaited.caller)}, which runs nothing; ${cure}`);
+  warnOnce(`a job of kind "${awaited.kind}" was awaited ${describeCaller(awaited.caller)}, which does not run it; ${cure}`);
 }

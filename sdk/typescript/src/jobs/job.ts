@@ -20,9 +20,9 @@ interface KindOfJob<R> {
 
 /** A job or a flow with its arguments, ready to be submitted, scheduled or added to a graph. It can be used many times. */
 export class Job<R = unknown> {
-  /** The name of its kind. For a flow, that is "flow:" and the name. */
+  /** The name of the job kind. A flow's kind has the prefix "flow:". */
   readonly kind: string;
-  /** Its options, merged with the defaults of its kind. */
+  /** The job's options, merged with its kind's defaults. */
   readonly options: Readonly<JobOptions>;
   /** @internal The name of its kind, without "flow:". */
   readonly name: string;
@@ -58,7 +58,7 @@ export class Job<R = unknown> {
     this.declaration = kind;
   }
 
-  /** The key by which `client.find` finds its run: the one that `uniqueByArgs` makes, or else `unique`. */
+  /** The job's unique key, for use with `client.find`: the key computed by `uniqueByArgs`, or else the `unique` option. */
   get uniqueKey(): string | undefined {
     this.#noteUse();
     return this.options.uniqueByArgs ? this.keyOfArgs : this.options.unique;

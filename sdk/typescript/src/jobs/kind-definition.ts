@@ -15,29 +15,33 @@ const flowPrefix = "flow:";
 
 /** The declaration of a kind: its validators, and the default options of its jobs. */
 export interface KindOptions<A, R, In = unknown, Out = unknown> extends Omit<JobOptions, "unique"> {
-  /** Checks the arguments where a job is made, and again before its handler runs. */
+  /** Validates the arguments when a job is created, and again before its handler runs. */
   args?: Schema<A, In>;
-  /** Checks the result wherever it is read. */
+  /** Validates the result whenever it is read. */
   result?: Schema<R, Out>;
   /**
-   * Makes a worker leave work to newer code if it has a field that its schema lacks, a value that its schema refuses, or a change
-   * that is not listed here. Such work waits, and uses no attempt. List the name of each `f.since`, past or present, and each field
-   * that you have removed, such as "customer.fax". Use `[]` if there are none.
+   * Makes rolling deploys safe. A worker declines work that contains a field that its schema does not declare, a value that
+   * fails validation, or a flow change that is not listed here. Declined work waits for a worker with newer code, and does
+   * not use up an attempt.
    *
-   * It covers the arguments, the results of steps, and the result where a flow or a handler reads it. Only values with a schema have their
-   * fields checked, and a schema must not change its own output. Do not version payloads that you read only in part, such as webhooks.
+   * List the name of every `f.since` change, past or present, and every field that you removed, such as "customer.fax". Use
+   * `[]` if there are none.
+   *
+   * The check covers the arguments, step results, and the result when a flow or a handler reads it. Fields are checked only
+   * in values that have a schema, and applying a schema to its own output must not change the value. Do not use this option
+   * for payloads that you read only in part, such as webhooks.
    */
   versioned?: readonly string[];
 }
 
 /**
- * The name, the validators and the defaults of a kind. Whatever `job` or `flow` has returned is one.
- * A and R are the arguments and the result as they arrive, and In is what a caller passes.
+ * A kind's name, validators and defaults. This is the base class of the values that `job` and `flow` return. A and R are
+ * the argument and result types after decoding, and In is the type that a caller passes.
  */
 export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A>> {
-  /** Is stored with every job, so do not change it while some are unfinished. */
+  /** The kind's name. It is stored with every job, so do not change it while jobs of this kind are unfinished. */
   readonly name: string;
-  /** The options that its jobs get. */
+  /** The default options for jobs of this kind. */
   readonly defaults: Readonly<JobOptions>;
   /** @internal The kind of its jobs in the engine, such as "flow:trip". */
   readonly wireName: string;
@@ -51,7 +55,7 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
   /** @internal */
   constructor(name: string, isFlow: boolean, options: KindOptions<A, R>) {
     checkRequiredText("name", name, isFlow ? 200 - flowPrefix.length : 200);
-    if (!isFlow && name.startsWith(flowPrefix)) throw new InvalidError(`only flows begin with "${flowPrefix}"; declare it with flow()`);
+    if (!isFlow && name.startsWith(flowPrefix)) throw new InvalidError(`the prefix "${flowPrefix}" is reserved; declare flows with flow()`);
     checkKeys("options", options, ["args", "result", "versioned", ...Object.keys(jobChecks)]);
     const { args, result, versioned, ...defaults } = options;
     checkSchema("args", args);
@@ -65,11 +69,11 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
     this.#result = result;
     this.defaults = this.#merge({}, defaults);
     if (this.defaults.unique || (hasKeyRules(defaults) && !defaults.uniqueByArgs)) {
-      throw new InvalidError("all jobs of a kind cannot share one unique key; set uniqueByArgs, or give these options to each job");
+      throw new InvalidError("the jobs of a kind cannot all share one unique key; set uniqueByArgs, or set the unique options on each job");
     }
   }
 
-  /** Returns a job with these arguments. It throws an InvalidError if they or the options are wrong. */
+  /** Returns a job with these arguments. It throws an InvalidError if the arguments or options are invalid. */
   job(args: In, options?: JobOptions): Job<R> {
     const what = `arguments of kind "${this.name}"`;
     const settled = writeValue(this.#args, args, what);
@@ -111,7 +115,7 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
   }
 
   #merge(base: JobOptions, over: JobOptions | undefined): JobOptions {
-    if (this.isFlow && over?.uses?.length) throw new InvalidError("uses: a flow holds nothing while it waits; give it to the flow's jobs");
+    if (this.isFlow && over?.uses?.length) throw new InvalidError("uses: a flow cannot hold resources; set uses on its child jobs");
     return mergeOptions(base, over);
   }
 }

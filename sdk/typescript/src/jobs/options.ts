@@ -10,41 +10,45 @@ import { uniqueChecks, type UniqueOptions } from "./unique.js";
 
 export { type Retry, retryProto };
 
-/** The settings of a job. What is left out comes from its kind, then from the kind's stored defaults, then from the engine. */
+/**
+ * Options for a job. An omitted option falls back to the kind's declaration, then to the kind's stored defaults, and then
+ * to the engine's default.
+ */
 export interface JobOptions extends UniqueOptions {
-  /** The name of the node in a graph, or of the call in a flow. It has no "/". */
+  /** The name of the node in a graph, or of the call in a flow. It must not contain "/". */
   name?: string;
-  /** Where the job waits. Default "default". You do not have to create queues. */
+  /** The job's queue. Default "default". You do not have to create queues. */
   queue?: string;
-  /** From 1 (first) to 4. Default: that of the nearest batch that has one, then the workflow's, then 2. */
+  /** The priority, from 1 (highest) to 4. Defaults to the nearest enclosing batch's priority, then the workflow's, then 2. */
   priority?: number;
-  /** Who the job is for, such as a customer. The keys of a queue share its workers fairly. */
+  /** The fairness key, such as a customer ID. Within a queue, workers are shared fairly among keys. */
   key?: string;
-  /** Stands above the key, if your customers have customers of their own. */
+  /** A fairness level above `key`, for when your customers have customers of their own. */
   tenant?: string;
-  /** Up to four scarce things that the job uses, such as "smtp/gmail.com". They are added to those of the kind. */
+  /** Up to four limited resources that the job uses, such as "smtp/gmail.com". They are added to those of the kind. */
   uses?: readonly string[];
-  /** The earliest start, by the engine's clock. */
+  /** The earliest start time, on the engine's clock. */
   runAt?: Date;
-  /** How long the job waits after it was submitted, or after its parents have ended. */
+  /** How long the job waits after it was submitted, or after its parents have finished. */
   delay?: Duration;
-  /** Limits one attempt. Default: no limit, as with 0. */
+  /** The timeout for one attempt. If 0 or omitted, there is no limit. */
   timeout?: Duration;
   /** How long a handler may go without reporting progress. */
   heartbeatTimeout?: Duration;
   /** How long the job may wait in its queue once it is due. */
   waitTimeout?: Duration;
-  /** Limits all attempts together, from when the job is first due. */
+  /** The time limit for all attempts together, measured from when the job first becomes due. */
   deadline?: Duration;
   /** How often and when a failed job runs again. */
   retry?: Retry;
   /** Labels to filter by. They are added to those of the kind. */
   tags?: readonly string[];
-  /** Text that is passed to the handler. Codecs do not encode it. */
+  /** String metadata that is passed to the handler. Codecs do not encode it. */
   headers?: Readonly<Record<string, string>>;
   /**
-   * Makes the unique key from the kind and the values of the arguments, as Go's `UniqueByValues` does. A field that is empty, 0
-   * or false counts as left out, so `{ apples: 0 }` joins `{ pears: 0 }`. If those are different jobs, set `unique` instead.
+   * Derives the unique key from the kind and the argument values, like Go's `UniqueByValues`. Fields that are empty, 0 or
+   * false are ignored, so `{ apples: 0 }` is a duplicate of `{ pears: 0 }`. If those are different jobs, set `unique`
+   * instead.
    */
   uniqueByArgs?: boolean;
 }

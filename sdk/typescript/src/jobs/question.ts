@@ -2,36 +2,36 @@ import { create } from "@bufbuild/protobuf";
 import { FieldType, type Question as QuestionProto, QuestionSchema } from "../gen/heddle/v1/common_pb.js";
 import { checkBoolean, checkFields, checkList, checkRequiredText, type Checks, checkText, choose } from "../values/check.js";
 
-/** What an approval asks people. The admin page shows it under "Approvals". */
+/** The content of an approval request. The admin page shows it under "Approvals". */
 export interface Question {
   /** The question itself, in at most 200 bytes. */
   title: string;
-  /** What people should know, as plain text. */
+  /** Details for the approver, as plain text. */
   text?: string;
-  /** What they fill in if they say yes. */
+  /** The fields that the approver fills in when approving. */
   form?: readonly FormField[];
 }
 
-/** One field in the form of a question. */
+/** A field in an approval form. */
 export interface FormField {
   /** The key in {@link Decision.values}. */
   name: string;
-  /** What people read. Default: the name. */
+  /** The label shown to the approver. Default: the name. */
   label?: string;
-  /** Default "text", which is one line. */
+  /** The input type. Default "text", a single line. */
   type?: "text" | "lines" | "number" | "yesNo";
-  /** The texts to choose from. */
+  /** The values to choose from. */
   choices?: readonly string[];
   /** The field must be filled in. For "yesNo", the answer must be yes. */
   required?: boolean;
-  /** What is filled in at first. */
+  /** The initial value. */
   value?: string;
 }
 
-/** The result of an approval: who said yes, and what they filled in. */
+/** The result of an approval: who approved, and what they filled in. */
 export interface Decision {
   by: string;
-  /** When, in RFC 3339. */
+  /** The time of the decision, in RFC 3339 format. */
   at: string;
   note?: string;
   values?: Record<string, unknown>;

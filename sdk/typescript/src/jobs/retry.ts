@@ -3,19 +3,22 @@ import { Backoff, type RetryPolicy, RetryPolicySchema } from "../gen/heddle/v1/c
 import { checkFields, checkInteger, checkList, checkNumber, type Checks, choose, invalid } from "../values/check.js";
 import { checkJobDuration, type Duration, durationProto, optionalDuration, toMillis } from "../values/duration.js";
 
-/** A retry policy. What it leaves out comes from the kind, and then from the default: 10 attempts, attempt^4 + 15 seconds apart. */
+/**
+ * A retry policy. Omitted fields fall back to the kind's policy, and then to the default: 10 attempts, with a backoff of
+ * attempt^4 + 15 seconds.
+ */
 export interface Retry {
   /** The total number of attempts, 1 to 1,000. */
   attempts?: number;
   /** How the delays grow. Default "polynomial", or "list" with `delays`. */
   backoff?: "exponential" | "fixed" | "polynomial" | "list";
-  /** The first delay of "exponential", and every delay of "fixed". It needs one of those as `backoff`. Default one second. */
+  /** The first delay of "exponential" backoff, or every delay of "fixed" backoff. Requires one of these two. Default one second. */
   initial?: Duration;
-  /** What "exponential" multiplies each delay by. Default 2. */
+  /** The multiplier for "exponential" backoff. Default 2. */
   factor?: number;
   /** The longest delay. Default one day. */
   max?: Duration;
-  /** The delays one by one. The last one repeats. */
+  /** An explicit list of retry delays. The last one repeats. */
   delays?: readonly Duration[];
   /** The fraction by which delays vary at random, 0 to 1. Default 0.2. */
   jitter?: number;

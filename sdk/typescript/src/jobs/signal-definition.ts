@@ -10,20 +10,21 @@ import { checkVersioned, stripUnknownFields, Versioning } from "./versioning.js"
 
 /** The declaration of a signal. */
 export interface SignalOptions<T, Reply, In = unknown> {
-  /** Checks the value where it is sent, and where it is received. */
+  /** Validates the value when it is sent and when it is received. */
   value?: Schema<T, In>;
-  /** Checks a flow's reply where it is read. */
+  /** Validates a flow's reply when the sender reads it. */
   reply?: Schema<Reply>;
   /**
-   * Makes a worker leave a message to newer code if the schema `value` refuses it or lacks one of its fields. The message stays in the
-   * mailbox, and its flow waits. List the fields that you have removed, or use `[]`. Do not version payloads that you read only in part.
+   * Makes a worker decline a message that fails the `value` schema or contains a field that the schema does not declare. The
+   * message stays in the mailbox, and the flow waits for a worker with newer code. List the fields that you removed, or use
+   * `[]`. Do not use this option for payloads that you read only in part.
    */
   versioned?: readonly string[];
 }
 
-/** The name and the validators of a signal. Whatever `signal` has returned is one. */
+/** A signal's name and validators. This is the base class of the values that `signal` returns. */
 export abstract class SignalDefinition<T = unknown, Reply = unknown> {
-  /** Is stored with every message and wait, so do not change it while there are some. */
+  /** The signal's name. It is stored with every message and wait, so do not change it while any are pending. */
   readonly name: string;
   /** @internal It is undefined unless the signal is versioned. */
   readonly versioning: Versioning | undefined;

@@ -2,18 +2,18 @@ import { OnConflict } from "../gen/heddle/v1/workflow_pb.js";
 import { checkBoolean, checkRequiredText, type Checks, choose } from "../values/check.js";
 import { type Duration, foreverMs, optionalDuration, toMillis } from "../values/duration.js";
 
-/** Makes work exist only once. They are for a workflow, or for a job or flow that is submitted on its own. */
+/** Options that deduplicate runs. They apply to a workflow, or to a job or flow that is submitted on its own. */
 export interface UniqueOptions {
-  /** A key of at most 200 bytes, such as "order-7". While a run holds it, no second run with it starts. */
+  /** A key of at most 200 bytes, such as "order-7". While a run holds it, no other run with the same key starts. */
   unique?: string;
-  /** How long the key is held at least, from the run's creation on. Default: until the run has ended. */
+  /** The minimum time for which the key is held, measured from the run's creation. Default: until the run finishes. */
   uniqueFor?: Duration | "forever";
   /**
    * What happens if another run holds the key. "join", the default, returns that run. "refuse" throws an AlreadyExistsError.
-   * "replace" takes the place of a run that has not started. "runAgain" starts one more run after it.
+   * "replace" replaces the existing run if it has not started. "runAgain" starts one more run after the existing one.
    */
   onConflict?: "join" | "refuse" | "replace" | "runAgain";
-  /** Frees the key at once if the run fails or is cancelled, in spite of `uniqueFor`. */
+  /** Releases the key immediately if the run fails or is cancelled, regardless of `uniqueFor`. */
   freeOnFailure?: boolean;
 }
 

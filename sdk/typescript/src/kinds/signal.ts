@@ -14,24 +14,24 @@ import type { Duration } from "../values/duration.js";
 import type { Schema } from "../values/schema.js";
 import type { Accepted, NameIfKnown, Storable, Stored, Uninferred } from "../values/stored.js";
 
-/** What `f.first` can wait for: the end of a future, a message of a signal, a while, or a time. */
+/** An event that `f.first` can wait for: a future's completion, a signal's message, a duration or a date. */
 export type FlowEvent = Future | Signal | Duration | Date;
 
 type VersionedOption = Pick<SignalOptions<unknown, unknown>, "versioned">;
 
-/** Declares a type of event that flows and graphs wait for, with the value T. A flow may answer it with a Reply. */
+/** Declares a signal: an event with a value of type T that flows and graphs can wait for. Reply is the type of a flow's reply. */
 export function signal<T = void, Reply = unknown>(
   name: NameIfKnown<T> & NameIfKnown<Reply>, options?: VersionedOption & { value?: undefined; reply?: undefined },
 ): Signal<Stored<T>, Stored<Reply>, Storable<T>>;
-/** With a schema for the value, a sender passes its input, and the flow gets its output. */
+/** With a `value` schema, senders pass the schema's input type, and the flow receives its output type. */
 export function signal<T = void, Reply = unknown, In = unknown>(
   name: NameIfKnown<Reply>, options: VersionedOption & { value: Schema<T, In>; reply?: undefined },
 ): Signal<T, Stored<Reply>, Accepted<T, In>>;
-/** With a schema for the reply, a sender gets its output. */
+/** With a `reply` schema, senders receive the schema's output type. */
 export function signal<T = void, Reply = unknown>(
   name: NameIfKnown<T>, options: VersionedOption & { value?: undefined; reply: Schema<Reply> },
 ): Signal<Stored<T>, Reply, Storable<T>>;
-/** With both schemas, whoever writes a value passes the input, and whoever reads it gets the output. */
+/** With both schemas, each value is written as its schema's input type and read as its output type. */
 export function signal<T = void, Reply = unknown, In = unknown>(
   name: string, options?: SignalOptions<T, Reply, In>,
 ): Signal<T, Reply, Accepted<T, In>>;
@@ -39,9 +39,12 @@ export function signal(name: string, options: SignalOptions<unknown, unknown> = 
   return new Signal(name, options);
 }
 
-/** A type of event, such as a payment. Declare one with {@link signal}. T is its value as it arrives, and In what a sender passes. */
+/**
+ * A type of event, such as a payment. Declare one with {@link signal}. T is the type that the receiver gets, and In is the
+ * type that a sender passes.
+ */
 export class Signal<T = unknown, Reply = unknown, In = Uninferred<T>> extends SignalDefinition<T, Reply> {
-  /** Puts a message into the mailbox of a flow. It throws a RefusedError if the flow has ended. */
+  /** Puts a message into the mailbox of a flow. It throws a RefusedError if the flow has finished. */
   async post(run: Run, value: In, options?: PostOptions): Promise<void> {
     await postMessage({ run }, this.name, this.writeValue(value), options);
   }
@@ -51,55 +54,61 @@ export class Signal<T = unknown, Reply = unknown, In = Uninferred<T>> extends Si
     await postMessage({ client, key }, this.name, this.writeValue(value), options);
   }
 
-  /** Posts to the run that holds the unique key of a flow, and starts the flow if no run does. */
+  /** Posts to the run that holds the given flow's unique key. If there is no such run, starts the flow first. */
   postOrStart<R>(client: Client, flow: Job<R>, value: In, options?: RequestOptions & { tx?: undefined }): Promise<Run<R>>;
-  /** Does the same if a transaction commits. Which run gets the message is not known before that. */
+  /** Posts or starts the flow when the transaction commits. Returns no run, because the recipient is unknown until the commit. */
   postOrStart(client: Client, flow: Job, value: In, options: PostOptions): Promise<void>;
   async postOrStart(client: Client, flow: Job, value: In, options?: PostOptions): Promise<Run | void> {
     return postMessage({ client, start: flow }, this.name, this.writeValue(value), options);
   }
 
   /**
-   * Posts a message and waits for the flow's reply. It throws a RejectedError if the flow rejects the message,
-   * and a NoResultError if the flow goes on or ends without a reply.
+   * Posts a message and waits for the flow's reply. It throws a RejectedError if the flow rejects the message, and a
+   * NoResultError if the flow continues or finishes without replying.
    */
   request(run: Run, value: In, options?: RequestOptions): Promise<Reply> {
     return this.#request({ run }, value, options);
   }
 
-  /** Is {@link postTo}, and waits for the reply as {@link request} does. */
+  /** Posts like {@link postTo}, and waits for the reply like {@link request}. */
   requestTo(client: Client, key: string, value: In, options?: RequestOptions): Promise<Reply> {
     return this.#request({ client, key }, value, options);
   }
 
-  /** Is {@link postOrStart}, and waits for the reply as {@link request} does. */
+  /** Posts like {@link postOrStart}, and waits for the reply like {@link request}. */
   requestOrStart(client: Client, flow: Job, value: In, options?: RequestOptions): Promise<Reply> {
     return this.#request({ client, start: flow }, value, options);
   }
 
-  /** Returns a node for a graph that waits for the signal. Give it a name, by which {@link send} finds it. */
+  /** Returns a graph node that waits for this signal. Give it a name, so that {@link send} can address it. */
   wait(options?: WaitOptions): Wait {
     return limitedWait({ signal: this.name }, options);
   }
 
-  /** Ends the wait at a path of a graph, now or once it is reached. It returns false if the wait has taken another value. */
+  /**
+   * Sends a value to the wait node at `path`, which completes now or as soon as the graph reaches it. Returns false if the
+   * node already received a different value.
+   */
   async send(run: Run, path: string, value: In, options?: CallOptions): Promise<boolean> {
     return sendSignal(run, path, this.name, this.writeRepeatable(value), options);
   }
 
-  /** In a handler, returns what was sent to a wait of its workflow. */
+  /** In a handler, returns the value that was sent to a wait node in the same workflow. */
   async result(context: JobContext, path: string): Promise<T> {
     return this.readValue(await readOneResult(sourceOfHandler(context), path), readerOf(context));
   }
 
-  /** Returns what was sent to a wait of any run. */
+  /** Returns the value that was sent to a wait node in any run. */
   async resultOf(run: Run, path: string, options?: CallOptions): Promise<T> {
     return this.readValue(await readOneResult(sourceOfRun(run, options), path), readerOf());
   }
 
-  /** In a flow, takes the oldest message from the mailbox, and waits while there is none. One that the schema refuses is rejected. */
+  /**
+   * In a flow, receives the oldest message from the mailbox, waiting if there is none. Messages that fail validation are
+   * rejected.
+   */
   receive(f: Flow): Promise<T>;
-  /** Returns undefined if no message comes in time. A message without a value is then returned as true. */
+  /** Receives with a timeout. Returns undefined if no message arrives in time, and true for a message that has no value. */
   receive(f: Flow, options: ReceiveOptions): Promise<(T extends void ? true : T) | undefined>;
   receive(f: Flow, options?: ReceiveOptions): Promise<unknown> {
     return receiveMessage(roundOf(f), this, options);

@@ -3,14 +3,14 @@ import type { Duration } from "../values/duration.js";
 
 /** The settings of the middleware. Most programs need none. */
 export interface OtelOptions {
-  /** Default: the global one. */
+  /** Default: the global tracer provider. */
   tracerProvider?: TracerProvider;
-  /** Default: the global one. */
+  /** Default: the global meter provider. */
   meterProvider?: MeterProvider;
   /** Writes the trace context into headers, and reads it. Default: the global one, which OpenTelemetry's SDK sets. */
   propagator?: TextMapPropagator;
-  /** After so many spans of one trace, further work begins traces of its own, with a link to the first. Default 2,000. */
+  /** The maximum number of spans per trace. Further work starts new traces that link to the original. Default 2,000. */
   maxSpans?: number;
-  /** How long attempts continue a trace, counted from its first submission. Default 24 hours. */
+  /** How long new attempts are added to a trace, measured from the trace's first submission. Default 24 hours. */
   maxAge?: Duration;
 }

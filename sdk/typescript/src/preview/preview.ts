@@ -16,7 +16,7 @@ import { checkFields, checkRequiredText, type Checks } from "../values/check.js"
 import { type Finding, type PreviewedKind, PreviewReport } from "./report.js";
 import { type FlowFinding, RoundPreview } from "./round-preview.js";
 
-/** Selects the open flows of a preview. Flows inside graphs and other flows match by their own kind. */
+/** Selects which unfinished flows to preview. A flow nested in a graph or in another flow is matched by its own kind. */
 export interface PreviewFilter {
   kind?: string;
   queue?: string;
@@ -29,9 +29,9 @@ export interface PreviewFilter {
 
 /** The settings of a preview. */
 export interface PreviewOptions {
-  /** Is called after each flow, with the number of flows so far. */
+  /** Called after each flow, with the number of flows previewed so far. */
   onProgress?: (flows: number) => void;
-  /** Ends the preview with the signal's reason. */
+  /** Aborts the preview, which then throws the signal's reason. */
   signal?: AbortSignal;
 }
 

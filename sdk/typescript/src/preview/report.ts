@@ -18,30 +18,30 @@ export type FindingType =
   | "unreached"
   | "unsure if cancelled";
 
-/** Names a flow in a {@link Finding}. */
+/** Identifies a flow in a {@link Finding}. */
 export interface PreviewedFlow {
-  /** The id of the flow's job. */
+  /** The ID of the flow's job. */
   id: string;
   /** The unique key of its run, or empty. */
   unique: string;
-  /** Its path in its run. That is empty if the flow was submitted alone, or has no name. */
+  /** The flow's path within its run. Empty if the flow was submitted on its own or has no name. */
   path: string;
 }
 
-/** One thing that new code would do to some open flows of one kind. */
+/** One effect that the new code would have on some unfinished flows of one kind. */
 export interface Finding {
   kind: string;
   type: FindingType;
-  /** A sentence such as: would run the new step "audit", although they are past it */
+  /** A sentence such as: would run the new step "audit", although they are already past that point */
   text: string;
-  /** The finding rests on an empty answer that the preview has made up for a new call. */
+  /** True if the finding is uncertain, because the preview substituted an empty result for a new call. */
   guess: boolean;
-  /** It was passed to {@link PreviewReport.accept}. */
+  /** True if the finding was accepted with {@link PreviewReport.accept}. */
   accepted: boolean;
   flows: PreviewedFlow[];
 }
 
-/** Counts the open flows of one kind, and those of them without a finding. */
+/** The number of unfinished flows of one kind, and how many of them have no findings. */
 export interface PreviewedKind {
   kind: string;
   flows: number;
@@ -51,11 +51,11 @@ export interface PreviewedKind {
 const shownFindings = 20;
 const shownFlows = 2;
 
-/** The result of a preview. Print it for people, and call {@link PreviewReport.check} in a pipeline. */
+/** The result of a preview. Print it for a readable summary, and call {@link PreviewReport.check} in CI. */
 export class PreviewReport {
-  /** The kinds of which open flows have matched, by name. */
+  /** The kinds that have matching unfinished flows, sorted by name. */
   readonly kinds: readonly PreviewedKind[];
-  /** They are in the order of their kinds. Within a kind, those of the most flows come first. */
+  /** The findings, sorted by kind. Within a kind, findings that affect the most flows come first. */
   readonly findings: readonly Finding[];
 
   /** @internal */
@@ -64,31 +64,34 @@ export class PreviewReport {
     this.findings = findings.toSorted((a, b) => a.kind.localeCompare(b.kind) || b.flows.length - a.flows.length);
   }
 
-  /** Marks the findings that you intend: those whose text contains one of these, such as `new step "audit"`. */
+  /** Marks findings as intended if their text contains one of these strings, such as `new step "audit"`. */
   accept(...texts: string[]): this {
     if (texts.some((text) => text.trim() === "")) {
-      throw new InvalidError("preview: accept has got an empty text, which is in every finding; pass a part of the one that you intend");
+      throw new InvalidError("preview: an empty string would accept every finding; pass part of the intended finding's text");
     }
     for (const finding of this.findings) finding.accepted ||= texts.some((text) => finding.text.includes(text));
     return this;
   }
 
-  /** Returns the findings about one flow, by the id of its job. For a flow that was submitted alone, that of its run will do. */
+  /** Returns the findings for one flow, given its job ID. For a flow submitted on its own, the run ID also works. */
   of(id: string): Finding[] {
     const jobId = id.includes("/") ? id : `${id}/1`;
     return this.findings.filter(({ flows }) => flows.some((flow) => flow.id === jobId));
   }
 
-  /** Throws a RefusedError if the code should not be deployed. Guesses, "changed", "unreached" and "unsure if cancelled" do not count. */
+  /**
+   * Throws a RefusedError if the code should not be deployed. It ignores guesses, and findings of type "changed",
+   * "unreached" or "unsure if cancelled".
+   */
   check(): void {
     const [first, ...others] = this.findings.filter(fails);
     if (!first) return;
     const flows = `${counted(first.flows.length, "open flow")} of kind ${quote(first.kind)}`;
     const more = others.length > 0 ? ` (and ${counted(others.length, "other finding")})` : "";
-    throw new RefusedError(`preview: ${flows} ${first.text}${more}; change the code, or pass what you intend to accept`);
+    throw new RefusedError(`preview: ${flows} ${first.text}${more}; change the code, or pass intended findings to accept()`);
   }
 
-  /** Returns the report for people: a line for each kind, and below it one for each finding. */
+  /** Returns a human-readable report: one line per kind, followed by one line per finding. */
   toString(): string {
     const lines = this.kinds.flatMap(({ kind, flows, unchanged }) => [
       `${kind}: ${counted(flows, "open flow")}; ${unchanged.toLocaleString("en-US")} ${unchanged === 1 ? "goes" : "go"} on unchanged`,

@@ -50,7 +50,7 @@ export class Connection {
   async call<T>(operation: string, tryOnce: Try<T>, settings: CallSettings = {}): Promise<T> {
     refuseInFlow(operation);
     // The settings are often the caller's options. A call that ignored their transaction would take effect despite a rollback.
-    if ("tx" in settings && settings.tx !== undefined) throw new InvalidError(`${operation}: takes no "tx"; call it after the commit`);
+    if ("tx" in settings && settings.tx !== undefined) throw new InvalidError(`${operation}: does not support "tx"; call it after the commit`);
     const { signal, onceOnly, timeoutMs = defaultTimeoutMs, retryForMs = this.settings.retryForMs } = settings;
     const retries = new Retries();
     const misconfigured = new Set<Engine>();
@@ -115,12 +115,12 @@ export class Connection {
 
   #noteAnswer(engine: Engine): void {
     engine.noteReached();
-    if (this.#outageIsLogged) this.#logger?.info("an engine answers again", { engine: engine.address });
+    if (this.#outageIsLogged) this.#logger?.info("an engine is responding again", { engine: engine.address });
     this.#outageIsLogged = false;
   }
 
   #noteOutage(error: unknown): void {
-    if (!this.#outageIsLogged) this.#logger?.warn("no engine takes the call; trying again", { error: messageOf(error) });
+    if (!this.#outageIsLogged) this.#logger?.warn("no engine accepted the request; trying again", { error: messageOf(error) });
     this.#outageIsLogged = true;
   }
 }

@@ -90,6 +90,6 @@ export function toHeddleError(operation: string, error: unknown): errors.HeddleE
   const message = `${operation}: ${withoutIndexInRequest(error.rawMessage)}`;
   if (isUnknownMethod(error)) return new errors.RefusedError(`${message}; this engine does not support the call`, options);
   if (isTooLarge(error)) return new errors.InvalidError(message, options);
-  const advice = error.code === Code.Unauthenticated ? "; set HEDDLE_TOKEN, or the option token of createClient" : "";
+  const advice = error.code === Code.Unauthenticated ? "; set HEDDLE_TOKEN, or the token option of createClient" : "";
   return new (classByCode[error.code] ?? errors.HeddleError)(message + advice, options);
 }

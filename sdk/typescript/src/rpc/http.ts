@@ -100,7 +100,7 @@ export class HttpClient {
       let connectTimer: NodeJS.Timeout | undefined;
       const giveUp = () => {
         const origin = isConnected ? "connection" : "connecting";
-        (response ?? request).destroy(failure(origin, Code.Unavailable, `${this.address}: no answer in time`, { timedOut: true }));
+        (response ?? request).destroy(failure(origin, Code.Unavailable, `${this.address}: the request timed out`, { timedOut: true }));
       };
       const timer = timeoutMs && timeoutMs < 2 ** 31 ? setTimeout(giveUp, timeoutMs) : undefined;
       const stopListening = onAbort(signal, () => (response ?? request).destroy(aborted()));

@@ -4,13 +4,13 @@ import { InvalidError, messageOf } from "../errors.js";
 import { checkKeys, invalid } from "../values/check.js";
 import { type Duration, toMillis } from "../values/duration.js";
 
-/** The settings of https addresses. Certificates and keys are the content of PEM files. */
+/** TLS options for https URLs. Pass certificates and keys as PEM content, not as file paths. */
 export interface TlsOptions {
-  /** The authorities to trust in place of Node's own. Default: the content of the file in HEDDLE_TLS_CA, if that is set. */
+  /** The CA certificates to trust instead of Node's own. Default: the content of the file in HEDDLE_TLS_CA, if that is set. */
   ca?: string | Uint8Array;
   /** The client's certificate, for a proxy that asks for one. */
   cert?: string | Uint8Array;
-  /** The key of that certificate. */
+  /** The private key for `cert`. */
   key?: string | Uint8Array;
   /** The name that the engine's certificate must have. Default: the host of its address. */
   servername?: string;
@@ -18,12 +18,12 @@ export interface TlsOptions {
 
 /** How to reach the engines. */
 export interface ConnectionOptions {
-  /** The URL of an engine, or those of several engines of a cluster. Default: HEDDLE_ENGINE, or else http://127.0.0.1:7400. */
+  /** The URL of an engine, or the URLs of several engines in a cluster. Default: HEDDLE_ENGINE, or else http://127.0.0.1:7400. */
   engine?: string | readonly string[];
-  /** Is sent as a bearer token. Default: HEDDLE_TOKEN. */
+  /** The bearer token sent with each request. Default: HEDDLE_TOKEN. */
   token?: string;
   tls?: TlsOptions;
-  /** How long a call is repeated while no engine answers. Default 30 seconds; 0 turns that off. */
+  /** How long a call is retried while no engine responds. Default 30 seconds; 0 disables retries. */
   retryFor?: Duration;
 }
 
@@ -51,7 +51,7 @@ export function isEngineUrl(address: string): boolean {
 }
 
 function checkedAddress(field: string, address: string): string {
-  if (/^(\w+:\/\/)?[^/]*@/.test(address)) throw new InvalidError(`${field}: the URL must have no user or password; use a token`);
+  if (/^(\w+:\/\/)?[^/]*@/.test(address)) throw new InvalidError(`${field}: the URL must not contain a user or password; use a token`);
   if (!isEngineUrl(address)) throw invalid(field, address, "must be a URL such as http://127.0.0.1:7400");
   return new URL(address).href;
 }

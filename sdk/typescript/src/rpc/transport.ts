@@ -85,7 +85,7 @@ function frameOf(message: Uint8Array): Uint8Array[] {
 
 function readBody(http: HttpClient, response: IncomingMessage): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    if (response.destroyed) throw http.brokenConnection(response.errored ?? "the answer was cut off");
+    if (response.destroyed) throw http.brokenConnection(response.errored ?? "the response was truncated");
     const chunks: Buffer[] = [];
     response.on("data", (chunk: Buffer) => chunks.push(chunk));
     response.on("end", () => resolve(Buffer.concat(chunks)));
@@ -109,7 +109,7 @@ async function* readStream<D extends DescMessage>(http: HttpClient, response: In
   } catch (error) {
     throw http.brokenConnection(error);
   }
-  if (!end) throw http.brokenConnection("the answer was cut off");
+  if (!end) throw http.brokenConnection("the response was truncated");
   if (end.error) throw engineFailure(end.error.code, end.error.message ?? "", new Headers(end.metadata));
 }
 
@@ -118,11 +118,11 @@ function refusalOf(address: string, response: IncomingMessage, body: string): Co
   const refusal = parseRefusal(response, body);
   if (refusal) return refusal;
   const status = response.statusCode ?? 0;
-  const proxy = `${address}: a proxy before the engine answered ${status} ${response.statusMessage}`;
+  const proxy = `${address}: a proxy in front of the engine returned ${status} ${response.statusMessage}`;
   if (status === 413) return failure("engine", Code.ResourceExhausted, `${proxy}; raise its limit (nginx: client_max_body_size)`);
   if ([401, 403, 407].includes(status)) return failure("connection", Code.PermissionDenied, proxy);
   if (status >= 500 || status === 408 || status === 429) return failure("connection", Code.Unavailable, proxy);
-  const answer = response.headers.location ? `redirects to ${response.headers.location}` : `answered ${status}`;
+  const answer = response.headers.location ? `redirects to ${response.headers.location}` : `returned ${status}`;
   const advice = status === 400 && address.startsWith("http:") ? "does it need https?" : "check the path";
   return failure("address", Code.Unavailable, `${address}: no Heddle API at this address (the server ${answer}); ${advice}`);
 }

@@ -38,7 +38,7 @@ export async function findSkippedCleanup(handler: FlowHandler, host: FlowHost, s
 
   const { nextWork, cleansUp, hasDoneWork } = await play(Outcome.CANCELLED);
   if (!nextWork) return undefined;
-  const skips = `a cancel skips the call ${describeCall(nextWork)}`;
+  const skips = `cancelling the flow skips the call ${describeCall(nextWork)}`;
   if (cleansUp) return { text: `${skips}, which cleans up in a catch or finally block; ${cleanupAdvice}`, isSure: true };
   if (!hasDoneWork) return undefined;
   const { newCalls } = await play(Outcome.SUCCEEDED);

@@ -4,8 +4,8 @@ import { syncBuiltinESMExports } from "node:module";
 import { atLine, libraryOf, traceHere } from "../flow/lines.js";
 import { runningFlow } from "../scope.js";
 
-const clockAdvice = "use f.now(), or take the time from a step";
-const chanceAdvice = "take it from a step";
+const clockAdvice = "use f.now(), or read the time in a step";
+const chanceAdvice = "generate the value in a step";
 
 let watchesCrypto = false;
 
@@ -15,7 +15,7 @@ function noteUse(what: string, advice: string, countsInLibrary = false): void {
   if (!driver?.isUsersCodeRunning) return;
   const trace = traceHere();
   if (libraryOf(trace) && !countsInLibrary) return;
-  driver.noteMistake(`the function of the flow calls ${what}${atLine(trace)}, which gives each round another value; ${advice}`);
+  driver.noteMistake(`the flow function calls ${what}${atLine(trace)}, which returns a different value on each replay; ${advice}`);
 }
 
 /** Replaces a property, and returns a function that puts it back, unless the test has replaced it meanwhile. */

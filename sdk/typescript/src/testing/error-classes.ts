@@ -51,7 +51,7 @@ function noteVainTest({ name }: Function): void {
   const trace = traceHere();
   if (!driver?.isUsersCodeRunning || libraryOf(trace)) return;
   driver.noteMistake(
-    `instanceof ${name}${atLine(trace)} is false for the error of a call, which is stored as a text; ` +
-      "throw an error from errorType, and ask with its method is",
+    `instanceof ${name}${atLine(trace)} is false for a call's error, because stored errors lose their class; ` +
+      "declare the error with errorType, and test for it with .is(error)",
   );
 }

@@ -10,9 +10,9 @@ export interface TestEngineOptions {
   handlers?: readonly Handler[];
   /** The time at which the clock starts. Default: the current time. */
   now?: Date;
-  /** Lets flows be stuck, and versioned work wait for newer code. By default, the call that has run such work throws. */
+  /** Allows stuck flows, and versioned work that waits for newer code. By default, the test call that runs them throws. */
   allowStuck?: boolean;
-  /** The names of stored calls that a flow may leave out after a release. By default, that throws too. */
+  /** The names of stored calls that a replay may skip after `release`. By default, skipping a stored call fails the test. */
   allowUnreached?: readonly string[];
   /** How long one attempt may take in real time before the test gets an error. Default 1 minute. */
   handlerTimeout?: Duration;
@@ -20,7 +20,7 @@ export interface TestEngineOptions {
   client?: Pick<ClientOptions, "codecs" | "middleware" | "logger" | "schema">;
   /** Options of the test's worker. */
   worker?: Pick<WorkerOptions, "middleware">;
-  /** The path of the program heddle. Default: the one in the folder HEDDLE_BIN, or else in the package @heddle-io/cli, or else on the PATH. */
+  /** The path of the `heddle` binary. By default, it is looked up in HEDDLE_BIN, or else in @heddle-io/cli, or else on the PATH. */
   program?: string;
 }
 

@@ -42,8 +42,9 @@ export async function testEngine(options: TestEngineOptions = {}): Promise<TestE
 }
 
 /**
- * An engine in memory, with a clock that the test moves. Jobs run one at a time, and only while the test drains, advances, or waits
- * for a result or a reply. Those calls throw a RefusedError if a kind has no handler, or a flow gets stuck or makes a mistake.
+ * An in-memory engine with a simulated clock. Jobs run one at a time, and only while the test calls `drain` or `advance`,
+ * or waits for a result or a reply. Those calls throw a RefusedError if a kind has no handler, or if a flow gets stuck or
+ * breaks a rule for flow code.
  */
 export class TestEngine {
   /** A client of this engine, for the code under test. */
@@ -77,23 +78,26 @@ export class TestEngine {
     return this.client.submit(work, options);
   }
 
-  /** Runs jobs until none is due. The clock jumps over the delays between attempts, but not over sleeps and other waits. */
+  /** Runs jobs until none is due. The clock skips retry delays, but not sleeps and other waits. */
   drain(): Promise<void> {
     return this.#control("drain", {});
   }
 
-  /** Moves the clock forward, runs what becomes due on the way, starts the runs of schedules, and then drains. */
+  /** Advances the clock, runs the jobs and schedules that become due, and then calls `drain`. */
   async advance(duration: Duration): Promise<void> {
     await this.#control("advance", { millis: toMillis(duration, "advance") });
   }
 
-  /** Returns the arguments of each attempt of a kind, in order. A flow counts each time it begins, and not for each round. */
+  /** Returns the arguments of each attempt of a kind, in order. A flow is listed once per start, not once per replay. */
   ran<A, R>(kind: Kind<A, R>): A[] {
-    if (!kind?.wireName) throw invalid("ran", kind, "must be what job or flow has returned");
+    if (!kind?.wireName) throw invalid("ran", kind, "must be a kind declared with job() or flow()");
     return (this.#argsByKind.get(kind.wireName) ?? []).map((args) => kind.readArgs(args));
   }
 
-  /** Simulates a release: a new worker takes over, in which these handlers replace those of the same kinds. Stuck flows become due. */
+  /**
+   * Simulates a deploy: starts a new worker in which these handlers replace those of the same kinds. Stuck flows become due
+   * again.
+   */
   async release(handlers: readonly Handler[]): Promise<void> {
     withLocation("release", () => checkHandlers("handlers", handlers));
     if (this.#handlerHeaders.getStore()) throw new RefusedError("release: a handler cannot replace its worker; call this from the test");
@@ -101,18 +105,18 @@ export class TestEngine {
     await this.#activity.track(this.#replaceWorker());
   }
 
-  /** Tells what the current handlers would do to the open flows. It changes nothing. */
+  /** Reports how the current handlers would affect the unfinished flows. It changes nothing. */
   preview(): Promise<PreviewReport> {
     return previewFlows(this.client, this.#handlers.values());
   }
 
-  /** Simulates the death of a worker. Await it in a handler or a step: the attempt is lost at that point, and this throws. */
+  /** Simulates a worker crash. Await it in a handler or a step: the attempt is lost at that point, and this throws. */
   async crash(): Promise<never> {
     await this.#control("crash", {});
-    throw new LeaseLostError("the test has played a crash");
+    throw new LeaseLostError("the test simulated a crash");
   }
 
-  /** Stops the worker and the engine. It may be called again. */
+  /** Stops the worker and the engine. It is safe to call more than once. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#worker?.stop();
@@ -146,7 +150,7 @@ export class TestEngine {
     };
     const settings = withLocation("createWorker", () => workerSettings(options, this.client.logger, this.#flowChecks));
     this.#worker = new Worker(this.client, settings);
-    this.#worker.run().catch((error: unknown) => this.client.logger.warn("the worker of the test has ended with an error", { error }));
+    this.#worker.run().catch((error: unknown) => this.client.logger.warn("the test worker stopped with an error", { error }));
   }
 
   async #control(name: string, request: object): Promise<void> {

@@ -31,7 +31,7 @@ export function levelOf({ keepsNotes, together, revision = 0 }: Flags & { revisi
 
 /** Returns the text of the error for a feature that needs a higher level. */
 export function needsUpgrade(feature: string): string {
-  return `the engines do not support ${feature} yet; upgrade all engines of the cluster`;
+  return `the engines do not support ${feature} yet; upgrade all engines in the cluster`;
 }
 
 /** Returns the fields that announce a level in the state of a flow. */

@@ -19,7 +19,7 @@ export function checkKeys(what: string, options: object, known: readonly string[
 export function checkText(field: string, value: unknown, maxBytes = 200): asserts value is string {
   if (typeof value !== "string") throw invalid(field, value, "must be a string");
   if (Buffer.byteLength(value) > maxBytes) throw invalid(field, value, `must have at most ${maxBytes} bytes`);
-  if (value.includes("\0") || !value.isWellFormed()) throw invalid(field, value, "must not contain a zero byte or half a character");
+  if (value.includes("\0") || !value.isWellFormed()) throw invalid(field, value, "must not contain a zero byte or an unpaired surrogate");
 }
 
 /** Is {@link checkText} for a text that must not be empty. */

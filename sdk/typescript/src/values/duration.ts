@@ -3,7 +3,7 @@ import { invalid } from "./check.js";
 
 type Unit = "ms" | "s" | "m" | "h" | "d" | "w";
 
-/** A length of time: a number of milliseconds, or a text such as "500ms", "30s", "1h30m", "3d" or "2w". A day has 24 hours. */
+/** A length of time: a number of milliseconds, or a string such as "500ms", "30s", "1h30m", "3d" or "2w". A day has 24 hours. */
 export type Duration = number | `${number}${Unit}` | `${number}${Unit}${number}${string}${Unit}`;
 
 const unitMillis: Record<Unit, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 };
@@ -16,7 +16,7 @@ export const foreverMs = 36_500 * unitMillis.d;
 export function toMillis(duration: unknown, field = "duration"): number {
   const millis = typeof duration === "string" ? parseDuration(duration) : duration;
   if (typeof millis !== "number" || Number.isNaN(millis)) {
-    throw invalid(field, duration, 'must be a number of milliseconds, or a text such as "30s", "1h30m" or "3d"');
+    throw invalid(field, duration, 'must be a number of milliseconds, or a string such as "30s", "1h30m" or "3d"');
   }
   if (millis < 0 || millis > foreverMs) throw invalid(field, duration, "must not be negative, or longer than 100 years");
   return millis;

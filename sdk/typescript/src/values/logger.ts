@@ -1,6 +1,6 @@
 import { invalid } from "./check.js";
 
-/** Where the package writes its log. `console` is one, and so is a logger of pino. */
+/** The logger interface that the SDK writes to. Both `console` and pino loggers implement it. */
 export interface Logger {
   debug(message: string, fields?: Record<string, unknown>): void;
   info(message: string, fields?: Record<string, unknown>): void;

@@ -1,9 +1,9 @@
 import { Outcome as OutcomeProto, State as StateProto } from "../gen/heddle/v1/common_pb.js";
 
-/** How a node or a run has ended. */
+/** The final outcome of a node or a run. */
 export type Outcome = "succeeded" | "failed" | "cancelled" | "skipped";
 
-/** Where a node or a run is in its life. */
+/** The lifecycle state of a node or a run. */
 export type State = "blocked" | "scheduled" | "available" | "running" | "retryable" | Outcome;
 
 /** The bit of each outcome on the wire. */

@@ -12,7 +12,7 @@ export function checkTransformsOnce(schema: Schema<unknown>, input: unknown, out
   if (!path) return;
   const field = path.length > 0 ? `the field ${JSON.stringify(path.join("."))}` : "the value";
   throw new InvalidError(
-    `the schema would transform ${field} a second time if it were passed on, which the option versioned does not allow; ` +
+    `the schema would transform ${field} a second time if it were passed on, which the versioned option does not allow; ` +
       "move that transform into the handler",
   );
 }

@@ -31,7 +31,7 @@ export function encodeResult(value: unknown, onLost?: (why: string) => void): Ui
 function describeShape(value: unknown): string {
   if (Array.isArray(value)) return listMark;
   const isOfQuery = !types.isProxy(value) && Array.isArray(fieldOf(value, "rows"));
-  return isOfQuery ? "; of the result of a query, return its rows" : "";
+  return isOfQuery ? "; for a query result, return its rows" : "";
 }
 
 /** Returns the value of a result, and throws a NoResultError for a stand-in. */

@@ -38,7 +38,7 @@ export function validate<T>(schema: Schema<T> | undefined, value: unknown, what:
   const verdict = verdictOf(schema, value);
   if ("then" in verdict) {
     verdict.catch(() => {}); // Nobody waits for it, so a rejection would end the process.
-    throw new InvalidError(`${what}: the schema is asynchronous, or has thrown; move such checks into the handler`);
+    throw new InvalidError(`${what}: the schema is asynchronous or threw an error; move that validation into the handler`);
   }
   if (verdict.issues) throw new InvalidError(`${what}: ${verdict.issues.slice(0, maxIssuesShown).map(describeIssue).join("; ")}`);
   return verdict.value as T;
@@ -50,16 +50,16 @@ export function applySchema<T>(schema: Schema<T> | undefined, value: unknown): T
   const verdict = verdictOf(schema, value);
   if ("then" in verdict) {
     verdict.catch(() => {});
-    throw new InvalidError("the schema is asynchronous, or has thrown");
+    throw new InvalidError("the schema is asynchronous or threw an error");
   }
   if (!verdict.issues) return verdict.value as T;
   const path = pathOf(verdict.issues[0]).join(".");
-  throw new InvalidError(path ? `the schema refuses the field ${JSON.stringify(path)}` : "the schema refuses the value");
+  throw new InvalidError(path ? `the schema rejects the field ${JSON.stringify(path)}` : "the schema rejects the value");
 }
 
 /** Says why a value cannot be read, without quoting it. */
 export function whyUnreadable(error: unknown): string {
-  return error instanceof HeddleError ? messageOf(error) : "the schema has thrown";
+  return error instanceof HeddleError ? messageOf(error) : "the schema threw an error";
 }
 
 /** Asks a schema about a JSON value. JSON does not say whether a large integer was a bigint, so one that is refused is tried as a number. */
@@ -181,5 +181,5 @@ function settleWholeDefault(schema: Schema<unknown>, output: unknown, what: stri
 /** Warns that each attempt or round would see another value in a field. */
 export function warnOfUnstableField(what: string, path: string): void {
   const field = path ? `the field "${path}"` : "it";
-  warnOnce(`${what}: the schema gives ${field} another value each time it is read, so attempts and rounds disagree; let the sender pass it`);
+  warnOnce(`${what}: the schema gives ${field} a different value on every attempt or replay; have the sender pass the value explicitly`);
 }

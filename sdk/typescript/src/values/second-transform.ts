@@ -8,7 +8,7 @@ import { copiedFields, isOutputOf, transformedFields } from "./outputs.js";
 import { type Schema, validate } from "./schema.js";
 import { warnOnce } from "./warnings.js";
 
-const advice = "pass its input, or use a schema without the transform here";
+const advice = "pass the original input, or use a schema without the transform here";
 
 /**
  * Describes the mistake if a value has surely been through a transform, and its schema would apply that once more.
@@ -19,10 +19,10 @@ export function describeSecondTransform(schema: Schema<unknown> | undefined, val
   const field = (path: string) => (path ? `its field "${path}"` : "it");
   try {
     const own = findInOutput(schema, value);
-    if (own !== undefined) return `${what}: the schema has made this value, and transforms ${field(own)} a second time; ${advice}`;
+    if (own !== undefined) return `${what}: this value is already schema output, so the schema transforms ${field(own)} a second time; ${advice}`;
     const copied = findRepeated(schema, value, copiedFields(value));
     if (copied === undefined) return undefined;
-    const doubt = `the value seems to be copied from what a schema has made, and this one transforms ${field(copied)} a second time`;
+    const doubt = `the value seems to be copied from a schema's output, and this schema transforms ${field(copied)} a second time`;
     warnOnce(`${what}: ${doubt}; ${advice}`, runningJob.getStore()?.log);
     return undefined;
   } catch {

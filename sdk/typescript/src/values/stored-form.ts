@@ -30,13 +30,13 @@ export function unwrap(stored: Uint8Array): { names: string[]; value: Uint8Array
   } catch {
     // It is not JSON, which the error below covers.
   }
-  throw new CodecError("codec: a payload is damaged, or a later release has encoded it");
+  throw new CodecError("codec: a payload is damaged, or was encoded by a newer release");
 }
 
 /** Returns the error for a payload that needs a codec which the client lacks. */
 export function missingCodec(name: string): CodecError {
   const need = name === encryptionName ? "is encrypted, and this program has no keys" : `needs the codec "${name.slice(0, 64)}"`;
-  return new CodecError(`codec: a payload ${need}; set the option codecs of createClient`);
+  return new CodecError(`codec: a payload ${need}; set the codecs option of createClient`);
 }
 
 /** Throws a CodecError if a payload is still encoded. */

@@ -2,7 +2,7 @@
 
 type Json = string | number | boolean | null | undefined | readonly Json[] | { readonly [key: string]: Json };
 
-/** What a value is once it has been through JSON. A Date, for example, is a string, and a small bigint is a number. */
+/** The type of a value after a JSON round trip. For example, a Date becomes a string, and a small bigint becomes a number. */
 export type Stored<T> = T extends Json ? T
   : T extends bigint ? number | bigint
   : T extends { toJSON(): infer J } ? J
@@ -16,14 +16,15 @@ interface Taker<in T> {
   take: (value: T) => void;
 }
 
-/** The fields of a Stored object. It is exported so that the declarations of users can name it. */
+/** The fields of a Stored object. It is exported so that your declaration files can refer to it. */
 export type StoredFields<T> = { [K in keyof T]: Stored<T[K]> };
 
 type Lossy = ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | Promise<unknown> | RegExp | ArrayBuffer | ArrayBufferView;
 
 /**
- * What may be stored as a T: a T, or what has arrived as one. Where T has something that JSON cannot hold, only a Lost fits.
- * By default no value is one, and the compiler's message says why.
+ * The values that can be stored as a T: a T, or a T after a JSON round trip. Parts of T that JSON cannot represent are
+ * replaced by the type Lost. By default, no value is assignable to Lost, so the compiler reports an error that explains
+ * the problem.
  */
 export type Storable<T, Lost = Refused> = T extends Json | Function ? T
   : T extends bigint ? T | number
@@ -35,12 +36,15 @@ export type Storable<T, Lost = Refused> = T extends Json | Function ? T
   : T extends object ? StorableFields<T, Lost>
   : T;
 
-/** The fields of a Storable object. It is exported so that the declarations of users can name it. */
+/** The fields of a Storable object. It is exported so that your declaration files can refer to it. */
 export type StorableFields<T, Lost = Refused> = { [K in keyof T]: Storable<T[K], Lost> };
 
 type Refused = { "JSON cannot hold this; use a plain object, an array or a string": never };
 
-/** What may be passed to a schema: its input, and its output if the JSON of that is an input too. */
+/**
+ * The values that can be passed to a schema: its input type, and also its output type if that is valid input after a JSON
+ * round trip.
+ */
 export type Accepted<Output, Input> = unknown extends Input ? Output : [Stored<Output>] extends [Input] ? Input | Output : Input;
 
 /** Is T, but the compiler infers nothing from it. NoInfer does the same, but needs TypeScript 5.4. */

@@ -5,7 +5,7 @@ import { sharedState } from "./copies.js";
 // The last id's time in milliseconds, and how many ids had that time before it.
 const last = sharedState("lastId", () => ({ millis: 0, sequence: 0 }));
 
-/** Returns a new UUID of version 7. The ids of one process rise, unless its clock is set back. */
+/** Returns a new version 7 UUID. IDs from one process are increasing, unless its clock is set back. */
 export function uuidV7(): string {
   const now = Date.now();
   last.sequence = now === last.millis ? Math.min(last.sequence + 1, 0xfff) : 0;

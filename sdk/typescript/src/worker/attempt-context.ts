@@ -113,7 +113,7 @@ export class AttemptContext implements JobContext {
       this.#checkIsJob("continueWith");
       if (this.#attempt.hasEnded) this.#attempt.checkRunning();
       if (this.#attempt.steps?.isWorking) {
-        throw noRetry("continueWith: a step is running, and a later attempt would skip it; call this after the step, or use addNow");
+        throw noRetry("continueWith: called while a step is running, so a retry could skip this call; call it after the step, or use addNow");
       }
       (this.#continuations ??= []).push(build);
     };
@@ -225,13 +225,13 @@ export class AttemptContext implements JobContext {
   }
 
   async #readLastResult<A, R>(kind: KindDefinition<A, R, never>): Promise<R | undefined> {
-    if (!kind?.wireName) throw invalid("lastResult: kind", kind, "must be what job or flow has returned");
+    if (!kind?.wireName) throw invalid("lastResult: kind", kind, "must be a kind declared with job() or flow()");
     const { lease, heldLease, session, runtime, codec } = this.#attempt;
     const what = `last result of "${kind.name}"`;
     const request = { session: session.id, lease: heldLease, kind: kind.wireName, name: lease.kind === kind.wireName ? lease.name : "" };
     const last = await runtime.link.repeat(what, WorkerService.method.lastResult, request, () => this.#attempt.checkRunning());
-    if (!last.scheduled) throw noRetry(new NoResultError(`${what}: this run belongs to no schedule; trigger the schedule instead`));
-    if (last.ambiguous) throw noRetry(new InvalidError(`${what}: run ${last.workflowId} has several such jobs; give each its own name`));
+    if (!last.scheduled) throw noRetry(new NoResultError(`${what}: this run was not started by a schedule; trigger the schedule instead`));
+    if (last.ambiguous) throw noRetry(new InvalidError(`${what}: run ${last.workflowId} has several jobs of this kind; name each one`));
     return last.workflowId === "" ? undefined : kind.readResult(await codec.decode(last.result), this);
   }
 }

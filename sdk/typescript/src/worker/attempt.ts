@@ -208,7 +208,7 @@ export class Attempt implements LeaseHolder, RunningAttempt {
   /** Throws if the handler should begin nothing new. */
   checkRunning(): void {
     if (this.abortReason) throw this.abortReason;
-    if (this.hasEnded) throw new LeaseLostError("the handler has returned already; await all its work before it returns");
+    if (this.hasEnded) throw new LeaseLostError("the handler already returned; it must await all its work before it returns");
   }
 
   /**
@@ -247,7 +247,7 @@ export class Attempt implements LeaseHolder, RunningAttempt {
 
   noteMistake(text: string): void {
     this.runtime.settings.flowChecks?.noteMistake(this, text);
-    this.logProblem("warn", "job goes on after a mistake", text);
+    this.logProblem("warn", "job continues despite a likely bug in its code", text);
   }
 
   endAfter(thrown: unknown): End {
@@ -302,7 +302,7 @@ export class Attempt implements LeaseHolder, RunningAttempt {
     let end = this.endAfter(thrown);
     const isInterrupted = end.ending === Ending.RELEASED;
     if (isInterrupted && this.failsIfInterrupted) {
-      end = { ...end, ending: Ending.FAILED_NO_RETRY, error: `its worker has stopped during its only attempt, so it may have run: ${end.error}` };
+      end = { ...end, ending: Ending.FAILED_NO_RETRY, error: `the worker stopped during the job's only attempt, so it may have run: ${end.error}` };
     }
     const report = reportOf(this, end);
     if (hasFailed(end) && !(this.abortReason instanceof LeaseLostError)) this.#logFailure(end, thrown);

@@ -17,7 +17,7 @@ const looksAfterLoss = 5000 / pulseMs;
 
 const maxReleaseTries = 20;
 
-const givenUpText = "a handler has blocked the worker's event loop beyond a time limit, so the worker has given up its jobs";
+const givenUpText = "a handler blocked the worker's event loop past a time limit, so the worker abandoned its jobs";
 
 /** What the watch needs of the session. None of the methods throws. */
 export interface WatchedSession {
@@ -93,7 +93,7 @@ export class BlockWatch {
   }
 
   async #giveUp(): Promise<void> {
-    writeLine("ERROR", `${givenUpText}; it goes on if the handler returns, and until then only SIGKILL ends it`);
+    writeLine("ERROR", `${givenUpText}; it resumes if the handler returns, and until then only SIGKILL can stop it`);
     const listed = await this.#closePolls();
     const isReleased = listed !== undefined && (await this.#releasePatiently(listed));
     await this.session.end(givenUpText, isReleased);

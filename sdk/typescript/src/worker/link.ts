@@ -60,7 +60,7 @@ export class Link {
     try {
       return (await engine.transport.unary(method, request.signal, timeoutMs, undefined, input)).message;
     } catch (error) {
-      if (request.signal.aborted) throw new ConnectError(`${engine.address}: the worker has given up the call`, Code.Unavailable);
+      if (request.signal.aborted) throw new ConnectError(`${engine.address}: the worker aborted the request`, Code.Unavailable);
       if (this.#engine === engine) this.#engine = this.#engines.next(engine);
       throw error;
     } finally {

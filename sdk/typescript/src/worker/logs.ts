@@ -16,7 +16,7 @@ export function guardedLogger(logger: Logger): Logger {
       if (fields) logger[level](message, fields);
       else logger[level](message);
     } catch (error) {
-      process.emitWarning(`the logger of a Heddle worker has thrown: ${messageOf(error)}`);
+      process.emitWarning(`the logger of a Heddle worker threw an error: ${messageOf(error)}`);
     }
   });
 }

@@ -2,12 +2,12 @@ import type { JobContext } from "../context.js";
 import { InvalidError } from "../errors.js";
 import type { End } from "./ending.js";
 
-/** An attempt of a job or a round of a flow, as middleware sees it. All methods of a middleware get the same object. */
+/** A job attempt or a flow replay, as middleware sees it. All methods of a middleware get the same object. */
 export interface RunningAttempt {
   readonly context: JobContext;
-  /** A copy of the arguments, which no schema has checked. */
+  /** A copy of the arguments, before schema validation. */
   readonly args: unknown;
-  /** After `next`: the round has ended because its flow has to wait. */
+  /** After `next` returns, true if the flow was suspended because it has to wait. */
   readonly parked: boolean;
   /** @internal */
   readonly abortReason: Error | undefined;
@@ -15,9 +15,9 @@ export interface RunningAttempt {
   endAfter(thrown: unknown): End;
 }
 
-/** One try of a step, as middleware sees it. */
+/** One attempt of a step, as middleware sees it. */
 export interface RunningStep {
-  /** In a flow, a repeated name has its number, as in "charge#2". */
+  /** The step's name. In a flow, a repeated name includes its number, as in "charge#2". */
   readonly name: string;
   readonly attempt: RunningAttempt;
 }
@@ -31,13 +31,13 @@ export interface ReceivedMessage {
 }
 
 /**
- * Wraps what a worker runs. A method awaits `next`, which throws if the work does. It may throw an error of its own, before or after.
- * It cannot change a result, or turn a failure into a success.
+ * Intercepts the attempts and steps that a worker runs. Each wrapper awaits `next`, which throws if the work throws.
+ * Middleware may throw its own error before or after `next`, but cannot change a result or turn a failure into a success.
  */
 export interface WorkerMiddleware {
-  /** Wraps every attempt of a job, and every round of a flow. */
+  /** Wraps every job attempt and every flow replay. */
   attempt?(attempt: RunningAttempt, next: () => Promise<void>): Promise<void>;
-  /** Wraps each try of a step. It does not see a step whose result is stored already. */
+  /** Wraps each attempt of a step. It is not called for a step whose result is already stored. */
   step?(step: RunningStep, next: () => Promise<void>): Promise<void>;
   /** Returns headers for the jobs that a handler or a flow adds to its run. */
   headers?(attempt: RunningAttempt): Record<string, string>;
@@ -57,7 +57,7 @@ export async function throughMiddleware<T>(
     await outcome;
   };
   await middleware.reduceRight((next, each) => async () => enter(each, () => markHandled(next())), innermost)();
-  if (!outcome) throw new InvalidError("middleware has returned without calling next; call it, or throw an error");
+  if (!outcome) throw new InvalidError("middleware returned without calling next; call it, or throw an error");
   return outcome;
 }
 

@@ -9,33 +9,35 @@ import { adaptPino, checkLogger, type Logger } from "../values/logger.js";
 import { guardedLogger } from "./logs.js";
 import type { WorkerMiddleware } from "./middleware.js";
 
-/** What a worker runs, and how it stops. */
+/** Options for `createWorker`. */
 export interface WorkerOptions {
-  /** What the `handle` of each kind has returned. The worker gets only jobs of these kinds. */
+  /** The handlers, as returned by each kind's `handle` method. The worker receives only jobs of these kinds. */
   handlers: readonly Handler[];
   /**
-   * In a list, a queue only gets the slots that those before it leave free. With weights, as in `{ images: 3, default: 1 }`, the
-   * queues share the worker. Default: the queue "default".
+   * The queues to serve. A list is in strict priority order: a queue gets only the slots that earlier queues leave free.
+   * With weights, as in `{ images: 3, default: 1 }`, the queues share the slots proportionally. Default: the queue
+   * "default".
    */
   queues?: readonly string[] | Readonly<Record<string, number>>;
   /**
-   * How many jobs run at once, and flows that run steps. The rest of a flow's function needs no slot, unless there is only one.
-   * Default 100, which suits handlers that mostly wait. If they compute on the main thread, use 1.
+   * The worker's concurrency. Each running job occupies a slot, and so does each flow that is running steps. Other flow code
+   * needs no slot, unless `slots` is 1. Default 100, which suits I/O-bound handlers. For CPU-bound handlers on the main
+   * thread, use 1.
    */
   slots?: number;
-  /** The name that people see. Default: the host name and the process id. */
+  /** The worker's name on the admin page. Default: the host name and the process ID. */
   name?: string;
   /** How long handlers may continue once the worker is stopping. Default 15 seconds. */
   stopTimeout?: Duration;
-  /** How long handlers may take to return after their signals have then aborted. Default 3 seconds. */
+  /** How long handlers may take to return after `stopTimeout` expires and their signals abort. Default 3 seconds. */
   stopGrace?: Duration;
-  /** The signals of the process that stop the worker. Default: SIGTERM and SIGINT. */
+  /** The process signals that stop the worker. Default: SIGTERM and SIGINT. */
   signals?: readonly `SIG${string}`[];
-  /** Wraps attempts and steps, the first one outermost. */
+  /** Middleware for attempts and steps. The first in the list is the outermost. */
   middleware?: readonly WorkerMiddleware[];
-  /** The log of the worker and its handlers. Default: the client's. */
+  /** The logger for the worker and its handlers. Default: the client's. */
   logger?: Logger;
-  /** With false, what handlers log stays on this machine. By default, the engine stores it with the job. */
+  /** If false, handler logs are not sent to the engine. By default, the engine stores them with the job. */
   jobLogs?: boolean;
 }
 
@@ -60,10 +62,10 @@ export function workerSettings(options: WorkerOptions, clientLogger: Logger, flo
   checkFields("options", options, checks);
   const handlers = new Map<string, Handler>();
   for (const handler of options.handlers ?? []) {
-    if (handlers.has(handler.kind.wireName)) throw new InvalidError(`handlers: kind "${handler.kind.wireName}" has two; keep one`);
+    if (handlers.has(handler.kind.wireName)) throw new InvalidError(`handlers: kind "${handler.kind.wireName}" has two handlers; keep one`);
     handlers.set(handler.kind.wireName, handler);
   }
-  if (handlers.size === 0) throw new InvalidError("handlers: there are none; list at least one, such as Kind.handle(fn)");
+  if (handlers.size === 0) throw new InvalidError("handlers: the list is empty; add at least one, such as Kind.handle(fn)");
   checkRuntimeRunsFlows([...handlers.values()]);
   const { queues = ["default"] } = options;
   const weights: [string, number][] = Array.isArray(queues) ? queues.map((queue) => [queue, 0]) : Object.entries(queues);
@@ -88,7 +90,7 @@ function checkRuntimeRunsFlows(handlers: Handler[]): void {
   const flow = handlers.find((handler) => handler.type === "flow");
   if (!flow || canWatchPromises()) return;
   const runtime = process.versions.bun ? "Bun" : "this runtime";
-  const cure = "run the worker of your flows on Node; jobs and clients work here";
+  const cure = "run flow workers on Node; jobs and clients work here";
   throw new InvalidError(`handlers: the flow "${flow.kind.name}" cannot run on ${runtime}, which lacks v8.promiseHooks; ${cure}`);
 }
 
@@ -98,7 +100,7 @@ function hasMethod(value: unknown, name: string): boolean {
 
 /** Throws an InvalidError unless the value is a handler. */
 export function checkHandler(field: string, value: unknown): void {
-  if (!hasMethod(value, "fn")) throw invalid(field, value, "must be what Kind.handle(fn) has returned");
+  if (!hasMethod(value, "fn")) throw invalid(field, value, "must be a handler returned by Kind.handle(fn)");
 }
 
 function checkMiddleware(field: string, value: unknown): void {
@@ -115,7 +117,7 @@ function checkQueues(field: string, value: unknown): void {
   if (typeof value !== "object" || value === null) throw invalid(field, value, 'must be a list such as ["default"], or weights');
   const names: unknown[] = Array.isArray(value) ? value : Object.keys(value);
   checkList(field, names, 1000, checkRequiredText);
-  if (names.length === 0) throw new InvalidError(`${field}: there are none; name at least one, such as "default"`);
+  if (names.length === 0) throw new InvalidError(`${field}: the list is empty; name at least one, such as "default"`);
   const repeated = names.find((name, i) => names.indexOf(name) < i);
   if (repeated) throw invalid(field, repeated, "is listed twice");
   if (!Array.isArray(value)) for (const [name, weight] of Object.entries(value)) checkInteger(`${field}.${name}`, weight, 1, 1_000_000);

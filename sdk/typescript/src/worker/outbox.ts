@@ -85,7 +85,7 @@ export class Outbox {
       pauseMs = news.length > manyJobs ? longPauseMs : shortPauseMs;
       if (this.#queued.size > 0) pauseMs = 0; // The request is full.
       await link.repeat("send progress and logs", WorkerService.method.tell, { news }, () => {}).catch((error: unknown) => {
-        throttledLog.write("warn", "the engine has not stored what jobs have logged", { error: messageOf(error) });
+        throttledLog.write("warn", "the engine did not store job log lines", { error: messageOf(error) });
       });
     }
     this.isIdle = true;

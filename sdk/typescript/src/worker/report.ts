@@ -36,7 +36,7 @@ export function reportOf(attempt: ReportedAttempt, end: End): AttemptReport {
   if (end.throttled && !flow) report.throttled = end.throttled;
   if (end.codes?.length) {
     if (levelOf(attempt.grant) >= Level.together) report.errorCodes = end.codes;
-    else report.error += ` (the codes ${end.codes.join(", ")} are lost; upgrade all engines of the cluster)`;
+    else report.error += ` (the error codes ${end.codes.join(", ")} were not stored; upgrade all engines in the cluster)`;
   }
   return report;
 }
@@ -47,7 +47,7 @@ export function reportOf(attempt: ReportedAttempt, end: End): AttemptReport {
  */
 export function replaceRefusedReport(attempt: ReportedAttempt, refused: AttemptReport, why: string): AttemptReport {
   const failure = (end: End) => ({ ...reportOf(attempt, end), ranUs: refused.ranUs });
-  if (refused.round?.awaited?.anyCall && levelOf(attempt.grant) < Level.languages) why += "; use map, or upgrade all engines of the cluster";
+  if (refused.round?.awaited?.anyCall && levelOf(attempt.grant) < Level.languages) why += "; use map, or upgrade all engines in the cluster";
   if (refused.then && levelOf(attempt.grant) < Level.batches && !fitsOneRequest(refused.then)) why += `; ${needsUpgrade("large additions")}`;
   if (attempt.lease.flow) {
     const keepsAnswer = attempt.roundResult?.carriesAnswer && refused.ending === Ending.SUCCEEDED;

@@ -124,7 +124,7 @@ export class Reporter {
 
   async #handleRefusal(group: Entry[], error: unknown): Promise<void> {
     if (!isContentRefused(error)) {
-      this.#session.runtime.throttledLog.write("warn", "the engine does not take some reports; trying again", { error: messageOf(error) });
+      this.#session.runtime.throttledLog.write("warn", "the engine did not accept some job reports; trying again", { error: messageOf(error) });
       this.#toResend.push(...group);
     } else if (group.length === 1) {
       this.#replace(group[0]!, messageOf(error));
@@ -138,7 +138,7 @@ export class Reporter {
   // If the last replacement is refused too, the heartbeats stop naming the lease, and the engine takes it back.
   #replace(entry: Entry, reason: string | undefined): void {
     const why = reasonText(reason);
-    entry.attempt.logProblem("error", "the engine has refused the report of a job", why);
+    entry.attempt.logProblem("error", "the engine rejected a job report", why);
     if (entry.replacements === maxReplacements) return this.#forget(entry);
     entry.replacements++;
     entry.report = replaceRefusedReport(entry.attempt, entry.report, why);

@@ -28,7 +28,7 @@ const closeAtStopMs = 5000;
 const maxBusyMs = 20;
 // A job with a timeout goes back if others have kept it from beginning for so long. The engine adds ten seconds to a timeout.
 const maxStartDelayMs = 2000;
-const noSlotText = "the steps of flows have taken all slots of the worker";
+const noSlotText = "flow steps are using all of the worker's slots";
 
 /** A running worker. It has one session after the other, and the slots that those share. */
 export class Runtime {
@@ -68,7 +68,7 @@ export class Runtime {
     this.#thread.on("message", (message: FromThread) => this.#handleMessage(message));
     this.#thread.on("error", (cause) => {
       this.#threadIsDone = true;
-      this.fail(new HeddleError(`the thread of the session has failed: ${messageOf(cause)}`, { cause }));
+      this.fail(new HeddleError(`the worker's session thread failed: ${messageOf(cause)}`, { cause }));
     });
   }
 
@@ -99,17 +99,17 @@ export class Runtime {
     this.#blockers.stop();
     logger.info("worker stopped");
     if (this.#failure) throw this.#failure;
-    if (stuck > 0) throw new ShutdownError(`${stuck} of the handlers did not return at the stop; let them watch their signal`);
+    if (stuck > 0) throw new ShutdownError(`${stuck} of the handlers did not return during shutdown; make them respect their abort signal`);
   }
 
   async #closeSession(): Promise<void> {
     const { logger } = this.settings;
     if ([...(this.#session?.leased ?? [])].some((attempt) => attempt.gotSlot && attempt.failsIfInterrupted)) {
-      return logger.warn("session left to expire, because closing it would let a job with one attempt begin again");
+      return logger.warn("session left to expire, because closing it would let a single-attempt job run again");
     }
     this.tellThread({ type: "close", pollsClosed: this.#session?.pollsClosed ?? 0n });
     const isClosed = await this.changed.until(() => this.#threadIsDone, closeAtStopMs);
-    if (!isClosed) logger.warn("session not closed", { error: "no engine has answered in time" });
+    if (!isClosed) logger.warn("session not closed", { error: "no engine responded in time" });
   }
 
   requestStop(): void {
@@ -199,7 +199,7 @@ export class Runtime {
         logger.warn("session lost", { session: String(this.#session?.id), ...(message.why && { error: message.why }) });
         return this.#session?.abandon();
       case "outage":
-        if (!this.#outageIsLogged) logger.warn("no engine answers the worker; trying again", { error: message.error });
+        if (!this.#outageIsLogged) logger.warn("the worker cannot reach any engine; trying again", { error: message.error });
         this.#outageIsLogged = true;
         return;
       case "refused":
@@ -220,7 +220,7 @@ export class Runtime {
   }
 
   #applyAnswer(answer: Answered): void {
-    if (this.#outageIsLogged) this.settings.logger.info("an engine answers the worker again", { engine: answer.engine });
+    if (this.#outageIsLogged) this.settings.logger.info("the worker reconnected to an engine", { engine: answer.engine });
     this.#outageIsLogged = false;
     this.#isDraining ||= answer.drain;
     this.link.follow(answer.engine);

@@ -6,7 +6,7 @@ import type { ConnectionSettings } from "../rpc/settings.js";
 export const pulseMs = 250;
 
 /** Why either thread gives back a job that was waiting. */
-export const notBegunText = "a handler has blocked the worker's event loop before this job began";
+export const notBegunText = "a handler blocked the worker's event loop before this job started";
 
 /** What the session's thread starts with. */
 export interface ThreadSettings {

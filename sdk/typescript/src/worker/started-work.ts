@@ -48,6 +48,6 @@ export class StartedWork {
     const unseen = this.#failures.find(({ promise }) => !promise.isAwaited);
     if (!unseen) return;
     const { operation, cause } = unseen;
-    throw new HeddleError(`${operation} has failed, and the handler has not awaited it: ${messageOf(cause)}`, { cause });
+    throw new HeddleError(`${operation} failed, and the handler did not await it: ${messageOf(cause)}`, { cause });
   }
 }

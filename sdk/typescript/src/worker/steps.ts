@@ -68,7 +68,7 @@ export class Steps {
     this.#attempt.checkNotDeclined();
     if (this.#unstoredFailure) throw this.#unstoredFailure;
     if (this.#usedNames.has(name)) {
-      throw new InvalidError(`step "${name}": this attempt has used the name already; in a loop, add the item, such as "${name}/7"`);
+      throw new InvalidError(`step "${name}": this attempt already used the step name; in a loop, include the item, such as "${name}/7"`);
     }
     const { codec } = this.#attempt;
     const stored = this.#stored.get(name);
@@ -107,7 +107,7 @@ export class Steps {
 
   async #workAndStore<T>(name: string, work: Work<T>, schema: Schema<T> | undefined): Promise<Uint8Array> {
     if (this.#stored.size + this.#working >= maxSteps || this.#storedBytes >= maxStepBytes) {
-      throw new InvalidError(`step "${name}": a job can store ${maxSteps} steps with ${maxStepBytes >> 20} MiB; use several jobs`);
+      throw new InvalidError(`step "${name}": a job can store at most ${maxSteps} steps and ${maxStepBytes >> 20} MiB; use several jobs`);
     }
     const startedAt = performance.now();
     let result: Uint8Array;
@@ -125,7 +125,7 @@ export class Steps {
     try {
       return await this.#store(name, result, startedAt);
     } catch (cause) {
-      const error = new HeddleError(`step "${name}" has run, but its result is not stored: ${messageOf(cause)}`, { cause });
+      const error = new HeddleError(`step "${name}" ran, but its result was not stored: ${messageOf(cause)}`, { cause });
       throw cause instanceof InvalidError ? noRetry(error) : error; // The next attempt would do the work again, for nothing.
     }
   }
@@ -154,7 +154,7 @@ export class Steps {
     if (partial && (await codec.encode(partial)).length > grant.maxBody) partial = undefined;
     if (!schema) return partial ?? given;
     try {
-      const payload = writePayload(schema, partial ? decodeValue(partial) : value, `step "${name}" has run, but its result cannot be stored`);
+      const payload = writePayload(schema, partial ? decodeValue(partial) : value, `step "${name}" ran, but its result cannot be stored`);
       return stripUnknownFields(this.#versioning, schema, payload);
     } catch (error) {
       throw noRetry(error);
@@ -167,7 +167,7 @@ export class Steps {
     try {
       await this.#store(failureMark + name, encodeValue(failure), startedAt);
     } catch (cause) {
-      this.#unstoredFailure = new HeddleError(`step "${name}" has failed before, and that is not stored: ${messageOf(cause)}`, { cause });
+      this.#unstoredFailure = new HeddleError(`step "${name}" failed earlier, and the failure could not be stored: ${messageOf(cause)}`, { cause });
     }
   }
 
@@ -201,11 +201,11 @@ export class Steps {
 
 // Each attempt would find the same stand-in, and the step runs again only under another name.
 function objectToUse(name: string, why: string): Error {
-  const cure = "return plain data from it, and give it another name if it should run again in this job";
-  return noRetry(new InvalidError(`step "${name}" has run, but its result is used and was not stored: ${why}; ${cure}`));
+  const cure = "return plain data from the step, and rename the step if it should run again in this job";
+  return noRetry(new InvalidError(`step "${name}" ran and its result is used, but the result could not be stored: ${why}; ${cure}`));
 }
 
 function storedFailure(payload: Uint8Array): Error {
   const { error, codes }: { error?: string; codes?: string[] } = Object(decodeValue(payload));
-  return noRetry(new HeddleError(error || "the step has failed in an earlier attempt", { codes }));
+  return noRetry(new HeddleError(error || "the step failed in an earlier attempt", { codes }));
 }

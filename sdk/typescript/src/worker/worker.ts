@@ -7,7 +7,7 @@ import { checkKeys, invalid } from "../values/check.js";
 import { type WorkerOptions, type WorkerSettings, workerSettings } from "./options.js";
 import { Runtime } from "./runtime.js";
 
-/** Returns a worker, which does nothing until you call `run`. It throws an InvalidError if an option is wrong. */
+/** Returns a worker, which does nothing until you call `run`. It throws an InvalidError if an option is invalid. */
 export function createWorker(client: Client, options: WorkerOptions): Worker {
   if (!client?.connection) throw new InvalidError("createWorker: pass the client first, as in createWorker(createClient(), { handlers })");
   return new Worker(client, withLocation("createWorker", () => workerSettings(options, client.logger)));
@@ -27,13 +27,14 @@ export class Worker {
   }
 
   /**
-   * Runs jobs until SIGTERM or SIGINT, a call of `stop`, an abort of the signal, or a drain, and then stops gracefully. It keeps going
-   * while engines come and go. It throws if they refuse the worker, or if a handler has not returned by the end of the stop.
+   * Runs jobs until the process gets SIGTERM or SIGINT, `stop` is called, `signal` aborts, or the worker is drained. It then
+   * shuts down gracefully. It keeps running through engine restarts and failovers. It throws if the engines reject the
+   * worker, or if a handler is still running at the end of the shutdown.
    */
   async run(options: { signal?: AbortSignal } = {}): Promise<void> {
     checkKeys("options of run", options, ["signal"]);
     if (options instanceof AbortSignal) throw invalid("options of run", options, "must be an object, as in run({ signal })");
-    if (this.#running) throw new InvalidError("run was called already; create another worker to run again");
+    if (this.#running) throw new InvalidError("run was already called; create another worker to run again");
     if (options.signal?.aborted || this.#stopRequest.signal.aborted) return;
     const requestStop = () => this.#stopRequest.abort();
     const stopListening = onAbort(options.signal, requestStop);
@@ -49,14 +50,15 @@ export class Worker {
   }
 
   /**
-   * Tells what the functions of this worker would do to the flows that are open right now. It runs no step and stores nothing,
-   * and the worker need not run. The client needs the role viewer, or operator if the engine hides payloads.
+   * Reports how this worker's flow code would affect the flows that are currently unfinished. It runs no steps and stores
+   * nothing, and the worker does not have to be running. The client needs the viewer role, or the operator role if the
+   * engine hides payloads.
    */
   preview(filter?: PreviewFilter, options?: PreviewOptions): Promise<PreviewReport> {
     return previewFlows(this.#client, this.#settings.handlers.values(), filter, options);
   }
 
-  /** Stops the worker gracefully, and waits for that. An error goes to the caller of `run`. */
+  /** Stops the worker gracefully, and waits until it has stopped. Shutdown errors are thrown by `run`, not by this method. */
   async stop(): Promise<void> {
     this.#stopRequest.abort();
     await this.#running?.catch(() => {});

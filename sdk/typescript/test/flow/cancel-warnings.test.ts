@@ -72,7 +72,7 @@ test("a cancel that skips the handling of a failure gets a warning with the line
   for (const [name] of refunds) {
     await t.test(name, async () => {
       const warnings = await warningsAtCancel(name);
-      assert.equal(warnings.match(/a cancel skips the call "refund" at \S*cancel-warnings\.test\.ts:\d+/g)?.length, 1, warnings);
+      assert.equal(warnings.match(/cancelling the flow skips the call "refund" at \S*cancel-warnings\.test\.ts:\d+/g)?.length, 1, warnings);
     });
   }
   for (const [name] of rightPrograms) await t.test(name, async () => assert.equal(await warningsAtCancel(name), ""));

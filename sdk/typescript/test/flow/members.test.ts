@@ -106,7 +106,7 @@ test("work that is never awaited is logged, and makes an undo function stuck", a
       await f.step("next", () => {});
     };
     assert.match((await playAlone(code)).log, /without awaiting its call/, name);
-    await assertStuck(name, /has not awaited its call/, inUndo(code));
+    await assertStuck(name, /did not await its call/, inUndo(code));
     await assertStuck(name, /a promise; await it first/, (f) => ({ result: use(f) }));
   }
 });
@@ -118,7 +118,7 @@ test("a failed branch is logged unless the function awaits it in the end", async
       await f.step("ship", () => setImmediate());
       if (awaits) await branch.catch(String);
     });
-    assert.equal(log, awaits ? "" : "the flow has returned without awaiting a branch that has failed: charge failed: declined");
+    assert.equal(log, awaits ? "" : "the flow returned without awaiting a branch that failed: charge failed: declined");
   }
 });
 
@@ -166,11 +166,11 @@ test("a step can neither make a call nor wait for one", { timeout: 120_000 }, as
 test("other mistakes name their cure", async () => {
   const methodsWithName = ["step", "sleep", "sleepUntil", "first", "ask", "startAsking"] as const;
   const mistakes: [RegExp, ...Use[]][] = [
-    [/write return before it/, () => void Main.again(), (f) => Main.again() && Main.again() && Go.receive(f)],
+    [/add return before the call/, () => void Main.again(), (f) => Main.again() && Main.again() && Go.receive(f)],
     [/return it instead/, () => Promise.reject(Main.again())],
-    [/return that from the function of the flow/, (f) => f.step("a", () => Main.again()), inUndo(() => Main.again())],
+    [/return that from the flow function/, (f) => f.step("a", () => Main.again()), inUndo(() => Main.again())],
     [/wait with f.sleep/, ...[snooze(1), retryAfter("busy", 1), throttled("api")].map((error) => () => Promise.reject(error))],
-    [/leave out unique/, (f) => Child.run(f, 1, { unique: "a" } as object), (f) => Child.map(f, [1], { unique: "a" } as object)],
+    [/omit unique/, (f) => Child.run(f, 1, { unique: "a" } as object), (f) => Child.map(f, [1], { unique: "a" } as object)],
     [/pass uniqueByArgs: false/, (f) => job("once", { uniqueByArgs: true }).run(f, undefined)],
     [/needs a name/, ...methodsWithName.map((method) => (f: Flow) => Reflect.apply(f[method], f, [{}]))],
     [/use f.sleepUntil/, (f) => f.sleep("due", new Date() as never)],
@@ -178,7 +178,7 @@ test("other mistakes name their cure", async () => {
     [/read its body; return small, plain data/, (f) => f.step("fetch", () => new Response()).then(({ ok }) => ok)],
     [/a promise; await it first/, (f) => f.step("send", () => [1].map(async () => {})).then(() => {})],
     [/await its get/, (f) => Child.start(f, 1)],
-    [/a signal instead of its receive/, (f) => f.first("which", { go: Go.receive(f), late: f.sleep("late", 1) } as never)],
+    [/Signal instead of Signal\.receive/, (f) => f.first("which", { go: Go.receive(f), late: f.sleep("late", 1) } as never)],
     [/set retry.backoff/, (f) => Child.run(f, 1, { retry: { initial: 5 } })],
   ];
   for (const [cure, ...codes] of mistakes) {
@@ -216,7 +216,7 @@ test("a client sends nothing from the function of a flow", async (t) => {
   ];
   for (const request of requests) {
     for (const code of [request, () => void request(), () => request().catch(String), inUndo(request)]) {
-      await assertStuck(String(request), /has used a client .* move that into f.step/, code);
+      await assertStuck(String(request), /uses a client .* move the call into f.step/, code);
     }
   }
   await playAlone((f) => f.step("list", () => client.raw.queues.list({}).then(() => {})));

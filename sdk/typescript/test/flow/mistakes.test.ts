@@ -16,27 +16,27 @@ const Go = signal("go");
 const Other = job<unknown>("other");
 
 const mistakes: [string, (f: Flow) => unknown, RegExp][] = [
-  ["a plain error", () => Promise.reject(new Error("oops")), /has thrown Error: oops; correct the code, or throw f.fail/],
+  ["a plain error", () => Promise.reject(new Error("oops")), /threw Error: oops; fix the code, or throw f.fail/],
   ["a timer", () => setTimeout(1), /waits for a promise that is not one of its calls/],
   // The step is a new one in each round. A stored answer would win the race, and heal the flow before the release does.
   ["a timer in a race", (f) => Promise.race([setTimeout(1), f.step(uniqueName("slow"), () => setTimeout(5))]), /not one of its calls/],
   ["a call inside a step", (f) => f.step("outer", () => f.step("inner", () => 1)), /a call inside a step/],
   ["a lost receive", (f) => Promise.race([Go.receive(f).then(), f.sleep("limit", 0)]).then(() => Go.receive(f)), /use f.first/],
-  ["a promise in first", (f) => f.first("which", { child: Other.run(f, 1) as never }), /use start instead of run/],
+  ["a promise in first", (f) => f.first("which", { child: Other.run(f, 1) as never }), /use start\(\) instead of run/],
   ["a Map as arguments", (f) => Other.run(f, new Map()).catch(() => {}), /JSON cannot hold a Map/],
   ["a Set as state", (f) => f.publish(new Set()), /published state cannot be stored: JSON cannot hold a Set/],
   ["a misspelled option", (f) => f.step("a", () => 1, { timeOut: 5 } as object), /"timeOut" is unknown/],
   ["a sleep without a name", (f) => f.sleep("3d", undefined as never), /f.sleep needs a name/],
   ["a repeated name", (f) => [1, 2].map((n) => Other.start(f, n, { name: "x" })), /used the name "x" twice/],
-  ["a reply without a message", (f) => f.reply(1), /replied before it has received/],
-  ["again of another kind", () => flow("other").again(), /only begin anew as its own kind/],
-  ["a returned error", () => new Error("oops"), /has returned an error; throw it/],
-  ["a returned job", () => Other.job(1), /has returned a job, which nothing would run/],
+  ["a reply without a message", (f) => f.reply(1), /replied before receiving/],
+  ["again of another kind", () => flow("other").again(), /only continue as new with its own kind/],
+  ["a returned error", () => new Error("oops"), /function returned an error; throw it/],
+  ["a returned job", () => Other.job(1), /function returned a job, which nothing would run/],
   ["a future as arguments", (f) => Other.run(f, Other.start(f, 1)), /JSON cannot hold a future/],
   ["a map over a string", (f) => Other.map(f, "abc"), /each character of a string/],
   ["a list in first", (f) => f.first("which", [Go, "1h"] as never), /are a list; name them/],
   ["a stored Date", (f) => f.sleepUntil("due", new Date().toJSON() as never), /pass it to new Date/],
-  ["a missing f", () => Other.run({} as never, 1), /pass the flow's f first/],
+  ["a missing f", () => Other.run({} as never, 1), /pass the flow's f as the first argument/],
 ];
 
 test("a mistake makes the flow stuck, undoes nothing, and is healed by a release", async (t) => {
@@ -83,7 +83,7 @@ test("an undo function that does not await its work is stuck until a release", a
   };
   for (const undo of undos) {
     const run = await start(codeWith(undo));
-    assert.match(await untilStuck(run), /has not awaited its call|has returned (a job|a future|another function)/);
+    assert.match(await untilStuck(run), /did not await its call|function returned (a job|a future|another function)/);
     deploy(codeWith((f) => Echo.run(f, "refund")));
     assert.equal(await run.wait(), "failed");
     assert.deepEqual(echoed.splice(0), ["refund"]);
@@ -93,7 +93,7 @@ test("an undo function that does not await its work is stuck until a release", a
 test("the undo function of a map is stuck if it only returns a job", async (t) => {
   const { start, untilStuck, Echo } = await stage(t);
   const run = await start((f) => Echo.map(f, ["a", "no"], { undo: (id) => Echo.job(`release ${id}`) }));
-  assert.match(await untilStuck(run), /has returned a job/);
+  assert.match(await untilStuck(run), /function returned a job/);
 });
 
 test("the log tells of a call that nothing awaits, but not of the loser of a race", async (t) => {
@@ -139,7 +139,7 @@ test("a schema notices a renamed optional field, and the error quotes no value",
   deploy(codeWith("code"));
   await Go.post(run, undefined);
   const error = await untilStuck(run);
-  assert.match(error, /the value of "cards.pin" has no field, and the field "cards.code" has no value/);
+  assert.match(error, /the stored field "cards.pin" is not in the schema, and the schema's field "cards.code" has no stored value/);
   assert.doesNotMatch(error, /secret/);
 });
 
@@ -153,7 +153,7 @@ test("a history with a call that only Go knows is left alone, even after a cance
     for (const stopping of [false, true]) {
       const state = create(FlowStateSchema, { keepsNotes: true, together: true, stopping, calls: [{ name: "x", ...call }] });
       const { error, ...rest } = await playRound(flow("main").stub(), standInHost(createClient(), create(OpenFlowSchema), state));
-      assert.match(String(error), /the stored call "x" is .*let a Go worker finish/);
+      assert.match(String(error), /the stored call "x" is .*use a Go worker/);
       assert.deepEqual(rest, {});
     }
   }

@@ -19,7 +19,7 @@ test("old code does not charge an order that new code has prepaid", async (t) =>
   await untilStored(run, "packed");
   deploy(sell(false));
   await Packed.post(run);
-  assert.match(await untilStuck(run), /has made the call "prepay" after "since v2", but its code now has neither/);
+  assert.match(await untilStuck(run), /made the call "prepay" after "since v2", but this worker's code has neither/);
   deploy(sell(true));
   assert.equal(await run.wait(), "succeeded");
   assert.deepEqual(echoed, ["prepay"]);
@@ -66,7 +66,7 @@ for (const sort of ["child", "named child", "named map"]) {
       deploy(sell(payer === "old"));
       await Shipped.post(run);
       if (payer === "new") {
-        assert.match(await untilStuck(run), /other arguments/);
+        assert.match(await untilStuck(run), /different arguments/);
         deploy(sell(true));
       }
       assert.equal(await run.wait(), "succeeded");

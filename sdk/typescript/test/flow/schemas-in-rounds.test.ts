@@ -56,7 +56,7 @@ test("a copy of a transformed value gets a warning, and an input does not", asyn
     return lines.splice(0).join("\n");
   }
 
-  const warning = /seems to be copied from what a schema has made, and this one transforms (it|its field "cents") a second time/;
+  const warning = /seems to be copied from a schema's output, and this schema transforms (it|its field "cents") a second time/;
   for (const copy of copies) await t.test(copy[0], async () => assert.match(await warningsOf(copy), warning));
   for (const input of inputs) await t.test(input[0], async () => assert.equal(await warningsOf(input), ""));
 });

@@ -59,10 +59,10 @@ function saga(body: (f: Flow) => Promise<unknown>): Code {
 
 /** Each flow gets a message after an hour. After a week it has ended, or is cancelled. */
 const mistakes: [string, Code, RegExp][] = [
-  ["catch around a receive", saga((f) => signal("never").receive(f)), /a cancel skips the call "refund"/],
-  ["catch around a child", saga((f) => Slow.run(f)), /a cancel skips the call "refund"/],
-  ["catch around a map", saga((f) => Slow.map(f, [undefined])), /a cancel skips the call "refund"/],
-  ["catch around a question", saga((f) => f.ask("ok", { title: "Ok?" })), /a cancel skips the call "refund"/],
+  ["catch around a receive", saga((f) => signal("never").receive(f)), /cancelling the flow skips the call "refund"/],
+  ["catch around a child", saga((f) => Slow.run(f)), /cancelling the flow skips the call "refund"/],
+  ["catch around a map", saga((f) => Slow.map(f, [undefined])), /cancelling the flow skips the call "refund"/],
+  ["catch around a question", saga((f) => f.ask("ok", { title: "Ok?" })), /cancelling the flow skips the call "refund"/],
   ["finally around a sleep", (f) => charge(f).then(() => f.sleep("year", "365d").finally(() => Work.run(f, "free"))), /skips the call "work"/],
   ["randomUUID", () => randomUUID(), /calls randomUUID\(\)/],
   ["the global randomUUID", () => crypto.randomUUID(), /calls randomUUID\(\)/],
@@ -78,16 +78,16 @@ const mistakes: [string, Code, RegExp][] = [
   ["forEach with a sleep", (f) => [1].forEach(async () => await f.sleep("nap", "1h")), /never gets past its call "nap"/],
   ["a branch at a return", (f) => (void Paid.receive(f).then(() => chargeAndShip(f)), f.sleep("day", "1d")), /never gets past its call "slow"/],
   ["a branch at again", (f, turn) => turn || (void chargeAndShip(f), f.sleep("day", "1d").then(() => Main.again(1))), /never gets past/],
-  ["a lost message at a return", loseMessage, /the receive "paid" .* after it had lost a race/],
-  ["a lost message at again", (f, turn) => turn || loseMessage(f).then(() => Main.again(1)), /after it had lost a race/],
-  ["a lost message at a failure", (f) => loseMessage(f).then(() => f.fail("unpaid")), /after it had lost a race/],
-  ["a lost message at a cancel", (f) => loseMessage(f).then(() => f.sleep("year", "365d")), /after it had lost a race/],
-  ["a shared limiter", async () => void (await new Promise(() => {})), /not one of its calls.*make a limiter or a mutex inside/],
+  ["a lost message at a return", loseMessage, /the receive "paid" .* after losing a race/],
+  ["a lost message at again", (f, turn) => turn || loseMessage(f).then(() => Main.again(1)), /after losing a race/],
+  ["a lost message at a failure", (f) => loseMessage(f).then(() => f.fail("unpaid")), /after losing a race/],
+  ["a lost message at a cancel", (f) => loseMessage(f).then(() => f.sleep("year", "365d")), /after losing a race/],
+  ["a shared limiter", async () => void (await new Promise(() => {})), /not one of its calls.*create any limiter or mutex inside/],
   ["a timer after many helpers", async () => {
     for (let i = 0; i < 100; i++) await Promise.resolve();
     await setTimeout(1);
   }, /not one of its calls/],
-  ["a timer", async () => void (await setTimeout(1)), /not one of its calls.*the flow's option retry/],
+  ["a timer", async () => void (await setTimeout(1)), /not one of its calls.*the flow's retry option/],
   ["a list with NaN", (f) => f.step("rows", () => [{ mean: NaN }]).then((rows) => Array.isArray(rows) && rows[0]?.mean), /it is used/],
   ["the class of a Response", async (f) => (await f.step("hook", () => new Response())) instanceof Response, /it is used.*a Response/],
   ["a Response that is read", async (f) => (await f.step("hook", () => new Response())).ok, /"hook" cannot be read: it is used.*a Response/],
@@ -235,7 +235,7 @@ test("a test fails at each silent mistake, with its line, and at no right progra
   }
 
   for (const [i, [name]] of refundsThatReturn.entries()) {
-    await t.test(name, () => assert.rejects(cancel(`refunding-${i}`), /a cancel skips the call "refund"/));
+    await t.test(name, () => assert.rejects(cancel(`refunding-${i}`), /cancelling the flow skips the call "refund"/));
   }
   await t.test("a call after .catch cleans nothing up", () => cancel("ignoring"));
 
@@ -271,7 +271,7 @@ test("a worker logs a branch that is half done, and what a cancel skips", async 
   }
   await run.cancel();
   assert.equal(await run.wait(), "cancelled");
-  assert.match(JSON.stringify(lines), /makes no calls in its catch and finally blocks/);
+  assert.match(JSON.stringify(lines), /calls in its catch and finally blocks are skipped/);
 });
 
 test("what a step or a handler returns by accident stops nothing", async (t) => {
