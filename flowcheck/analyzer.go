@@ -13,7 +13,7 @@ import (
 
 var analyzer = &analysis.Analyzer{
 	Name:      "flowcheck",
-	Doc:       "find mistakes in the functions of Heddle's flows",
+	Doc:       "find mistakes in Heddle flow functions",
 	Run:       checkPackage,
 	FactTypes: []analysis.Fact{(*summary)(nil), (*versionedKind)(nil)},
 }

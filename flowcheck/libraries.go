@@ -10,12 +10,12 @@ import (
 const sdkPath = "github.com/heddle-io/heddle/sdk"
 
 const (
-	readsClock  = "reads the clock, which differs in each round of a flow; use f.Now, or a step"
-	waitsInVain = "waits anew in each round of a flow; use f.Sleep, or f.First with heddle.For"
-	isRandom    = "returns another value in each round of a flow; call it in a step, and return the value"
-	usesFiles   = "uses the files of whichever worker has the round, in each round of a flow; call it in a step or a job"
-	readsHost   = "depends on the worker, which may differ in each round of a flow; call it in a step, and return the value"
-	isClient    = "talks to another system again in each round of a flow; call it in a step or a job"
+	readsClock  = "reads the clock, which differs on every replay of a flow; use f.Now, or a step"
+	waitsInVain = "waits again on every replay of a flow; use f.Sleep, or f.First with heddle.For"
+	isRandom    = "returns a different value on every replay of a flow; call it in a step, and return the value"
+	usesFiles   = "accesses local files on every replay of a flow, possibly on a different worker; call it in a step or a job"
+	readsHost   = "depends on the worker, which may differ on every replay of a flow; call it in a step, and return the value"
+	isClient    = "calls an external system again on every replay of a flow; call it in a step or a job"
 )
 
 // libraryEffects lists the functions of libraries that have an effect, although they take no context. The patterns match

@@ -55,7 +55,7 @@ func (c *checker) checkEffect(call *ast.CallExpr) {
 		c.report(call, "%s %s", found.Function, found.Harm)
 		return
 	}
-	c.report(call, "%s calls %s, and that %s", callee.Name(), found.Function, found.Harm)
+	c.report(call, "%s calls %s, which %s", callee.Name(), found.Function, found.Harm)
 }
 
 // checkSince reports a name that Since has been asked for in another place. firstPlaces has those places, by name.
@@ -65,7 +65,7 @@ func (c *checker) checkSince(call *ast.CallExpr, firstPlaces map[string]string) 
 		if !isRepeated {
 			firstPlaces[since.Name] = since.Place
 		} else if first != since.Place {
-			c.report(call, "f.Since(%q) is also asked at %s, and a flow that waits in between gets both answers; call it once, and keep its answer in a variable", since.Name, first)
+			c.report(call, "f.Since(%q) is also called at %s, so a flow that waits between the two calls can take both branches; call it once, and keep its result in a variable", since.Name, first)
 		}
 	}
 }
@@ -80,7 +80,8 @@ func (c *checker) useIn(root ast.Node) (use flowUse) {
 	return use
 }
 
-const startsGoroutine = "a goroutine runs in another order in each round of a flow, and must not use the flow; Start several children and Get their results, or move it into a step"
+const startsGoroutine = "a goroutine runs in a different order on every replay, and must not use the flow; " +
+	"Start several children and Get their results, or move the goroutine into a step"
 
 func (c *checker) checkGoroutineOfGroup(call *ast.CallExpr) {
 	switch c.calleeName(call) {
@@ -136,10 +137,10 @@ func (c *checker) checkDropped(expr ast.Expr) {
 		return
 	}
 	if isType(c.info.TypeOf(call), sdkPath, "Future") {
-		c.report(call, "this Future is dropped, so the flow succeeds even if the call fails; call Get, and handle the error")
+		c.report(call, "this Future is discarded, so the flow succeeds even if the call fails; call Get, and handle the error")
 	}
 	if function, isFunction := typeutil.Callee(c.info, call).(*types.Func); isFunction && isSDK(function.Pkg()) && strings.HasPrefix(nameOf(function), "FlowKind.Again") {
-		c.report(call, "%s has no effect unless the function of the flow returns it", function.Name())
+		c.report(call, "%s has no effect unless the flow function returns it", function.Name())
 	}
 }
 
@@ -175,7 +176,7 @@ func (c *checker) checkMethodsAsSteps(call *ast.CallExpr, function ast.Node) {
 // reportIfSetByStep takes what a step sets, and reports it if it belongs to a variable of the function.
 func (c *checker) reportIfSetByStep(target ast.Expr, function ast.Node) {
 	if variable := c.variableOf(target); variable != nil && contains(function, variable.Pos()) {
-		c.report(target, "later rounds of a flow skip this step, so %s loses what the step sets; return the value from heddle.RunStep", variable.Name())
+		c.report(target, "replays of a flow skip this step, so %s loses the value that the step assigns; return the value from heddle.RunStep", variable.Name())
 	}
 }
 

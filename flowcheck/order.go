@@ -34,7 +34,7 @@ func (c *checker) indexOrder(file *ast.File) {
 
 func (c *checker) checkLoop(loop *ast.RangeStmt) {
 	if (c.isMap(loop.X) || c.isUnsorted(loop.X, map[types.Object]bool{})) && c.useIn(loop.Body) == makesCall {
-		c.report(loop, "a map has another order in each round of a flow, so the calls in this loop get each other's answers; loop over slices.Sorted(maps.Keys(m))")
+		c.report(loop, "map iteration order differs on every replay of a flow, so the calls in this loop get each other's results; loop over slices.Sorted(maps.Keys(m))")
 	}
 }
 
@@ -45,7 +45,7 @@ func (c *checker) checkOrderOfArguments(call *ast.CallExpr) {
 	}
 	for _, arg := range call.Args {
 		if c.isUnsorted(arg, map[types.Object]bool{}) {
-			c.report(arg, "a map has another order in each round of a flow, so this argument changes between rounds; sort it, as in slices.Sorted(maps.Values(m))")
+			c.report(arg, "map iteration order differs on every replay of a flow, so this argument changes between replays; sort it, as in slices.Sorted(maps.Values(m))")
 		}
 	}
 }

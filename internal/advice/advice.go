@@ -117,5 +117,5 @@ func IsOfGroup(facts []string) bool { return slices.Contains(facts, isGroup) }
 
 // RetryWarning explains why a retry is not advised. reactions names the work that has started after the failure.
 func RetryWarning(reactions string) string {
-	return "A retry does not revert what has started after the failure: " + reactions + ". That is harmless for an alert, but not for a compensation such as a refund."
+	return "A retry does not revert work that started after the failure: " + reactions + ". That is harmless for an alert, but not for a compensation such as a refund."
 }

@@ -82,7 +82,7 @@ func Encode(q *heddlev1.Question) ([]byte, error) {
 			return nil, within(at, err)
 		}
 		if names[f.GetName()] {
-			return nil, invalid(at+".name", "%q is the name of an earlier field, too", f.GetName())
+			return nil, invalid(at+".name", "%q is already the name of an earlier field", f.GetName())
 		}
 		names[f.GetName()] = true
 	}
@@ -108,13 +108,13 @@ func field(f *heddlev1.Field) error {
 		return err
 	}
 	if _, ok := heddlev1.FieldType_name[int32(f.GetType())]; !ok {
-		return invalid("type", "%d is not a type of a field", f.GetType())
+		return invalid("type", "%d is not a field type", f.GetType())
 	}
 	if n := len(f.GetChoices()); n > maxChoices {
 		return invalid("choices", "%d choices are over the limit of %d", n, maxChoices)
 	}
 	if len(f.GetChoices()) > 0 && f.GetType() != heddlev1.FieldType_FIELD_TYPE_UNSPECIFIED {
-		return invalid("choices", "are set, but the type is not a text; leave out the type")
+		return invalid("choices", "are set, but the field type is not text; omit the type")
 	}
 	for i, c := range f.GetChoices() {
 		if err := needed(fmt.Sprintf("choices[%d]", i), c); err != nil {
@@ -206,7 +206,7 @@ func answer(f *heddlev1.Field, v any) (any, error) {
 	}
 	switch {
 	case !isText:
-		return nil, invalid("", "%v is not a text", quoted(v))
+		return nil, invalid("", "%v is not a string", quoted(v))
 	case len(f.GetChoices()) > 0 && !slices.Contains(f.GetChoices(), s):
 		return nil, invalid("", "%q is not one of %s", short(s), strings.Join(f.GetChoices(), ", "))
 	}

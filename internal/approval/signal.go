@@ -79,7 +79,8 @@ func (w Wait) AcceptLate(end End, late Answer) (isRepeat bool, err error) {
 	}
 	likeness := w.compare(Answer{Body: end.Result}, late)
 	if likeness == Different && end.RunHasEnded {
-		return false, errors.New("the workflow has ended, and the node has taken another value; if this one is for a later run, send it again when that has been submitted")
+		return false, errors.New("the workflow has finished, and the node already received a different value; " +
+			"if this value is for a later run, send it again after that run is submitted")
 	}
 	return likeness == Repeated, nil
 }

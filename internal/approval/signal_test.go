@@ -44,13 +44,13 @@ func TestWhichSecondAnswerIsARepeat(t *testing.T) {
 		first, second Answer
 		want          bool
 	}{
-		"the same value":            {paid, value("5"), value("5.0"), true},
-		"another value":             {paid, value("5"), value("6"), false},
-		"the same rejection":        {paid, rejection("no"), rejection("no"), true},
-		"another rejection":         {paid, rejection("no"), rejection("never"), false},
-		"a value after a rejection": {paid, rejection("5"), value("5"), false},
-		"the same yes, later":       {approver, value(`{"by":"ada","at":1}`), value(`{"by":"ada","at":2}`), true},
-		"the yes of somebody else":  {approver, value(`{"by":"ada"}`), value(`{"by":"bob"}`), false},
+		"the same value":                     {paid, value("5"), value("5.0"), true},
+		"already received a different value": {paid, value("5"), value("6"), false},
+		"the same rejection":                 {paid, rejection("no"), rejection("no"), true},
+		"another rejection":                  {paid, rejection("no"), rejection("never"), false},
+		"a value after a rejection":          {paid, rejection("5"), value("5"), false},
+		"the same yes, later":                {approver, value(`{"by":"ada","at":1}`), value(`{"by":"ada","at":2}`), true},
+		"the yes of somebody else":           {approver, value(`{"by":"ada"}`), value(`{"by":"bob"}`), false},
 	} {
 		if got := c.wait.IsRepeat(c.first, c.second); got != c.want {
 			t.Errorf("%s: got %t", name, got)
@@ -68,13 +68,13 @@ func TestAnswersAfterTheEndOfAWait(t *testing.T) {
 		late                Answer
 		isRepeat, isRefused bool
 	}{
-		"the same value":               {wait: paid, end: took("5", true), late: value("5"), isRepeat: true},
-		"another value":                {wait: paid, end: took("5", false), late: value("6")},
-		"another value after the run":  {wait: paid, end: took("5", true), late: value("6"), isRefused: true},
-		"a second yes after the run":   {wait: approver, end: took(`{"by":"ada"}`, true), late: value(`{"by":"bob"}`)},
-		"a rejection after a value":    {wait: paid, end: took("5", true), late: rejection("no")},
-		"the same rejection":           {wait: paid, end: End{Error: "no"}, late: rejection("no"), isRepeat: true},
-		"a value after the time limit": {wait: paid, end: End{Error: "late", RunHasEnded: true}, late: value("late")},
+		"the same value":                     {wait: paid, end: took("5", true), late: value("5"), isRepeat: true},
+		"already received a different value": {wait: paid, end: took("5", false), late: value("6")},
+		"another value after the run":        {wait: paid, end: took("5", true), late: value("6"), isRefused: true},
+		"a second yes after the run":         {wait: approver, end: took(`{"by":"ada"}`, true), late: value(`{"by":"bob"}`)},
+		"a rejection after a value":          {wait: paid, end: took("5", true), late: rejection("no")},
+		"the same rejection":                 {wait: paid, end: End{Error: "no"}, late: rejection("no"), isRepeat: true},
+		"a value after the time limit":       {wait: paid, end: End{Error: "late", RunHasEnded: true}, late: value("late")},
 	} {
 		if isRepeat, err := c.wait.AcceptLate(c.end, c.late); isRepeat != c.isRepeat || (err != nil) != c.isRefused {
 			t.Errorf("%s: got %t and %v", name, isRepeat, err)

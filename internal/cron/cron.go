@@ -40,7 +40,7 @@ func Warning(expr string) string {
 	}
 	written := strings.Fields(expr)
 	written[len(written)-1] = string(both) + text[5]
-	return fmt.Sprintf("%q sets both day fields, so either one is enough: it runs %s; to run only on days that match both, write %q", expr, s.Words(), strings.Join(written, " "))
+	return fmt.Sprintf("%q sets both day fields, so a day needs to match only one of them: it runs %s; to run only on days that match both, write %q", expr, s.Words(), strings.Join(written, " "))
 }
 
 // both stands before the day of the week if a day must match the day of the month, too.
@@ -82,11 +82,11 @@ func fieldsOf(expr string) (none [6]string, err error) {
 		name := strings.ToLower(text[0])
 		switch fields := descriptors[name]; {
 		case name == "@reboot":
-			return none, fmt.Errorf("@reboot is not supported; let your program submit the job when it starts")
+			return none, fmt.Errorf("@reboot is not supported; have your program submit the job when it starts")
 		case fields == "":
 			return none, fmt.Errorf("%q is not one of @hourly, @daily, @weekly, @monthly, @yearly and @every 90s", text[0])
 		case len(text) > 1:
-			return none, fmt.Errorf("%s stands alone; remove %q", name, strings.Join(text[1:], " "))
+			return none, fmt.Errorf("%s takes no arguments; remove %q", name, strings.Join(text[1:], " "))
 		default:
 			text = strings.Fields(fields)
 		}
@@ -150,7 +150,7 @@ func parseEvery(text []string) (Spec, error) {
 	case err != nil:
 		return Spec{}, fmt.Errorf("@every: %q is not a duration such as 90s, 15m or 24h", text[0])
 	case d < time.Second || d%time.Second != 0:
-		return Spec{}, fmt.Errorf("@every: %q is not a number of whole seconds, at least 1s", text[0])
+		return Spec{}, fmt.Errorf("@every: %q is not a whole number of seconds (at least 1s)", text[0])
 	}
 	return Spec{every: d}, nil
 }

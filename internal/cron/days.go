@@ -38,7 +38,7 @@ func (m *moving) take(f *field, item string) (taken bool, err error) {
 	case "day of week":
 		return true, m.takeWeekday(f, item)
 	}
-	return true, fmt.Errorf("the signs L, W and # are only for the day of the month and the day of the week")
+	return true, fmt.Errorf("the characters L, W and # are only for the day of the month and the day of the week")
 }
 
 func (m *moving) takeDay(item string) error {

@@ -17,7 +17,7 @@ func dialectWarning(expr string, s Spec) string {
 		return ""
 	}
 	if len(written) == 6 && (written[2] == "?" || written[4] == "?") {
-		warning := fmt.Sprintf("%q seems to end with a year, as on AWS, but six fields begin with the seconds here: it runs %s; without the year, write %q",
+		warning := fmt.Sprintf("%q seems to end with a year, as on AWS, but Heddle reads the first of six fields as seconds: it runs %s; without the year, write %q",
 			expr, s.Words(), strings.Join(written[:5], " "))
 		if numberedWeekday.MatchString(written[4]) {
 			warning += ", but with names for the weekdays, because 1 is Sunday on AWS and Monday here"

@@ -20,7 +20,7 @@ func Zone(name string) (*time.Location, error) {
 		return zone.(*time.Location), nil
 	}
 	if name == "Local" || name == "localtime" {
-		return nil, fmt.Errorf("time zone %q may differ from engine to engine; name it, as in Europe/Berlin", name)
+		return nil, fmt.Errorf("time zone %q may differ from engine to engine; use an explicit zone such as Europe/Berlin", name)
 	}
 	// Some systems have more files, such as right/Europe/Berlin. All names that are known
 	// everywhere begin with a capital letter.

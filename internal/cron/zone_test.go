@@ -11,7 +11,7 @@ func TestZone(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{
-		"Local":               `time zone "Local" may differ from engine to engine; name it, as in Europe/Berlin`,
+		"Local":               `time zone "Local" may differ from engine to engine; use an explicit zone such as Europe/Berlin`,
 		"Europe/Berln":        `"Europe/Berln" is not a time zone such as Europe/Berlin or UTC`,
 		"europe/berlin":       `"europe/berlin" is not a time zone such as Europe/Berlin or UTC`,
 		"right/Europe/Berlin": `"right/Europe/Berlin" is not a time zone such as Europe/Berlin or UTC`,

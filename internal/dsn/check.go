@@ -30,7 +30,7 @@ func sessionOf(ctx context.Context, conn *pgconn.PgConn) (session, error) {
 		return session{}, err
 	}
 	if len(results) == 0 || len(results[len(results)-1].Rows) != 1 {
-		return session{}, refusal(sqlstate.ProtocolViolation, "the server does not answer as Postgres does")
+		return session{}, refusal(sqlstate.ProtocolViolation, "the server does not respond like a Postgres server")
 	}
 	row := results[len(results)-1].Rows[0]
 	return session{pid: string(row[0]), standby: string(row[1]) == "t", readOnly: string(row[2]) == "t"}, nil

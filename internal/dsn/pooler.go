@@ -39,7 +39,7 @@ func (s *Source) ownSession(ctx context.Context, conn *pgconn.PgConn, config *pg
 			return err
 		}
 		if met.pid == pids[1-i] || pids[i] != "" && met.pid != pids[i] {
-			return refusal(sqlstate.ProtocolViolation, "the address is that of a pooler in transaction mode")
+			return refusal(sqlstate.ProtocolViolation, "the address points to a pooler in transaction mode")
 		}
 		pids[i] = met.pid
 	}

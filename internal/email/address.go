@@ -125,7 +125,7 @@ func ParseAddress(field, text string) (*mail.Address, error) {
 		return nil, fmt.Errorf("%s: %q: %w", field, text, err)
 	}
 	if len(text) > wordLimit/2 && slices.ContainsFunc(strings.Fields(a.String()), tooLong) {
-		return nil, fmt.Errorf("%s: %q has a word of more than %d bytes, which mail servers refuse", field, textcut.Excerpt(text), wordLimit)
+		return nil, fmt.Errorf("%s: %q has a word of more than %d bytes, which mail servers reject", field, textcut.Excerpt(text), wordLimit)
 	}
 	return a, plainDomain(field, a)
 }

@@ -46,7 +46,7 @@ func (l Message) files() (inline, attached []Part, err error) {
 		case l.HTML == "":
 			return nil, nil, fmt.Errorf("attachments[%d]: cid: %q is for an image in html, which is empty; set html, or remove cid", i, a.CID)
 		case slices.ContainsFunc(l.Attachments[:i], func(b Attachment) bool { return b.CID == a.CID }):
-			return nil, nil, fmt.Errorf("attachments[%d]: cid: %q is used twice; give each image its own", i, a.CID)
+			return nil, nil, fmt.Errorf("attachments[%d]: cid: %q is used twice; give each image a unique cid", i, a.CID)
 		default:
 			inline = append(inline, p)
 		}
@@ -98,10 +98,10 @@ func (a Attachment) Content() ([]byte, error) {
 	}
 	content, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.Join(strings.Fields(a.Base64), ""), "="))
 	if err != nil && len(a.Base64) <= nameLimit && path.Ext(a.Base64) != "" {
-		return nil, fmt.Errorf("base64: %q is the name of a file, and not its content; in a workflow file, attach it with !file", a.Base64)
+		return nil, fmt.Errorf("base64: %q is a file name, not the file's content; in a workflow file, attach it with !file", a.Base64)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("base64: %w; encode the file as the program base64 does", err)
+		return nil, fmt.Errorf("base64: %w; encode the file in standard base64", err)
 	}
 	return content, nil
 }

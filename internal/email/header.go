@@ -45,7 +45,7 @@ func (l Message) AllHeaders(id string, now time.Time) (map[string]string, error)
 	}
 	for name, value := range l.Headers {
 		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ':' }) {
-			return nil, fmt.Errorf("headers: %q is not a valid name for a header", name)
+			return nil, fmt.Errorf("headers: %q is not a valid header name", name)
 		}
 		key := textproto.CanonicalMIMEHeaderKey(name)
 		value = OneLine(value)
@@ -54,9 +54,9 @@ func (l Message) AllHeaders(id string, now time.Time) (map[string]string, error)
 		case key == "Return-Path": // belongs to the envelope; the last server writes the header
 			continue
 		case key == "Bcc":
-			return nil, fmt.Errorf("headers: everybody would see %s; set bcc instead", name)
+			return nil, fmt.Errorf("headers: all recipients would see %s; set bcc instead", name)
 		case key == "Mime-Version", strings.HasPrefix(key, "Content-"):
-			return nil, fmt.Errorf("headers: %s follows from text, html and attachments and cannot be set", name)
+			return nil, fmt.Errorf("headers: %s is derived from text, html and attachments and cannot be set", name)
 		case HoldsAddresses(key):
 			list, err := mail.ParseAddressList(value)
 			if err != nil {
@@ -77,7 +77,7 @@ func (l Message) AllHeaders(id string, now time.Time) (map[string]string, error)
 		case key == "List-Id":
 			value, err = listID(strings.TrimSpace(value))
 		case slices.Contains(plainHeaders, key) && !printable(value):
-			err = fmt.Errorf("%q has other characters than ASCII, which this header cannot hold; remove them", textcut.Excerpt(value))
+			err = fmt.Errorf("%q contains non-ASCII characters, which this header cannot hold; remove them", textcut.Excerpt(value))
 		default:
 			value = encodeWords(key, value)
 		}
@@ -85,7 +85,7 @@ func (l Message) AllHeaders(id string, now time.Time) (map[string]string, error)
 			return nil, fmt.Errorf("headers: %s: %w", name, err)
 		}
 		if slices.ContainsFunc(strings.Fields(value), tooLong) {
-			return nil, fmt.Errorf("headers: %s: one of its words has more than %d bytes, which mail servers refuse", name, wordLimit)
+			return nil, fmt.Errorf("headers: %s: one of its words has more than %d bytes, which mail servers reject", name, wordLimit)
 		}
 		all[key] = value
 	}

@@ -92,7 +92,7 @@ func plainURL(url string) (string, error) {
 
 // listID encodes the name of a list, and leaves its id readable.
 func listID(value string) (string, error) {
-	wrong := fmt.Errorf("%q is not the id of a list, such as News <news.example.com>", textcut.Excerpt(value))
+	wrong := fmt.Errorf("%q is not a list ID such as News <news.example.com>", textcut.Excerpt(value))
 	found := namedList.FindStringSubmatch(value)
 	if found == nil {
 		return "", wrong

@@ -46,9 +46,9 @@ func TestWhenAnAnswerMayBeReplaced(t *testing.T) {
 		want              string
 	}{
 		{true, false, 1, "<nil>"},
-		{true, false, 0, `has made the call "resize" after it`},
+		{true, false, 0, `then made the call "resize"`},
 		{true, true, 1, "running right now"},
-		{false, false, 1, "its flow has ended"},
+		{false, false, 1, "its flow has already finished"},
 	} {
 		err := Reader{Calls: storedCalls, IsOpen: c.isOpen, IsRunning: c.isRunning}.CheckReplace(c.place)
 		if !strings.Contains(fmt.Sprint(err), c.want) {

@@ -79,7 +79,7 @@ func TestAWaivedFlowIsNotOfferedAnotherWaiver(t *testing.T) {
 	for _, waived := range []bool{false, true} {
 		stuck := Stuck{Error: "the flow has to run 1 undo function" + errtext.Waive, Owed: 1, Registered: new(int32(0)), Stopping: true, Waived: waived}
 		text := fmt.Sprint(stuck.Reasons())
-		if strings.Contains(text, "have been waived") != waived || strings.Contains(text, "ways out") == waived {
+		if strings.Contains(text, "were waived") != waived || strings.Contains(text, "three options") == waived {
 			t.Errorf("with waived %v: %s", waived, text)
 		}
 	}

@@ -163,7 +163,7 @@ const (
 
 // MarkReason explains the mark of a flow. wayOut is empty unless the mark is a problem that nobody has dismissed.
 func MarkReason(mark heddlev1.Mark, why, wayOut string) *heddlev1.Reason {
-	text := fmt.Sprintf("the flow has the compensation status (mark) %q", MarkText(mark))
+	text := fmt.Sprintf("the flow has the mark %q", MarkText(mark))
 	if why != "" {
 		text += ": " + why
 	}

@@ -60,9 +60,9 @@ func Parse(text []byte) (*File, error) {
 	}
 	switch {
 	case len(f.Secrets) == 0:
-		return nil, errors.New(`there is no key; make a file with "heddle codec add-key FILE"`)
+		return nil, errors.New(`there is no key; create a key file with "heddle codec add-key FILE"`)
 	case f.InUse == "":
-		return nil, fmt.Errorf(`no line says which key encrypts; add "use NAME" with one of %s`, f.choices())
+		return nil, fmt.Errorf(`no line selects the encryption key; add "use NAME" with one of %s`, f.choices())
 	case f.InUse != None && f.Secrets[f.InUse] == nil:
 		return nil, fmt.Errorf("line %d: there is no key of that name; use one of %s", f.useLine+1, f.choices())
 	}
@@ -88,11 +88,11 @@ func (f *File) parseLine(index int) (err error) {
 	case words[0] == "hash" && len(words) == 2:
 		f.HashSecret, err = parseSecret(words[1])
 	case words[0] != "key" || len(words) != 3:
-		return errors.New(`it is not "key NAME SECRET", "use NAME" or "hash SECRET"; "heddle codec add-key FILE" makes such a file`)
+		return errors.New(`expected "key NAME SECRET", "use NAME" or "hash SECRET"; create a valid file with "heddle codec add-key FILE"`)
 	case !validName.MatchString(words[1]) || words[1] == None:
 		return errors.New(`the name of a key must be 1 to 32 letters, digits or characters of ._-, and not "none"`)
 	case f.Secrets[words[1]] != nil:
-		return errors.New("an earlier key has the same name; keep the one that has encrypted your payloads")
+		return errors.New("an earlier key has the same name; keep the one that encrypted your payloads")
 	default:
 		f.LastKey = words[1]
 		f.Secrets[words[1]], err = parseSecret(words[2])

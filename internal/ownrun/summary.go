@@ -45,9 +45,9 @@ func Summary(err error) string {
 	}
 	switch {
 	case errors.As(err, new(*net.DNSError)):
-		return "the name of the server cannot be resolved"
+		return "the server's host name cannot be resolved"
 	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return "the certificate of the server is not valid"
+		return "the server's certificate is not valid"
 	}
 	return ""
 }

@@ -63,7 +63,7 @@ func NewChain[C Codec](codecs []C) (Chain, error) {
 		case chain.byName(name) != nil:
 			return nil, fmt.Errorf("codecs[%d]: another codec is named %q too; list each codec once", i, name)
 		case name == EncryptionName && chain.byName(LargeValuesName) != nil:
-			return nil, fmt.Errorf("codecs[%d]: the store would get large values in clear; list the encryption before it", i)
+			return nil, fmt.Errorf("codecs[%d]: the external store would receive large values unencrypted; list the encryption codec before the store", i)
 		}
 		chain = append(chain, codec)
 	}
@@ -119,7 +119,7 @@ func (c Chain) Decode(ctx context.Context, stored []byte) ([]byte, error) {
 	)
 	err := json.Unmarshal(stored, &[]any{new(string), &version, &names, &value})
 	if err != nil || version != 1 || value == nil {
-		return nil, codecError("a payload is damaged, or a later release has encoded it")
+		return nil, codecError("a payload is damaged, or was encoded by a later release")
 	}
 	for _, name := range slices.Backward(names) {
 		codec := c.byName(name)
@@ -132,7 +132,7 @@ func (c Chain) Decode(ctx context.Context, stored []byte) ([]byte, error) {
 		}
 	}
 	if len(value) == 0 { // empty values are never encoded, and a handler would take this one for zero
-		return nil, codecError("the codecs %q have decoded a payload to nothing", names)
+		return nil, codecError("the codecs %q decoded a payload to an empty value", names)
 	}
 	return value, nil
 }

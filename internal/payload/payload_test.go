@@ -216,7 +216,7 @@ func TestAListOfWordsIsNeverTakenForAnEncodedPayload(t *testing.T) {
 func TestBadPayloadsAndChains(t *testing.T) {
 	for rest, says := range map[string]string{
 		`1,["a"],"MW`: "damaged", `1,["a"]]`: "damaged", `2,["a"],"MWE="]`: "later release", `1,["b"],"MWE="]`: `the codec "b"`,
-		`1,["a"],"MQ=="]`: "panic: another suffix", `1,["a"],"YQ=="]`: "to nothing",
+		`1,["a"],"MQ=="]`: "panic: another suffix", `1,["a"],"YQ=="]`: "to an empty value",
 	} {
 		standIn, _ := Chain{suffix("a")}.DecodeOrStandIn(t.Context(), []byte(`["heddle_codec",`+rest))
 		if err := CheckDecoded(standIn); !errors.Is(err, ErrCodec) || !strings.Contains(err.Error(), says) {
@@ -224,7 +224,7 @@ func TestBadPayloadsAndChains(t *testing.T) {
 		}
 	}
 	for says, codecs := range map[string][]Codec{
-		"nil": {nil}, "must be 1 to 64": {suffix(`"`)}, "once": {suffix("a"), suffix("a")}, "in clear": {suffix(LargeValuesName), suffix(EncryptionName)},
+		"nil": {nil}, "must be 1 to 64": {suffix(`"`)}, "once": {suffix("a"), suffix("a")}, "unencrypted": {suffix(LargeValuesName), suffix(EncryptionName)},
 	} {
 		if _, err := NewChain(codecs); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v: %v", codecs, err)

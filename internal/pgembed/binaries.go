@@ -87,8 +87,9 @@ func otherRelease(data string, want int, others []string) error {
 	if len(others) > 0 {
 		found = "only PostgreSQL " + strings.Join(others, ", ")
 	}
-	return fmt.Errorf("the data in %s were made by PostgreSQL %d, and this machine has %s; install PostgreSQL %[2]d beside it (Debian, Ubuntu: apt install postgresql-%[2]d; macOS: brew install postgresql@%[2]d) and start again, "+
-		"or rename that directory to begin with an empty database", data, want, found)
+	return fmt.Errorf("the data in %s was created by PostgreSQL %d, and this machine has %s; "+
+		"install PostgreSQL %[2]d as well (Debian, Ubuntu: apt install postgresql-%[2]d; "+
+		"macOS: brew install postgresql@%[2]d) and start again, or rename that directory to begin with an empty database", data, want, found)
 }
 
 // dataRelease is the release that made the data directory; 0: there is none yet.
@@ -102,7 +103,7 @@ func dataRelease(data string) (int, error) {
 	}
 	major, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err != nil {
-		return 0, fmt.Errorf("PG_VERSION in %s: %q is not the number of a release", data, text)
+		return 0, fmt.Errorf("PG_VERSION in %s: %q is not a version number", data, text)
 	}
 	return major, nil
 }

@@ -204,10 +204,10 @@ func (s *Server) initdb(ctx context.Context, fresh, pwfile string, more ...strin
 }
 
 // errLeftovers: processes of a server that was killed have not ended yet.
-var errLeftovers = errors.New("processes of the server before it are still there")
+var errLeftovers = errors.New("processes of the previous server are still running")
 
 // errPort: somebody else listens there.
-var errPort = errors.New("postgres cannot listen at its port")
+var errPort = errors.New("postgres cannot listen on its port")
 
 // Launch starts the process on a cluster that was stopped or killed: Start
 // calls it; tests call it after Kill. The port stays the same. After a kill the
@@ -347,7 +347,7 @@ func (s *Server) ready(ctx context.Context, launch, logPath string, from int64) 
 			if bytes.Contains(out, []byte("could not create any TCP/IP sockets")) {
 				return fmt.Errorf("%w %d", errPort, s.port)
 			}
-			return fmt.Errorf("postgres ended while starting: %s", lastLine(out))
+			return fmt.Errorf("postgres exited during startup: %s", lastLine(out))
 		case <-tick.C:
 		}
 	}

@@ -145,7 +145,7 @@ func TestBinariesFitTheData(t *testing.T) {
 		t.Fatal("started with the binaries of another release")
 	}
 	data := filepath.Join(d, "data")
-	for _, part := range []string{"the data in " + data + " were made by PostgreSQL 12", "99 in " + newer, "apt install postgresql-12", "rename that directory"} {
+	for _, part := range []string{"the data in " + data + " was created by PostgreSQL 12", "99 in " + newer, "apt install postgresql-12", "rename that directory"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("%q lacks %q", err, part)
 		}

@@ -34,7 +34,7 @@ func (s *Server) picker() func() (int, error) {
 		}
 		port, err := freePort()
 		if err == nil && kept != 0 {
-			s.cfg.Logger.Warn("another program has the port of this postgres, which gets another one until the next start", "taken", kept, "port", port)
+			s.cfg.Logger.Warn("another program is using the usual port, so postgres uses a different port until the next start", "taken", kept, "port", port)
 		}
 		return port, err
 	}

@@ -109,7 +109,7 @@ func (s *Server) stopOrphan(ctx context.Context) error {
 			return s.removePid()
 		}
 	}
-	return fmt.Errorf("postgres (pid %d) was left running in %s and does not stop; end it yourself and try again", pid, s.cfg.Dir)
+	return fmt.Errorf("postgres (pid %d) was left running in %s and does not stop; stop it manually and try again", pid, s.cfg.Dir)
 }
 
 // removePid removes the pid file of a server that is gone. Postgres refuses to start if the file is empty,

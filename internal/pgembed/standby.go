@@ -39,7 +39,7 @@ func Standby(ctx context.Context, cfg Config, of *Server) (*Server, error) {
 // binaries bring pg_basebackup.
 func (s *Server) copy(ctx context.Context, of *Server) (err error) {
 	if _, err := os.Stat(s.data()); err == nil {
-		return fmt.Errorf("%s is there already", s.data())
+		return fmt.Errorf("%s already exists", s.data())
 	}
 	defer func() {
 		if err != nil {

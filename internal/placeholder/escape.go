@@ -225,7 +225,7 @@ func CheckAddress(text string) error {
 	if strings.HasPrefix(text, "<") && strings.HasSuffix(text, ">") {
 		text = text[1 : len(text)-1]
 	}
-	return fmt.Errorf("%q is not one mail address such as ada@example.com", text)
+	return fmt.Errorf("%q is not a single email address such as ada@example.com", text)
 }
 
 // mayHaveScheme reports whether a URL can have a colon when it is filled. That of an encoded value does not count.

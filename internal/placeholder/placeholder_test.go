@@ -32,10 +32,10 @@ func TestParse(t *testing.T) {
 		"${row.empty}":                      `! ${row.empty} is empty or missing; to allow that, write ${row.empty|or "text"}`,
 		"${HOME}":                           "! ${HOME} is not a placeholder",
 		"${row.a\n}":                        `! "${row.a" has no closing }`,
-		"${row.a|upper}":                    `! ${row.a|upper}: "upper" is not a filter`,
-		"${row.a|or “there”}":               "! ${row.a|or “there”}: or needs a text in straight double quotes",
-		"${row.a|or 'x'}":                   "! ${row.a|or 'x'}: or needs a text",
-		"${input.a|shown}":                  "! ${input.a|shown}: only a cell",
+		"${row.a|upper}":                    `! ${row.a|upper}: "upper" is not a valid filter`,
+		"${row.a|or “there”}":               "! ${row.a|or “there”}: the |or filter needs a default value in straight double quotes",
+		"${row.a|or 'x'}":                   "! ${row.a|or 'x'}: the |or filter needs a default value",
+		"${input.a|shown}":                  "! ${input.a|shown}: |shown applies only",
 		"${row." + strings.Repeat("x", 3e3): `! "${row.xxx`,
 	} {
 		parsed, faults := Parse(text)
@@ -72,9 +72,9 @@ func TestThePlaceDecidesTheEscaping(t *testing.T) {
 		{"smtp", `{"to":["\"Dr. ${row.a}\" <a@b.c>"]}`, "Ada", `{"to":["\"Dr. Ada\" <a@b.c>"]}`},
 		{"smtp", `{"to":["${row.a|or \"\"} <a@b.c>"]}`, "", `{"to":["<a@b.c>"]}`},
 		{"smtp", `{"cc":["${row.a|or \"\"}","a@b.c"],"headers":{"Reply-To":"${row.a|or \"\"}"}}`, "", `{"cc":["a@b.c"],"headers":{}}`},
-		{"smtp", `{"to":["${row.a}"]}`, "a@b.c, d@e.f", `to: "a@b.c, d@e.f" is not one mail address such as ada@example.com`},
-		{"smtp", `{"to":["<${row.a}>"]}`, "a@b.c>, <d@e.f", `to: "a@b.c>, <d@e.f" is not one mail address such as ada@example.com`},
-		{"smtp", `{"to":["${row.a}"]}`, "ada@gmail", `to: "ada@gmail" is not one mail address such as ada@example.com`},
+		{"smtp", `{"to":["${row.a}"]}`, "a@b.c, d@e.f", `to: "a@b.c, d@e.f" is not a single email address such as ada@example.com`},
+		{"smtp", `{"to":["<${row.a}>"]}`, "a@b.c>, <d@e.f", `to: "a@b.c>, <d@e.f" is not a single email address such as ada@example.com`},
+		{"smtp", `{"to":["${row.a}"]}`, "ada@gmail", `to: "ada@gmail" is not a single email address such as ada@example.com`},
 		{"http", `{"url":"http://x/${row.a}?q=${row.a}"}`, "a/b?c=d&e #", `{"url":"http://x/a%2Fb%3Fc%3Dd%26e%20%23?q=a%2Fb%3Fc%3Dd%26e%20%23"}`},
 		{"http", `{"url":"http://x/${row.a}/y"}`, "..", `{"url":"http://x/%2E%2E/y"}`},
 		{"http", `{"json":{"z":"${a.b}","a":["n=${a.b}",1.10,null]},"body":"${a.b}"}`, json.RawMessage("12"), `{"json":{"z":12,"a":["n=12",1.10,null]},"body":"12"}`},
@@ -110,7 +110,7 @@ func TestField(t *testing.T) {
 		{`{"ms":0}`, "json.a", ""},
 		{`500`, "json", "500"},
 		{`{"body":"<html>","ms":1}`, "json.a", "the job's body or stdout is not JSON"},
-		{`{"body":"a","truncated":true,"ms":1}`, "body", "the result was too long and is truncated; let the job return less"},
+		{`{"body":"a","truncated":true,"ms":1}`, "body", "the result was too long and is truncated; make the job return less data"},
 	} {
 		v, err := Field([]byte(c[0]), c[1])
 		got, _ := v.(json.RawMessage)

@@ -95,7 +95,7 @@ func Field(result json.RawMessage, field string) (any, error) {
 	var top map[string]json.RawMessage
 	_ = json.Unmarshal(result, &top) // other JSON has no fields
 	if string(top["truncated"]) == "true" {
-		return nil, errors.New("the result was too long and is truncated; let the job return less")
+		return nil, errors.New("the result was too long and is truncated; make the job return less data")
 	}
 	path := strings.Split(field, ".")
 	if path[0] == "json" && top["json"] == nil {

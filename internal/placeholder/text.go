@@ -125,7 +125,7 @@ func parseRef(s string) (r *Ref, length int, problem string) {
 		switch {
 		case i >= len(s) || s[i] == '\n':
 			line, _, _ := strings.Cut(s, "\n")
-			return nil, 0, fmt.Sprintf("%q has no closing } on its line; for a plain ${, write $${", strings.ToValidUTF8(line[:min(len(line), 40)], ""))
+			return nil, 0, fmt.Sprintf("%q has no closing } on its line; for a literal ${, write $${", strings.ToValidUTF8(line[:min(len(line), 40)], ""))
 		case s[i] == '"':
 			if quoted, err := strconv.QuotedPrefix(s[i:]); err == nil {
 				i += len(quoted) - 1
@@ -144,7 +144,7 @@ func parseRef(s string) (r *Ref, length int, problem string) {
 		r.Field, _ = strconv.Unquote(r.Field)
 	}
 	if !IsName(r.Source) || r.Field == "" {
-		return nil, 0, whole + " is not a placeholder such as ${row.email} or ${input.region}; for a plain ${, write $${"
+		return nil, 0, whole + " is not a placeholder such as ${row.email} or ${input.region}; for a literal ${, write $${"
 	}
 	for _, filter := range pieces[1:] {
 		if problem := r.filter(filter); problem != "" {
@@ -165,16 +165,16 @@ func (r *Ref) filter(name string) (problem string) {
 	case name == "shown" && r.Source == Row:
 		r.Shown = true
 	case name == "shown":
-		return "only a cell of a row can be shown; remove |shown"
+		return "|shown applies only to row placeholders; remove |shown"
 	case isOr && !r.HasOr:
 		text = strings.TrimSpace(text)
 		or, err := strconv.Unquote(text)
 		if err != nil || text[0] != '"' {
-			return `or needs a text in straight double quotes, as in |or "there"`
+			return `the |or filter needs a default value in straight double quotes, as in |or "there"`
 		}
 		r.Or, r.HasOr = or, true
 	default:
-		return fmt.Sprintf(`%q is not a filter that can stand here; there are or "text", raw, url, lines and shown`, name)
+		return fmt.Sprintf(`%q is not a valid filter here; the filters are |or "text", |raw, |url, |lines and |shown`, name)
 	}
 	return ""
 }

@@ -24,5 +24,5 @@ func CheckStaysText(kind string, path []string, r *Ref) error {
 	if isEscapedBody || slices.Contains(textFields[kind], path[0]) {
 		return nil
 	}
-	return fmt.Errorf("%s would not stay text there; put it into one of %s", r, strings.Join(textFields[kind], ", "))
+	return fmt.Errorf("%s would not be treated as plain text in that field; move it to one of %s", r, strings.Join(textFields[kind], ", "))
 }

@@ -35,7 +35,7 @@ func (h hello) encode() []byte {
 }
 
 // errVersion says that the other side speaks a later version.
-var errVersion = errors.New("it uses another version of the protocol between nodes; run the same version of the engine on all nodes")
+var errVersion = errors.New("it uses a different version of the cluster protocol; run the same version of the engine on all nodes")
 
 // readHello reads what follows the first byte, and not a byte more.
 func readHello(r io.Reader) (h hello, err error) {
@@ -83,7 +83,7 @@ func (a answer) encode() []byte {
 }
 
 // errNotNode: what answers is no port of a node.
-var errNotNode = errors.New("no engine answers there")
+var errNotNode = errors.New("no engine responds at that address")
 
 func readAnswer(r io.Reader) (a answer, err error) {
 	head := make([]byte, 4)
@@ -114,13 +114,13 @@ func (p *Port) judge(h hello, state *tls.ConnectionState) string {
 	case h.from == "":
 		return "it sent no node id"
 	case h.from == p.cfg.Node:
-		return fmt.Sprintf("this is node %q, and the node that calls has the same id; give it another --node-id", h.from)
+		return fmt.Sprintf("this is node %q, and the connecting node has the same ID; give that node a different --node-id", h.from)
 	case h.to != p.cfg.Node:
 		return fmt.Sprintf("node %q expected node %q at this address, but this is node %q; correct --advertise on the node that is missing, or remove it from the cluster if it is gone", h.from, h.to, p.cfg.Node)
 	case state == nil:
 		return ""
 	case len(state.VerifiedChains) == 0:
-		return fmt.Sprintf("node %q has no certificate that this node's --tls-ca signed", h.from)
+		return fmt.Sprintf("node %q has no certificate signed by this node's --tls-ca", h.from)
 	}
 	if err := Names(state.PeerCertificates[0], h.from); err != nil {
 		return err.Error()

@@ -173,7 +173,7 @@ func (f Files) load(node, stamp string) (*material, error) {
 		case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
 			return nil, fmt.Errorf("certificate %s: nodes need both serverAuth and clientAuth in the extended key usage, but it lacks %s", f.Cert, use.name)
 		case err != nil:
-			return nil, fmt.Errorf("certificate %s, by CA %s: %w", f.Cert, f.CA, err)
+			return nil, fmt.Errorf("certificate %s, checked against CA %s: %w", f.Cert, f.CA, err)
 		}
 	}
 	if err := Names(cert.Leaf, node); err != nil {

@@ -30,7 +30,7 @@ func TestRefusals(t *testing.T) {
 	}{
 		{name: "another node at this address", dials: Config{Node: "a"}, listen: Config{Node: "c"},
 			says: `expected node "b" at this address, but this is node "c"`, logs: "--advertise"},
-		{name: "the same id", dials: Config{Node: "a"}, listen: Config{Node: "a"}, says: "give it another --node-id", logs: "--node-id"},
+		{name: "the same ID", dials: Config{Node: "a"}, listen: Config{Node: "a"}, says: "give that node a different --node-id", logs: "--node-id"},
 		{name: "plaintext to TLS", dials: Config{Node: "a"}, listen: Config{Node: "b", Identity: secure(ca, "b", "b")},
 			says: "that node only accepts TLS", logs: "it does not use TLS"},
 		{name: "TLS to plaintext", dials: Config{Node: "a", Identity: secure(ca, "a", "a")}, listen: Config{Node: "b"},

@@ -167,7 +167,7 @@ func (d *deciding) start(w Wait, waits bool) {
 	if waits {
 		d.out.Waiting++
 	} else {
-		d.add(Fire{At: w.At, Fate: heddlev1.Fate_FATE_WAITING, Asked: w.Asked, Reason: "it starts in a moment, after others"})
+		d.add(Fire{At: w.At, Fate: heddlev1.Fate_FATE_WAITING, Asked: w.Asked, Reason: "it will start shortly, after other runs"})
 	}
 }
 
@@ -313,7 +313,7 @@ func (d *deciding) queue(at time.Time) {
 
 // supersede skips the times that wait: of those that cancel, only the newest runs.
 func (d *deciding) supersede() {
-	const reason = "a newer time took its place"
+	const reason = "a newer occurrence replaced it"
 	for i := range d.out.Fires {
 		if f := &d.out.Fires[i]; f.Fate == heddlev1.Fate_FATE_WAITING {
 			f.Fate, f.Reason = heddlev1.Fate_FATE_SKIPPED, reason

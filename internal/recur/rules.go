@@ -137,14 +137,14 @@ func (r *Rules) settle() error {
 	case heddlev1.Missed_MISSED_ONCE, heddlev1.Missed_MISSED_SKIP:
 	case heddlev1.Missed_MISSED_ALL:
 		if r.overlap != heddlev1.Overlap_OVERLAP_ALLOW && r.overlap != heddlev1.Overlap_OVERLAP_QUEUE {
-			return fault("missed", "all missed times can only run with the overlap allow or queue: with skip or cancel, only one of them would")
+			return fault("missed", `"all" needs the overlap policy allow or queue; with skip or cancel, only one missed occurrence would run`)
 		}
 	default:
 		return fault("missed", "%d is not known; use once, skip or all", r.missed)
 	}
 	switch {
 	case r.queueMax != 0 && r.overlap != heddlev1.Overlap_OVERLAP_QUEUE:
-		return fault("queue_max", "is only for the overlap queue")
+		return fault("queue_max", "applies only to the overlap policy queue")
 	case r.queueMax < 0 || r.queueMax > maxQueue:
 		return fault("queue_max", "%d is not from 1 to %d", r.queueMax, maxQueue)
 	case r.queueMax == 0:

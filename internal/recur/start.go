@@ -50,7 +50,9 @@ func (r *Rules) StartBy(at time.Time, work *heddlev1.Submission) time.Time {
 }
 
 // TooLate says why a time was dropped because of start_within.
-func (r *Rules) TooLate() string { return "it could only start more than " + text(r.within) + " late" }
+func (r *Rules) TooLate() string {
+	return "it would have started more than " + text(r.within) + " late"
+}
 
 // unblocked returns the nodes of a checked graph that wait for no other node, and are in
 // no batch that does.

@@ -42,7 +42,7 @@ func (l *Lane) Check() error {
 		uses = slices.Delete(uses, at, at+1)
 	}
 	if len(uses) > maxUses {
-		return &Fault{"uses", fmt.Sprintf("%d names, but at most %d are allowed; leave out those that no limit needs", len(uses), maxUses)}
+		return &Fault{"uses", fmt.Sprintf("%d names, but at most %d are allowed; remove the resources that no limit uses", len(uses), maxUses)}
 	}
 	size := len(l.Tenant)
 	if !IsOfSeries(l.Key) {
@@ -50,7 +50,7 @@ func (l *Lane) Check() error {
 	}
 	for _, name := range uses {
 		if name == "" {
-			return &Fault{"uses", `a name is empty; name what the job uses, such as "smtp/gmail.com", or leave it out`}
+			return &Fault{"uses", `a name is empty; name a resource that the job uses, such as "smtp/gmail.com", or remove the entry`}
 		}
 		if problem := misnamed(name); problem != "" {
 			return &Fault{"uses", problem}
@@ -58,7 +58,7 @@ func (l *Lane) Check() error {
 		size += len(name)
 	}
 	if size > maxBytes {
-		return &Fault{"uses", fmt.Sprintf("key, tenant and names have %d bytes together, but at most %d are allowed; choose shorter ones", size, maxBytes)}
+		return &Fault{"uses", fmt.Sprintf("key, tenant and resource names have %d bytes in total, but at most %d are allowed; choose shorter ones", size, maxBytes)}
 	}
 	return nil
 }
@@ -71,13 +71,13 @@ func misnamed(name string) string {
 	case !utf8.ValidString(name):
 		return fmt.Sprintf("%q is not valid UTF-8", name)
 	case strings.ContainsFunc(name, unicode.IsControl):
-		return fmt.Sprintf("%q has a control character; leave it out", name)
+		return fmt.Sprintf("%q has a control character; remove it", name)
 	case strings.Contains(name, "*"):
-		return fmt.Sprintf(`%q has a "*", which only the match of a limit can have; name one thing, such as "smtp/gmail.com"`, name)
+		return fmt.Sprintf(`%q has a "*", which is allowed only in a limit's match pattern; name a single resource, such as "smtp/gmail.com"`, name)
 	}
 	for _, prefix := range []string{Queue, Kind, Key, Tenant} {
 		if strings.HasPrefix(name, prefix) {
-			return fmt.Sprintf("%q begins with %q, which stands for what the job has anyway; choose another name, or set the %s of the job",
+			return fmt.Sprintf("%q begins with %q, a prefix reserved for the resources that every job uses automatically; choose another name, or set the %s of the job",
 				name, prefix, strings.TrimSuffix(prefix, "/"))
 		}
 	}

@@ -25,7 +25,7 @@ func TestCheck(t *testing.T) {
 		{Lane{Uses: []string{"kind/mail"}}, "set the kind of the job"},
 		{Lane{Tenant: "tenant/acme"}, `tenant: "tenant/acme" begins with "tenant/"`},
 		{Lane{Tenant: "a\n"}, `tenant: "a\n" has a control character`},
-		{Lane{Key: long, Tenant: long, Uses: []string{"a"}}, "uses: key, tenant and names have 401 bytes together"},
+		{Lane{Key: long, Tenant: long, Uses: []string{"a"}}, "uses: key, tenant and resource names have 401 bytes in total"},
 	} {
 		err := c.lane.Check()
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {

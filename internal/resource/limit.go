@@ -42,9 +42,9 @@ func (l *Limit) Check() error {
 	switch {
 	case l.Weight == 0:
 	case !(l.Weight >= 0.01 && l.Weight <= 100):
-		return &Fault{"weight", fmt.Sprintf("%v is not in 0.01..100; without any rule it is 1", l.Weight)}
+		return &Fault{"weight", fmt.Sprintf("%v is not between 0.01 and 100; the default is 1", l.Weight)}
 	case !strings.HasPrefix(l.Match, Key) && !strings.HasPrefix(l.Match, Tenant):
-		return &Fault{"weight", fmt.Sprintf(`%v is set, but only keys and tenants have shares; begin match, %q, with "key/" or "tenant/", or leave out weight`, l.Weight, l.Match)}
+		return &Fault{"weight", fmt.Sprintf(`%v is set, but only keys and tenants have weights; start the match pattern %q with "key/" or "tenant/", or remove weight`, l.Weight, l.Match)}
 	}
 	if l.Running == 0 && l.Rate == 0 && l.Weight == 0 {
 		return &Fault{"running", fmt.Sprintf("is not set, and neither are rate and weight; set one of them, or delete the limit %q", l.Match)}
@@ -55,9 +55,9 @@ func (l *Limit) Check() error {
 func count(field string, n int64) error {
 	switch {
 	case n < Unlimited:
-		return &Fault{field, fmt.Sprintf("%d is not a number of jobs; set 1 or more, or -1 for any number", n)}
+		return &Fault{field, fmt.Sprintf("%d is not a number of jobs; set 1 or more, or -1 for unlimited", n)}
 	case n > math.MaxInt32:
-		return &Fault{field, fmt.Sprintf("%d is over the limit of %d; set -1 for any number", n, math.MaxInt32)}
+		return &Fault{field, fmt.Sprintf("%d is over the limit of %d; set -1 for unlimited", n, math.MaxInt32)}
 	}
 	return nil
 }
@@ -68,13 +68,13 @@ func (l *Limit) checkRate() error {
 	}
 	switch {
 	case l.Rate > 0 && l.Per == 0:
-		return &Fault{"per", fmt.Sprintf("is not set; say in which time %d jobs may start, such as a minute", l.Rate)}
+		return &Fault{"per", fmt.Sprintf("is not set; set the period in which %d jobs may start, such as a minute", l.Rate)}
 	case l.Rate <= 0 && l.Per != 0:
-		return &Fault{"rate", fmt.Sprintf("is not set; say how many jobs may start in %v, or leave out per", l.Per)}
+		return &Fault{"rate", fmt.Sprintf("is not set; set how many jobs may start in %v, or remove per", l.Per)}
 	case l.Rate <= 0 && l.Smooth:
 		return &Fault{"smooth", "is set without a rate; set rate and per as well"}
 	case l.Rate > 0 && (l.Per < time.Second || l.Per > MaxPer):
-		return &Fault{"per", fmt.Sprintf("%v is not in 1s..744h, which are 31 days", l.Per)}
+		return &Fault{"per", fmt.Sprintf("%v is not between 1s and 744h (31 days)", l.Per)}
 	}
 	return nil
 }
@@ -90,13 +90,13 @@ func CheckMatch(match string) error {
 func mismatched(match string) string {
 	switch star := strings.IndexByte(match, '*'); {
 	case match == "":
-		return `is empty; name a resource, such as "smtp/gmail.com", or the beginning of names, such as "smtp/*"`
+		return `is empty; name a resource, such as "smtp/gmail.com", or a prefix, such as "smtp/*"`
 	case len(match) > maxMatch:
 		return fmt.Sprintf("%d bytes are over the limit of %d", len(match), maxMatch)
 	case !utf8.ValidString(match):
 		return fmt.Sprintf("%q is not valid UTF-8", match)
 	case strings.ContainsFunc(match, unicode.IsControl):
-		return fmt.Sprintf(`%q has a control character; end with a "*" before it`, match)
+		return fmt.Sprintf(`%q has a control character; end the pattern with "*" before that character`, match)
 	case star >= 0 && star < len(match)-1:
 		return fmt.Sprintf(`%q has a "*" that is not its last character; use %q, or name one resource`, match, match[:star+1])
 	}

@@ -26,12 +26,12 @@ func TestCheckLimit(t *testing.T) {
 		{Limit{Match: "smtp", Running: -2}, "running: -2 is not a number of jobs"},
 		{Limit{Match: "smtp", Running: 1 << 40}, "running: 1099511627776 is over the limit"},
 		{Limit{Match: "smtp"}, "running: is not set, and neither are rate and weight"},
-		{Limit{Match: "smtp", Weight: 2}, "weight: 2 is set, but only keys and tenants have shares"},
-		{Limit{Match: "key/a", Weight: 101}, "weight: 101 is not in 0.01..100"},
-		{Limit{Match: "key/a", Weight: math.NaN()}, "weight: NaN is not in 0.01..100"},
-		{Limit{Match: "smtp", Rate: 5}, "per: is not set; say in which time 5 jobs may start"},
-		{Limit{Match: "smtp", Per: time.Hour}, "rate: is not set; say how many jobs may start in 1h0m0s"},
-		{Limit{Match: "smtp", Rate: 5, Per: time.Millisecond}, "per: 1ms is not in 1s..744h"},
+		{Limit{Match: "smtp", Weight: 2}, "weight: 2 is set, but only keys and tenants have weights"},
+		{Limit{Match: "key/a", Weight: 101}, "weight: 101 is not between 0.01 and 100"},
+		{Limit{Match: "key/a", Weight: math.NaN()}, "weight: NaN is not between 0.01 and 100"},
+		{Limit{Match: "smtp", Rate: 5}, "per: is not set; set the period in which 5 jobs may start"},
+		{Limit{Match: "smtp", Per: time.Hour}, "rate: is not set; set how many jobs may start in 1h0m0s"},
+		{Limit{Match: "smtp", Rate: 5, Per: time.Millisecond}, "per: 1ms is not between 1s and 744h"},
 		{Limit{Match: "smtp", Running: 5, Smooth: true}, "smooth: is set without a rate"},
 	} {
 		err := c.limit.Check()

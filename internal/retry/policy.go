@@ -43,7 +43,7 @@ func Attempts(p *heddlev1.RetryPolicy) int {
 }
 
 // InterruptedText begins the error of a job that fails because of FailsIfInterrupted.
-const InterruptedText = "its worker has stopped during its only attempt, so it may have run"
+const InterruptedText = "the worker stopped during the job's only attempt, so it may have run"
 
 // FailsIfInterrupted reports whether a job fails if its worker's stop interrupts its handler. Other jobs are given back, and begin
 // again. Whoever allows one attempt does not want that.

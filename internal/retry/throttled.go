@@ -19,6 +19,6 @@ func Throttled(resource string, times int, since, now time.Time, last string) (f
 	if times < ThrottledTimes || now.Sub(since) < throttledFor {
 		return "", false
 	}
-	return fmt.Sprintf("%s has turned the job away %d times since %s; find out why, then retry the job. The last time: %s",
+	return fmt.Sprintf("%s has throttled the job %d times since %s; find the cause, then retry the job. Last error: %s",
 		resource, times, since.UTC().Format("2006-01-02 15:04:05 UTC"), last), true
 }

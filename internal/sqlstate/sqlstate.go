@@ -60,9 +60,10 @@ const (
 // Lasting.
 var meanings = map[string]Meaning{
 	"08":    {Kind: Away},
-	"08004": {Kind: Away, Cure: "if Postgres or its pooler has no free connection, lower --max-conns on all nodes; otherwise, look into its log"},
+	"08004": {Kind: Away, Cure: "if Postgres or its pooler has no free connection, lower --max-conns on all nodes; otherwise, check its log"},
 	"08H01": {Kind: Away, Cure: "the engine's log has the error that Config.BeforeConnect returned"},
-	"08P01": {Cure: "a pooler such as PgBouncer rejects settings in --postgres that it does not know, and loses the engine's own in transaction mode; use its session mode, or connect to Postgres directly"},
+	"08P01": {Cure: "a pooler such as PgBouncer rejects settings in --postgres that it does not know, and loses the engine's " +
+		"session settings in transaction mode; use its session mode, or connect to Postgres directly"},
 
 	"21": {Kind: Data}, // cardinality violation, such as one key twice in an upsert
 	"22": {Kind: Data}, // data exception
@@ -70,7 +71,7 @@ var meanings = map[string]Meaning{
 	"44": {Kind: Data}, // WITH CHECK OPTION violation
 	"54": {Kind: Data}, // program limit exceeded, such as by a value that is too long for an index
 
-	"25006": {Kind: ReadOnly, Renew: true, Cure: "end the read-only mode of Postgres (default_transaction_read_only), or name the primary in --postgres"},
+	"25006": {Kind: ReadOnly, Renew: true, Cure: "turn off read-only mode in Postgres (default_transaction_read_only), or name the primary in --postgres"},
 	"25P02": {Kind: Conflict},
 	"25P03": {Kind: Away},
 	"25P04": {Kind: Away},
@@ -83,16 +84,16 @@ var meanings = map[string]Meaning{
 
 	"40": {Kind: Conflict},
 
-	"42501": {Cure: "grant the user in --postgres what it lacks; the section \"Postgres\" of OPERATIONS.md has the SQL"},
+	"42501": {Cure: `grant the missing privileges to the user in --postgres; the section "Postgres" of OPERATIONS.md has the SQL`},
 	"42704": {Cure: "if the message names a parameter, correct or remove it in --postgres"},
 	"42883": {Cure: "use PostgreSQL itself, version 15 or later, and check \"engine migrate status\": a function is missing"},
 	"42P01": {Cure: "check \"engine migrate status\": a table is missing"},
 
 	"53":    {Kind: Full},
-	"53100": {Kind: Full, Cure: "make room on the disk of Postgres"},
-	"53300": {Kind: Full, Cure: "allow Postgres or the engine's role more connections, or lower --max-conns on all nodes"},
+	"53100": {Kind: Full, Cure: "free up disk space on the Postgres server"},
+	"53300": {Kind: Full, Cure: "raise the connection limit of Postgres or of the engine's role, or lower --max-conns on all nodes"},
 
-	"55000": {Cure: "change the state or the setting of Postgres that the message names"},
+	"55000": {Cure: "change the Postgres state or setting that the message names"},
 	"55006": {Kind: Conflict},
 	"55P03": {Kind: Conflict},
 
@@ -101,11 +102,11 @@ var meanings = map[string]Meaning{
 	"57P04": {Cure: "the database was dropped; restore it, or name another one in --postgres"},
 
 	"58":    {Kind: Away},
-	"58P01": {Cure: "a file of Postgres is missing; look into the log of Postgres"},
+	"58P01": {Cure: "a Postgres file is missing; check the Postgres log"},
 	"72":    {Kind: Conflict},
 
-	"XX001": {Kind: Data, Cure: "the data of Postgres are damaged; look into the log of Postgres"},
-	"XX002": {Kind: Data, Cure: "an index of Postgres is damaged; rebuild it with REINDEX"},
+	"XX001": {Kind: Data, Cure: "Postgres data is corrupted; check the Postgres log"},
+	"XX002": {Kind: Data, Cure: "a Postgres index is corrupted; rebuild it with REINDEX"},
 }
 
 // SaysNothing reports whether a code gives no reason to think that credentials, rights or settings are wrong. Poolers and

@@ -96,7 +96,7 @@ func OfEarlierPeriod(t *heddlev1.Target) string {
 
 // OfLostPeriod is the error of a scheduled wait whose target's schedule has let a time pass without a run.
 func OfLostPeriod(t *heddlev1.Target, lost time.Time) string {
-	return fmt.Sprintf("%s is from another period, because its schedule has skipped or missed the time %s, or could not start it; "+
+	return fmt.Sprintf("%s is from another period, because its schedule skipped or missed the occurrence at %s, or could not start it; "+
 		"backfill or trigger that schedule, and retry this wait", describeRun(t), lost.UTC().Format(time.RFC3339))
 }
 
@@ -111,7 +111,7 @@ func NoSuchNode(t *heddlev1.Target) string {
 }
 
 // OwnRun is the error of a wait for the run that it is a part of.
-const OwnRun = "a run cannot wait for its own end; name another run, or the path of a node"
+const OwnRun = "a run cannot wait for its own completion; name another run, or the path of a node"
 
 // Unsuccessful is the error of a wait whose target has not succeeded, and has no error of its own.
 func Unsuccessful(t *heddlev1.Target, outcome heddlev1.Outcome) string {
@@ -120,7 +120,7 @@ func Unsuccessful(t *heddlev1.Target, outcome heddlev1.Outcome) string {
 
 // Denied is the error of a wait whose maker may not read the target. waiter is the run that has the wait.
 func Denied(waiter string, t *heddlev1.Target, caller string) string {
-	return errtext.DeniedWait(waiter) + fmt.Sprintf("%s, which is out of the reach of %s; use the token that has submitted that run, or one with a wider scope", describeRun(t), caller)
+	return errtext.DeniedWait(waiter) + fmt.Sprintf("%s, which %s is not allowed to access; use the token that submitted that run, or one with a wider scope", describeRun(t), caller)
 }
 
 // Explain begins the sentence that says why a wait has not ended. Both arguments are names for people.

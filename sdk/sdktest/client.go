@@ -17,14 +17,16 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// Client returns a client for code under test that submits work. What it submits arrives in
-// this engine: check it with [Engine.WantSubmitted] or [Submitted], or run it with Drain.
-// Unique keys and PutKind work as on a real engine. The client can also post messages, send signals, find a run by its key, and
-// read a published state. A post that waits for a reply calls Drain. WatchPublished drains until the state changes, and
-// yields an error if the flow has to wait for the test. Any other call of the client or its runs returns an error.
+// Client returns a client that submits work to this engine. Pass it to the code under test, and then check the
+// submitted work with [Engine.WantSubmitted] or [Submitted], or run it with Drain. Unique keys and PutKind behave as
+// on a real engine.
 //
-// Of a config, the propagators, the middleware and the interceptors are used. If it has codecs, they
-// become those of the engine, as with [Engine.UseCodecs].
+// The client can also post messages, send signals, find a run by its unique key, and read a flow's published state. A
+// post that waits for a reply calls Drain. WatchPublished drains until the state changes, and yields an error if the
+// flow cannot continue until the test acts. All other methods of the client and its runs return an error.
+//
+// If you pass a config, the client uses its propagators, middleware and interceptors. Any codecs in the config are set
+// on the engine, as with [Engine.UseCodecs].
 func (e *Engine) Client(config ...heddle.ClientConfig) *heddle.Client {
 	e.t.Helper()
 	mux := http.NewServeMux()
@@ -40,7 +42,8 @@ func (e *Engine) Client(config ...heddle.ClientConfig) *heddle.Client {
 	serveMethod(e, mux, heddlev1connect.KindServiceListProcedure, e.serveListKinds)
 	serveMethod(e, mux, heddlev1connect.KindServiceDeleteProcedure, e.serveDeleteKind)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		why := fmt.Errorf("the client of sdktest only submits, posts, sends and finds, and cannot call %s; use the methods of sdktest.Run in the test, or a real engine", path.Base(r.URL.Path))
+		why := fmt.Errorf("the sdktest client can only submit work, post messages, send signals and find runs, so it cannot call %s; "+
+			"use the methods of sdktest.Run, or a real engine", path.Base(r.URL.Path))
 		_ = connect.NewErrorWriter().Write(w, r, connect.NewError(connect.CodeFailedPrecondition, why)) // into memory
 	})
 	cfg := heddle.ClientConfig{Addrs: []string{"http://sdktest"}, HTTPClient: inMemory{mux}, RetryFor: -1, Logger: e.log}
@@ -99,7 +102,7 @@ func (e *Engine) serveStream(_ context.Context, stream *connect.ClientStream[hed
 		whole = part.GetLast()
 	}
 	if stream.Err() != nil || !whole {
-		return nil, errors.Join(errors.New("the workflow did not arrive whole"), stream.Err())
+		return nil, errors.Join(errors.New("the workflow upload is incomplete"), stream.Err())
 	}
 	s.Work = &heddlev1.Submission_Graph{Graph: graph}
 	id, how, err := e.take(s)

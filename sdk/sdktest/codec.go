@@ -8,10 +8,12 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// UseCodecs gives the engine the codecs of ClientConfig.Codecs. Call it before you submit anything.
+// UseCodecs sets the engine's payload codecs. Pass the same codecs as in ClientConfig.Codecs, before you submit
+// anything.
 //
-// The test still sees plain values. [ImportSQL], [ImportPgx] and [Engine.PreviewFile] then read encoded payloads, and
-// limits apply to encoded sizes. The test fails if the codecs do not give back the arguments of a submission, or the result of a job.
+// The test still sees decoded values. With codecs, [ImportSQL], [ImportPgx] and [Engine.PreviewFile] can read encoded
+// payloads, and size limits apply to the encoded size. The test fails if encoding and then decoding changes a
+// submission's arguments or a job's result.
 func (e *Engine) UseCodecs(codecs ...heddle.Codec) {
 	e.t.Helper()
 	chain, err := payload.NewChain(codecs)
@@ -63,7 +65,7 @@ func (e *Engine) storedBytes(value []byte) int {
 	if err != nil {
 		e.t.Errorf("sdktest: %v", err)
 	} else if !bytes.Equal(decoded, value) {
-		e.t.Errorf("sdktest: the codecs have turned %.200q into %.200q; Decode must return what Encode was given", value, decoded)
+		e.t.Errorf("sdktest: the codecs turned %.200q into %.200q; Decode must return what Encode was given", value, decoded)
 	}
 	return len(stored)
 }

@@ -17,9 +17,14 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
-// Dismiss does what [heddle.Run.Dismiss] does. It counts a failed or cancelled job as succeeded, replaces the answer of a
-// child, a step or a job of a Map, or lets a flow that is stuck on its undo functions go on with those that it has. The
-// result may be nil. Drain then runs what follows. If the dismissal is refused, the test ends.
+// Dismiss simulates [heddle.Run.Dismiss]. Depending on what the path names, it does one of the following:
+//
+//   - Marks a failed or cancelled job as succeeded.
+//   - Replaces the result of a flow's child, step or Map job.
+//   - Lets a flow that is stuck on missing undo functions continue with the ones that are registered.
+//
+// The result may be nil. Call Drain afterwards to run the work that follows. If the dismissal is refused, the test
+// fails immediately.
 func (r *Run) Dismiss(path string, result any) {
 	r.e.t.Helper()
 	var body []byte

@@ -64,7 +64,7 @@ func TestDismissWaivesUndoFunctions(t *testing.T) {
 	released = true
 	run.Cancel()
 	e.Drain()
-	if why := fmt.Sprint(run.Explain("")); !strings.Contains(why, "the cancel is waiting") {
+	if why := fmt.Sprint(run.Explain("")); !strings.Contains(why, "the cancellation is pending") {
 		t.Errorf("the explanation is %s", why)
 	}
 	run.Dismiss("", nil)

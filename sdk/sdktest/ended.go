@@ -18,8 +18,8 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// SubmitAfter submits a job or flow that starts once the run with this id has succeeded, as
-// [heddle.Client.SubmitAfter] does. Mistakes end the test.
+// SubmitAfter submits a job or flow that starts after the run with the given ID succeeds, like
+// [heddle.Client.SubmitAfter]. An invalid submission fails the test immediately.
 func (e *Engine) SubmitAfter(job heddle.Job, id string) *Run {
 	e.t.Helper()
 	run, err := e.Client().SubmitAfter(e.t.Context(), job, id)

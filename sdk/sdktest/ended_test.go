@@ -149,7 +149,7 @@ func TestEnded(t *testing.T) {
 			if why := a.Explain(""); len(why) != 2 || why[1].Code != "circle" || !strings.Contains(why[1].Text, b.ID()) {
 				e.t.Errorf("Explain says %v", why)
 			}
-			e.want(e.waitFor(heddle.EndedKey, "c", whole, heddle.WorkflowOptions{Unique: "c"}), 0, heddle.Failed, "its own end")
+			e.want(e.waitFor(heddle.EndedKey, "c", whole, heddle.WorkflowOptions{Unique: "c"}), 0, heddle.Failed, "its own completion")
 		},
 		"SubmitAfter can be continued in turn": func(e *otherRuns) {
 			double := heddle.NewKind[heddle.None, int]("double")
@@ -254,7 +254,7 @@ func TestPreviewOfAwait(t *testing.T) {
 		"the id of the other run differs":         {heddle.Ended(other.ID())},
 		"the path in the other run differs":       {heddle.EndedKey("orders", heddle.EndedOptions{Path: "load"})},
 		`would make the new Await "early"`:        {heddle.EndedKey("orders", heddle.EndedOptions{Name: "early"}), stored},
-		"a text that is not the id of a run":      {heddle.Ended("orders")},
+		"a string that is not the id of a run":    {heddle.Ended("orders")},
 		"must not be negative":                    {heddle.EndedKey("orders", heddle.EndedOptions{Name: "early", Within: -1})},
 		"needs a wait from Ended or EndedKey":     {importRows.Job(1)},
 	} {

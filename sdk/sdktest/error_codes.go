@@ -7,8 +7,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// Err returns the error of the job, flow or step at the path, or nil if that is open or has succeeded. [errors.Is]
-// finds in it what the caller of that work would: [heddle.ErrTimeout], and errors from [heddle.NewError].
+// Err returns the error of the job, flow or step at the path, or nil if it is unfinished or has succeeded. As in
+// production, [errors.Is] can match the error against [heddle.ErrTimeout] and errors from [heddle.NewError].
 func (r *Run) Err(path string) error {
 	r.e.t.Helper()
 	defer r.e.lock()()

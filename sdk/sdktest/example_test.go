@@ -39,7 +39,7 @@ func shopOrder(id string) *heddle.Workflow {
 	return wf
 }
 
-// A graph with stand-ins for its handlers: who ran, and how it ended.
+// This example stubs the handlers of a graph, and checks which jobs ran and what their outcomes were.
 func Example() {
 	e := sdktest.New(t)
 	sdktest.Stub(e, chargeCard, "ch_1")
@@ -57,7 +57,7 @@ func Example() {
 	// refunded: [7]
 }
 
-// The real handler, whose service is down at first: the delays between attempts
+// This example runs a real handler whose service is down at first. The delays between attempts
 // are simulated.
 func ExampleEngine_Drain() {
 	e := sdktest.New(t)
@@ -74,7 +74,7 @@ func ExampleEngine_Drain() {
 	// Output: ch_7 after some time: true
 }
 
-// What waits for a time stays until the clock is moved.
+// A delayed job does not run until the test advances the clock.
 func ExampleEngine_Advance() {
 	e := sdktest.New(t)
 	sdktest.Stub(e, shipOrder, heddle.None{})
@@ -88,7 +88,7 @@ func ExampleEngine_Advance() {
 	// a day later: succeeded
 }
 
-// A retry by hand takes the outcome back, and what was skipped waits again.
+// A manual retry resets the failed job, and the jobs that were skipped wait for it again.
 func ExampleRun_Retry() {
 	e := sdktest.New(t)
 	sdktest.Fail(e, chargeCard, errors.New("bank not reached"))

@@ -11,10 +11,9 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// Explain says why the job at the path is not running, with the codes of
-// heddle.Run.Explain. For a batch or a workflow it explains the jobs in it that
-// have not ended or, if there are none, which batches are open. For a flow it
-// says what that is waiting for.
+// Explain reports why the job at the path is not running, using the same reason codes as [heddle.Run.Explain]. For a
+// batch or workflow, it explains each unfinished job or, if there are none, lists the batches that are not sealed. For
+// a flow, it reports what the flow is waiting for.
 func (r *Run) Explain(path string) []heddle.Reason {
 	r.e.t.Helper()
 	defer r.e.lock()()
@@ -38,7 +37,7 @@ func (r *Run) explainAll(id dag.ID) []heddle.Reason {
 	}
 	for _, n := range r.sim.Nodes() {
 		if len(all) == 0 && n.Open && n.State != dag.Ended && r.inside(n.ID, id) {
-			return []heddle.Reason{{Code: "open", Text: r.called(n.ID) + " is open; to let it end, call Seal", Nodes: []int{int(n.ID)}}}
+			return []heddle.Reason{{Code: "open", Text: r.called(n.ID) + " is open; to let it finish, call Seal", Nodes: []int{int(n.ID)}}}
 		}
 	}
 	return all
@@ -64,7 +63,7 @@ func (r *Run) explainParked(id dag.ID) []heddle.Reason {
 		}
 	}
 	if len(events) == 0 {
-		events = []string{"its calls to end"}
+		events = []string{"its calls to finish"}
 	}
 	all := []heddle.Reason{{Code: "flow", Text: r.called(id) + " is waiting for " + strings.Join(events, " or "), Nodes: nodes}}
 	for _, call := range f.awaits {
@@ -108,13 +107,13 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 	}
 	switch {
 	case n.State == dag.Ended && n.Stopped:
-		return one("failed fast", "%s was stopped, because a batch around it has failed fast; it continues once the failures there are retried or dismissed", r.called(id))
+		return one("failed fast", "%s was stopped because an enclosing batch failed fast; it continues once that batch's failures are retried or dismissed", r.called(id))
 	case n.Queued:
 		return []heddle.Reason{r.explainQueued(id)}
 	case n.State == dag.Ended && j.err != "":
-		return one("ended", "%s has ended: %s: %s", r.called(id), n.Outcome, j.err)
+		return one("ended", "%s has finished: %s: %s", r.called(id), n.Outcome, j.err)
 	case n.State == dag.Ended:
-		return one("ended", "%s has ended: %s", r.called(id), n.Outcome)
+		return one("ended", "%s has finished: %s", r.called(id), n.Outcome)
 	case n.Running:
 		return one("running", "%s is running", r.called(id))
 	case n.Parked:
@@ -130,7 +129,7 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 	case n.State == dag.Released && j.wait.GetSignal() != "":
 		return one("signal", "%s is waiting for the signal %q", r.called(id), j.wait.GetSignal())
 	case n.State == dag.Released && j.wait.GetQuestion() != nil:
-		return one("approval", "%s is waiting for somebody to decide: %q", r.called(id), j.wait.GetQuestion().GetTitle())
+		return one("approval", "%s is waiting for approval: %q", r.called(id), j.wait.GetQuestion().GetTitle())
 	case n.State == dag.Released && j.wait.GetEnded() != nil:
 		return r.explainRunWait(id)
 	case n.State == dag.Released && j.full != "":
@@ -145,7 +144,7 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 		if r.sim.Node(at).Queued {
 			all = append(all, r.explainQueued(at))
 		} else if at != id && r.sim.Node(at).State == dag.Blocked {
-			all = append(all, heddle.Reason{Code: "batch", Text: r.called(at) + " around it has not started yet", Nodes: []int{int(at)}})
+			all = append(all, heddle.Reason{Code: "batch", Text: r.called(at) + ", which contains it, has not started yet", Nodes: []int{int(at)}})
 		}
 		var names []string
 		var nodes []int
@@ -203,8 +202,7 @@ func (r *Run) path(id dag.ID) string {
 	return strings.Join(names, "/")
 }
 
-// Failures returns the jobs that have failed, and those that failed an attempt
-// and will run again, in the order of their numbers.
+// Failures returns the jobs that failed permanently and the jobs that are waiting for a retry, ordered by node number.
 func (r *Run) Failures() []heddle.JobFailure {
 	defer r.e.lock()()
 	var all []heddle.JobFailure

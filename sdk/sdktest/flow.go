@@ -50,11 +50,11 @@ type flowState struct {
 	lapsAt time.Time
 }
 
-// AllowUnreached lets the rounds of flows leave out stored calls with these names, such as a call
-// that a deploy has removed. The name "charge" also stands for "charge#2".
+// AllowUnreached allows a flow's replay to skip the stored calls with these names, such as a call that a deploy
+// removed. A name also covers its repetitions: "charge" matches "charge#2".
 //
-// Any other stored call that a round does not make again fails the test. That mostly means that the
-// function depends on something outside its calls, or that a deploy has renamed a call or has put a wait before it.
+// The test fails if a replay skips any other stored call. This usually means that the flow function is
+// nondeterministic, or that a deploy renamed the call or inserted a wait before it.
 func (e *Engine) AllowUnreached(names ...string) {
 	defer e.lock()()
 	for _, name := range names {
@@ -288,7 +288,8 @@ func (r *Run) checkReached(id dag.ID) {
 		}
 	}
 	if len(names) > 0 {
-		r.e.t.Errorf("sdktest: a round of %s has not made its stored calls %q again; keep their names, and take clocks and random numbers from a step; if a deploy is meant to leave them out, call AllowUnreached",
+		r.e.t.Errorf("sdktest: a replay of %s did not reach its stored calls %q; keep their names, and read clocks and random numbers in a step; "+
+			"if a deploy removes the calls on purpose, call AllowUnreached",
 			r.calledFlow(id), names)
 	}
 }

@@ -28,7 +28,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte, with *heddlev1.JobSpec) {
 	}
 	f.laps++
 	if f.laps >= maxLaps {
-		e.t.Fatalf("sdktest: %s has returned Again %d times without waiting for a time or a message; let it sleep, or give its loop an end", r.calledFlow(id), f.laps)
+		e.t.Fatalf("sdktest: %s has returned Again %d times without waiting for a time or a message; add a sleep or an exit condition", r.calledFlow(id), f.laps)
 	}
 	r.stopRepairs(id)
 	if with != nil {
@@ -125,11 +125,11 @@ func (r *Run) successor(spec *heddlev1.JobSpec, headers map[string]string) *Run 
 func (r *Run) rewind(id dag.ID, from *heddlev1.Call) error {
 	switch {
 	case r.sim.Node(id).State != dag.Ended:
-		return errors.New("the flow has not ended; to run it again from this call, cancel it with force first, which undoes nothing")
+		return errors.New("the flow has not finished; to run it again from this call, cancel it with force first, which undoes nothing")
 	case !flow.CanRewind(r.jobs[id].flow.calls, int(from.GetPlace())):
-		wayOut := "use RetryFresh to run all of it again"
+		wayOut := "use RetryFresh to run the whole flow again"
 		if child := r.jobs[dag.ID(from.GetNode())]; child != nil && child.flow != nil && child.flow.mark.Problem {
-			wayOut = "that call has a mark, so " + flow.UndoByHand
+			wayOut = "that call has a compensation status (mark), so " + flow.UndoByHand
 		}
 		return flow.ExplainNoRewind(from.GetName(), wayOut)
 	}

@@ -44,14 +44,14 @@ func TestSilentMistakesBecomeWarningsWithTheirLine(t *testing.T) {
 		"a deferred call that a cancel drops": {func(f *heddle.Flow) {
 			defer pay.Start(f, 1)
 			f.Sleep("wait", time.Hour)
-		}, "a call in a deferred function is not made"},
+		}, "a call in a deferred function was skipped"},
 		"a deferred Release": {func(f *heddle.Flow) {
 			place, _ := habitsLock.Acquire(f, "key")
 			defer place.Release()
 			f.Sleep("wait", time.Hour)
 		}, ""},
-		"a child that fails unread": {func(f *heddle.Flow) { decline.Start(f, 1) }, "has failed and was never read"},
-		"a message for nobody":      {func(f *heddle.Flow) { addItem.Tell(f, "nobody", 1) }, "has failed and was never read"},
+		"a child that fails unread": {func(f *heddle.Flow) { decline.Start(f, 1) }, "never read the error of a failed call"},
+		"a message for nobody":      {func(f *heddle.Flow) { addItem.Tell(f, "nobody", 1) }, "never read the error of a failed call"},
 		"a failure that is read":    {func(f *heddle.Flow) { _, _ = decline.Run(f, 1) }, ""},
 		"a child that is cancelled": {func(f *heddle.Flow) { courier.Start(f, 1).Cancel() }, ""},
 		"First without Receive": {func(f *heddle.Flow) {

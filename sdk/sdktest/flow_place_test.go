@@ -86,7 +86,7 @@ func TestAnUndoingThatBeganAtAnUnreadableAnswerGoesOn(t *testing.T) {
 		_, err := heddle.RunStep(f, "pay", func(context.Context) (string, error) { return strings.Repeat("x", 2<<20), nil })
 		return err
 	})
-	d.isStuck(`the answer of the call "pay"`, "")
+	d.isStuck(`the result of the call "pay"`, "")
 	d.cancel()
 	d.hasEnded(heddle.Cancelled, heddle.MarkUnsure, "")
 }

@@ -53,12 +53,12 @@ type messageKey struct {
 	signal, id string
 }
 
-// Post puts a message into the mailbox of a flow, as [heddle.Signal.Post] does. The flow receives
-// it in the next Drain. The test ends if the flow has ended, or if its mailbox is full.
+// Post puts a message in a flow's mailbox, like [heddle.Signal.Post]. The flow receives the message during the next
+// Drain. The test fails immediately if the flow has finished or its mailbox is full.
 //
-// With [heddle.PostOptions.Reply], Post calls Drain itself and decodes the reply. It may then return
-// ErrRejected or ErrNoResult. Any other error is that of middleware. If the flow needs time for its reply, post the message with an ID,
-// call Advance, and post it again with Reply.
+// If [heddle.PostOptions.Reply] is set, Post calls Drain and decodes the reply, and may return ErrRejected or
+// ErrNoResult. Any other error comes from middleware. If simulated time must pass before the flow replies, post the
+// message with an ID, call Advance, and post it again with Reply set.
 func Post[T any](r *Run, s heddle.Signal[T], value T, opts ...heddle.PostOptions) error {
 	r.e.t.Helper()
 	return r.postValue(s.Name(), value, opts)
@@ -79,7 +79,7 @@ func (r *Run) postValue(signal string, value any, opts []heddle.PostOptions) err
 	key := r.keyOfMessage(id, m.signal, o.ID)
 	if e.messages[key] == nil {
 		if n := r.sim.Node(id); n.State == dag.Ended {
-			e.t.Fatalf("sdktest: post %s: %s has ended (%s), and receives no more messages", m.signal, r.called(id), n.Outcome)
+			e.t.Fatalf("sdktest: post %s: %s has finished (%s), and receives no more messages", m.signal, r.called(id), n.Outcome)
 		}
 		if err := r.checkRoom(id, m); err != nil {
 			e.t.Fatalf("sdktest: post %s: %v", m.signal, err)
@@ -89,9 +89,9 @@ func (r *Run) postValue(signal string, value any, opts []heddle.PostOptions) err
 	return e.reply(e.messages[key], o.Reply)
 }
 
-// PostOrStart posts to the run that holds the unique key of a flow, and starts the flow if no run does,
-// as [heddle.Signal.PostOrStart] does. The error is that of [Post]. If the flow ends without having
-// received the message, [Engine.Find] returns the run that the message starts then.
+// PostOrStart posts a message to the run that holds the flow's unique key, starting the flow if there is no such run,
+// like [heddle.Signal.PostOrStart]. It returns the same errors as [Post]. If the flow finishes without receiving the
+// message, the message starts a new run, which you can get with [Engine.Find].
 func PostOrStart[T any](e *Engine, s heddle.Signal[T], job heddle.Job, value T, opts ...heddle.PostOptions) (*Run, error) {
 	e.t.Helper()
 	return e.postValueOrStart(s.Name(), job, value, opts)
@@ -105,9 +105,9 @@ func (e *Engine) postValueOrStart(signal string, job heddle.Job, value any, opts
 	case start.GetFlow() == nil:
 		e.t.Fatalf("sdktest: post %s: the job is not a flow, so it has no mailbox; create it with FlowKind.Job", m.signal)
 	case start.GetUnique() == "":
-		e.t.Fatalf("sdktest: post %s: the flow has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", m.signal)
+		e.t.Fatalf("sdktest: post %s: the flow has no unique key, which is needed to route the message to its run; set JobOptions.Unique or UniqueByArgs", m.signal)
 	case start.GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN || o.Path != "":
-		e.t.Fatalf("sdktest: post %s: OnConflict or Path is set, but the message goes to the run that holds the key; leave both out", m.signal)
+		e.t.Fatalf("sdktest: post %s: OnConflict or Path is set, but the message goes to the run that holds the key; leave both unset", m.signal)
 	}
 	if err := e.passHooks(m, heddle.OutgoingMessage{Method: "PostOrStart", Key: job.Options().Unique}); err != nil {
 		return nil, err
@@ -126,8 +126,8 @@ func (e *Engine) postValueOrStart(signal string, job heddle.Job, value any, opts
 	return m.run.as(submitted), err
 }
 
-// Published returns what the flow at the path has published with [heddle.Flow.Publish]. The
-// test ends if there is nothing yet.
+// Published returns the state that the flow at the path published with [heddle.Flow.Publish]. The test fails
+// immediately if the flow has not published anything.
 func Published[T any](r *Run, path string) T {
 	r.e.t.Helper()
 	var state T
@@ -154,7 +154,7 @@ func (r *Run) findFlow(path string) dag.ID {
 		id = 1
 	}
 	if r.jobs[id].flow == nil {
-		r.e.t.Fatalf("sdktest: %s is not a flow; name the path of one, or use sdktest.Send for a node that waits", r.called(id))
+		r.e.t.Fatalf("sdktest: %s is not a flow; pass the path of a flow, or use sdktest.Send for a wait node", r.called(id))
 	}
 	return id
 }
@@ -257,9 +257,9 @@ func (e *Engine) reply(m *message, into any) error {
 		}
 	case state == heddlev1.MessageState_MESSAGE_STATE_REPLIED:
 	case state == heddlev1.MessageState_MESSAGE_STATE_NO_REPLY:
-		return fmt.Errorf("post %s: %w: the flow has received the message, and has gone on without a reply", m.signal, heddle.ErrNoResult)
+		return fmt.Errorf("post %s: %w: the flow received the message but continued without a reply", m.signal, heddle.ErrNoResult)
 	case state == heddlev1.MessageState_MESSAGE_STATE_UNREAD:
-		return fmt.Errorf("post %s: %w: the flow has ended without receiving the message", m.signal, heddle.ErrNoResult)
+		return fmt.Errorf("post %s: %w: the flow finished without receiving the message", m.signal, heddle.ErrNoResult)
 	default:
 		e.t.Fatalf("sdktest: post %s: there is no reply yet, because %s; to let time pass, post the message with an ID, call Advance, and post it again with Reply",
 			m.signal, r.explain(m.node)[0].Text)

@@ -12,18 +12,19 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// ErrWorkerLost plays a worker that dies. If a handler or a step of a flow returns it, the attempt is lost at that
-// point: nothing of it is stored, and the work is repeated if attempts are left. To cancel the run before that,
-// call [Run.Cancel] in the handler first.
+// ErrWorkerLost simulates a worker crash. If a handler or flow step returns it, the attempt is lost at that point: its
+// outcome is not stored, and the work is retried if attempts remain. To cancel the run before the retry, call
+// [Run.Cancel] in the handler before returning.
 var ErrWorkerLost = attempt.ErrWorkerLost
 
-// CheckFlows makes the engine look for two mistakes that work in a single round, and fail in production:
+// CheckFlows enables checks for two mistakes that go unnoticed until a flow is replayed:
 //
-//   - A step sets a variable of the flow's function. The engine ends the round after every step, so the variable
-//     loses its value as it would after a crash.
-//   - The function uses a client outside a step, and so submits, posts or cancels again in every round. That ends the test.
+//   - A step assigns to a variable of the flow function. The engine replays the flow after every step, so the
+//     variable loses its value, as it would after a crash.
+//   - The flow function uses a client outside a step, so every replay submits, posts or cancels again. This fails
+//     the test immediately.
 //
-// It also makes every round of a resident flow begin at the first line.
+// CheckFlows also makes resident flows replay from the beginning instead of resuming in memory.
 func (e *Engine) CheckFlows() {
 	e.dropResidents()
 	defer e.lock()()
@@ -36,17 +37,18 @@ func (b backend) ChecksFlows() bool {
 	return b.r.e.checksFlows
 }
 
-// AllowStuck lets flows be stuck without ending the test. [Run.Stuck] returns why one is. Its round is
-// repeated when a function is registered for its kind, and when it is cancelled or dismissed.
+// AllowStuck allows flows to become stuck without failing the test. Use [Run.Stuck] to get the reason. A stuck flow is
+// replayed when you register a function for its kind, cancel it or dismiss it.
 //
-// It also lets jobs be declined ([heddle.Kind.Versioned]). Such a job waits until a handler is registered for its kind.
+// AllowStuck also allows a handler to decline a job that needs newer code (see [heddle.Kind.Versioned]). The job waits
+// until you register another handler for its kind.
 func (e *Engine) AllowStuck() {
 	defer e.lock()()
 	e.allowsStuck = true
 }
 
-// Stuck returns why the flow at the path is stuck, or why the job there is declined. Otherwise it returns "".
-// See [Engine.AllowStuck].
+// Stuck returns the reason why the flow at the path is stuck, or why the job at the path was declined. It returns ""
+// if neither is the case. See [Engine.AllowStuck].
 func (r *Run) Stuck(path string) string {
 	r.e.t.Helper()
 	defer r.e.lock()()
@@ -57,8 +59,8 @@ func (r *Run) Stuck(path string) string {
 	return r.stuckReason(id, r.jobs[id])
 }
 
-// Mark returns what became of the work of the flow at the path, if that has ended without success. A mark that
-// is a problem outlasts a retry that makes the flow forget calls.
+// Mark returns the compensation status of the flow at the path, which tells whether a failed or cancelled flow undid
+// its work. A status that reports incomplete compensation is kept even after a retry discards the flow's stored calls.
 func (r *Run) Mark(path string) heddle.Mark {
 	r.e.t.Helper()
 	defer r.e.lock()()
@@ -96,7 +98,7 @@ func (r *Run) stuck(id dag.ID, why string, left *attempt.RoundResult, now bool) 
 		j.flow.owed.seen = max(j.flow.owed.seen, *left.Undos)
 	}
 	if !e.allowsStuck {
-		e.t.Fatalf("sdktest: %s cannot continue, and an engine would try it again until its code is changed: %s", r.calledFlow(id), why)
+		e.t.Fatalf("sdktest: %s cannot continue, and a real engine would retry it until its code is changed: %s", r.calledFlow(id), why)
 	}
 	e.stuckJobs = append(e.stuckJobs, stuckJob{r, id, j})
 	switch {

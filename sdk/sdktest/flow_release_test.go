@@ -220,7 +220,7 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 			d.lines("pay", "undo refund", "pay2", "panic", "undo refund")
 			d.diesIn("refund", func() { d.lines("pay", "undo refund", "pay2", "undo refund", "wait") })
 			d.cancel()
-			d.isStuck("has begun to undo its work with 1 undo function, but its code now registers 2", "pay pay2 refund")
+			d.isStuck("started compensation with 1 undo function, but its code now registers 2", "pay pay2 refund")
 			d.run.Dismiss("", nil)
 			d.Drain()
 			d.hasEnded(heddle.Cancelled, heddle.MarkUndoSkipped, "pay pay2 refund refund")
@@ -357,7 +357,7 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 				return nil
 			})
 			d.cancel()
-			d.isStuck("an undo function has taken the new branch", "pay new notify")
+			d.isStuck("an undo function took the new branch", "pay new notify")
 		},
 		"a release returns above the Undo of a flow that is cancelled": func(d *deployment) {
 			d.lines("pay", "undo refund", "wait")
@@ -401,7 +401,7 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 			d.withdraw(300)
 			d.account(nothingBefore, upTo(500), 2)
 			d.withdraw(400)
-			d.isStuck("has rejected the message", "")
+			d.isStuck("previously rejected the message", "")
 			d.account(nothingBefore, func(f *heddle.Flow) int { return map[bool]int{true: 500, false: 100}[f.Since("change")] }, 2)
 			// The flow was waiting for the second message, but had not got to the line after it.
 			d.hasDone("pay400")
@@ -414,7 +414,7 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 			d.withdraw(300)
 			d.account(nothingBefore, upTo(100), 9)
 			d.withdraw(50)
-			d.isStuck("has accepted the message", "pay300")
+			d.isStuck("previously accepted the message", "pay300")
 		},
 		"a flow that has replied with the error of a payment is retried from it": func(d *deployment) {
 			d.inStep = func(string) error { return heddle.NoRetry(errors.New("declined")) }
@@ -449,7 +449,7 @@ func TestRenamedFieldsAreNotReadAsZero(t *testing.T) {
 			e.Drain()
 			storeValueIn(e, where, after{Amount: 4711})
 			e.Advance(time.Hour)
-			if why := run.Stuck(""); !strings.Contains(why, `"Cents" has no field, and the field "Amount" has no value`) || strings.Contains(why, "4711") {
+			if why := run.Stuck(""); !strings.Contains(why, `"Cents" is not in the type, and the type's field "Amount" has no stored value`) || strings.Contains(why, "4711") {
 				t.Errorf("the flow is %v, and stuck with %q", run.Outcome(""), why)
 			}
 		})

@@ -94,7 +94,7 @@ func (d rollingDeploy) release(code string) {
 }
 
 func TestWorkersOfTwoReleasesPayOnce(t *testing.T) {
-	const leavesOut = "but its code now has neither"
+	const leavesOut = "but this worker's code has neither"
 	for name, play := range map[string]func(d rollingDeploy){
 		"old code waits for new code": func(d rollingDeploy) {
 			d.release("since +prepay pack wait -charge")
@@ -263,7 +263,7 @@ func TestOtherArgumentsShowTheBranch(t *testing.T) {
 			d.Advance(time.Hour)
 			release(d, false)
 			d.Advance(time.Hour)
-			d.isStuck("other arguments", "110")
+			d.isStuck("different arguments", "110")
 			release(d, true)
 			d.hasEnded(heddle.Succeeded, "", "110")
 		})
@@ -568,7 +568,7 @@ func TestAgainWarnsOfAFieldThatItLoses(t *testing.T) {
 		})
 		e.Submit(oldKind.Job(oldState{}))
 		e.Drain()
-		if strings.Count(log.String(), "lost a field") != warnings {
+		if strings.Count(log.String(), "Again dropped a field") != warnings {
 			t.Errorf("with %d points, want %d warnings in the log:\n%s", points, warnings, &log)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Tags returns the tags of the job or flow at the path. One that [heddle.Flow.Tag] has set reads "name=value".
+// Tags returns the tags of the job or flow at the path. Tags set by [heddle.Flow.Tag] have the form "name=value".
 func (r *Run) Tags(path string) []string {
 	r.e.t.Helper()
 	defer r.e.lock()()

@@ -53,9 +53,9 @@ func TestRepliesToTakenMessagesStand(t *testing.T) {
 	for why, decide := range map[string]func(*heddle.Flow, *heddle.Message[int]){
 		`"withdrawal", but its code now accepts it`:   upToLimit(500),
 		`"withdrawal#2", but its code now rejects it`: upToLimit(10),
-		"goes on without rejecting it again":          func(*heddle.Flow, *heddle.Message[int]) {},
+		"continues without rejecting it again":        func(*heddle.Flow, *heddle.Message[int]) {},
 		`makes the new call "new" without rejecting`:  func(f *heddle.Flow, _ *heddle.Message[int]) { f.Sleep("new", 0) },
-		"use the Reply of that message":               func(f *heddle.Flow, _ *heddle.Message[int]) { f.Reply("done", nil) },
+		"use that message's Reply method":             func(f *heddle.Flow, _ *heddle.Message[int]) { f.Reply("done", nil) },
 	} {
 		t.Run(why, func(t *testing.T) {
 			d := newDeployment(t)

@@ -12,10 +12,12 @@ type hookSet struct {
 	wrapped map[string]heddle.HandlerFunc // by kind; as on a worker, middleware wraps a handler only once
 }
 
-// UseHooks lets handlers and flows run as on a worker with these configurations: inside its Middleware and StepMiddleware, and
-// with the propagators and middleware of its client. [Post], [PostOrStart] and [Send] then pass the client's MessageMiddleware before they act.
+// UseHooks runs handlers and flows with the worker config's Middleware and StepMiddleware, and with the client
+// config's propagators and middleware. [Post], [PostOrStart] and [Send] then go through the client's
+// MessageMiddleware.
 //
-// It returns that client, as [Engine.Client] does. Submit and post through it if propagators need a context of yours.
+// UseHooks returns the configured client, like [Engine.Client]. Use this client to submit and post if your propagators
+// need values from your context.
 func (e *Engine) UseHooks(client heddle.ClientConfig, worker heddle.WorkerConfig) *heddle.Client {
 	e.t.Helper()
 	c := e.Client(client)

@@ -16,14 +16,14 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/inbox"
 )
 
-// ImportSQL takes into e what sdksql, sdkpgx and the SQL functions heddle_submit and heddle_post have written
-// into a database, and removes it there, as a real engine does. Check it with
-// [Engine.WantSubmitted] or [Submitted], or run it with Drain. A graph from heddle_submit can
-// be checked, but does not run.
+// ImportSQL moves work that was enqueued in database transactions into e, and deletes it from the database, as a real
+// engine does. It imports everything written by sdksql, sdkpgx and the SQL functions heddle_submit and heddle_post.
+// Check the work with [Engine.WantSubmitted] or [Submitted], or run it with Drain. A graph from heddle_submit can be
+// checked, but does not run.
 //
-// db is a [*sql.DB], which sees what was committed, or a [*sql.Tx], which also sees its own work.
-// The database needs Heddle's tables, which schema.Migrate creates, and no engine may be running on it.
-// The default schema is "heddle". Tests that run in parallel need a schema or a transaction each.
+// db is a [*sql.DB], which sees committed work, or a [*sql.Tx], which also sees its own uncommitted work. The database
+// must have Heddle's tables (see schema.Migrate), and no real engine may be running on it. The default schema is
+// "heddle". Parallel tests each need their own schema or transaction.
 func ImportSQL(e *Engine, db interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }, schema ...string) {
@@ -31,7 +31,7 @@ func ImportSQL(e *Engine, db interface {
 	e.importFrom(schema, func(query string, into *string) error { return db.QueryRowContext(e.t.Context(), query).Scan(into) })
 }
 
-// ImportPgx is [ImportSQL] for a pool, a connection or a transaction of pgx.
+// ImportPgx is like [ImportSQL], but takes a pgx pool, connection or transaction.
 func ImportPgx[Row interface{ Scan(dest ...any) error }](e *Engine, db interface {
 	QueryRow(ctx context.Context, query string, args ...any) Row
 }, schema ...string) {

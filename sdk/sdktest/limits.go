@@ -31,9 +31,10 @@ type used struct {
 // never is when a job starts that waits for another one to end: it is looked at again then.
 const never = 100 * 365 * 24 * time.Hour
 
-// PutLimit sets a limit, or replaces the whole limit with this Match. Jobs without room wait on
-// the engine's clock, so that Advance lets them start. Weight has no effect, and Running only
-// while a handler runs that itself calls Drain. Mistakes end the test.
+// PutLimit creates a limit, or replaces the limit that has the same Match. Jobs over the limit wait on the simulated
+// clock; call Advance to let them start. An invalid limit fails the test immediately.
+//
+// Because handlers run one at a time, Weight has no effect, and Running matters only if a handler itself calls Drain.
 func (e *Engine) PutLimit(l heddle.Limit) {
 	e.t.Helper()
 	defer e.lock()()
@@ -83,7 +84,7 @@ func (l *limits) opens(name string, now time.Time) (at time.Time, why string) {
 	if n := len(u.starts); n > 0 && rule.Smooth {
 		at = later(at, u.starts[n-1].Add(rule.Per/time.Duration(rate)))
 	}
-	return later(at, now), fmt.Sprintf("as many jobs that use %s have started as its limit allows, %d in %v", name, rate, rule.Per)
+	return later(at, now), fmt.Sprintf("the rate limit of %s is reached: %d jobs in %v", name, rate, rule.Per)
 }
 
 func later(a, b time.Time) time.Time {

@@ -86,7 +86,7 @@ func TestThrottledForADay(t *testing.T) {
 	run.Want(map[string]heddle.Outcome{"": 0})
 	e.Advance(time.Hour)
 	run.Want(map[string]heddle.Outcome{"": heddle.Failed})
-	if err := run.Error(""); !strings.HasPrefix(err, "smtp/a has turned the job away 25 times since ") {
+	if err := run.Error(""); !strings.HasPrefix(err, "smtp/a has throttled the job 25 times since ") {
 		t.Errorf("error: %s", err)
 	}
 }

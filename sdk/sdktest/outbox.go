@@ -16,7 +16,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 )
 
-// Run returns the run with an id, such as one from [heddle.Kind.Detach] or from [Engine.Client]. It returns nil if there is none.
+// Run returns the run with the given ID, or nil if there is none. Use it for runs started by [heddle.Kind.Detach] or
+// through [Engine.Client].
 func (e *Engine) Run(id string) *Run {
 	defer e.lock()()
 	return e.targetByID(id)

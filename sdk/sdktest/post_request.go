@@ -20,7 +20,7 @@ type endedError struct{ error }
 
 func (e endedError) Unwrap() error { return e.error }
 
-var errFlowEnded = endedError{fmt.Errorf("%w: the flow has ended, and receives no more messages", heddle.ErrRefused)}
+var errFlowEnded = endedError{fmt.Errorf("%w: the flow has finished, and receives no more messages", heddle.ErrRefused)}
 
 // postRequest stores a message that comes from a client or from the outbox. For a repeat, it returns the first one.
 func (e *Engine) postRequest(req *heddlev1.PostRequest) (m *message, started bool, err error) {

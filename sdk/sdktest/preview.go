@@ -16,15 +16,16 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// Preview is [heddle.Worker.Preview] for the flows that are open in this engine, with the functions that
-// are registered now. It changes nothing, and its findings do not fail the test: check the report's Err.
+// Preview reports how the currently registered functions would affect this engine's unfinished flows, like
+// [heddle.Worker.Preview]. It changes nothing, and its findings do not fail the test, so check the report's Err.
 func (e *Engine) Preview() *heddle.PreviewReport {
 	e.t.Helper()
 	return e.preview(e.openFlows())
 }
 
-// PreviewFile is Preview for the flows in a file that "heddle export --flows" has written. Each is played at the
-// time of its export. If the file cannot be read or has no flows, the test ends.
+// PreviewFile is like Preview, but checks the flows in a file written by "heddle export --flows". Each flow is
+// replayed with the clock set to the time of the export. The test fails immediately if the file cannot be read or has
+// no flows.
 func (e *Engine) PreviewFile(name string) *heddle.PreviewReport {
 	e.t.Helper()
 	file, err := os.ReadFile(name)

@@ -23,8 +23,8 @@ func (b backend) RecordLogLine(_ time.Time, level slog.Level, text []byte) {
 	j.lines = append(j.lines, heddle.LogLine{Node: int(b.id), Attempt: j.attempt + 1, Time: b.r.e.now, Level: level, Text: string(text)})
 }
 
-// Progress returns what the handler of a job has told last with [heddle.Progress]. That is forgotten when the
-// attempt fails and another one follows.
+// Progress returns the latest progress that the job's handler reported with [heddle.Progress]. Progress is reset when
+// an attempt fails and the job is retried.
 func (r *Run) Progress(path string) heddle.JobProgress {
 	r.e.t.Helper()
 	defer r.e.lock()()
@@ -36,8 +36,8 @@ func (r *Run) Progress(path string) heddle.JobProgress {
 	return j.told
 }
 
-// Logs returns all lines that the handler of a job has logged with [heddle.Logger], from
-// every attempt. Debug lines are left out, as the test's logger does not print them.
+// Logs returns the lines that the job's handler logged with [heddle.Logger], across all attempts. Debug lines are
+// omitted, because the test's logger does not print them.
 func (r *Run) Logs(path string) []heddle.LogLine {
 	r.e.t.Helper()
 	defer r.e.lock()()

@@ -15,8 +15,9 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )
 
-// Rerun does what [heddle.Run.Rerun] does: it repeats the job or batch at the path, with everything inside and after it,
-// under new idempotency keys. Drain then runs the jobs. If the rerun is refused, the test ends.
+// Rerun repeats the job or batch at the path, including its members and all downstream work, with new idempotency
+// keys, like [heddle.Run.Rerun]. Call Drain afterwards to run the jobs. If the rerun is refused, the test fails
+// immediately.
 func (r *Run) Rerun(path string, opts ...heddle.RerunOptions) {
 	r.e.t.Helper()
 	if len(opts) > 1 {

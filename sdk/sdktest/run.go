@@ -23,13 +23,12 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// Run is a submitted workflow. Nodes are addressed by their path from the root,
-// such as "emails/render". The empty path is the workflow itself or, if a
-// single job or flow was submitted, that one.
+// Run is a submitted workflow. Its methods identify a node by its path from the root, such as "emails/render". The
+// empty path refers to the workflow itself, or to the job or flow if it was submitted on its own.
 //
-// The calls of a flow lie below it, under their names: "orders/sell/charge", or
-// just "charge" if the flow was submitted alone. If such a flow returns Again, the
-// Run becomes the new run, and has its ID and its calls.
+// The path of a flow's call is the flow's path followed by the call's name, such as "orders/sell/charge", or just
+// "charge" if the flow was submitted on its own. If such a top-level flow continues as new (returns Again), the Run
+// follows it, and reports the ID and calls of the new run.
 type Run struct {
 	*state
 	submitted string
@@ -345,11 +344,11 @@ func (r *Run) follow(changes []dag.Change) {
 	}
 }
 
-// ID is the id of the workflow.
+// ID returns the workflow's ID.
 func (r *Run) ID() string { return r.id.String() }
 
-// Outcome returns the outcome of the node at the path, or zero if it has not
-// ended. The path may also name a step or a wait that a flow has stored.
+// Outcome returns the outcome of the node at the path, or zero if the node has not finished. The path may also name a
+// stored step or wait of a flow.
 func (r *Run) Outcome(path string) heddle.Outcome {
 	r.e.t.Helper()
 	defer r.e.lock()()
@@ -402,8 +401,8 @@ func (r *Run) findJob(path string) dag.ID {
 // alone reports whether the run is a single job, to which nothing was added.
 func (r *Run) alone() bool { return r.lone && len(r.jobs) == 2 }
 
-// Want compares the outcomes of the nodes at these paths with the ones you
-// expect, and reports every difference. Zero means that the node has not ended.
+// Want compares the outcomes of the nodes at the given paths with the expected outcomes, and reports every difference.
+// Use zero for a node that should not have finished.
 func (r *Run) Want(outcomes map[string]heddle.Outcome) {
 	r.e.t.Helper()
 	defer r.e.lock()()
@@ -431,40 +430,44 @@ func (r *Run) why(path string) string {
 
 func word(o heddle.Outcome) string {
 	if o == 0 {
-		return "has not ended"
+		return "has not finished"
 	}
 	return o.String()
 }
 
-// Retry resets the jobs or batches at the paths or, without paths, the run, and
-// everything that ended because of them. Drain then runs them again. If the retry is refused, the
-// test ends. A path may name a batch of a flow that has gone on; see [heddle.RetryOptions].
+// Retry resets the jobs or batches at the given paths, along with everything that finished as a consequence of their
+// failure. Without paths, it retries the whole run. Call Drain afterwards to run the jobs again. If the retry is
+// refused, the test fails immediately.
+//
+// A path may name a flow's batch even if the flow has continued past it; see [heddle.RetryOptions].
 func (r *Run) Retry(paths ...string) { r.each(dag.Event{Kind: dag.Retry}, paths) }
 
-// RetryDownstream is Retry with [heddle.RetryOptions.Downstream]: what has run after the nodes
-// runs again, too. A wait that has succeeded waits again. If the path names a call of a flow that
-// has ended, the flow forgets that call and all later ones, and runs again from there.
+// RetryDownstream is like Retry with [heddle.RetryOptions.Downstream]: work that ran after the nodes also runs again,
+// and waits that already succeeded wait again. If the path names a call of a finished flow, the flow discards that
+// call and all later calls, and runs again from that point.
 func (r *Run) RetryDownstream(paths ...string) {
 	r.each(dag.Event{Kind: dag.Retry, Downstream: true}, paths)
 }
 
-// RetryFresh is Retry with [heddle.RetryOptions.Fresh]: jobs forget their steps, and flows all their calls.
+// RetryFresh is like Retry with [heddle.RetryOptions.Fresh]: it discards the stored steps of jobs and all stored calls
+// of flows.
 func (r *Run) RetryFresh(paths ...string) { r.each(dag.Event{Kind: dag.Retry, Fresh: true}, paths) }
 
-// Cancel cancels the nodes at the paths or, without paths, the workflow. The
-// context of a running handler ends with ErrCancelled.
+// Cancel cancels the nodes at the given paths, or the whole workflow if there are no paths. A running handler's
+// context is cancelled with ErrCancelled.
 func (r *Run) Cancel(paths ...string) { r.each(dag.Event{Kind: dag.Cancel}, paths) }
 
-// ForceCancel is Cancel, but also cancels the nodes that clean up. Flows end without their Undo functions.
+// ForceCancel is like Cancel, but also cancels cleanup jobs, and finishes flows without running their undo functions.
 func (r *Run) ForceCancel(paths ...string) {
 	r.each(dag.Event{Kind: dag.Cancel, Force: true}, paths)
 }
 
-// Seal seals the open batches at the paths or, without paths, the workflow, so
-// that they can end.
+// Seal closes the open batches at the given paths to new members, so that they can finish. Without paths, it seals the
+// workflow.
 func (r *Run) Seal(paths ...string) { r.each(dag.Event{Kind: dag.Seal}, paths) }
 
-// GiveUp ends the hold of the failed nodes at the paths or, without paths, of the run.
+// GiveUp accepts the failures of the nodes at the given paths, so that they are no longer held for repair. Without
+// paths, it applies to the whole run. See [heddle.Run.GiveUp].
 func (r *Run) GiveUp(paths ...string) { r.each(dag.Event{Kind: dag.GiveUp}, paths) }
 
 // each applies an event to the nodes at the paths or, without paths, to the run.
@@ -537,8 +540,8 @@ func (r *Run) command(event dag.Event) error {
 	return nil
 }
 
-// Result returns the result of the job or flow at the path. The test ends if that
-// did not succeed.
+// Result returns the result of the job or flow at the path. The test fails immediately if the job or flow has not
+// succeeded.
 func Result[A, R any](r *Run, k AnyKind[A, R], path string) R {
 	r.e.t.Helper()
 	var result R

@@ -146,7 +146,7 @@ func TestHandlerEndsItsGoroutine(t *testing.T) {
 	done := make(chan struct{})
 	go func() { defer close(done); e.Drain() }()
 	<-done
-	if got := run.Error(""); run.Outcome("") != heddle.Failed || !strings.Contains(got, "the handler ended its goroutine") {
+	if got := run.Error(""); run.Outcome("") != heddle.Failed || !strings.Contains(got, "the handler exited its goroutine without returning") {
 		t.Errorf("%v %q", run.Outcome(""), got)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // roomForRuns is how many runs a schedule may start at one instant.
 const roomForRuns = 10_000
 
-// Schedule is a schedule whose times pass with the engine's clock.
+// Schedule is a schedule that runs on the engine's simulated clock.
 type Schedule struct {
 	e          *Engine
 	name       string
@@ -53,9 +53,9 @@ type timelyRun struct {
 	startBy time.Time
 }
 
-// PutSchedule adds a schedule. Advance starts its runs, by the same rules as the
-// engine; that of RunOnCreate is submitted at once. Mistakes end the test, and
-// warnings go to its log.
+// PutSchedule adds a schedule. Advance starts the scheduled runs, following the same rules as a real engine. With
+// RunOnCreate, the first run is submitted right away. An invalid schedule fails the test immediately, and warnings go
+// to the test log.
 func (e *Engine) PutSchedule(s heddle.Schedule) *Schedule {
 	e.t.Helper()
 	body, err := heddle.EncodeSchedule(e.t.Context(), s)

@@ -1,72 +1,68 @@
-// Package sdktest runs workflows in unit tests: in memory, without an engine or
-// a database, with the engine's own graph rules and a simulated clock.
+// Package sdktest runs workflows in unit tests. It works in memory, without a server or database, and uses a simulated
+// clock and the same graph rules as the real engine.
 //
 //	e := sdktest.New(t)
 //	Charge.Handle(e, shop.charge)            // the real handler
-//	sdktest.Stub(e, Ship, heddle.None{})     // or a stand-in
+//	sdktest.Stub(e, Ship, heddle.None{})     // or a stub
 //	run := e.Submit(OrderWorkflow(order))
 //	e.Drain()
 //	run.Want(map[string]heddle.Outcome{"charge": heddle.Succeeded})
 //
-// Handlers run one after another on the goroutine that calls Drain or Advance.
-// The simulated clock stands still while a handler runs, however long it takes.
-// Only flows start goroutines. While a handler runs, the handler itself and
-// other goroutines may use the engine and its runs, for example to call
-// Run.Cancel.
+// Handlers run one at a time on the goroutine that calls Drain or Advance; only flows start goroutines. The simulated
+// clock does not advance while a handler runs. During that time, the handler and other goroutines may safely use the
+// engine and its runs, for example to call Run.Cancel.
 //
-// Kind.HandleMany gets the jobs of its kind that are due one directly after another, up to
-// MaxCount, and never waits for more. Their middleware runs nested, so it must not hold a lock.
+// A Kind.HandleMany handler receives up to MaxCount consecutive due jobs of its kind, and never waits for more. The
+// middleware calls for these jobs are nested, so middleware must not hold a lock.
 //
-// The results of [heddle.Step] are kept over the attempts of a job and after Run.Retry, as an
-// engine keeps them.
+// As on a real engine, the results of [heddle.Step] are kept across a job's attempts and after Run.Retry.
 //
-// # Code that submits
+// # Testing code that submits work
 //
-// Give it [Engine.Client], or call [ImportSQL] or [ImportPgx] after its transaction. Then check
-// what it has submitted with [Engine.WantSubmitted] or [Submitted].
+// Pass [Engine.Client] to the code under test. If the code submits in a database transaction, call [ImportSQL] or
+// [ImportPgx] after the transaction instead. Then check the submitted work with [Engine.WantSubmitted] or [Submitted].
 //
 // # Flows
 //
-// Register a flow with FlowKind.Handle, or [Stub] it. Its sleeps and time limits use the simulated
-// clock. [Post], [PostOrStart] and [Published] stand for the calls of a client. To play a deploy, register
-// another function while the flow is waiting. [Engine.Preview] then tells what it would do to the open flows, and
-// [Engine.PreviewFile] does that for flows from a real engine.
+// Register a flow with FlowKind.Handle, or replace it with [Stub]. Sleeps and time limits in flows use the simulated
+// clock. Use [Post], [PostOrStart] and [Published] in place of the corresponding client calls.
 //
-// A flow that panics, or whose code does not fit what it has stored, is stuck. Here that ends the test, unless it
-// has called [Engine.AllowStuck]. A round that leaves stored calls out fails it too: see [Engine.AllowUnreached].
-// [Engine.CheckFlows] finds more mistakes, and [ErrWorkerLost] plays a crash.
+// To simulate a deploy, register a different function while the flow is waiting. [Engine.Preview] then reports how the
+// new function would affect unfinished flows. [Engine.PreviewFile] does the same for flows exported from a real
+// engine.
 //
-// A job or flow that a versioned kind or signal declines counts as stuck too: see [heddle.Kind.Versioned].
+// A flow becomes stuck if it panics or if its code no longer matches its stored calls. A stuck flow fails the test
+// immediately, unless you call [Engine.AllowStuck]. The same applies to a job or flow that is declined because it
+// needs newer code; see [heddle.Kind.Versioned].
 //
-// The function of a flow has a goroutine of its own, so use t.Error there, and not t.Fatal.
+// The test also fails if a replay skips stored calls; see [Engine.AllowUnreached]. [Engine.CheckFlows] enables more
+// checks, and [ErrWorkerLost] simulates a crash.
 //
-// # Timeouts and cancelling
+// A flow function runs on its own goroutine, so it must use t.Error instead of t.Fatal.
 //
-// When an attempt reaches its Timeout, or the job its Deadline, the context of
-// the handler ends with ErrTimeout, and the retry policy applies as usual. On
-// the engine's clock the attempt took exactly that long, unless it was a step of
-// a flow. Timeouts use the clock of package time, so run such a test in a
-// [testing/synctest] bubble, where hours pass in an instant; anywhere else the
-// test really waits.
+// # Timeouts and cancellation
 //
-// Run.Cancel of a running job ends the context of its handler with ErrCancelled.
+// When an attempt reaches its Timeout or a job reaches its Deadline, the handler's context is cancelled with
+// ErrTimeout, and the retry policy applies as usual. The simulated clock then advances by exactly the time allowed,
+// except for flow steps. Timeouts use the real clock of package time, so run such tests in a [testing/synctest]
+// bubble, where hours pass instantly. Otherwise the test waits in real time.
 //
-// A handler that returns nil has succeeded, even if its context has ended. But
-// a handler that returns nil because its context has ended should have returned
-// the error, so sdktest fails the test. It assumes this mistake if the handler
-// has looked at its context and returns nil within a millisecond after the
-// context ended.
+// Calling Run.Cancel on a running job cancels the handler's context with ErrCancelled.
+//
+// A handler that returns nil succeeds, even if its context is done. A handler that stops early because its context is
+// done must therefore return the context's error. To catch this mistake, sdktest fails the test if a handler checks
+// its context and returns nil within a millisecond after the context is done.
 //
 // # What is not simulated
 //
-//   - Workers: there are no slots, and none is ever stopped. Every queue is served, and
-//     none can be paused. Neither can a workflow.
-//   - HeartbeatTimeout, and a handler that does not return after its Timeout.
-//   - Jobs side by side. So Weight has no effect, and Running has one only while a handler calls
-//     Drain. Jobs start all at once when a closed resource opens.
-//   - Jitter of retries: each delay is the one in the middle.
-//   - Settings of an engine: arguments and results may have 1 MiB, as by default.
-//   - The size of a request. The jobs of a large addition join their batches at once.
+//   - Workers. There are no slots, and no worker is ever stopped. Every queue is served.
+//   - Pausing queues or workflows.
+//   - HeartbeatTimeout, and handlers that do not return after their Timeout.
+//   - Concurrent jobs. A limit's Weight has no effect, and its Running matters only while a handler calls Drain.
+//     When a throttled resource reopens, all waiting jobs start at once.
+//   - Retry jitter. Each delay is the midpoint of its range.
+//   - Engine settings. Arguments and results have the default limit of 1 MiB.
+//   - Request size limits. Jobs join their batches immediately, however many are added.
 //   - Restarts, outages and retention.
 package sdktest
 
@@ -133,8 +129,8 @@ type Engine struct {
 
 var _ heddle.Registry = (*Engine)(nil)
 
-// New returns an engine whose clock starts at the current time. Mistakes end
-// the test t.
+// New returns an engine whose simulated clock starts at the current time. The engine reports invalid use by failing t
+// immediately.
 func New(t testing.TB) *Engine {
 	t.Helper()
 	return newEngine(t, slog.New(slog.NewTextHandler(t.Output(), nil)), time.Now())
@@ -164,9 +160,8 @@ func newEngine(t reporter, log *slog.Logger, now time.Time) *Engine {
 	}
 }
 
-// Register sets the handler of a kind; Kind.Handle and Kind.Do call it. Unlike
-// on a worker, a later handler replaces an earlier one. Flows that are under way
-// continue with the new function, as after a deploy.
+// Register sets the handler for a job kind. It is called by Kind.Handle and Kind.Do. Unlike on a worker, registering a
+// kind again replaces its handler. Unfinished flows continue with the new function, as they would after a deploy.
 func (e *Engine) Register(kind string, h heddle.HandlerFunc) {
 	e.t.Helper()
 	if h == nil {
@@ -191,9 +186,9 @@ func (e *Engine) Now() time.Time {
 	return e.now
 }
 
-// Submit submits w. Mistakes end the test. Sequences are read twice: if one
-// yields other jobs the second time, the test ends too. So it does if another run
-// holds the unique key of w, and w asks to be refused then.
+// Submit submits w. The test fails immediately if w is invalid, or if another run holds w's unique key and w is
+// configured to be refused on conflict. Job sequences passed to AddAll are iterated twice, and the test also fails if
+// a sequence yields different jobs the second time.
 func (e *Engine) Submit(w heddle.Work) *Run {
 	e.t.Helper()
 	s, first := e.encode(w)
@@ -245,11 +240,11 @@ func (e *Engine) encode(w heddle.Work) (*heddlev1.Submission, []byte) {
 	return s, plain
 }
 
-// Drain runs every job that is due, and everything that becomes due because of
-// it. Failed attempts are retried as their policies say: the clock jumps over
-// the delays between attempts, and jobs that become due in that time run too.
-// Jobs that wait for a set time (RunAt, Delay or Snooze) or for room stay for Advance,
-// and so do flows that sleep.
+// Drain runs jobs until none is due. Failed attempts are retried according to their retry policies: the clock skips
+// ahead over each backoff delay, and jobs that become due during the delay also run.
+//
+// Drain does not advance the clock for sleeping flows, or for jobs that are waiting for a set time (RunAt, Delay or
+// Snooze) or for a limit. Use Advance to run them.
 func (e *Engine) Drain() {
 	e.t.Helper()
 	defer e.lock()()
@@ -267,8 +262,8 @@ func (e *Engine) drain() {
 	}
 }
 
-// Advance moves the clock forward by d, runs what becomes due on the way, starts
-// the runs of schedules, and then drains.
+// Advance moves the clock forward by d, running jobs and starting scheduled runs as they become due, and then calls
+// Drain.
 func (e *Engine) Advance(d time.Duration) {
 	e.t.Helper()
 	defer e.lock()()
@@ -315,7 +310,7 @@ func (e *Engine) next() *queue {
 func (e *Engine) step(q *queue, n int) {
 	e.t.Helper()
 	if n >= maxRuns {
-		e.t.Fatalf("sdktest: the workflows did not finish after %d handler calls; look for a job that snoozes or adds jobs without end", n)
+		e.t.Fatalf("sdktest: the workflows did not finish after %d handler calls; look for a job that snoozes or adds jobs indefinitely", n)
 	}
 	en := heap.Pop(q).(entry)
 	if en.due.After(e.now) {

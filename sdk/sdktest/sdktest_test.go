@@ -345,7 +345,7 @@ func TestFaultsAreReported(t *testing.T) {
 		`limit "smtp/a": per`:            func(e *sdktest.Engine) { e.PutLimit(heddle.Limit{Match: "smtp/a", Rate: 5}) },
 		"the job has no kind":            func(e *sdktest.Engine) { e.Submit(heddle.Job{}) },
 		`no handler for kind "test.sum"`: func(e *sdktest.Engine) { e.Submit(sum.Job(heddle.None{})); e.Drain() },
-		`"x": has not ended, want succeeded`: func(e *sdktest.Engine) {
+		`"x": has not finished, want succeeded`: func(e *sdktest.Engine) {
 			wf := heddle.NewWorkflow("w")
 			wf.Add(number.Job(1, heddle.JobOptions{Name: "x"}))
 			e.Submit(wf).Want(map[string]heddle.Outcome{"x": heddle.Succeeded})
@@ -357,7 +357,7 @@ func TestFaultsAreReported(t *testing.T) {
 			e.Drain()
 			run.Retry("")
 		},
-		"it has not ended":                   func(e *sdktest.Engine) { sdktest.Result(e.Submit(number.Job(1)), number, "") },
+		"it has not finished":                func(e *sdktest.Engine) { sdktest.Result(e.Submit(number.Job(1)), number, "") },
 		"nil error":                          func(e *sdktest.Engine) { sdktest.Fail(e, number, nil) },
 		`handler of kind "test.number": nil`: func(e *sdktest.Engine) { number.Handle(e, nil) },
 	} {

@@ -22,9 +22,9 @@ type sent struct {
 	life int32 // of the node, when it was sent
 }
 
-// Send sends a signal to the node at the path, as [heddle.Signal.Send] does. The test ends
-// if the node does not wait for it or has ended without one, or if the run has ended with
-// another value.
+// Send sends a signal to the node at the path, like [heddle.Signal.Send]. The test fails immediately if the node does
+// not wait for this signal, if the node finished without a signal, or if the run finished after receiving a different
+// value.
 func Send[T any](r *Run, s heddle.Signal[T], path string, value T) {
 	r.e.t.Helper()
 	r.sendValue(s.Name(), path, value)
@@ -53,7 +53,7 @@ func (e *Engine) value(signal string, v any) []byte {
 	return body
 }
 
-// Reject makes the node at the path, which waits for a signal or a decision, fail with this reason.
+// Reject fails the signal wait or approval at the path with the given reason.
 func (r *Run) Reject(path, reason string) {
 	r.e.t.Helper()
 	if reason == "" {
@@ -63,14 +63,14 @@ func (r *Run) Reject(path, reason string) {
 	r.signal(path, approval.Signal{Reject: reason}, dag.Failed)
 }
 
-// Approve says yes to the question at the path, as [heddle.Run.Approve] does. The test ends
-// if the values do not fit the form.
+// Approve grants the approval at the path, like [heddle.Run.Approve]. The test fails immediately if the values are not
+// valid for the approval's form.
 func (r *Run) Approve(path string, d heddle.Decision) {
 	r.e.t.Helper()
 	defer r.e.lock()()
 	q := r.jobs[r.find(path)].wait.GetQuestion()
 	if q == nil {
-		r.e.t.Fatalf("sdktest: %s does not wait for a decision", r.called(r.find(path)))
+		r.e.t.Fatalf("sdktest: %s is not waiting for a decision", r.called(r.find(path)))
 	}
 	given, err := json.Marshal(d.Values)
 	if err != nil {
@@ -100,7 +100,7 @@ func (r *Run) signal(path string, s approval.Signal, want dag.Outcome) {
 		r.e.t.Fatalf("sdktest: %v", err)
 	}
 	if n := r.sim.Node(id); n.State == dag.Ended && n.Outcome != want {
-		r.e.t.Fatalf("sdktest: %s has already ended: %s %s", r.called(id), n.Outcome, r.jobs[id].err)
+		r.e.t.Fatalf("sdktest: %s has already finished: %s %s", r.called(id), n.Outcome, r.jobs[id].err)
 	}
 }
 
@@ -109,7 +109,7 @@ func (r *Run) offer(id dag.ID, s approval.Signal) (counts bool, err error) {
 	j, n := r.jobs[id], r.sim.Node(id)
 	switch {
 	case j.flow != nil:
-		return false, fmt.Errorf("%s has a mailbox, and is not a node that waits; use sdktest.Post", r.called(id))
+		return false, fmt.Errorf("%s has a mailbox, and is not a wait node; use sdktest.Post", r.called(id))
 	case !forSomebody(j.wait):
 		return false, fmt.Errorf("%s does not wait for a signal", r.called(id))
 	}

@@ -182,7 +182,7 @@ func (s *simServer) decide(req *heddlev1.ApprovalServiceDecideRequest) (*heddlev
 	if signal.IsYes {
 		question := r.jobs[id].wait.GetQuestion()
 		if question == nil {
-			return nil, fmt.Errorf("%s does not wait for a decision", r.called(id))
+			return nil, fmt.Errorf("%s is not waiting for a decision", r.called(id))
 		}
 		signal.Value, err = s.e.encodeApproval(question, decision)
 		if err != nil {

@@ -41,7 +41,7 @@ func (s *simServer) routeControlCall(name string, serve func(context.Context, co
 		decoder := json.NewDecoder(r.Body)
 		decoder.DisallowUnknownFields()
 		if err := decoder.Decode(&req); err != nil {
-			writeRefusal(w, r, fmt.Errorf("%w: %v; send a JSON object with the fields of this release of heddle", heddle.ErrInvalid, err))
+			writeRefusal(w, r, fmt.Errorf("%w: %v; send a JSON object with the fields that this release of heddle supports", heddle.ErrInvalid, err))
 			return
 		}
 		var res controlResponse

@@ -79,7 +79,7 @@ func (s *simServer) runOnWorker(r *Run, id dag.ID) {
 	j := r.jobs[id]
 	if kind := j.spec.GetKind(); !slices.Contains(s.handledKinds, kind) {
 		r.queue(&s.e.waiting, id, s.e.now) // a later release may bring the handler
-		s.test.Fatalf("no handler for the kind %q; add its handler or a stub to the handlers of the test", kind)
+		s.test.Fatalf("no handler for the kind %q; add its handler or a stub to the test's handlers", kind)
 	}
 	r.beginAttempt(id)
 	j.running = begin(s.test.ctx, 0, nil, s.e.now)
@@ -99,7 +99,9 @@ func (s *simServer) awaitAttempts(d driver) {
 		if a.session == 0 {
 			s.test.Fatalf("no worker has polled for the kind %q in %v; start one", a.lease.GetKind(), s.config.HandlerTimeout)
 		}
-		s.test.Fatalf("the handler of the kind %q has not returned after %v; handlers run one at a time and in real time, so it must not wait for another one or for a long timer; if it is just slow, raise the handler timeout",
+		s.test.Fatalf("the handler of the kind %q has not returned after %v; "+
+			"handlers run one at a time and in real time, so a handler must not wait for another handler or for a long timer; "+
+			"if it is just slow, raise the handler timeout",
 			a.lease.GetKind(), s.config.HandlerTimeout)
 	}
 	s.driver = d
@@ -120,7 +122,7 @@ func (s *simServer) endAttempt(a *remoteAttempt, report *heddlev1.AttemptReport,
 	case err != nil:
 		s.test.Error(err)
 	case a.r.stuckReason(a.id, j) != "" && !s.allowsStuck:
-		s.test.Errorf("%s is stuck, and an engine would try it again until its code is changed (to test that, set allowStuck): %s", a.r.calledFlow(a.id), a.r.stuckReason(a.id, j))
+		s.test.Errorf("%s is stuck, and a real engine would retry it until its code is changed (to test that, set allowStuck): %s", a.r.calledFlow(a.id), a.r.stuckReason(a.id, j))
 	}
 }
 

@@ -18,12 +18,12 @@ type AnyKind[A, R any] interface {
 // namedKind is an AnyKind for code without type parameters. See sdk/untyped.go for why the generic functions are thin.
 type namedKind interface{ Name() string }
 
-// Stub gives a kind a handler that does nothing but return the result. A flow then makes no calls.
+// Stub registers a handler for the kind that only returns the given result. A stubbed flow makes no calls.
 func Stub[A, R any](e *Engine, k AnyKind[A, R], result R) {
 	handle(e, k, result, nil)
 }
 
-// Fail gives a kind a handler that returns the error.
+// Fail registers a handler for the kind that returns the given error.
 func Fail[A, R any](e *Engine, k AnyKind[A, R], err error) {
 	e.t.Helper()
 	if err == nil {
@@ -68,8 +68,8 @@ func (e *Engine) registerStub(kind string, result any, err error) {
 	})
 }
 
-// Calls returns the arguments of every call to the handler of a kind, in order
-// and including retries. A flow counts each time it begins, as after Again, and not for each round.
+// Calls returns the arguments of every call to the kind's handler, in order, including retries. A flow is listed each
+// time it starts, such as after Again, but not for each replay.
 func Calls[A, R any](e *Engine, k AnyKind[A, R]) []A {
 	e.t.Helper()
 	defer e.lock()()

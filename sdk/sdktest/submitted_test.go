@@ -68,8 +68,8 @@ func TestWantSubmittedSaysWhatDiffers(t *testing.T) {
 		{"fewer options", []heddle.Work{one}, with(heddle.JobOptions{Tags: []string{"b"}, Retry: &heddle.Retry{Attempts: 3}}), ""},
 		{"in a graph", []heddle.Work{graph}, with(heddle.JobOptions{Name: "first"}), ""},
 		{"a flow", []heddle.Work{one, track.Job(parcel{large, "Ada"})}, track.Job(parcel{large, "Ada"}), ""},
-		{"nothing", nil, one, "nothing else was"},
-		{"another kind", []heddle.Work{track.Job(parcel{})}, one, `only jobs of the kinds ["flow:dispatch"]`},
+		{"nothing", nil, one, "nor was anything else"},
+		{"another kind", []heddle.Work{track.Job(parcel{})}, one, `the submitted jobs have the kinds ["flow:dispatch"]`},
 		{"other arguments", []heddle.Work{one}, dispatch.Job(parcel{large - 1, "Ada"}), `one has the arguments {"Order":9007199254740993,"To":"Ada"}`},
 		{"another queue", []heddle.Work{one}, with(heddle.JobOptions{Queue: "express"}), `Queue is "parcels", want "express"`},
 		{"another tag", []heddle.Work{one}, with(heddle.JobOptions{Tags: []string{"c"}}), "Tags is [a b], want [c]"},
@@ -117,7 +117,7 @@ func TestClientAnswersAsAnEngine(t *testing.T) {
 	again.Add(dispatch.Job(parcel{3, "Cy"}))
 	submit(t, c, again)
 	submit(t, c, again)
-	if _, err := first.Wait(t.Context()); err == nil || !strings.Contains(err.Error(), "the client of sdktest only submits") {
+	if _, err := first.Wait(t.Context()); err == nil || !strings.Contains(err.Error(), "the sdktest client can only submit work") {
 		t.Errorf("wait: %v", err)
 	}
 

@@ -79,8 +79,8 @@ func (e *Engine) holder(key string) *holder {
 	return nil
 }
 
-// SubmitFrom is Submit for a handler, with its context. As with [heddle.Client.Submit], work
-// under the unique key of the handler's own run starts after that run.
+// SubmitFrom is like Submit, but is called from a handler, with the handler's context. As with [heddle.Client.Submit],
+// work that has the same unique key as the handler's own run starts after that run finishes.
 func (e *Engine) SubmitFrom(ctx context.Context, w heddle.Work) *Run {
 	e.t.Helper()
 	s, _ := e.encode(w)
@@ -189,11 +189,12 @@ func (r *Run) begun() bool {
 // as returns the run to one who did not create it.
 func (r *Run) as(submitted string) *Run { return &Run{state: r.state, submitted: submitted} }
 
-// Submitted says how Submit came to this run, in the words of [heddle.Run.Submitted].
+// Submitted reports whether Submit created this run or returned an existing one. See [heddle.Run.Submitted] for the
+// values.
 func (r *Run) Submitted() string { return r.submitted }
 
-// Find returns the run that holds a unique key, or else the newest one that had it; nil
-// if there is none.
+// Find returns the run that holds the unique key or, if the key is free, the most recent run that held it. It returns
+// nil if there is no such run.
 func (e *Engine) Find(key string) *Run {
 	defer e.lock()()
 	return e.findByKey(key)

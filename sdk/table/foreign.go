@@ -55,7 +55,7 @@ func (b *workbook) notAWorkbook() error {
 	case b.parts["mimetype"] != nil && b.parts["content.xml"] != nil:
 		return errors.New("this is an OpenDocument file (.ods)" + resave)
 	case slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".iwa") }):
-		return errors.New("this is a file of Apple's Numbers; export the table as .xlsx or CSV")
+		return errors.New("this is an Apple Numbers file; export the table as .xlsx or CSV")
 	case b.parts["word/document.xml"] != nil:
 		return errors.New("this is a Word document" + resave)
 	case b.parts["xl/workbook.xml"] != nil:
@@ -95,5 +95,5 @@ func isComment(line []byte) bool {
 func isTitle([]byte) bool { return true }
 
 func errJSONBelow(line int) error {
-	return fmt.Errorf("JSON Lines begin in line %d, below other text; remove the lines above it, since JSON has no comments", line)
+	return fmt.Errorf("the JSON Lines data starts on line %d, below other text; remove the lines above it, since JSON has no comments", line)
 }

@@ -48,8 +48,8 @@ func TestTheRealCause(t *testing.T) {
 		archive(t, "Index/Document.iwa", ""):          "Numbers",
 		archive(t, "_rels/.rels", "<Relationships"):   "the workbook is damaged: _rels/.rels: XML syntax error",
 		workbook(t, "", "hidden:"+grid("a", "1")):     `a hidden one such as "S1", set sheet`,
-		"# export\n\n{\"a\":1}\n":                     "JSON Lines begin in line 3",
-		"Export\n{\"a\":1,\"b\":2}\n":                 "JSON Lines begin in line 2",
+		"# export\n\n{\"a\":1}\n":                     "JSON Lines data starts on line 3",
+		"Export\n{\"a\":1,\"b\":2}\n":                 "JSON Lines data starts on line 2",
 		// These only look like something else.
 		"a\n{\"b\":1}\n":       `line 2: {"b":1}`,
 		"<DATE>\ta\n1\t2\n":    "line 2: 2",

@@ -56,7 +56,7 @@ func findHeader(head []record, o Options, sheet bool) (*header, error) {
 	if o.HeaderRow != 0 {
 		at := slices.IndexFunc(head, func(r record) bool { return r.number == o.HeaderRow })
 		if at < 0 {
-			return nil, fmt.Errorf("header-row is %d, but that row is empty or not among the first ones; %s is the first with anything in it",
+			return nil, fmt.Errorf("header-row is %d, but that row is empty or too far from the top; the first non-empty row is %s",
 				o.HeaderRow, newHeader(head[0], sheet, o).place(head[0].number))
 		}
 		head = head[at : at+1]
@@ -82,11 +82,11 @@ func findHeader(head []record, o Options, sheet bool) (*header, error) {
 			return nil, best.at(best.number, i, problem)
 		}
 	}
-	return nil, fmt.Errorf("there is no column %s; %s has %s. Rename the column in the file, or add a row with the names of the columns",
+	return nil, fmt.Errorf("there is no column %s; %s has %s. Rename the column in the file, or add a header row with the column names",
 		list(missing), best.place(best.number), list(best.names))
 }
 
-var errEmpty = errors.New("there is nothing in it; a table needs a row with the names of its columns")
+var errEmpty = errors.New("the table is empty; it needs a header row with the column names")
 
 // refuseTitle complains of a header with a single cell above wider rows: it may
 // be a title, and then the names are further down.
@@ -99,7 +99,7 @@ func (h *header) refuseTitle(head []record) error {
 			r.cells = r.cells[h.named()-1:] // before it, the rows may be numbered
 		}
 		if filled(r) > 1 {
-			wayOut := "set header-row to the row with the names of the columns"
+			wayOut := "set header-row to the row with the column names"
 			if !h.sheet {
 				wayOut += ", or delimiter to a character that the text does not contain"
 			}
@@ -134,7 +134,7 @@ func (h *header) refuseTwins(columns []string) error {
 		first := h.index[plain(name)]
 		for i := first + 1; i < len(h.names); i++ {
 			if plain(h.names[i]) == plain(name) {
-				return fmt.Errorf("%s: columns %s and %s are both called %q; rename the one that you do not mean",
+				return fmt.Errorf("%s: columns %s and %s are both called %q; rename the one that you do not want to use",
 					h.place(h.number), h.letter(first), h.letter(i), name)
 			}
 		}

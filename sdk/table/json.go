@@ -130,7 +130,7 @@ func object(line []byte) (keys, values []string, err error) {
 		return nil, nil, notJSON(err)
 	}
 	if _, err := in.Token(); !errors.Is(err, io.EOF) {
-		return nil, nil, errors.New("there is something after the object; write one object per line")
+		return nil, nil, errors.New("there is extra text after the object; write one object per line")
 	}
 	return keys, values, nil
 }

@@ -68,7 +68,7 @@ func TestSecondHeader(t *testing.T) {
 		{"email,name\na,b\nEmail,Name\nc,d\n", "email", "line 2: a\nline 4: c"},
 		{"\uFEFF\"email\",\"name\"\na,b\n\uFEFF\"email\",\"name\"\nc,d\n", "email", "line 2: a\nline 4: c"},
 		{",email,name\n0,a,b\n,email,name\n0,c,d\n", "email", "line 2: a\nline 4: c"},
-		{"email,name\na,b\nname,email\nd,c\n", "", `line 3 is a second header, with other columns than line 1 or in another order: "name", "email"`},
+		{"email,name\na,b\nname,email\nd,c\n", "", `line 3 is a second header, whose columns differ from line 1 in name or order: "name", "email"`},
 		{"email,name\na,b\nid,email,name\n1,c,d\n", "email", "line 3 is a second header"},
 		{"email,name,city\na,b,x\nname,email\nd,c\n", "email", "line 3 is a second header"},
 		{"email,name,city\na,b,x\nname,email,phone\nd,c,1\n", "email name", "line 3 is a second header"},

@@ -1,14 +1,11 @@
-// Package table reads tables as people save them: delimited text such as CSV
-// and TSV, JSON Lines, and Excel workbooks (.xlsx). It finds out the format,
-// the encoding, the delimiter, the sheet and the row with the column names.
-// Where a file can be read in two ways, it does not guess but returns an error
-// that says where the problem is and which option settles it.
+// Package table reads tabular files: delimited text such as CSV and TSV, JSON Lines, and Excel workbooks (.xlsx). It
+// detects the format, encoding, delimiter, sheet and header row. If a file is ambiguous, the package does not guess.
+// It returns an error that locates the problem and names the option that resolves it.
 //
-// Rows are read one at a time, so a text file may be of any size. Of a
-// workbook, the texts are kept in memory while it is read.
+// Rows are streamed, so a text file can be of any size. A workbook's strings are kept in memory while it is read.
 //
-// The package starts no goroutine. It depends on the standard library and
-// golang.org/x/text only, and package sdk does not depend on it.
+// The package starts no goroutines. It depends only on the standard library and golang.org/x/text, and package sdk
+// does not depend on it.
 package table
 
 import (
@@ -23,67 +20,62 @@ import (
 	"unicode"
 )
 
-// Options of Read. The zero value reads most files. Errors call the options by
-// the names of command line flags, such as header-row.
+// Options configures Read. The zero value works for most files. Error messages refer to options by their command-line
+// flag names, such as header-row.
 type Options struct {
-	// Columns that the caller needs. The first row that has all their names is
-	// the header, so a title or export details above it do no harm. Without
-	// Columns, the header is the first row that is not empty.
+	// Columns lists the required columns. The header is the first row that contains all of these names, so a title or
+	// export details above it are ignored. If Columns is empty, the header is the first non-empty row.
 	//
-	// Names are compared without regard to letter case and blanks around them.
+	// Names are compared ignoring case and surrounding whitespace.
 	Columns []string
 
-	// Delimiter between the cells of a text file: a single character, or "tab".
-	// Default: comma, semicolon, tab or vertical bar, whichever fits.
+	// Delimiter separates the cells of a text file. It is a single character or "tab". If empty, Read detects a comma,
+	// semicolon, tab or vertical bar.
 	Delimiter string
 
-	// Encoding of a text file that has no byte order mark, by its name on the
-	// web, such as "windows-1252" or "shift_jis". Default: UTF-8 or UTF-16.
+	// Encoding is the encoding of a text file that has no byte order mark, given as a web charset name such as
+	// "windows-1252" or "shift_jis". If empty, Read detects UTF-8 or UTF-16.
 	Encoding string
 
-	// Sheet of a workbook. Default: the visible sheet that has the Columns, or
-	// the only one with anything in it.
+	// Sheet is the name of the workbook sheet to read. If empty, Read uses the visible sheet that has the required
+	// Columns, or the only non-empty one.
 	Sheet string
 
-	// HeaderRow is the number of the row with the column names, as Row.Number
-	// counts them. Default: see Columns. JSON Lines have no header.
+	// HeaderRow is the number of the header row, counted like Row.Number. If zero, the header is detected as described
+	// for Columns. JSON Lines files have no header.
 	HeaderRow int
 
-	// StrictWidth refuses a line that would have Row.OddWidth, with its number.
+	// StrictWidth makes a line with the wrong number of cells an error, instead of setting Row.OddWidth. The error
+	// includes the line number.
 	StrictWidth bool
 
-	// Ragged says that lines may leave out empty cells at their end. Then only a
-	// line with too many cells has an odd width. So a line that has lost a
-	// delimiter passes too, with its later values in the wrong columns.
+	// Ragged allows lines to omit trailing empty cells, so that Row.OddWidth is set only for lines with too many
+	// cells. As a result, a missing delimiter goes undetected, and shifts the line's remaining values into the wrong
+	// columns.
 	//
-	// A last line that is short and has no line end is refused with any options,
-	// because the file may be cut off.
+	// A last line that has too few cells and no final newline is always an error, because the file may be truncated.
 	Ragged bool
 
-	// AllowCellErrors returns the rows of a workbook in which a cell has no
-	// value, and leaves it to you to ask Row.CellError. By default, such a cell
-	// in one of the Columns is refused. Without Columns, a formula that has no
-	// result is refused in any column.
+	// AllowCellErrors makes Read return workbook rows even if a cell holds a spreadsheet error or a formula without a
+	// result. Check for such cells with Row.CellError. By default, Read returns an error for such a cell in any of the
+	// required Columns. If Columns is empty, it returns an error for a formula without a result in any column.
 	AllowCellErrors bool
 }
 
-// Row is one row of a table. Empty rows, repeats of the header and the totals
-// row of a table in a workbook are not rows.
+// Row is one data row of a table. Read skips empty rows, repeated headers, and the totals row of a workbook table.
 type Row struct {
-	// Number of the row in the file, from 1: in a workbook, the number that a
-	// spreadsheet program shows; in a text file, the line on which it starts.
+	// Number is the row's position in the file, starting at 1. In a workbook, it is the row number that a spreadsheet
+	// program shows. In a text file, it is the line on which the row starts.
 	Number int
-	// Hidden tells that the workbook does not show the row, often because of a
-	// filter.
+	// Hidden reports whether the row is hidden in the workbook, often by a filter.
 	Hidden bool
-	// OddWidth tells that the line has more or fewer cells than the header, so
-	// its values may be in the wrong columns. A delimiter that ends nearly all
-	// lines, or only the header, does not count. Rows of workbooks and JSON Lines
-	// never have an odd width.
+	// OddWidth reports whether the line has more or fewer cells than the header, so that its values may be in the
+	// wrong columns. A trailing delimiter is ignored if it appears on nearly all lines, or only on the header.
+	// OddWidth is always false for workbooks and JSON Lines.
 	OddWidth bool
-	// ExtraCell tells that the line, like nearly all others, ends with an empty
-	// cell for which the header has no place. Some programs write such lines. But
-	// the header may also lack a name, and then later columns are shifted.
+	// ExtraCell reports whether this line, like nearly all others, ends with an empty cell beyond the header's last
+	// column. Some programs write such lines, which is harmless. However, it can also mean that the header is missing
+	// a name, in which case the later columns are shifted.
 	ExtraCell bool
 
 	header  *header
@@ -91,17 +83,16 @@ type Row struct {
 	details []detail
 }
 
-// Get returns the value in the column, without the blanks around it. It is
-// empty if the cell is empty or the table has no such column: name the columns
-// that you need in Options.Columns, then Read makes sure that they are there.
+// Get returns the value in the column, with surrounding whitespace removed. It returns "" if the cell is empty or the
+// column does not exist. To make Read check that a column exists, list it in Options.Columns.
 //
-// Values are text as it was typed: 007 stays 007. From a workbook, a date comes
-// as 2006-01-02 or 2006-01-02T15:04:05, a time as 15:04:05, and a formula as
-// the result that was saved with it. Numbers come without currency signs,
-// percent signs and thousands separators: 25% is 0.25. But a format that makes
-// an identifier of a whole number is applied, as in INV-00042. A cell that is
-// merged over several rows has its value in each of them that has a value of
-// its own.
+// Values are returned as typed: 007 stays 007. Workbook cells are converted as follows:
+//
+//   - Dates have the form 2006-01-02 or 2006-01-02T15:04:05, and times have the form 15:04:05.
+//   - Formulas yield their saved result.
+//   - Numbers have no currency signs, percent signs or thousands separators, so 25% is 0.25. However, a format that
+//     turns a whole number into an identifier, such as INV-00042, is applied.
+//   - A cell merged across several rows yields its value in each of those rows that is not otherwise empty.
 func (r Row) Get(column string) string {
 	i, known := r.find(column)
 	if !known {
@@ -110,13 +101,11 @@ func (r Row) Get(column string) string {
 	return r.cells[i]
 }
 
-// Shown returns the value in the column as the workbook shows it, such as
-// $19.90, 25% or 1 May 2024. For a text file, it is the same as Get.
+// Shown returns the value in the column as the workbook displays it, such as $19.90, 25% or 1 May 2024. For a text
+// file, it is the same as Get.
 //
-// A workbook leaves some things to the computer that opens it. Shown uses a
-// point before decimals and commas between thousands. It writes a date as Get
-// does if the format is the computer's own, or has names in another language
-// than English.
+// Some workbook formats depend on the locale. Shown always uses a decimal point, and commas as thousands separators.
+// It formats a date like Get if the cell uses the system's date format, or month or day names that are not English.
 func (r Row) Shown(column string) string {
 	i, known := r.find(column)
 	if !known {
@@ -128,10 +117,9 @@ func (r Row) Shown(column string) string {
 	return r.cells[i]
 }
 
-// CellError returns an error if the cell in the column has no value: it holds
-// an error such as #N/A, or a formula that was saved without its result. Such
-// errors are also found in text that a spreadsheet program has exported. An
-// empty cell is not an error. The message names the column, but not the row.
+// CellError returns an error if the cell in the column holds a spreadsheet error such as #N/A, or a formula that was
+// saved without its result. It also detects spreadsheet errors in exported text files. An empty cell is not an error.
+// The error message names the column, but not the row.
 func (r Row) CellError(column string) error {
 	i, known := r.find(column)
 	if !known {
@@ -159,8 +147,7 @@ func (r Row) find(column string) (cell int, known bool) {
 	return cell, known
 }
 
-// All returns the columns that have a name, in the file's order, and the row's
-// value in each.
+// All returns the name and value of each named column, in file order.
 func (r Row) All() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for i, value := range r.cells {
@@ -171,8 +158,7 @@ func (r Row) All() iter.Seq2[string, string] {
 	}
 }
 
-// Where returns the row's place as a message names it: "line 7" of a text
-// file, "row 7" of a workbook.
+// Where returns the row's location for use in messages, such as "line 7" for a text file or "row 7" for a workbook.
 func (r Row) Where() string {
 	if r.header == nil {
 		return fmt.Sprintf("row %d", r.Number)
@@ -180,8 +166,8 @@ func (r Row) Where() string {
 	return r.header.place(r.Number)
 }
 
-// Read returns the rows of a file. An error is the last thing that a loop over
-// them gets. Each loop opens the file, and closes it at its end.
+// Read returns an iterator over the rows of a file. Iteration stops after the first error. Each loop over the iterator
+// opens the file, and closes it when the loop ends.
 func Read(path string, o Options) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		f, err := os.Open(path)
@@ -201,9 +187,8 @@ func Read(path string, o Options) iter.Seq2[Row, error] {
 	}
 }
 
-// ReadFrom is Read for input that is already open, such as os.Stdin. It can be
-// looped over once. A workbook that does not come from a file on disk is first
-// read into memory.
+// ReadFrom is like Read, but takes input that is already open, such as os.Stdin. The iterator can be used only once. A
+// workbook that is not a file on disk is first read into memory.
 func ReadFrom(r io.Reader, o Options) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		rows, err := open(r, o)

@@ -100,11 +100,11 @@ func TestRefused(t *testing.T) {
 		o    table.Options
 		want []string
 	}{
-		"empty":                      {"", needs, []string{"nothing in it"}},
-		"only blanks":                {" \n,,\n", needs, []string{"nothing in it"}},
+		"empty":                      {"", needs, []string{"the table is empty"}},
+		"only blanks":                {" \n,,\n", needs, []string{"the table is empty"}},
 		"other names":                {"E-Mail,Name\na,b\n", needs, []string{`no column "email"`, `line 1 has "E-Mail", "Name"`, "Rename"}},
 		"the same name twice":        {"email,Email,name\na,b,c\n", needs, []string{"line 1", "columns 1 and 2", `"email"`}},
-		"another code page":          {"email,name\na@b.c,Zo\xeb\n", needs, []string{"line 2", `column "name"`, `windows-1252 makes this "Zoë"`, "set encoding"}},
+		"another code page":          {"email,name\na@b.c,Zo\xeb\n", needs, []string{"line 2", `column "name"`, `in windows-1252, this value reads "Zoë"`, "set encoding"}},
 		"another page in the names":  {"email,pr\xe9nom\na@b.c,x\n", needs, []string{"line 1", "column 2", "set encoding"}},
 		"a stray byte":               {"email,name\na@b.c,Zoë\nd@b.c,Zo\xeb\n", needs, []string{"line 3", `column "name"`, "correct this value"}},
 		"the wrong encoding":         {"email,name\na@b.c,Zo\xeb\n", table.Options{Encoding: "shift_jis"}, []string{"line 2", `column "name"`, "not shift_jis"}},

@@ -33,7 +33,7 @@ const (
 func (t *texts) get(number string) (string, error) {
 	i, err := strconv.Atoi(number)
 	if err != nil || i < 0 || i >= t.count {
-		return "", fmt.Errorf("the workbook is damaged: it has no text %q", number)
+		return "", fmt.Errorf("the workbook is damaged: it has no shared string %q", number)
 	}
 	p, i := t.pages[i/pageTexts], i%pageTexts
 	start := int32(0)

@@ -46,13 +46,13 @@ func (h *header) checkWidth(r record) (odd bool, err error) {
 	var problem string
 	switch {
 	case short && r.unended:
-		problem = ", and no line end, so the file may be cut off; get the whole file or, if nothing is missing, add a line end"
+		problem = ", and no final newline, so the file may be truncated; get the complete file or, if nothing is missing, add a newline"
 	case short && h.options.Ragged:
 		return false, nil
 	case !h.options.StrictWidth:
 		return true, nil
 	case short:
-		problem = "; add the missing delimiter, or set ragged if lines leave out empty cells at their end, though that also lets shifted cells pass"
+		problem = "; add the missing delimiter, or set ragged if lines omit trailing empty cells (shifted cells then go undetected)"
 	default:
 		problem = "; put quotation marks around a value that contains the delimiter, or remove the extra delimiter"
 	}

@@ -62,7 +62,7 @@ func TestCutOff(t *testing.T) {
 			}
 		}
 	}
-	if _, err := read(start+"cy@example.co", table.Options{}); err == nil || !strings.Contains(err.Error(), "may be cut off") {
+	if _, err := read(start+"cy@example.co", table.Options{}); err == nil || !strings.Contains(err.Error(), "may be truncated") {
 		t.Error(err)
 	}
 }

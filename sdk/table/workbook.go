@@ -45,7 +45,7 @@ func openWorkbook(file io.ReaderAt, size int64, o Options) (iter.Seq2[Row, error
 func newWorkbook(file io.ReaderAt, size int64) (*workbook, error) {
 	archive, err := zip.NewReader(file, size)
 	if err != nil {
-		return nil, fmt.Errorf("the workbook is damaged, or the file is cut off: %w", err)
+		return nil, fmt.Errorf("the workbook is damaged, or the file is truncated: %w", err)
 	}
 	b := &workbook{parts: map[string]*zip.File{}}
 	for _, f := range archive.File {
@@ -226,7 +226,7 @@ func (b *workbook) find(o Options) (*sheet, *header, error) {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("sheet %q: %w", s.name, err))
 		case found != nil:
-			return nil, nil, fmt.Errorf("the sheets %q and %q both fit; set sheet to the one you mean", found.name, s.name)
+			return nil, nil, fmt.Errorf("the sheets %q and %q could both hold the table; set sheet to choose one", found.name, s.name)
 		default:
 			found, h = s, its
 		}
@@ -237,10 +237,10 @@ func (b *workbook) find(o Options) (*sheet, *header, error) {
 	case len(errs) > 0:
 		return nil, nil, errors.Join(errs...)
 	case o.Sheet != "":
-		return nil, nil, fmt.Errorf("there is nothing in a sheet %q; the sheets are %s", o.Sheet, list(names))
+		return nil, nil, fmt.Errorf("the sheet %q is missing or empty; the sheets are %s", o.Sheet, list(names))
 	}
 	if at := slices.IndexFunc(b.sheets, func(s *sheet) bool { return s.hidden }); at >= 0 {
-		return nil, nil, fmt.Errorf("there is nothing in the visible sheets; to read a hidden one such as %q, set sheet", b.sheets[at].name)
+		return nil, nil, fmt.Errorf("the visible sheets are empty; to read a hidden one such as %q, set sheet", b.sheets[at].name)
 	}
 	return nil, nil, errEmpty
 }

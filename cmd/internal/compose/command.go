@@ -19,7 +19,7 @@ type Command struct {
 // depends on the worker.
 func (c Command) Check() error {
 	if c.Program == "" {
-		return errors.New("program: empty; write a name that the worker has in --allow-exec")
+		return errors.New("program: empty; use a program name from the worker's --allow-exec")
 	}
 	if c.Timeout < 0 {
 		return fmt.Errorf("timeout: %v is negative", time.Duration(c.Timeout))
@@ -31,7 +31,7 @@ func (c Command) Check() error {
 	}
 	for name, value := range c.Env {
 		if name == "" || strings.ContainsAny(name, "=\x00") {
-			return fmt.Errorf("env: %q is not a valid name for a variable", name)
+			return fmt.Errorf("env: %q is not a valid variable name", name)
 		}
 		if strings.ContainsRune(value, 0) {
 			return fmt.Errorf("env: the value of %s contains a zero byte", name)

@@ -78,7 +78,7 @@ func (r Request) Build() (*http.Request, error) {
 	for name, value := range r.Headers {
 		switch {
 		case !httpguts.ValidHeaderFieldName(name):
-			return nil, fmt.Errorf("headers: %q is not a valid name for a header", name)
+			return nil, fmt.Errorf("headers: %q is not a valid header name", name)
 		case !httpguts.ValidHeaderFieldValue(value):
 			return nil, fmt.Errorf("headers: the value of %s contains a line break or another control character; remove it", name)
 		case strings.EqualFold(name, "host"):

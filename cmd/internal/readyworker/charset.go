@@ -56,8 +56,9 @@ func intactField(kind string, result json.RawMessage, r *placeholder.Ref) (any, 
 	}
 	_ = json.Unmarshal(result, &flags) // other JSON has no such flag
 	if flags.NotUTF8 {
-		return nil, errors.New("the value is damaged, because the job got bytes that are not text in UTF-8; " +
-			"let the server declare its charset, let a program convert them to UTF-8 or base64 or, to use it as it is, add |raw, or |raw|url in a URL")
+		return nil, errors.New("the value is damaged because the job received bytes that are not valid UTF-8; " +
+			"have the server declare its charset, or have the program convert its output to UTF-8 or base64; " +
+			"to use the value unchanged, add |raw (|raw|url in a URL)")
 	}
 	return value, nil
 }

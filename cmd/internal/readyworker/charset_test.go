@@ -26,7 +26,7 @@ func wantField(t *testing.T, result any, field, want string) {
 	raw, _ := value.(json.RawMessage)
 	isAsWanted := err == nil && string(raw) == string(placeholder.JSON(want))
 	if want == isRefused {
-		isAsWanted = err != nil && strings.Contains(err.Error(), "not text in UTF-8")
+		isAsWanted = err != nil && strings.Contains(err.Error(), "not valid UTF-8")
 	}
 	if !isAsWanted {
 		t.Errorf("%s of %+v is %s, %v; want %q", field, result, raw, err, want)

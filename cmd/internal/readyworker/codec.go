@@ -12,7 +12,7 @@ import (
 // ReadCodecKeys returns the encryption for the file that the flag --codec-keys names.
 func ReadCodecKeys(file string) (*sdkcodec.Encryption, error) {
 	if strings.Contains(file, "key ") && strings.Contains(file, "=") { // the error of opening it would print the secrets
-		return nil, errors.New("--codec-keys has the content of a key file; give the name of the file")
+		return nil, errors.New("--codec-keys is set to the contents of a key file; set it to the file's path instead")
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -47,7 +47,7 @@ func (v *variables) allow(text string) error {
 	}
 	for _, name := range split(text) {
 		if strings.ContainsAny(strings.TrimSuffix(name, "*"), "=*;: \t") {
-			return fmt.Errorf("%q is not a name such as REGION, or a beginning such as BACKUP_*", name)
+			return fmt.Errorf("%q is not a name such as REGION, or a prefix such as BACKUP_*", name)
 		}
 		*v = append(*v, name)
 	}
@@ -61,9 +61,9 @@ func (v variables) check(name string) error {
 	case slices.Contains(v, name):
 		return nil
 	case matchesAny(loading, upper) && !matchesAny(plain, upper):
-		return fmt.Errorf("env: %s can make a program load or run other code; remove it, or name it in the worker's --allow-env", name)
+		return fmt.Errorf("env: %s can make a program load or run other code; remove it, or add it to the worker's --allow-env", name)
 	case v != nil && !matchesAny(v, name):
-		return fmt.Errorf("env: %s is not allowed on this worker; remove it, or name it in the worker's --allow-env", name)
+		return fmt.Errorf("env: %s is not allowed on this worker; remove it, or add it to the worker's --allow-env", name)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func (f *folders) allow(text string) error {
 		paths = []string{text}
 	}
 	if len(paths) == 0 {
-		return errors.New("name a folder, such as /srv/campaigns")
+		return errors.New("specify a folder, such as /srv/campaigns")
 	}
 	for _, path := range paths {
 		info, err := os.Stat(path)
@@ -29,7 +29,7 @@ func (f *folders) allow(text string) error {
 			return err
 		}
 		if !info.IsDir() {
-			return fmt.Errorf("%s is not a folder; name the folder that it is in", path)
+			return fmt.Errorf("%s is not a folder; specify the folder that contains it", path)
 		}
 		path, err = filepath.Abs(path)
 		if err != nil {

@@ -61,7 +61,7 @@ func (h hosts) check(req *http.Request) error {
 	port := cmp.Or(req.URL.Port(), map[string]string{"http": "80", "https": "443"}[req.URL.Scheme])
 	for _, u := range []*url.URL{req.URL, {Host: cmp.Or(req.Host, req.URL.Host)}} {
 		if !h.have(u.Hostname(), cmp.Or(u.Port(), port)) {
-			return fmt.Errorf("the host %q is not allowed on this worker; call another, or name it in the worker's --allow-http", u.Host)
+			return fmt.Errorf("the host %q is not allowed on this worker; use another host, or add this one to the worker's --allow-http", u.Host)
 		}
 	}
 	return nil

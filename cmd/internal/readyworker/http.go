@@ -107,7 +107,7 @@ func callURL(ctx context.Context, r request) (response, error) {
 	err = fmt.Errorf("%s returned %s: %s", call, res.Status, textcut.Excerpt(out.Body))
 	isErrorInBody := r.expected(res.StatusCode)
 	if isErrorInBody {
-		err = fmt.Errorf("%w; the body reports an error, which counts as a success only with expect: [%d]", err, res.StatusCode)
+		err = fmt.Errorf("%w; the response body reports an error; to treat this response as a success, set expect: [%d]", err, res.StatusCode)
 	}
 	err = ownrun.WithSummary(err, r.summaryOfResponse(out))
 	if hidesOutcome(req, res) {

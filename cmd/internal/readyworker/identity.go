@@ -56,7 +56,7 @@ func parseSigners(list string) (signers, error) {
 		secret, host, bound := strings.Cut(item, "@")
 		key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(strings.TrimPrefix(secret, "whsec_"), "="))
 		if err != nil || len(key) < 24 {
-			return nil, fmt.Errorf("secret %d is not whsec_ and at least 24 bytes in base64; make one with: echo whsec_$(openssl rand -base64 32)", i+1)
+			return nil, fmt.Errorf("secret %d is not whsec_ followed by at least 24 bytes in base64; generate one with: echo whsec_$(openssl rand -base64 32)", i+1)
 		}
 		s := signer{key: key}
 		if bound && (s.hosts.allow(host) != nil || len(s.hosts) == 0) {
@@ -99,7 +99,7 @@ func (all signers) sign(req *http.Request, job heddle.Info, now time.Time) error
 		return nil
 	}
 	if strings.Contains(id, ".") {
-		return fmt.Errorf("headers: Webhook-Id: %q has a full stop, which separates the parts that are signed; remove it", id)
+		return fmt.Errorf("headers: Webhook-Id: %q contains a period, which is the separator in the signed content; remove the period", id)
 	}
 	req.Header.Set("Webhook-Id", id)
 	req.Header.Set("Webhook-Timestamp", at)

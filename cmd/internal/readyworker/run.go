@@ -90,7 +90,7 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 		notes = append(notes, line)
 	})
 	// The run keeps the arguments of this job, so an edit of the file that has run would not reach it.
-	check.SkipBadHint = fmt.Sprintf("skip-bad-rows: true beside run for later runs, and for this one with: heddle retry %s --set skip_bad_rows:=true", job.ID())
+	check.SkipBadHint = fmt.Sprintf("skip-bad-rows: true next to the run key (for future runs), or for this run with: heddle retry %s --set skip_bad_rows:=true", job.ID())
 	err = check.ReadAll(ctx, file)
 	if ctx.Err() != nil {
 		return runResult{}, context.Cause(ctx)
@@ -132,7 +132,7 @@ func (r fileRunner) checkLimits(ctx context.Context, wanted []*heddlev1.Limit) e
 	}
 	existing, err := r.client.Limits(ctx)
 	if errors.Is(err, heddle.ErrDenied) {
-		return heddle.NoRetry(fmt.Errorf("the engine does not show its limits to this worker; upgrade the engines, or move the limits to the file that runs this one: %w", err))
+		return heddle.NoRetry(fmt.Errorf("this worker cannot read the engine's limits; upgrade the engines, or move the limits to the parent workflow file: %w", err))
 	}
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (r fileRunner) checkLimits(ctx context.Context, wanted []*heddlev1.Limit) e
 	for _, limit := range wanted {
 		at := slices.IndexFunc(existing, func(l heddle.Limit) bool { return l.Match == limit.GetMatch() })
 		if at < 0 {
-			faults = append(faults, fmt.Errorf("the limit %s does not exist, and a worker cannot create it; run this, and then retry the job:\nheddle %s",
+			faults = append(faults, fmt.Errorf("the limit %s does not exist, and a worker cannot create it; run this command, and then retry the job:\nheddle %s",
 				limit.GetMatch(), limittext.Command(nil, limit)))
 			continue
 		}

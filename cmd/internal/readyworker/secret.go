@@ -38,7 +38,7 @@ func (s *secretFiles) add(text string) error {
 			return fmt.Errorf("the secret %q is not given as name=FILE@host or name=FILE@program", name)
 		}
 		if _, taken := (*s)[name]; taken {
-			return fmt.Errorf("the secret %s is given twice; give each host or program a secret with a name of its own", name)
+			return fmt.Errorf("the secret %s is given twice; use a different secret name for each host or program", name)
 		}
 		f := secretFile{path: rest[:at], target: rest[at+1:]}
 		if err := f.host.allow(f.target); err != nil && strings.ContainsAny(f.target, "/:*") {
@@ -61,9 +61,9 @@ func (f secretFile) read() (string, error) {
 	value := strings.TrimSpace(strings.TrimPrefix(string(raw), "\uFEFF"))
 	switch {
 	case value == "":
-		return "", fmt.Errorf("%s is empty; put the secret into it", f.path)
+		return "", fmt.Errorf("%s is empty; write the secret to that file", f.path)
 	case strings.ContainsRune(value, 0) || strings.ToValidUTF8(value, "") != value:
-		return "", fmt.Errorf("%s is not text in UTF-8; save it with that encoding", f.path)
+		return "", fmt.Errorf("%s is not valid UTF-8; save it with that encoding", f.path)
 	}
 	return value, nil
 }
@@ -111,7 +111,7 @@ func (used usedSecrets) checkKind(kind string, args []byte, allowed programs) er
 		case kind == httpKind.Name() && !forProgram:
 		case kind == execKind.Name() && forProgram && json.Unmarshal(args, &job) == nil && job.Program == s.target:
 		default:
-			return fmt.Errorf("the secret %s may go only to %s; see the worker's --secret", name, s.target)
+			return fmt.Errorf("the secret %s may be sent only to %s; see the worker's --secret", name, s.target)
 		}
 	}
 	return nil
@@ -131,7 +131,7 @@ func checkSecrets(req *http.Request, redirected bool) error {
 	for name, s := range used {
 		for _, u := range []*url.URL{req.URL, {Host: cmp.Or(req.Host, req.URL.Host)}} {
 			if (!redirected || s.travels) && !s.host.have(u.Hostname(), cmp.Or(u.Port(), port)) {
-				return fmt.Errorf("the secret %s may go only to %s, not to %s; see the worker's --secret", name, s.target, u.Host)
+				return fmt.Errorf("the secret %s may be sent only to %s, not to %s; see the worker's --secret", name, s.target, u.Host)
 			}
 		}
 	}

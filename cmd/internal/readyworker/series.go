@@ -116,9 +116,9 @@ func (s *seriesReading) reasonToAsk(ctx context.Context) (string, error) {
 	case err != nil || s.newRows == 0:
 		return "", seriesRefusal(err)
 	case !s.found.GetHasBegun():
-		return "The series has started no row so far.", nil
+		return "The series has not started for any row yet.", nil
 	case hasOtherID:
-		return fmt.Sprintf("The column %q is new as the id, so these rows may have had the series under other ids.", s.file.IDColumn()), nil
+		return fmt.Sprintf("The ID column changed to %q, so these rows may already have received the series under other IDs.", s.file.IDColumn()), nil
 	case s.newRows <= usualRows:
 		return "", nil
 	}
@@ -127,7 +127,7 @@ func (s *seriesReading) reasonToAsk(ctx context.Context) (string, error) {
 	if err != nil || s.newRows <= 2*busiest {
 		return "", err
 	}
-	return fmt.Sprintf("That is unusually many: lately, the series has started at most %s a day.", workfile.Count(busiest, "row")), nil
+	return fmt.Sprintf("That is unusually many: recently, the series started for at most %s a day.", workfile.Count(busiest, "row")), nil
 }
 
 // A call of Submit is full with so many runs or bytes.
@@ -173,7 +173,7 @@ func (s *seriesReading) start(ctx context.Context) (runResult, error) {
 		}
 		return result, nil
 	}
-	return runResult{}, heddle.NoRetry(fmt.Errorf("%s has %s; the other rows have started, and these do once you have corrected them\n%s",
+	return runResult{}, heddle.NoRetry(fmt.Errorf("%s has %s; the valid rows have started, and the bad rows will start after you fix them\n%s",
 		s.file.ListName(), workfile.Count(bad, "bad row"), strings.Join(faults, "\n")))
 }
 
@@ -208,7 +208,7 @@ func (s *seriesReading) submit(ctx context.Context) error {
 		if code := refusal.GetCode(); code != "invalid_argument" && code != "permission_denied" {
 			return fmt.Errorf("start a row: %s", refusal.GetMessage())
 		}
-		s.faults = append(s.faults, "the engine refuses the run of a row: "+refusal.GetMessage())
+		s.faults = append(s.faults, "the engine rejected the run for a row: "+refusal.GetMessage())
 	}
 	return err
 }
@@ -231,7 +231,7 @@ func (s *seriesReading) result(ctx context.Context, last string) runResult {
 func (r fileRunner) addDueJob(ctx context.Context, args workfile.RunArgs) (runResult, error) {
 	row, hasRow := workfile.RowOf(heddle.JobInfo(ctx).Headers)
 	if !hasRow {
-		return runResult{}, heddle.NoRetry(errors.New("entry is set, but the job has no row; only a series makes such jobs"))
+		return runResult{}, heddle.NoRetry(errors.New("entry is set, but the job has no row; only a series creates such jobs"))
 	}
 	file, err := workfile.ReadForJob(args, r.folders.check, time.Now())
 	if err != nil {

@@ -38,6 +38,6 @@ func checkBlankExcept(ctx context.Context, file *workfile.File, blank []string) 
 }
 
 func blankExceptError(owner, file, idColumn string) error {
-	return fmt.Errorf("the except of %s used to have rows, but %s now has only empty lines; restore it or, to leave nobody out, give it the header line %s",
+	return fmt.Errorf("the suppression list (except) of %s used to have rows, but %s is now empty; restore the file or, to exclude no one, add the header row %s",
 		owner, file, idColumn)
 }

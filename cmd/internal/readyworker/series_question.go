@@ -71,8 +71,8 @@ func (s *seriesReading) ask(ctx context.Context, reason string, round int) (runR
 	}
 	question := &heddlev1.Question{
 		Title: textcut.ExactPrefix(fmt.Sprintf("Start %s for %s of %s?", s.file.Name, workfile.Count(rows, "row"), s.file.ListName()), bounds.Text),
-		Text: reason + " Say yes, and choose what these rows are: new ones get the series now, and old ones never get it. " +
-			"Rows that join from now on count as new. After a no, nothing starts, and the next reading asks again.",
+		Text: reason + " Approve, and choose whether these rows are new or old: new rows start the series now, and old rows " +
+			"never do. Rows added from now on count as new. If you reject, nothing starts, and the next scan asks again.",
 		Fields: []*heddlev1.Field{{Name: answerField, Label: "These rows are", Choices: []string{answerNew, answerOld}, Required: true}},
 	}
 	graph := &heddlev1.Graph{Nodes: []*heddlev1.NodeSpec{{Name: "ok" + suffix, Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Question: question}}}}}
@@ -94,7 +94,7 @@ func (s *seriesReading) ask(ctx context.Context, reason string, round int) (runR
 		graph.Edges = append(graph.Edges, &heddlev1.Edge{Parent: -number, Child: -number - 1, On: uint32(heddle.Succeeded)})
 	}
 	ownrun.From(ctx).ContinueWith(graph)
-	return s.result(ctx, fmt.Sprintf("%s: asked about %s", s.file.Name, workfile.Count(rows, "row"))), nil
+	return s.result(ctx, fmt.Sprintf("%s: requested approval for %s", s.file.Name, workfile.Count(rows, "row"))), nil
 }
 
 // actOnAnswer starts the rows that a question was about, or lets the series remember them as old.
@@ -117,7 +117,7 @@ func (r fileRunner) actOnAnswer(ctx context.Context, args workfile.RunArgs, aske
 			return runResult{}, seriesRefusal(err)
 		}
 		result.Series = asked.Series
-		result.Notes = []string{fmt.Sprintf("%s: remembers %s as old", asked.Series, workfile.Count(len(hashes), "row"))}
+		result.Notes = []string{fmt.Sprintf("%s: recorded %s as old", asked.Series, workfile.Count(len(hashes), "row"))}
 	}
 	if areOld && !asked.More {
 		return result, nil
@@ -128,7 +128,7 @@ func (r fileRunner) actOnAnswer(ctx context.Context, args workfile.RunArgs, aske
 	}
 	defer s.file.Close()
 	if s.file.Series == nil || s.file.Name != asked.Series {
-		return runResult{}, heddle.NoRetry(fmt.Errorf("%s is no longer the series %s, so the answer does not count; the next reading asks again", args.File, asked.Series))
+		return runResult{}, heddle.NoRetry(fmt.Errorf("%s no longer defines the series %s, so the answer is ignored; the next scan will ask again", args.File, asked.Series))
 	}
 	if !areOld {
 		result, err = s.startAmong(ctx, among, asked.Facts)
@@ -139,7 +139,7 @@ func (r fileRunner) actOnAnswer(ctx context.Context, args workfile.RunArgs, aske
 	if err := s.read(ctx, nil); err != nil || s.newRows == 0 {
 		return result, err
 	}
-	next, err := s.ask(ctx, "The question before this one had no room for them.", asked.Round+1)
+	next, err := s.ask(ctx, "These rows did not fit into the previous approval request.", asked.Round+1)
 	result.Notes = append(result.Notes, next.Notes...)
 	return result, err
 }
@@ -157,8 +157,8 @@ func (s *seriesReading) startAmong(ctx context.Context, among map[string]bool, f
 	result.Notes = result.Notes[min(len(result.Notes), len(s.file.Warnings)+len(s.file.SeriesNotes())):] // the reader has said these
 	// Nobody may be watching, and only a failure sends an alarm.
 	if err == nil && s.goneRows > 0 {
-		return runResult{}, heddle.NoRetry(fmt.Errorf("%s no longer has %s that the question was about, and %s started; "+
-			"put the missing rows back and retry this job or, if they are not to start, dismiss it",
+		return runResult{}, heddle.NoRetry(fmt.Errorf("%s no longer has %s that the approval covered, and %s started; "+
+			"restore the missing rows and retry this job, or dismiss the job if those rows should not start",
 			s.file.ListName(), workfile.Count(s.goneRows, "row"), workfile.Count(s.started, "row")))
 	}
 	return result, err
@@ -175,5 +175,5 @@ func (r fileRunner) saysOld(ctx context.Context, question string) (bool, error) 
 	if choice := answer.Values[answerField]; choice == answerNew || choice == answerOld {
 		return choice == answerOld, nil
 	}
-	return false, heddle.NoRetry(fmt.Errorf("%s does not say whether the rows are new or old, so nothing starts; the next reading asks again", question))
+	return false, heddle.NoRetry(fmt.Errorf("%s does not say whether the rows are new or old, so nothing starts; the next scan will ask again", question))
 }

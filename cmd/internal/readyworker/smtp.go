@@ -21,17 +21,17 @@ import (
 func mailFlags(fs *flag.FlagSet, c *sdkmail.Config) {
 	fs.StringVar(&c.Addr, "smtp-addr", "", "mail server as `host:port`; needed to run jobs of kind smtp")
 	fs.StringVar(&c.User, "smtp-user", "", "user name for the mail server")
-	fs.StringVar(&c.Password, "smtp-password", "", "password for the mail server; better set as HEDDLE_SMTP_PASSWORD")
+	fs.StringVar(&c.Password, "smtp-password", "", "password for the mail server; preferably set with HEDDLE_SMTP_PASSWORD")
 	fs.StringVar(&c.TokenFile, "smtp-token-file", "", "`file` with an OAuth 2.0 access token to use in place of a password (XOAUTH2); read again for each login")
 	fs.StringVar((*string)(&c.Security), "smtp-security", "starttls", "how to secure the connection to the mail server: starttls, tls or none")
 	fs.BoolVar(&c.AllowPlaintext, "smtp-allow-plaintext", false, "allow --smtp-security=none to send the password unencrypted to another machine")
-	fs.StringVar(&c.Helo, "smtp-helo", "", "`name` under which the worker greets the mail server (default: the machine's full host name or, without one, its address)")
-	fs.StringVar(&c.From, "smtp-from", "", "`address` of the sender, for mails that do not name one")
-	fs.StringVar(&c.BounceTo, "smtp-bounce-to", "", "`address` to which bounces go, for mails that do not name one (default: the sender)")
+	fs.StringVar(&c.Helo, "smtp-helo", "", "`name` that the worker sends to the mail server in EHLO (default: the machine's fully qualified host name, or else its address)")
+	fs.StringVar(&c.From, "smtp-from", "", "sender `address` for emails that do not set one")
+	fs.StringVar(&c.BounceTo, "smtp-bounce-to", "", "bounce `address` for emails that do not set one (default: the sender)")
 	fs.StringVar(&c.CAFile, "smtp-ca", "", "`file` with the CA certificate that signed the mail server's certificate; default: the system's CAs")
-	fs.IntVar(&c.Connections, "smtp-connections", 0, "most connections to the mail server at once (default: as many as --slots)")
-	fs.IntVar(&c.MailsPerConnection, "smtp-mails-per-connection", 100, "most mails that are sent over one connection")
-	fs.DurationVar(&c.StopWait, "smtp-stop-wait", 10*time.Second, "how much longer than --stop-wait the worker waits for the answer to a mail that it has sent in full")
+	fs.IntVar(&c.Connections, "smtp-connections", 0, "maximum number of concurrent connections to the mail server (default: the value of --slots)")
+	fs.IntVar(&c.MailsPerConnection, "smtp-mails-per-connection", 100, "maximum number of emails to send over one connection")
+	fs.DurationVar(&c.StopWait, "smtp-stop-wait", 10*time.Second, "extra time after --stop-wait to wait for the mail server's response to a fully transmitted email")
 }
 
 // flagNames puts the flags in the place of the mailer's settings in its errors.

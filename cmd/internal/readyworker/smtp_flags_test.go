@@ -82,7 +82,7 @@ func TestMailErrorsAndHintsNameFlags(t *testing.T) {
 		{"", "", []string{"--smtp-security=starttls"}, "use a port with TLS and --smtp-security=tls"},
 		{"", "", []string{"--smtp-security=tls"}, "so use --smtp-security=starttls"},
 		{"", "", []string{"--smtp-user=ada", "--smtp-token-file", token + ".missing"}, "--smtp-token-file: open"},
-		{"EHLO", "250 test", []string{"--smtp-user=ada"}, "leave out --smtp-user"},
+		{"EHLO", "250 test", []string{"--smtp-user=ada"}, "remove --smtp-user"},
 		{"AUTH", "535 5.7.8 no", []string{"--smtp-user=ada"}, "it refuses --smtp-user and --smtp-password: 535"},
 		{"AUTH", "535 5.7.8 no", []string{"--smtp-user=ada", "--smtp-token-file", token}, "it refuses the token in --smtp-token-file: 535"},
 		{"MAIL", "530 5.7.0 log in first", nil, "restart the worker with --smtp-user and HEDDLE_SMTP_PASSWORD"},
@@ -117,7 +117,7 @@ func TestMailFlagsSecureTheConnection(t *testing.T) {
 		})
 		args := []string{"--smtp-security", security, "--smtp-user=ada", "--smtp-password=secret"}
 		_, err := mailConfig(t, box.Addr, args...).send(t.Context(), msg)
-		wantFlagNames(t, fmt.Sprint(err), "name its file in --smtp-ca")
+		wantFlagNames(t, fmt.Sprint(err), "specify the CA certificate in --smtp-ca")
 		_, err = mailConfig(t, box.Addr, append(args, "--smtp-ca", ca)...).send(t.Context(), msg)
 		if err != nil || !slices.Equal(box.Logins, []string{"PLAIN ada secret"}) {
 			t.Errorf("%s: %v, logins %q", security, err, box.Logins)

@@ -49,8 +49,8 @@ func TestWrongMailArguments(t *testing.T) {
 		`"cc": "a@b.c\r\nDATA"`:    `cc: "a@b.c\r\nDATA"`,
 		`"to": "", "bcc": "a@b.c"`: `to: ""`,
 		`"headers": {"List-Unsubscribe": "click here"}`: `headers: List-Unsubscribe: "click here" is not a list of URLs`,
-		`"headers": {"List-Id": "our news"}`:            `headers: List-Id: "our news" is not the id of a list`,
-		`"headers": {"References": "<ö@b.c>"}`:          "other characters than ASCII",
+		`"headers": {"List-Id": "our news"}`:            `headers: List-Id: "our news" is not a list ID`,
+		`"headers": {"References": "<ö@b.c>"}`:          "contains non-ASCII characters",
 	} {
 		_, err := strictly(c.maxBody, c.send)(t.Context(), json.RawMessage(`{"to": "a@b.c", "text": "t", `+args+`}`))
 		if !heddle.IsNoRetry(err) || !strings.Contains(err.Error(), want) {

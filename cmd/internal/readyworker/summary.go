@@ -30,7 +30,7 @@ func summarized[R any](run func(context.Context, json.RawMessage) (R, error)) fu
 		if cause := context.Cause(ctx); cause != nil && errors.Is(err, cause) {
 			summary = cause.Error() + ": " + summary
 		}
-		return result, hiddenError{summary + "; the log of the job has the details", err}
+		return result, hiddenError{summary + "; see the job's log for details", err}
 	}
 }
 
@@ -45,9 +45,9 @@ func logNote(ctx context.Context, note string) {
 
 // summaryOf says what sort of error err is, without any part of a payload.
 func summaryOf(err error) string {
-	otherwise := "the attempt has failed"
+	otherwise := "the attempt failed"
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		otherwise = "the program has ended with " + exit.Error()
+		otherwise = "the program ended with " + exit.Error()
 	}
 	return cmp.Or(ownrun.Summary(err), otherwise)
 }

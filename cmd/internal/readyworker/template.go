@@ -160,7 +160,7 @@ func (t *form) ofRun(r *placeholder.Ref, job heddle.Info) (any, error) {
 		}
 		return at.UTC().Format(time.RFC3339), nil
 	}
-	return nil, errors.New("this worker does not know that field; upgrade it")
+	return nil, errors.New("this worker does not support that field; upgrade the worker")
 }
 
 // unreadable fails a job for good if another attempt would not find the result either.
@@ -232,7 +232,7 @@ func (e earlierNodes) field(ctx context.Context, r *placeholder.Ref) (any, error
 
 func (e earlierNodes) count(ctx context.Context, r *placeholder.Ref, batches []string) (any, error) {
 	if !slices.Contains(placeholder.CountFields, r.Field) { // an older command has retried the job, and has dropped Results
-		return nil, heddle.NoRetry(errors.New("the job does not say which row's result that is; retry it with its former arguments"))
+		return nil, heddle.NoRetry(errors.New("the job's arguments do not identify the row whose result to use; retry the job with its original arguments"))
 	}
 	counts := e.counts[r.Source]
 	if counts == nil {

@@ -80,15 +80,15 @@ func TestASecretGoesOnlyToItsHostOrProgram(t *testing.T) {
 	for _, job := range []struct{ kind, args, want string }{
 		{"http", `{"url":"OWN/?t=${secret.web}","headers":{"Token":"${secret.web}"}}`, `"body":"t=[secret] [secret]"`},
 		{"http", `{"url":"OWN/long","headers":{"Token":"${secret.web}"}}`, "xx[secret]…"},
-		{"http", `{"url":"OTHER/","headers":{"Token":"${secret.web}"}}`, "the secret web may go only to"},
+		{"http", `{"url":"OTHER/","headers":{"Token":"${secret.web}"}}`, "the secret web may be sent only to"},
 		{"http", `{"url":"OWN/","headers":{"Host":"elsewhere","Token":"${secret.web}"}}`, "not to elsewhere"},
-		{"http", `{"url":"OWN/moved","body":"${secret.web}"}`, "the secret web may go only to"},
+		{"http", `{"url":"OWN/moved","body":"${secret.web}"}`, "the secret web may be sent only to"},
 		{"http", `{"url":"OWN/moved","headers":{"Token":"${secret.web}"}}`, `"status":200`},
-		{"http", `{"url":"OWN/","body":"${secret.tool}"}`, "the secret tool may go only to cat"},
+		{"http", `{"url":"OWN/","body":"${secret.tool}"}`, "the secret tool may be sent only to cat"},
 		{"http", `{"url":"OWN/","body":"${secret.none}"}`, "start it with --secret none=FILE@HOST"},
 		{"exec", `{"program":"cat","stdin":"is ${secret.tool}"}`, `"stdout":"is [secret]"`},
-		{"exec", `{"program":"also","stdin":"${secret.tool}"}`, "the secret tool may go only to cat"},
-		{"exec", `{"program":"cat","stdin":"${secret.web}"}`, "the secret web may go only to"},
+		{"exec", `{"program":"also","stdin":"${secret.tool}"}`, "the secret tool may be sent only to cat"},
+		{"exec", `{"program":"cat","stdin":"${secret.web}"}`, "the secret web may be sent only to"},
 	} {
 		args, _ := json.Marshal(`{"template":{"args":` + strings.NewReplacer("OWN", own.URL, "OTHER", other.URL).Replace(job.args) + `}}`)
 		id := c.submit(fmt.Sprintf(`{"job": {"kind": %q, "argsJson": %s}}`, job.kind, args))

@@ -113,19 +113,21 @@ func (cmd Command) parse() (config, error) {
 		fs.PrintDefaults()
 	}
 	engines := fs.String("engine", "http://127.0.0.1:7400", "comma-separated `URLs` of the engines, or a name in ~/.config/heddle/engines.yaml")
-	queues := fs.String("queues", "default", "comma-separated `names` of the queues to serve; a queue only gets the slots that the ones before it leave free")
+	queues := fs.String("queues", "default", "comma-separated `names` of the queues to serve, in priority order: a queue gets only the slots that earlier queues leave free")
 	fs.StringVar(&c.token, "token", "", "bearer token that is sent to the engine")
 	ca := fs.String("tls-ca", "", "`file` with the CA certificate that signed the engine's certificate; default: the system's CAs")
 	codecKeys := fs.String("codec-keys", "", "`file` with the keys that encrypt arguments and results")
-	fs.StringVar(&c.name, "name", "", "name under which people see this worker (default: host name and process id)")
+	fs.StringVar(&c.name, "name", "", "display name of this worker (default: host name and process ID)")
 	fs.IntVar(&c.slots, "slots", 32, "how many jobs to run at once, 1 to 10000")
-	fs.DurationVar(&c.stopWait, "stop-wait", 15*time.Second, "how long running jobs may continue after a signal to stop")
-	fs.IntVar(&c.maxBody, "max-body", 1<<20, "largest size in `bytes` of a result; longer ones are cut. Set it if the engine's --max-body is smaller")
+	fs.DurationVar(&c.stopWait, "stop-wait", 15*time.Second, "how long running jobs may continue after a shutdown signal")
+	fs.IntVar(&c.maxBody, "max-body", 1<<20, "maximum result size in `bytes`; longer results are truncated. Set this if the engine's --max-body is smaller")
 	mailFlags(fs, &c.mail)
-	secrets := fs.String("http-signing-secret", "", "comma-separated `secrets` that sign the calls of http jobs (Standard Webhooks), as whsec_... or whsec_...@host; better set as HEDDLE_HTTP_SIGNING_SECRET")
+	secrets := fs.String("http-signing-secret", "", "comma-separated `secrets` that sign the calls of http jobs (Standard Webhooks), as whsec_... or whsec_...@host; "+
+		"preferably set with HEDDLE_HTTP_SIGNING_SECRET")
 	fs.Func("allow-exec", "program that jobs of kind exec may run, as `name=/path`; for several, repeat the flag or use commas; needed to run jobs of kind exec", c.programs.allow)
-	fs.Func("allow-run", "`folder` whose workflow files and lists may be read by jobs that run a file; for several, repeat the flag or use commas", c.folders.allow)
-	fs.Func("allow-env", "comma-separated `names` of the only variables that jobs of kind exec may set, such as REGION or BACKUP_* (default: all but those that decide how a program is loaded or found)", c.variables.allow)
+	fs.Func("allow-run", "`folder` whose workflow files and lists jobs of kind heddle-run may read; for several, repeat the flag or use commas", c.folders.allow)
+	fs.Func("allow-env", "comma-separated `names` of the only environment variables that jobs of kind exec may set, such as REGION "+
+		"or BACKUP_* (default: all except those that control how a program is loaded or found)", c.variables.allow)
 	fs.Func("secret", "secret for workflow files, as `name=FILE@host` or name=FILE@program: only that host or program gets it; for several, repeat the flag or use commas", c.secrets.add)
 	fs.Func("allow-http", "comma-separated `hosts` that jobs of kind http may call, such as api.example.com, *.example.com or 10.0.0.7:8080 (default: all)", c.hosts.allow)
 	var wantsVersion bool

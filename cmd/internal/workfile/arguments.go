@@ -74,7 +74,7 @@ func (r *reader) arguments(e *Entry, n *yaml.Node) {
 	case isNull(n):
 		e.rawArgs = []byte("{}")
 	default:
-		e.rawArgs = r.anyJSON(n, scope{e, "a kind of your own", early})
+		e.rawArgs = r.anyJSON(n, scope{e, "a custom job kind", early})
 	}
 	if len(r.mistakes) > before {
 		return
@@ -89,9 +89,9 @@ func (r *reader) arguments(e *Entry, n *yaml.Node) {
 		e.args.EscapeCells()
 	}
 	for _, ref := range e.args.Unescaped() {
-		advice := "add |url in a form, use json in place of body or, if the value is fit for its place, add |raw"
+		advice := "add |url for form data, use json instead of body, or add |raw if the value is already safe to insert"
 		if ref.Source == placeholder.Row {
-			advice = "set a Content-Type and make it a whole value, " + advice
+			advice = "set a Content-Type and use the placeholder as a whole value, " + advice
 		}
 		r.warn(n, "body: %s is not escaped, so its value can change the rest of the body; %s", ref, advice)
 	}
@@ -154,14 +154,14 @@ func (r *reader) single(n *yaml.Node, is shape, s scope) json.RawMessage {
 	text, _ := r.source(n, s)
 	if is == anAddress && text != "" && !strings.Contains(text, "${") {
 		if _, err := mail.ParseAddress(text); err != nil {
-			r.fault(n, "%s: %q is not one mail address; write several as a list, such as [ada@example.com, bob@example.com]", s.what, text)
+			r.fault(n, "%s: %q is not a single email address; write several as a list, such as [ada@example.com, bob@example.com]", s.what, text)
 		}
 	}
 	if (s.what == "html" || s.what == "text") && n.Style == 0 && namesFile.MatchString(text) {
-		r.fault(n, "%s would be the words %q; to insert that file, write !file %s", s.what, text, text)
+		r.fault(n, "%s would be the literal text %q; to insert that file, write !file %s", s.what, text, text)
 	}
 	if n.Tag != "!file" && quotedFile.MatchString(text) {
-		r.fault(n, "%s would be the words %q; to insert that file, remove the quotes", s.what, text)
+		r.fault(n, "%s would be the literal text %q; to insert that file, remove the quotes", s.what, text)
 	}
 	return placeholder.JSON(text)
 }
@@ -225,6 +225,6 @@ func (r *reader) object(n *yaml.Node, s scope, read func(*yaml.Node) json.RawMes
 func (r *reader) warnOfMisspelledKind(e *Entry, kind *yaml.Node) {
 	meant := strings.Trim(fold(norm.NFKC.String(e.Kind)), " .,;")
 	if meant != e.Kind && shapes[meant] != nil {
-		r.warn(kind, "%s would be a kind of your own, which the ready-made worker does not run; write kind: %s", e.Kind, meant)
+		r.warn(kind, "%s would be treated as a custom job kind, which the built-in worker does not run; write kind: %s", e.Kind, meant)
 	}
 }

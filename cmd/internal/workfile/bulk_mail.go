@@ -54,13 +54,14 @@ func (e *Entry) unsubscribeWarning() string {
 	case header == "" && (!e.isListOfMails() || e.SendsReceipts() || len(e.recipientColumns()) == 0):
 		return ""
 	case header == "":
-		return "its readers cannot unsubscribe, so Gmail and others may refuse it; unless it is a receipt, add the headers List-Unsubscribe: <https://…> and List-Unsubscribe-Post: " + oneClick
+		return "recipients cannot unsubscribe, so Gmail and others may reject the email; " +
+			"unless it is transactional, such as a receipt, add the headers List-Unsubscribe: <https://…> and List-Unsubscribe-Post: " + oneClick
 	case link == nil:
-		return fmt.Sprintf("List-Unsubscribe is %q, but unsubscribing with one click needs an https address in angle brackets, such as <https://shop.example.com/leave/${row.token}>", clip(header, 80))
+		return fmt.Sprintf("List-Unsubscribe is %q, but one-click unsubscribe needs an https URL in angle brackets, such as <https://shop.example.com/leave/${row.token}>", clip(header, 80))
 	case strings.TrimSpace(post) != oneClick:
-		return "unsubscribing with one click needs exactly this header: List-Unsubscribe-Post: " + oneClick
+		return "one-click unsubscribe needs exactly this header: List-Unsubscribe-Post: " + oneClick
 	case !strings.Contains(body, link[1]) && !(wordsOfLeaving.MatchString(body) && anyLink.MatchString(body)):
-		return "its text has no link to unsubscribe, and not every mail program shows the header; add the address of List-Unsubscribe to the text"
+		return "the email body has no unsubscribe link, and not every email client shows the header; add the List-Unsubscribe URL to the body"
 	}
 	return ""
 }
@@ -91,9 +92,9 @@ func (e *Entry) mergeTagWarnings() (warnings []string) {
 			tag = tag[:strings.IndexByte(tag, ']')+1]
 		}
 		if at := columnAt(columns, strings.Join(found[1:], "")); at >= 0 {
-			warning = fmt.Sprintf("%s would be sent as it is; for the cell, write ${row.%s}", tag, fold(columns[at]))
+			warning = fmt.Sprintf("%s would be sent literally; to insert the column's value, write ${row.%s}", tag, fold(columns[at]))
 		} else if mergeTag.MatchString(tag) {
-			warning = tag + " would be sent as it is; if it is the merge tag of another program, write a placeholder such as ${row.first name} in its place"
+			warning = tag + " would be sent literally; if it is a merge tag from another program, replace it with a placeholder such as ${row.first name}"
 		}
 		if warning != "" && !slices.Contains(warnings, warning) {
 			warnings = append(warnings, warning)
@@ -136,7 +137,7 @@ func (f *File) unstoppedLetters() (warnings []string) {
 				return takesAnyEnd && earlier.MailsList() && later.MailsList() && (later == e || later.waitsFor(e))
 			})
 			if at >= 0 {
-				warnings = append(warnings, fmt.Sprintf("%s is sent even if %s has failed or was stopped; to prevent that, let %s have after: %[2]s, and let tolerance forgive dead addresses",
+				warnings = append(warnings, fmt.Sprintf(`%s is sent even if %s failed or was stopped; to prevent that, give %s the condition "after: %[2]s", and set a tolerance to allow for invalid addresses`,
 					f.Entries[at].Name, p.Name, e.Name))
 			}
 		}

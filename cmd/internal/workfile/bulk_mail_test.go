@@ -32,39 +32,39 @@ func TestWarningsOfLetters(t *testing.T) {
 		return with("") + "  wait: {sleep: 1d, after: " + after + "}\n  remind: {after: wait, run: inner.yaml}\n"
 	}
 	cases := map[string]string{
-		with("{{ Name }}"): "{{ Name }} would be sent as it is; for the cell, write ${row.name}",
-		with("«name»"):     "«name» would be sent as it is; for the cell",
-		with("Hi [Name],"): "[Name] would be sent as it is; for the cell",
-		with("{name}"):     "{name} would be sent as it is; for the cell",
+		with("{{ Name }}"): "{{ Name }} would be sent literally; to insert the column's value, write ${row.name}",
+		with("«name»"):     "«name» would be sent literally; to insert the column's value",
+		with("Hi [Name],"): "[Name] would be sent literally; to insert the column's value",
+		with("{name}"):     "{name} would be sent literally; to insert the column's value",
 
 		with(`${row.name} $${name} {${row.name}} « Bonjour » [sale] [name](https://x.de) 50%% or 20%% off %C3%A9%EF%BB`): "",
 		with(`<style>@media print{a{color:red}}</style><!--[if mso]><![endif]--> [[1,2]] 100%`):                          "",
 
-		mailsTo("p.csv", "text: t"):                                        "its readers cannot unsubscribe",
-		mailsTo("{file: p.csv, id: email}", "text: t"):                     "its readers cannot unsubscribe",
-		mailsTo("{file: p.csv, id: order, except: x.csv}", "text: t"):      "its readers cannot unsubscribe",
+		mailsTo("p.csv", "text: t"):                                        "recipients cannot unsubscribe",
+		mailsTo("{file: p.csv, id: email}", "text: t"):                     "recipients cannot unsubscribe",
+		mailsTo("{file: p.csv, id: order, except: x.csv}", "text: t"):      "recipients cannot unsubscribe",
 		mailsTo("{file: p.csv, id: order}", "text: t"):                     "",
 		mailsTo("p.csv", "text: t, attachments: !file '${row.order}.pdf'"): "",
-		mailsTo("p.csv", "text: t, "+oneClickHeaders):                      "its text has no link to unsubscribe",
-		headers("<http://x.de/leave>", oneClick):                           "needs an https address",
-		headers("<mailto:leave@x.de>", oneClick):                           "needs an https address",
+		mailsTo("p.csv", "text: t, "+oneClickHeaders):                      "the email body has no unsubscribe link",
+		headers("<http://x.de/leave>", oneClick):                           "needs an https URL",
+		headers("<mailto:leave@x.de>", oneClick):                           "needs an https URL",
 		headers("https://x.de/leave", oneClick):                            "in angle brackets",
 		headers("<https://x.de/leave>", "One-Click"):                       "needs exactly this header",
 		headers("<mailto:leave@x.de>, <https://x.de/leave>", oneClick):     "",
 
-		where("{not: wholesale}"):                     `line 2 stays in, although "vip, wholesale" in the column tags has "wholesale"`,
-		where("wholesale"):                            "line 2 is left out, although",
+		where("{not: wholesale}"):                     `line 2 is included, although "vip, wholesale" in the column tags contains "wholesale"`,
+		where("wholesale"):                            "line 2 is excluded, although",
 		where("{not: [wholesale, 'vip, wholesale']}"): "",
 
-		followed("{a: finished}"): "remind is sent even if a has failed or was stopped; to prevent that, let wait have after: a",
-		followed("{a: always}"):   "remind is sent even if a has failed",
+		followed("{a: finished}"): `remind is sent even if a failed or was stopped; to prevent that, give wait the condition "after: a"`,
+		followed("{a: always}"):   "remind is sent even if a failed",
 		followed("a"):             "",
 	}
 	for _, tag := range []string{
 		"*|FNAME|*", "*|IF:X|*", "{{first_name}}", "{{ contact.FIRSTNAME }}", `{{ person.x|default:"you" }}`, "{{.Subscriber.Name}}", "%%x%%", "[[x]]",
 		"{% unsubscribe %}", "%recipient.first%", "%FIRSTNAME%",
 	} {
-		cases[with(tag)] = tag + " would be sent as it is"
+		cases[with(tag)] = tag + " would be sent literally"
 	}
 	for text, want := range cases {
 		got := told(t, text, "p.csv", readers, "x.csv", "order\n9\n", "inner.yaml", strings.Replace(with(""), "once: o\n", "", 1), "1.pdf", "x", "2.pdf", "x", "3.pdf", "x")
@@ -202,7 +202,7 @@ e@x.de,left out,left out later: in offer,a
 `
 	file := mailsTo("{file: p.csv, id: email}", "text: t")
 	wantKept(t, file, "a", "p.csv", export)
-	const want = "skipping 2 rows (b@x.de, c@x.de), because the earlier run left them out of another entry; to include someone, clear heddle_error"
+	const want = "skipping 2 rows (b@x.de, c@x.de), because the earlier run excluded them from another entry; to include someone, clear heddle_error"
 	if got := told(t, file, "p.csv", export); !strings.Contains(got, want) {
 		t.Errorf("no %q in:\n%s", want, got)
 	}

@@ -21,7 +21,7 @@ func (r *reader) target(n *yaml.Node) *heddlev1.Target {
 	} else {
 		at := r.fields(n, "ended", targetKeys)
 		if (at["id"] == nil) == (at["unique"] == nil) {
-			r.fault(n, "ended needs either id or unique, as in ended: {unique: close-day}")
+			r.fault(n, "the ended key needs either id or unique, as in ended: {unique: close-day}")
 		}
 		t.Id = r.withInputs(at["id"], "id")
 		t.Unique = r.withInputs(at["unique"], "unique")
@@ -41,12 +41,12 @@ func (r *reader) checkTarget(n *yaml.Node, t *heddlev1.Target) {
 	isUnfilled := r.byJob && strings.Contains(t.GetId(), "[")
 	switch {
 	case t.GetId() != "" && !isID && !isUnfilled:
-		r.fault(n, "ended: %.200q is not the whole id of a run; for a unique key, such as the once of another file, write ended: {unique: KEY}", t.GetId())
+		r.fault(n, "ended: %.200q is not a full run ID; for a unique key, such as the once key of another file, write ended: {unique: KEY}", t.GetId())
 	case len(t.GetUnique()) > bounds.Text:
 		r.fault(n, "ended: unique has %d bytes; the limit is %d", len(t.GetUnique()), bounds.Text)
 	case t.GetPath() == "":
 	case node.Node != 0:
-		r.fault(n, "ended: the id %s names a job already; leave out its number, or the path", t.GetId())
+		r.fault(n, "ended: the ID %s already identifies a job; remove either its job number or the path", t.GetId())
 	case strings.Contains("/"+t.GetPath()+"/", "//"):
 		r.fault(n, "ended: %q is not a path such as load/orders", t.GetPath())
 	}
@@ -59,7 +59,7 @@ func (r *reader) checkWaitsForOwnRun() {
 	}
 	for _, e := range r.file.Entries {
 		if e.Wait.GetEnded().GetUnique() == r.file.Once {
-			r.fault(e.at, "%s waits for %s, which is the once of this file; name the key of another run, or use after for an entry of this one", e.Name, r.file.Once)
+			r.fault(e.at, `%s waits for %s, which is this file's own once key; use the key of another run, or use "after" to wait for an entry in this file`, e.Name, r.file.Once)
 		}
 	}
 }

@@ -9,10 +9,10 @@ const otherRun = "01a28863-1f0e-7000-8000-000000000001"
 
 func TestCheckOfEnded(t *testing.T) {
 	for entries, want := range map[string]string{
-		"a: {ended: 01a28863-1f0e}":                                             `"01a28863-1f0e" is not the whole id of a run`,
-		"a: {ended: {unique: o}}":                                               "which is the once of this file",
+		"a: {ended: 01a28863-1f0e}":                                             `"01a28863-1f0e" is not a full run ID`,
+		"a: {ended: {unique: o}}":                                               "which is this file's own once key",
 		"a: {ended: {unique: u, path: /b}}":                                     `"/b" is not a path`,
-		"a: {ended: {id: " + otherRun + "/2, path: b}}":                         "names a job already",
+		"a: {ended: {id: " + otherRun + "/2, path: b}}":                         "already identifies a job",
 		"a: {ended: {unique: " + strings.Repeat("u", 201) + "}}":                "unique has 201 bytes",
 		"a: {ended: {unique: '${run.time}'}}":                                   "unique can use only inputs",
 		"a: {ended: {unique: u}}, b: {kind: k}":                                 "nothing waits for a",

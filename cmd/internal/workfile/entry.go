@@ -115,7 +115,7 @@ func (r *reader) entry(p pair) *Entry {
 	if !placeholder.IsName(e.Name) || len(e.Name) > 100 || strings.Trim(e.Name, "0123456789") == "" {
 		r.fault(p.key, "%q cannot be the name of a job; use up to 100 letters, digits, - and _, and not digits alone", e.Name)
 	} else if slices.Contains(placeholder.Sources, e.Name) {
-		r.fault(p.key, "%q cannot be the name of a job, because placeholders use it; choose another", e.Name)
+		r.fault(p.key, "%q cannot be the name of a job, because it is reserved for placeholders; choose another", e.Name)
 	}
 	var sorts []string
 	for _, key := range r.pairs(p.value, e.Name) {
@@ -124,7 +124,7 @@ func (r *reader) entry(p pair) *Entry {
 		}
 	}
 	if len(sorts) != 1 {
-		r.fault(p.key, "%s needs exactly one of kind, run, ask, signal, ended and sleep", e.Name)
+		r.fault(p.key, "%s needs exactly one of the keys kind, run, ask, signal, ended and sleep", e.Name)
 		r.fields(p.value, e.Name, slices.Concat(entryKeys["kind"], entryKeys["ask"][:4], entryKeys["run"][:3], []string{"signal", "ended", "sleep"}))
 		return e
 	}
@@ -177,7 +177,7 @@ func (r *reader) after(e *Entry, n, need *yaml.Node) {
 		}
 	}
 	if need != nil && len(e.After) == 0 {
-		r.fault(need, "need says how many of after must hold, but %s has no after", e.Name)
+		r.fault(need, `"need" sets how many of the "after" conditions must be met, but %s has no "after" key`, e.Name)
 	} else {
 		e.Need = r.number(need, "need", 1, len(e.After))
 	}
@@ -187,7 +187,7 @@ func (r *reader) ask(e *Entry, at map[string]*yaml.Node) {
 	before := len(r.mistakes)
 	e.title, e.text = r.text(at["ask"], scope{e, "ask", early}), r.text(at["text"], scope{e, "text", early})
 	if isNull(at["ask"]) {
-		r.fault(e.at, "ask is empty; write the question")
+		r.fault(e.at, `"ask" is empty; write the question`)
 	}
 	q := &heddlev1.Question{Title: "?"}
 	for _, p := range r.pairs(at["form"], "form") {
@@ -215,7 +215,7 @@ func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
 	e.Kind = r.name(at["kind"], "kind")
 	r.checkNoZeroByte(at["kind"], "kind", e.Kind)
 	if e.Kind == placeholder.Kind {
-		r.fault(at["kind"], "the kind %s only stores the arguments of other jobs; choose http, smtp, exec or a kind of your own", e.Kind)
+		r.fault(at["kind"], "the kind %s only stores the arguments of other jobs; choose http, smtp, exec or a custom job kind", e.Kind)
 	}
 	r.checkRunKind(e, at)
 	r.warnOfMisspelledKind(e, at["kind"])
@@ -227,7 +227,7 @@ func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
 	}
 	for _, key := range []string{"stages", "tolerance"} {
 		if at[key] != nil && e.Each == nil {
-			r.fault(at[key], "%s is about rows, but %s has no each", key, e.Name)
+			r.fault(at[key], `%s applies only to the rows of a list, but %s has no "each" key`, key, e.Name)
 		}
 	}
 	r.arguments(e, at["args"])
@@ -266,7 +266,7 @@ func (r *reader) each(n *yaml.Node) *Each {
 		at = r.fields(n, "each", eachKeys)
 	}
 	if at["file"] == nil {
-		r.fault(n, "each needs file, such as file: people.xlsx")
+		r.fault(n, `"each" needs a file, such as file: people.xlsx`)
 	}
 	each := &Each{
 		File: r.beside(r.withInputs(at["file"], "file")), ID: r.name(at["id"], "id"), hidden: r.choice(at["hidden"], "hidden", "skip", "use"), at: n,
@@ -281,16 +281,16 @@ func (r *reader) each(n *yaml.Node) *Each {
 		each.except = append(each.except, r.beside(r.withInputs(file, "except")))
 	}
 	if at["except"] != nil && at["id"] == nil {
-		r.fault(at["except"], "except lists ids, but each has no id; name the column, such as id: email")
+		r.fault(at["except"], `"except" excludes rows by ID, but "each" has no id; name the ID column, such as id: email`)
 	}
 	each.where = r.where(at["where"])
 	each.recheck = r.boolean(at["recheck"], "recheck")
 	switch {
 	case !each.recheck:
 	case at["except"] == nil && at["where"] == nil:
-		r.fault(at["recheck"], "recheck applies except and where again, but each has neither; add one of them, or remove recheck")
+		r.fault(at["recheck"], `"recheck" applies the "except" and "where" filters again, but "each" has neither; add one of them, or remove "recheck"`)
 	case at["id"] == nil && at["except"] == nil:
-		r.fault(at["recheck"], "recheck finds a row in the list by its id, but each has no id; name the column, such as id: email")
+		r.fault(at["recheck"], `"recheck" looks up rows by ID, but "each" has no id; name the ID column, such as id: email`)
 	}
 	return each
 }
@@ -328,7 +328,7 @@ func (r *reader) warnOfThousands(sizes []*yaml.Node) {
 	for _, i := range joined {
 		first, second := sizes[i-1].Value, sizes[i].Value
 		if len(second) == 3 && len(first) <= 3 && (hasSpaces || len(first) == 1 || second[0] == '0') {
-			r.warn(sizes[i-1], "sizes: %s,%s are two sizes; write %[1]s%[2]s for one, or put a space after the comma", first, second)
+			r.warn(sizes[i-1], "sizes: %s,%s is read as two sizes; write %[1]s%[2]s for a single size, or put a space after the comma", first, second)
 		}
 	}
 }

@@ -27,7 +27,7 @@ type ExceptCount struct {
 func (c ExceptCount) String() string {
 	text := fmt.Sprintf("%s: %s, %s in the list", c.File, Count(c.IDs, "id"), when.Number(int64(c.Found)))
 	if c.Column != "" {
-		text += ", by its column " + c.Column
+		text += ", matched by the column " + c.Column
 	}
 	return text
 }
@@ -161,7 +161,7 @@ var (
 func (f *exceptFile) verdict(id string) (count ExceptCount, warning string, err error) {
 	count = ExceptCount{File: filepath.Base(f.path), Column: f.comparedColumn}
 	if len(f.ids) == 0 && !f.hasHeader {
-		return count, fmt.Sprintf("%s has only empty lines; if nobody is to be left out, give it the one line %s", f.path, id), nil
+		return count, fmt.Sprintf("%s has only empty lines; to exclude no one, add only the header row %s", f.path, id), nil
 	}
 	var unfit []*exception
 	for _, x := range f.ids {
@@ -184,12 +184,12 @@ func (f *exceptFile) verdict(id string) (count ExceptCount, warning string, err 
 	first := unfit[0]
 	problem := fmt.Sprintf("%s: line %d: %q %s", f.path, first.line, clip(first.text, 60), f.cause(first, id))
 	if count.IDs == 0 && f.isHopeless(unfit) {
-		return count, "", errors.New(problem + ", so the file can leave out nobody; " + f.wayOut(first, id))
+		return count, "", errors.New(problem + ", so the file cannot exclude anyone; " + f.wayOut(first, id))
 	}
 	if more := len(unfit) - 1; more > 0 {
-		return count, fmt.Sprintf("%s, so it leaves out nobody; the same goes for %s", problem, Count(more, "more line")), nil
+		return count, fmt.Sprintf("%s, so it excludes no one; the same applies to %s", problem, Count(more, "more line")), nil
 	}
-	return count, problem + ", so it leaves out nobody", nil
+	return count, problem + ", so it excludes no one", nil
 }
 
 // fits reports whether some row has a cell of the same form.
@@ -230,20 +230,20 @@ func (f *exceptFile) cause(x *exception, id string) string {
 	column := cmp.Or(f.comparedColumn, f.column, id)
 	switch {
 	case x.form == addressForm:
-		return fmt.Sprintf("is a mail address, but the list has none in the column %q", column)
+		return fmt.Sprintf("is an email address, but the list has none in the column %q", column)
 	case x.isErrorMessage():
-		return "looks like the message of a failed download"
+		return "looks like the error message of a failed download"
 	case f.comparedForms&addressForm != 0:
-		return "is not a mail address"
+		return "is not an email address"
 	}
-	return fmt.Sprintf("is not like the cells in the column %q", column)
+	return fmt.Sprintf("does not look like the values in the column %q", column)
 }
 
 func (f *exceptFile) wayOut(x *exception, id string) string {
 	if x.isErrorMessage() || x.form == wordForm && !f.hasHeader {
-		return "get the file again or, if nobody is to be left out, give it the one line " + id
+		return "download the file again or, to exclude no one, replace its contents with the header row " + id
 	}
-	return "in its first line, name the column of the list that has these values"
+	return "add a header row that names the list column to match these values against"
 }
 
 // exceptions are the files of an entry's except.

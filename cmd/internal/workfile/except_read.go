@@ -70,11 +70,11 @@ func (r *exceptReader) read(path string) error {
 		return err
 	}
 	if info.Size() == 0 { // as an export leaves it that has failed
-		return fmt.Errorf("%s is empty; if nobody is to be left out, give it the one line %s", path, r.each.ID)
+		return fmt.Errorf("%s is empty; to exclude no one, add only the header row %s", path, r.each.ID)
 	}
 	text, isText := wholeText(path)
 	if webPage.MatchString(text) {
-		return fmt.Errorf("%s is a web page or XML, as a failed download leaves it; get the file again, as CSV or .xlsx", path)
+		return fmt.Errorf("%s is a web page or XML, probably from a failed download; download the file again, as CSV or .xlsx", path)
 	}
 	r.begin(path, "")
 	if isText && r.readLines(text) {

@@ -53,19 +53,19 @@ func TestExceptSaysWhatItMatched(t *testing.T) {
 	for _, c := range []struct{ people, id, except, gets, says string }{
 		{customers, "email", "bo@xn--mller-kva.example\nzoe@example.com\n", "Ann Cy\n", "x.csv: 2 ids, 1 in the list"},
 		{customers, "email", "ann@example.com, cy@example.com\n", "Bo\n", "x.csv: 2 ids, 2 in the list"},
-		{customers, "customer", "email\nzoe@example.com\n", all, "x.csv: 1 id, 0 in the list, by its column email"},
-		{customers, "customer", "order\n42\n", "Ann Cy\n", "1 id, 1 in the list, by its column order"},
+		{customers, "customer", "email\nzoe@example.com\n", all, "x.csv: 1 id, 0 in the list, matched by the column email"},
+		{customers, "customer", "order\n42\n", "Ann Cy\n", "1 id, 1 in the list, matched by the column order"},
 		{customers, "customer", "name\n00042\n", "Bo Cy\n", "1 id, 1 in the list"},
-		{customers, "customer", "customer,email\n9,ann@example.com\n", all, "x.csv: line 2 has ann@example.com, who gets the mail"},
-		{customers, "email", "email,name\nzoe@example.com,Zoe\nx@example.com,cy@example.com\n", all, "x.csv: line 3 has cy@example.com, who gets the mail"},
+		{customers, "customer", "customer,email\n9,ann@example.com\n", all, "x.csv: line 2 has ann@example.com, who still gets the email for"},
+		{customers, "email", "email,name\nzoe@example.com,Zoe\nx@example.com,cy@example.com\n", all, "x.csv: line 3 has cy@example.com, who still gets the email for"},
 		{customers, "email", "email,name\nzoe@example.com,Zoe\n,cy@example.com\n", "Ann Bo\n", "x.csv: 2 ids, 1 in the list"},
 		{customers, "email", "name,email,date\nZoe,zoe@example.com,1\ncy@example.com # by phone\nann@example.com,,2\n", "Bo\n", "x.csv: 3 ids, 2 in the list"},
 		{customers, "email", "email\n", all, "x.csv: 0 ids, 0 in the list"},
 		{customers, "email", "E-Mail address\n", all, "x.csv: 0 ids, 0 in the list"},
 		{customers, "email", "# nobody yet\n", all, "x.csv: 0 ids, 0 in the list"},
 		{customers, "email", "\uFEFF\n", all, "warning: m: except: x.csv has only empty lines"},
-		{customers, "email", "ann@example.com\ncy(at)example.com\n", "Bo Cy\n", `warning: m: except: x.csv: line 2: "cy(at)example.com" is not a mail address`},
-		{customers, "customer", "customer\n4.2E+11\n", all, `warning: m: except: x.csv: line 2: "4.2E+11" is not like the cells in the column "customer"`},
+		{customers, "email", "ann@example.com\ncy(at)example.com\n", "Bo Cy\n", `warning: m: except: x.csv: line 2: "cy(at)example.com" is not an email address`},
+		{customers, "customer", "customer\n4.2E+11\n", all, `warning: m: except: x.csv: line 2: "4.2E+11" does not look like the values in the column "customer"`},
 		{"id,email,name\n7,a@x.de,A\n007,b@x.de,B\n", "id", "7\n", "B\n", "1 id, 1 in the list"},
 		{"id,email,name\n7,a@x.de,A\n007,b@x.de,B\n8,c@x.de,C\n", "id", "7\n8 # moved\n", "B\n", "2 ids, 2 in the list"},
 		{"id,email,name\n#1,a@x.de,A\n#2,b@x.de,B\n", "id", "#1\n", "B\n", "1 id, 1 in the list"},
@@ -74,20 +74,20 @@ func TestExceptSaysWhatItMatched(t *testing.T) {
 		{"id,email,name\n1099,a@x.de,A\n2099,b@x.de,B\n3099,c@x.de,C\n", "id", "id;n\n1,099;1\n2.099;1\n3\u00a0099;1\n", "\n", "3 ids, 3 in the list"},
 		{"email,name\n", "email", "a@x.de\n", "\n", "1 id, 0 in the list"},
 
-		{customers, "email", "Unauthorized", "refused", `x.csv: line 1: "Unauthorized" looks like the message of a failed download`},
+		{customers, "email", "Unauthorized", "refused", `x.csv: line 1: "Unauthorized" looks like the error message of a failed download`},
 		{customers, "name", "401 Unauthorized\n", "refused", "failed download"},
 		{customers, "customer", "error code: 502", "refused", "failed download"},
 		{customers, "email", "Access denied. Write to admin@example.com\n", "refused", "failed download"},
 		{customers, "email", "Invalid email or password\n", "refused", "failed download"},
 		{customers, "customer", "Customer list not found\n", "refused", "failed download"},
-		{customers, "email", "Zugriff verweigert\n", "refused", "is not a mail address"},
-		{customers, "customer", "Bitte anmelden\nund wiederholen\n", "refused", "is not like the cells"},
+		{customers, "email", "Zugriff verweigert\n", "refused", "is not an email address"},
+		{customers, "customer", "Bitte anmelden\nund wiederholen\n", "refused", "does not look like the values"},
 		{customers, "email", "<!DOCTYPE html>\n<p>Write to\nadmin@example.com\n", "refused", "is a web page"},
 		{customers, "email", `{"error": "no token"}`, "refused", `"email"`},
-		{customers, "email", "42\n43\n", "refused", "in its first line, name the column of the list"},
-		{customers, "email", "email\n42\n", "refused", "is not a mail address"},
+		{customers, "email", "42\n43\n", "refused", "add a header row that names the list"},
+		{customers, "email", "email\n42\n", "refused", "is not an email address"},
 		{customers, "email", "name,date\nAnn,1\n", "refused", `there is no column "email"`},
-		{"id,email,name\n1,none,A\n", "id", "a@x.de\n", "refused", `is a mail address, but the list has none in the column "id"`},
+		{"id,email,name\n1,none,A\n", "id", "a@x.de\n", "refused", `is an email address, but the list has none in the column "id"`},
 	} {
 		if got := readExcept(t, c.people, c.id, c.except); !strings.HasPrefix(got, c.gets) || !strings.Contains(got, c.says) {
 			t.Errorf("id: %s, except: %q\n%s\nwant %q, %s", c.id, c.except, got, c.gets, c.says)
@@ -105,7 +105,7 @@ func TestExceptWarnsOfACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := f.Entries[0].Rows
-	if rows.Jobs != 1 || !strings.Contains(strings.Join(rows.Warnings, "\n"), `by the column "boss"`) {
+	if rows.Jobs != 1 || !strings.Contains(strings.Join(rows.Warnings, "\n"), `(column "boss")`) {
 		t.Errorf("%d jobs, with the warnings %q", rows.Jobs, rows.Warnings)
 	}
 }

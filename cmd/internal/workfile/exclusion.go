@@ -144,6 +144,6 @@ func (x *Exclusion) each() *Each {
 // checkCanRecheck refuses recheck for a job whose worker would not know of it.
 func (r *reader) checkCanRecheck(e *Entry, each *Each) {
 	if each.recheck && e.Kind != "" && !placeholder.Ready(e.Kind) {
-		r.fault(each.at, "recheck works only for the kinds smtp, http and exec, but %s has the kind %s; remove recheck, and let your handler check the row", e.Name, e.Kind)
+		r.fault(each.at, "recheck works only for the kinds smtp, http and exec, but %s has the kind %s; remove recheck, and check the row in your handler", e.Name, e.Kind)
 	}
 }

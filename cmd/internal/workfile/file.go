@@ -86,7 +86,7 @@ func (r *reader) read(text string, inputs map[string]string) (*File, error) {
 	switch {
 	case root == nil:
 	case !r.finite(root, 0):
-		r.fault(root, "the file is nested too deeply, or its aliases repeat too much")
+		r.fault(root, "the file is nested too deeply, or its aliases expand to too much data")
 	case root.Kind != yaml.MappingNode:
 		r.fault(root, "this is not a workflow file; it needs the keys name and jobs")
 	default:
@@ -121,7 +121,7 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 		f.Entries = append(f.Entries, r.entry(p))
 	}
 	if jobs := at["jobs"]; isNull(jobs) || jobs.Kind == yaml.MappingNode && len(jobs.Content) == 0 {
-		r.fault(root, "the file has no jobs; add at least one below jobs")
+		r.fault(root, "the file has no jobs; add at least one under the jobs key")
 	}
 	r.checkSeriesEntries()
 	if f.Series == nil {
@@ -134,14 +134,14 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	r.warnOfOvertakenSleeps()
 	r.warnOfEarlyLists()
 	if r.byJob && at["schedule"] != nil && f.Series == nil {
-		r.fault(at["schedule"], "a file that a job runs cannot have a schedule; move it to the file that has the job")
+		r.fault(at["schedule"], "a file that a job runs cannot have a schedule; move the schedule to the parent workflow file")
 	}
 }
 
 func (r *reader) checkNameOfRun(n *yaml.Node) {
 	r.checkNoZeroByte(n, "name", r.file.Name)
 	if strings.Contains(r.file.Name, "/") {
-		r.fault(n, "name: %q contains a slash, which separates the names of a path; use another character, such as -", r.file.Name)
+		r.fault(n, "name: %q contains a slash, which separates the names in a path; use another character, such as -", r.file.Name)
 	}
 }
 
@@ -158,13 +158,13 @@ func (r *reader) inputs(root, n *yaml.Node, given map[string]string) {
 			value = "x" // so that it is not missed a second time
 			r.fault(p.key, "the input %s has no default; %s", p.name, r.howToSet(p.name))
 		case !utf8.ValidString(value):
-			r.fault(p.key, "the input %s is %q, which is not text in UTF-8; convert it to that encoding", p.name, value)
+			r.fault(p.key, "the input %s is %q, which is not valid UTF-8; convert it to that encoding", p.name, value)
 		}
 		r.file.Inputs[p.name] = value
 	}
 	for name := range given {
 		if _, ok := r.file.Inputs[name]; !ok {
-			r.fault(root, "%s gives %q, which is not one of the file's inputs; %s", r.starter(), name, suggest(name, slices.Sorted(maps.Keys(r.file.Inputs))))
+			r.fault(root, "%s sets %q, which is not one of the file's inputs; %s", r.starter(), name, suggest(name, slices.Sorted(maps.Keys(r.file.Inputs))))
 		}
 	}
 }
@@ -175,16 +175,16 @@ func (r *reader) once(n *yaml.Node) {
 	case n == nil:
 	case n.Tag == "!!bool" && strings.EqualFold(n.Value, "false"):
 	case n.Tag == "!!bool", n.Style == 0 && slices.Contains([]string{"yes", "no"}, strings.ToLower(n.Value)):
-		r.fault(n, "once needs a key for this run, such as spring-2027, or false")
+		r.fault(n, `"once" needs a unique key for this run, such as spring-2027, or false`)
 	case f.Schedule != nil:
-		r.fault(n, "set once or schedule, not both")
+		r.fault(n, `set "once" or "schedule", not both`)
 	default:
 		f.Once = r.withInputs(n, "once")
 		if len(f.Once) > bounds.Text {
-			r.fault(n, "once has %d bytes; the limit is %d", len(f.Once), bounds.Text)
+			r.fault(n, "the once key has %d bytes; the limit is %d", len(f.Once), bounds.Text)
 		}
 		if r.byJob {
-			r.warn(n, "once has no effect when a job runs this file, so the job does not know what other runs have sent")
+			r.warn(n, "the once key has no effect when a job runs this file, so the job cannot detect what other runs have already sent")
 		} else {
 			r.checkNoZeroByte(n, "once", f.Once)
 		}
@@ -193,12 +193,14 @@ func (r *reader) once(n *yaml.Node) {
 		switch {
 		case r.isTrial && f.Schedule == nil:
 		case e.Run != nil && n == nil && f.Schedule == nil && !r.byJob:
-			r.fault(e.at, "a file with run needs once, so that running it twice does not repeat the rows of the other file; add a line such as once: %s-%d, or once: false", f.Name, r.now.Year())
+			r.fault(e.at, `a file with "run" needs a once key, so that running it twice does not repeat the rows of the other file; `+
+				"add a line such as once: %s-%d, or once: false", f.Name, r.now.Year())
 		case e.Each == nil, r.byJob:
 		case f.Schedule != nil:
-			r.fault(e.Each.at, "a file with a schedule cannot have each, because no engine can read your list later; move %s into a file of its own, and write here: %[1]s: {run: %[1]s.yaml}", e.Name)
+			r.fault(e.Each.at, `a file with a schedule cannot have "each", because the engine cannot read your list at run time; `+
+				"move %s into a separate file, and replace it here with: %[1]s: {run: %[1]s.yaml}", e.Name)
 		case n == nil:
-			r.fault(e.Each.at, "a file with each needs once, so that running it twice does not repeat its rows; add a line such as once: %s-%d, or once: false", f.Name, r.now.Year())
+			r.fault(e.Each.at, `a file with "each" needs a once key, so that running it twice does not repeat its rows; add a line such as once: %s-%d, or once: false`, f.Name, r.now.Year())
 		}
 	}
 }

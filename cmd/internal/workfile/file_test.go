@@ -65,44 +65,44 @@ func TestMistakes(t *testing.T) {
 		top + "\ta: {kind: k}\n":                 "3:1: this is not YAML: found character that cannot start any token; the line is indented with a tab",
 		top + "  a:\n    kind: k\n\tqueue: q\n":  "5:1: this is not YAML: found a tab character that violates indentation; the line is indented with a tab",
 		top + "\u00a0\u00a0a: {kind: k}\n":       "3:1: the line is indented with no-break spaces",
-		top + "  a: {kind: k}\n---\nname: m\n":   "5:1: a second document begins here",
+		top + "  a: {kind: k}\n---\nname: m\n":   "5:1: a second YAML document begins here",
 		top + "  a: {kind: k}\n  a: {kind: k}\n": `4:3: jobs has the key "a" twice; the first is on line 3`,
-		top + "  a: &a {kind: k, args: [*a]}\n":  "its aliases repeat too much",
+		top + "  a: &a {kind: k, args: [*a]}\n":  "its aliases expand to too much",
 		top + "  a: {kind: k, aftre: b}\n":       `3:16: "aftre" is not a key of a; did you mean "after"?`,
-		top + "  a: {kind: k, sleep: 1h}\n":      "3:3: a needs exactly one of kind, run, ask, signal, ended and sleep",
+		top + "  a: {kind: k, sleep: 1h}\n":      "3:3: a needs exactly one of the keys kind, run, ask, signal, ended and sleep",
 		"name:\u00a0n\njobs:\n  a: {kind: k}\n":  "1:1: this is not YAML: mapping values are not allowed in this context; a no-break space follows the colon",
 		"```yaml\nname: n\n```\n":                "remove the lines with ```",
 		top + "  row: {kind: k}\n":               `3:3: "row" cannot be the name of a job`,
 		top + "  a: {kind: k, after: b}\n":       `3:23: after: there is no job "b"`,
 		top + "  a: {kind: k, timeout: 10}\n":    `3:25: timeout: "10" is not a duration`,
-		top + "  a: {kind: k, each: p.csv}\n":    "3:22: a file with each needs once",
-		top + "  a: {run: next.yaml}\n":          "a file with run needs once",
+		top + "  a: {kind: k, each: p.csv}\n":    `3:22: a file with "each" needs a once key`,
+		top + "  a: {run: next.yaml}\n":          `a file with "run" needs a once key`,
 		top + "  a: {kind: k, key: ${row.a}}\n":  "3:1: this is not YAML: did not find expected ',' or '}'; inside [ ] or { }, a value with a placeholder needs quotes",
-		top + "  a: {ask: '${run.id}'}\n":        "3:13: ${run.id}: ask is filled before the run starts",
+		top + "  a: {ask: '${run.id}'}\n":        "3:13: ${run.id}: ask is evaluated before the run starts",
 
 		top + "  a: {kind: k, after: b}\n  b: {kind: k, after: a}\n":              "3:3: a can never start, because it waits for itself: a after b after a",
-		top + "  a: {kind: k, args: '${secret.s}'}\n":                             "3:23: ${secret.s}: a kind of your own is filled before the run starts",
+		top + "  a: {kind: k, args: '${secret.s}'}\n":                             "3:23: ${secret.s}: a custom job kind is evaluated before the run starts",
 		top + "  a: {kind: http, args: {url: example.com}}\n":                     `3:3: a: url: "example.com" is not an http or https URL`,
 		top + "  a: {kind: k}\ninputs: {region: }\n":                              "4:10: the input region has no default; add region=VALUE",
-		top + "  a: {kind: k}\nonce: x\nschedule: {cron: '@daily'}\n":             "4:7: set once or schedule, not both",
-		top + "  a: {kind: k}\nlimits: {smtp/a: {rate: 30}}\n":                    `4:25: rate: "30" is not unlimited, or a number and a time`,
+		top + "  a: {kind: k}\nonce: x\nschedule: {cron: '@daily'}\n":             `4:7: set "once" or "schedule", not both`,
+		top + "  a: {kind: k}\nlimits: {smtp/a: {rate: 30}}\n":                    `4:25: rate: "30" is neither "unlimited" nor a count per period`,
 		top + "  a: {kind: k}\n  b: {kind: exec, args: {program: '${a.name}'}}\n": "4:36: ${a.name}: b does not wait for a",
 
 		mail:                                                    "3:3: a needs text or html in its args",
-		mail + "      text: Offer #1 today\n":                   `7:13: text: YAML takes "#1 today" for a comment`,
+		mail + "      text: Offer #1 today\n":                   `7:13: text: YAML treats "#1 today" as a comment`,
 		mail + "      text: News: spring\n":                     "7:1: this is not YAML: mapping values are not allowed in this context; a value with a colon needs quotes",
-		mail + "      html: letter.html\n":                      "7:13: html would be the words \"letter.html\"; to insert that file, write !file letter.html",
+		mail + "      html: letter.html\n":                      `7:13: html would be the literal text "letter.html"; to insert that file, write !file letter.html`,
 		mail + "      text: !file none.txt\n":                   "7:13: !file none.txt: open none.txt:",
 		mail + "      text: !include a.txt\n":                   "7:13: text cannot have the tag !include",
-		mail + "      text: !file a.txt\n":                      "a.txt:2:5: ${row.a}: a has no each",
-		mail + "      text: !file latin.txt\n":                  "7:13: !file latin.txt: line 2 is not text in UTF-8, it has the byte 0xEB; save the file with the encoding UTF-8",
-		mail + "      text: Hi {{ row.name }}\n":                `7:13: "{{ row.name" would be sent as it is`,
-		mail + "      html: <a href=/$%7Brow.a%7D>\n":           `7:13: "$%7Brow.a" would be sent as it is`,
-		mail + "      html: <b>$</b>{row.a}\n":                  `7:13: "{row.a" would be sent as it is`,
+		mail + "      text: !file a.txt\n":                      `a.txt:2:5: ${row.a}: a has no "each"`,
+		mail + "      text: !file latin.txt\n":                  "7:13: !file latin.txt: line 2 is not valid UTF-8 (it has the byte 0xEB); save the file as UTF-8",
+		mail + "      text: Hi {{ row.name }}\n":                `7:13: "{{ row.name" would be sent literally`,
+		mail + "      html: <a href=/$%7Brow.a%7D>\n":           `7:13: "$%7Brow.a" would be sent literally`,
+		mail + "      html: <b>$</b>{row.a}\n":                  `7:13: "{row.a" would be sent literally`,
 		mail + "      text: !file a.rtf\n":                      "the file is rich text (RTF)",
-		mail + "      text: ${secret.shop}\n":                   "7:13: ${secret.shop}: a mail cannot have a secret",
+		mail + "      text: ${secret.shop}\n":                   "7:13: ${secret.shop}: an email cannot use a secret",
 		mail + "      text: |\n        a\n        $${b} ${c}\n": "9:15: ${c} is not a placeholder",
-		mail + "      cc: a@b.c, d@e.f\n":                       "7:11: cc: \"a@b.c, d@e.f\" is not one mail address; write several as a list",
+		mail + "      cc: a@b.c, d@e.f\n":                       `7:11: cc: "a@b.c, d@e.f" is not a single email address; write several as a list`,
 	} {
 		_, err := load(t, text, "a.txt", "Hi\nZoë ${row.a}", "latin.txt", "Hi\nZo\xeb", "a.rtf", `{\rtf1 Hi}`)
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -275,7 +275,7 @@ func TestExamplesAreInTheManual(t *testing.T) {
 func TestAnInputMustBeUTF8(t *testing.T) {
 	const text = "{name: n, inputs: {who: x}, jobs: {m: {kind: greet, args: '${input.who}'}}}"
 	_, err := Read("f.yaml", text, map[string]string{"who": "M\xfcller"}, now)
-	if err == nil || !strings.Contains(err.Error(), `the input who is "M\xfcller", which is not text in UTF-8`) {
+	if err == nil || !strings.Contains(err.Error(), `the input who is "M\xfcller", which is not valid UTF-8`) {
 		t.Errorf("the error is %v", err)
 	}
 }

@@ -147,7 +147,7 @@ func FuzzDecode(f *testing.F) {
 		text, err := Decode(saved)
 		if err != nil {
 			var line int
-			_, noLine := fmt.Sscanf(err.Error(), "line %d is not text", &line)
+			_, noLine := fmt.Sscanf(err.Error(), "line %d is not valid UTF-8", &line)
 			if !strings.HasPrefix(err.Error(), "the file is ") && (noLine != nil || line < 1 || line > len(saved)) {
 				t.Fatalf("the error names no line: %v", err)
 			}

@@ -81,5 +81,5 @@ func isRounded(id string) bool {
 
 // whyRounded says what is wrong with such an id.
 func whyRounded(id, column string) string {
-	return fmt.Sprintf("the id %q is a number that a spreadsheet has rounded; get the list again, and import the column %q as text", id, column)
+	return fmt.Sprintf("the id %q is a number that a spreadsheet has rounded; export the list again, and import the column %q as text", id, column)
 }

@@ -16,8 +16,8 @@ import (
 
 // emptyKeyEffects say what follows from an empty key that was meant to hold something back.
 var emptyKeyEffects = map[string]string{
-	"after": "the job waits for nothing", "except": "nobody is left out", "where": "all rows are kept",
-	"uses": "no limit counts the job by it", "limits": "no limit is created", "subject": "the mail has none",
+	"after": "the job waits for nothing", "except": "no one is excluded", "where": "all rows are kept",
+	"uses": "no resource limit applies to the job", "limits": "no limit is created", "subject": "the email has no subject",
 }
 
 // warnIfEmpty warns of a key without a value. If the key needs one, its reader reports a mistake too.
@@ -71,7 +71,7 @@ func (r *reader) warnOfIdleWait(wait *Entry) {
 			continue
 		}
 		if !isAwaited {
-			r.warn(wait.at, "nothing waits for %s, so %s starts without it; add after: %[1]s to the jobs that should wait", wait.Name, e.Name)
+			r.warn(wait.at, "nothing waits for %s, so %s starts without waiting; add after: %[1]s to the jobs that should wait", wait.Name, e.Name)
 			return
 		}
 		if slices.ContainsFunc(wait.refs(), func(ref *placeholder.Ref) bool { return ref.Source == e.Name }) {
@@ -91,7 +91,7 @@ func (f *File) idleLimits() []Mistake {
 	for _, limit := range f.Limits {
 		counted := slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool { return !e.mayCountFor(limit) })
 		if len(counted) == 0 {
-			r.warn(f.limitKeys[limit.GetMatch()], "no job of this file uses the limit %s, so it slows none of them; %s", limit.GetMatch(), howToUse(limit.GetMatch()))
+			r.warn(f.limitKeys[limit.GetMatch()], "no job in this file uses the limit %s, so it has no effect on them; %s", limit.GetMatch(), howToUse(limit.GetMatch()))
 			continue
 		}
 		for _, e := range entries {
@@ -111,7 +111,7 @@ func howToUse(match string) string {
 	if !slices.Contains([]string{resource.Queue, resource.Kind, resource.Key, resource.Tenant}, key+"/") {
 		key, value = "uses", name
 	}
-	return "write " + key + ": " + value + " into the jobs that it should count"
+	return "write " + key + ": " + value + " in the jobs that the limit should apply to"
 }
 
 // mayCountFor reports whether a limit counts the entry's jobs, or would with the right cells.

@@ -251,7 +251,7 @@ func (e *Entry) Continue(first *Record) error {
 	case first.List.Kind != e.Kind:
 		return fmt.Errorf("the jobs of %s have the kind %s in the run, but %s in the file", e.Name, first.List.Kind, e.Kind)
 	case fold(first.List.ID) != fold(e.Each.ID):
-		return fmt.Errorf("the id of %s is %q in the run, but %q in the file", e.Name, first.List.ID, e.Each.ID)
+		return fmt.Errorf("the ID column of %s is %q in the run, but %q in the file", e.Name, first.List.ID, e.Each.ID)
 	case first.Args == nil:
 		return errors.New("the run does not have the arguments of " + e.Name)
 	}

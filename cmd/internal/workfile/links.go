@@ -41,15 +41,15 @@ func (r *reader) warnOfDeadLinks(e *Entry, html *yaml.Node) {
 			r.warn(html, "html: no attachment has the cid %q, so that image is missing; add {cid: %s, base64: !file FILE} to attachments", cid, cid)
 		case !strings.HasPrefix(link, "file:") && (reachable.MatchString(link) || hasBase):
 		case isImage:
-			r.warn(html, `html: readers cannot load the image %q; write its https address, or src="cid:logo" with {cid: logo, base64: !file FILE} in attachments`, link)
+			r.warn(html, `html: recipients cannot load the image %q; use its https URL, or src="cid:logo" with {cid: logo, base64: !file FILE} in attachments`, link)
 		default:
-			r.warn(html, "html: readers cannot follow the link %q; write the whole address, with https:// in front", link)
+			r.warn(html, "html: recipients cannot follow the link %q; use an absolute URL that starts with https://", link)
 		}
 		seen[link] = true
 	}
 	for _, a := range letter.Attachments {
 		if a.CID != "" && !strings.Contains(letter.HTML, "cid:"+a.CID) && !strings.Contains(letter.HTML, "cid:${") && !strings.Contains(a.CID, "${") {
-			r.warn(html, `html: nothing shows the attachment with the cid %q; add <img src="cid:%s">, or remove its cid`, a.CID, a.CID)
+			r.warn(html, `html: no image uses the attachment with the cid %q; add <img src="cid:%s">, or remove its cid`, a.CID, a.CID)
 		}
 	}
 }

@@ -65,11 +65,11 @@ func addressesInTable(text string) ([]string, error) {
 	case len(places) == 0:
 		return nil, nil
 	case len(columns) == 0:
-		return nil, errors.New("no column has a mail address; to give ids of rows, put one on each line")
+		return nil, errors.New("no column has an email address; to list row IDs instead, put one on each line")
 	case len(columns) == 1:
 		at = 0
 	case at < 0:
-		return nil, fmt.Errorf("the columns %s have addresses; name the one that you mean email", strings.Join(columns, " and "))
+		return nil, fmt.Errorf(`the columns %s contain addresses; rename the column that you want to use to "email"`, strings.Join(columns, " and "))
 	}
 	var people []string
 	column := cells[columns[at]]

@@ -34,7 +34,7 @@ func (c ListCheck) ReadAll(ctx context.Context, f *File) error {
 	for _, e := range f.Lists() {
 		err := c.Read(ctx, e, &Known{})
 		if err == nil && e.Rows.Jobs == 0 && !e.Each.MayBeEmpty {
-			err = fmt.Errorf("%s has no row for %s, so there is nothing to do; to allow that, add empty: ok to each", e.Each.File, e.Name)
+			err = fmt.Errorf(`%s has no row for %s, so there is nothing to do; to allow that, add empty: ok under "each"`, e.Each.File, e.Name)
 		}
 		faults = append(faults, err)
 	}
@@ -57,7 +57,7 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 		faults = append(faults, "and "+Count(more, "more bad row"))
 	}
 	if bad > 0 && !c.SkipBad {
-		return fmt.Errorf("%s has %s, so nothing was submitted; correct them, or leave them out with %s\n%s",
+		return fmt.Errorf("%s has %s, so nothing was submitted; fix the rows, or skip them with %s\n%s",
 			e.Each.File, Count(bad, "bad row"), c.SkipBadHint, strings.Join(faults, "\n"))
 	}
 	for _, fault := range faults {

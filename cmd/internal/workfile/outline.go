@@ -243,7 +243,7 @@ func (f *File) Differences(run *Outline) []string {
 	}
 	for _, name := range slices.Sorted(maps.Keys(run.Entries)) {
 		if f.Entry(name) == nil {
-			lines = append(lines, name+" is gone from the file, but the run still has it")
+			lines = append(lines, name+" was removed from the file, but the run still has it")
 		}
 	}
 	return lines
@@ -283,7 +283,7 @@ func isShown(value string) bool { return strings.HasPrefix(value, `"`) }
 func keyInWords(key, kind string) string {
 	switch outer, inner, _ := strings.Cut(key, "."); {
 	case outer == "args" && kind == "smtp":
-		return "the letter's " + inner
+		return "the email's " + inner
 	case outer == "args" && inner != "":
 		return "the argument " + inner
 	case outer == "inputs":

@@ -119,7 +119,7 @@ func TestARunWithoutAnOutlineIsComparedInPart(t *testing.T) {
 	f, err = Read("f.yaml", strings.NewReplacer("z:", "y:", "text:", "subject: s, text:").Replace(text), map[string]string{"i": "2"}, now)
 	want := []string{
 		`the input i is "1" in the run, but "2" in the file`, "y is new in the file, and the run does not have it",
-		`a: the letter's subject is not set in the run, but "s" in the file`, "z is gone from the file, but the run still has it",
+		`a: the email's subject is not set in the run, but "s" in the file`, "z was removed from the file, but the run still has it",
 	}
 	if err != nil || !slices.Equal(f.Differences(run), want) {
 		t.Errorf("%v: %q", err, f.Differences(run))

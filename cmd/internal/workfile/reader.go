@@ -128,7 +128,7 @@ func (r *reader) pairs(n *yaml.Node, what string) []pair {
 				merged = append(merged, r.pairs(from, what)...)
 			}
 		case key.Kind != yaml.ScalarNode:
-			r.fault(key, "a key of %s is not a text; if this is a value that begins with {, put it in quotes", what)
+			r.fault(key, "a key of %s is not a string; if this is a value that begins with {, put it in quotes", what)
 		case key.Style == 0 && unicode.IsSpace(first):
 			r.fault(key, "the line is indented with no-break spaces; indent with plain spaces")
 		case seen[key.Value] > 0:
@@ -182,7 +182,7 @@ func suggest(typed string, words []string) string {
 	if len(words) == 0 {
 		return "there are none"
 	}
-	return "there are " + strings.Join(words, ", ")
+	return "the choices are " + strings.Join(words, ", ")
 }
 
 // items returns the values of a list. One value stands for a list of one.
@@ -283,7 +283,7 @@ func (r *reader) duration(n *yaml.Node, what string) *durationpb.Duration {
 	case err != nil:
 		r.fault(n, "%s: %v", what, err)
 	case d == 0 || d > bounds.Duration:
-		r.fault(n, "%s: %q is not longer than 0 and at most ten years", what, s)
+		r.fault(n, "%s: %q must be longer than 0 and at most ten years", what, s)
 	default:
 		return durationpb.New(d)
 	}

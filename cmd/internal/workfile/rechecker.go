@@ -172,7 +172,7 @@ func (r *Rechecker) isNotKept(ctx context.Context, row Row) (bool, error) {
 		switch r.where[key] {
 		case notListed:
 		case undecided:
-			return false, fmt.Errorf("%s: the row of %s has an error, such as #N/A, in a column of where; correct that cell", r.each.File, row.ID)
+			return false, fmt.Errorf(`%s: the row of %s has an error, such as #N/A, in a column that the "where" filter uses; fix that cell`, r.each.File, row.ID)
 		default:
 			return r.where[key] == notKept, nil
 		}
@@ -203,8 +203,8 @@ func (r *Rechecker) readWhere() (map[digest]whereVerdict, error) {
 		rows, best = rows+1, max(best, verdict)
 	}
 	if best == notKept && rows > maxRowsAllLeaving { // A skipped job cannot be retried, so an accident must not skip all.
-		return nil, fmt.Errorf("%s: where keeps none of its %s any more; check how those cells are spelled now; "+
-			"if that is right, use heddle cancel, or heddle run --drop-rows with the file that you submitted", r.each.File, Count(rows, "row"))
+		return nil, fmt.Errorf(`%s: the "where" filter no longer matches any of its %s; check whether the spelling of the values changed; `+
+			"if this is intended, use heddle cancel, or heddle run --drop-rows with the file that you submitted", r.each.File, Count(rows, "row"))
 	}
 	return verdicts, nil
 }

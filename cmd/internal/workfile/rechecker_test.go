@@ -170,7 +170,7 @@ func TestRecheckAfterUsualAccidents(t *testing.T) {
 		}
 	}
 	folder.write("list.csv", strings.ReplaceAll(list, "yes", "TRUE"))
-	if verdict, err := r.Check(t.Context(), rows[1], nil); err == nil || !strings.Contains(err.Error(), "keeps none of its 11 rows") {
+	if verdict, err := r.Check(t.Context(), rows[1], nil); err == nil || !strings.Contains(err.Error(), "no longer matches any of its 11 rows") {
 		t.Errorf("with another spelling of consent: %+v, %v", verdict, err)
 	}
 }
@@ -178,8 +178,8 @@ func TestRecheckAfterUsualAccidents(t *testing.T) {
 func TestMistakesInRecheck(t *testing.T) {
 	t.Parallel()
 	for entry, want := range map[string]string{
-		"each: {file: a.csv, id: email, recheck: true}, kind: smtp":                 "each has neither",
-		"each: {file: a.csv, where: {a: b}, recheck: true}, kind: smtp":             "each has no id",
+		"each: {file: a.csv, id: email, recheck: true}, kind: smtp":                 `"each" has neither`,
+		"each: {file: a.csv, where: {a: b}, recheck: true}, kind: smtp":             `"each" has no id`,
 		"each: {file: a.csv, id: email, except: b.csv, recheck: maybe}, kind: smtp": `"maybe" is not true or false`,
 		"each: {file: a.csv, id: email, except: b.csv, recheck: true}, kind: mine":  "only for the kinds smtp, http and exec",
 	} {

@@ -13,10 +13,10 @@ func TestTheCheckRefusesWhatTheWorkerWould(t *testing.T) {
 	for _, c := range []struct{ job, good, bad, want string }{
 		{mail("headers: {Reply-To: VALUE}"), "help@example.com", "help(at)example.com", "Reply-To"},
 		{mail("headers: {List-Unsubscribe: VALUE}"), "https://shop.example.com/leave?u=7", "click here", "is not a list of URLs"},
-		{mail("headers: {References: VALUE}"), "<a@b.c>", "<ö@b.c>", "other characters than ASCII"},
+		{mail("headers: {References: VALUE}"), "<a@b.c>", "<ö@b.c>", "contains non-ASCII characters"},
 		{mail("headers: {Return-Path: VALUE}"), "a@b.c", "nobody", "Return-Path"},
 		{mail("headers: {X-Note: VALUE}"), "a", strings.Repeat("a", 901), "more than 900 bytes"},
-		{mail("attachments: {name: a.pdf, base64: VALUE}"), "eA==", "invoices/7.pdf", "is the name of a file"},
+		{mail("attachments: {name: a.pdf, base64: VALUE}"), "eA==", "invoices/7.pdf", "is a file name"},
 		{mail("attachments: {name: a, text: x, type: VALUE}"), "text/csv", "csv", "is not a media type"},
 		{mail("attachments: {name: VALUE, base64: eA==}"), "a.pdf", strings.Repeat("a", 256), "more than 255 bytes"},
 		{mail("html: h, attachments: {cid: VALUE, text: x}"), "logo", "our logo", "is not an id"},
@@ -44,19 +44,19 @@ func TestTheCheckRefusesWhatTheWorkerWould(t *testing.T) {
 	}
 	// What is wrong in every row is a mistake of the file, whatever the values are.
 	for job, want := range map[string]string{
-		mail("headers: {Bcc: '${row.v}'}"):                      "everybody would see Bcc",
+		mail("headers: {Bcc: '${row.v}'}"):                      "all recipients would see Bcc",
 		mail("headers: {Content-Type: '${first.v}'}"):           "cannot be set",
-		mail("headers: {Reply To: a@b.c}"):                      "not a valid name",
+		mail("headers: {Reply To: a@b.c}"):                      "not a valid header name",
 		mail("bounce_to: a@b.c, headers: {Return-Path: a@b.c}"): "not both",
 		mail("attachments: {cid: logo, text: x}"):               "set html, or remove cid",
-		mail("headers: {List-Id: our news}"):                    "is not the id of a list",
+		mail("headers: {List-Id: our news}"):                    "is not a list ID",
 		mail("text: ''"):                                        "both are empty",
 		call("url: 'http://x:99999'"):                           "is not an absolute http or https URL",
 		call("timeout: -5"):                                     "is negative",
 		call("timeout: 1e99"):                                   "is neither a duration",
-		call("headers: {'A B': '${secret.s}'}"):                 "not a valid name",
+		call("headers: {'A B': '${secret.s}'}"):                 "not a valid header name",
 		call(`headers: {A: "a\nb"}`):                            "line break",
-		program("env: {'A=B': '${row.v}'}"):                     "not a valid name",
+		program("env: {'A=B': '${row.v}'}"):                     "not a valid variable name",
 		program(`env: {A: "a\0b"}`):                             "zero byte",
 		program("program: ''"):                                  "program: empty",
 	} {

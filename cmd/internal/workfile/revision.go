@@ -77,7 +77,7 @@ type Correction struct {
 // CorrectList is Correct for the first record of the entry's list in a run.
 func (e *Entry) CorrectList(first *Record) (*Correction, error) {
 	if hasOutline := e.file.Under == "" && e.file.Once != ""; !hasOutline && !e.rechecksAs(first.Recheck) {
-		return nil, fmt.Errorf("%s: the run keeps the recheck, the except and the where that it began with; revert that edit, and use heddle leave-out", e.Path())
+		return nil, fmt.Errorf(`%s: "recheck", "except" and "where" cannot change after the run has started; revert that edit, and use heddle leave-out to exclude rows`, e.Path())
 	}
 	if e.Kind == first.List.Kind && placeholder.Ready(e.Kind) {
 		return e.Correct(&first.Template, nil)
@@ -135,18 +135,18 @@ func (e *Entry) checkCanReplace(old *placeholder.Args) error {
 		switch {
 		case had[key(ref)]:
 		case ref.FileKey() != "":
-			errs = append(errs, fmt.Errorf("the attachment %s is new, but the files of each row are stored with its job; put the old path back", ref.FileKey()))
+			errs = append(errs, fmt.Errorf("the attachment %s is new, but each row's attachments are already stored with its job; restore the old path", ref.FileKey()))
 		case isCell(ref) && ref.Shown:
-			errs = append(errs, fmt.Errorf("%s is new with |shown, which the stored rows do not have; use the cell without it", ref))
+			errs = append(errs, fmt.Errorf("%s now uses |shown, but the stored rows do not have the formatted value; remove |shown", ref))
 		case !slices.Contains(placeholder.Sources, ref.Source):
-			errs = append(errs, fmt.Errorf("%s is new, but the stored jobs cannot read further results; remove it", ref))
+			errs = append(errs, fmt.Errorf("%s is new, but the stored jobs cannot read additional results; remove the placeholder", ref))
 		}
 		had[key(ref)] = true
 	})
 	before := (&Entry{Kind: e.Kind, args: old}).recipientColumns()
 	isSame := func(a, b string) bool { return fold(a) == fold(b) }
 	if !slices.EqualFunc(before, e.recipientColumns(), isSame) {
-		errs = append(errs, fmt.Errorf("the emails go to the column %q, and that cannot change; put it back", strings.Join(before, ", ")))
+		errs = append(errs, fmt.Errorf("the recipient column is %q, and cannot change during a run; revert that edit", strings.Join(before, ", ")))
 	}
 	return errors.Join(errs...)
 }

@@ -52,7 +52,7 @@ func (r *reader) rowFile(n *yaml.Node, e *Entry) (name, content string) {
 		case part.Ref.Source == placeholder.Row:
 			key += "${row." + part.Ref.Cell() + "}"
 		default:
-			r.fault(n, "%s: the path of an attachment can use only row and input", part.Ref)
+			r.fault(n, "%s: the path of an attachment can use only row and input placeholders", part.Ref)
 		}
 		part.Literal = strings.ReplaceAll(part.Literal, `\`, "/")
 		key += part.Literal
@@ -89,7 +89,7 @@ func (e *Entry) fileKeys() (keys []string) {
 func (e *Entry) checkFileKeys() error {
 	for _, key := range e.fileKeys() {
 		if e.rowFiles[key].rest == nil {
-			return fmt.Errorf("the mails of %s attach %s in the run, but not in the file; put that path back", e.Name, key)
+			return fmt.Errorf("the emails of %s attach %s in the run, but not in the file; restore that path", e.Name, key)
 		}
 	}
 	return nil
@@ -130,7 +130,7 @@ func (f rowFile) read(row Row, room int) (file placeholder.File, err error) {
 	}
 	rest = strings.ReplaceAll(rest, `\`, "/")
 	if !filepath.IsLocal(filepath.FromSlash(rest)) || slices.Contains(strings.Split(rest, "/"), "..") {
-		return file, fmt.Errorf("the attachment %q has .. or is not a path below the folder %s; correct the cell", rest, f.folder)
+		return file, fmt.Errorf(`the attachment %q contains ".." or is outside the folder %s; correct the cell`, rest, f.folder)
 	}
 	root, err := os.OpenRoot(f.folder)
 	if err != nil {
@@ -160,7 +160,7 @@ func ReadAttachment(folder fs.FS, path string, room int) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("cannot be read: %w", err)
 	case !info.Mode().IsRegular(): // opening a pipe would wait for ever
-		return nil, errors.New("is not a plain file")
+		return nil, errors.New("is not a regular file")
 	}
 	file, err := folder.Open(path)
 	if err != nil {
@@ -174,7 +174,7 @@ func ReadAttachment(folder fs.FS, path string, room int) ([]byte, error) {
 	case len(content) == 0:
 		return nil, errors.New("is empty")
 	case len(content) > room:
-		return nil, fmt.Errorf("has %s bytes, but the files of a row can have %s together; send a link instead", when.Number(info.Size()), when.Number(MaxRowFiles))
+		return nil, fmt.Errorf("has %s bytes, but a row's attachments are limited to %s in total; send a link instead", when.Number(info.Size()), when.Number(MaxRowFiles))
 	}
 	return content, nil
 }

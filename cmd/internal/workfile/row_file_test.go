@@ -53,10 +53,10 @@ func TestTheFileOfARowStaysInItsFolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const outside, link = "is not a path below the folder invoices", "stays in the folder"
+	const outside, link = "is outside the folder invoices", "stays in the folder"
 	for cell, want := range map[string]string{
 		"1.pdf": "", "2027/2.pdf": "", `2027\2.pdf`: "", "same.pdf": "", "full.pdf": "",
-		"3.pdf": "line 2: the attachment invoices/3.pdf does not exist", "empty.pdf": "is empty", "large.pdf": "has 750,001 bytes", "2027": "is not a plain file",
+		"3.pdf": "line 2: the attachment invoices/3.pdf does not exist", "empty.pdf": "is empty", "large.pdf": "has 750,001 bytes", "2027": "is not a regular file",
 		"":               "${row.file} is empty",
 		"../private.txt": outside, `..\private.txt`: outside, "2027/../1.pdf": outside, private: outside,
 		"out.pdf": link, "absolute.pdf": link, "up/private.txt": link,
@@ -87,14 +87,14 @@ func TestTheFileOfARowStaysInItsFolder(t *testing.T) {
 func TestMistakesWithTheFilesAndResultsOfRows(t *testing.T) {
 	const call, mail = "c: {each: {file: p.csv, id: id}, kind: http, args: {url: 'http://x'}}, ", "kind: smtp, args: {to: a@b.c, "
 	for jobs, want := range map[string]string{
-		"a: {" + mail + "text: t, attachments: [!file '${row.id}.pdf']}}":                                  "a has no each",
+		"a: {" + mail + "text: t, attachments: [!file '${row.id}.pdf']}}":                                  `a has no "each"`,
 		"a: {each: p.csv, " + mail + "text: t, attachments: [!file '${run.name}/${row.id}.pdf']}}":         "can use only row and input",
-		"a: {each: p.csv, " + mail + "text: !file '${row.id}.txt'}}":                                       "only the path of an attachment can have a cell",
-		call + "a: {after: c, " + mail + "text: '${c.json.code}'}}":                                        "needs an each with the same file and id",
-		call + "a: {after: c, each: p.csv, " + mail + "text: '${c.json.code}'}}":                           "needs an each with the same file and id",
+		"a: {each: p.csv, " + mail + "text: !file '${row.id}.txt'}}":                                       "only an attachment path can use a row placeholder",
+		call + "a: {after: c, " + mail + "text: '${c.json.code}'}}":                                        `needs an "each" with the same file and id`,
+		call + "a: {after: c, each: p.csv, " + mail + "text: '${c.json.code}'}}":                           `needs an "each" with the same file and id`,
 		call + "a: {each: {file: p.csv, id: id}, " + mail + "text: '${c.json.code}'}}":                     "a does not wait for c",
 		call + "a: {after: c, each: {file: p.csv, id: id}, " + mail + "text: '${c.jsno.code}'}}":           `did you mean "json"`,
-		call + "a: {after: c, each: {file: p.csv, id: id}, key: '${c.status}', " + mail + "text: 'text'}}": "is filled before the run starts",
+		call + "a: {after: c, each: {file: p.csv, id: id}, key: '${c.status}', " + mail + "text: 'text'}}": "is evaluated before the run starts",
 	} {
 		if _, err := load(t, "{name: n, once: o, jobs: {"+jobs+"}}", "p.csv", "id\n1\n"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\ngot %v, want %q", jobs, err, want)

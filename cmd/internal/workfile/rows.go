@@ -94,7 +94,7 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) 
 	}
 	e.Rows.Warnings = append(e.Rows.Warnings, l.warningsOfExport()...)
 	if l.mailedDespiteExcept > 0 {
-		e.Rows.Warnings = append(e.Rows.Warnings, fmt.Sprintf("except does not leave out %s with an address that it has; %s",
+		e.Rows.Warnings = append(e.Rows.Warnings, fmt.Sprintf("the suppression list (except) does not exclude %s with an address that it contains; %s",
 			Count(l.mailedDespiteExcept, "row"), l.firstDespiteExcept))
 	}
 	return nil
@@ -169,7 +169,7 @@ func (l *listReader) options() table.Options {
 func (l *listReader) take(from tableRow) error {
 	rows, row := l.Rows, l.row(from)
 	if from.Hidden && l.Each.hidden == "" {
-		return fmt.Errorf("%s: %s is hidden, perhaps by a filter; add hidden: skip or hidden: use to each", l.Each.File, from.Where())
+		return fmt.Errorf(`%s: %s is hidden, perhaps by a filter; add hidden: skip or hidden: use under "each"`, l.Each.File, from.Where())
 	}
 	if err := l.readMarks(from); err != nil {
 		return err
@@ -255,7 +255,8 @@ func (l *listReader) notice(from tableRow, row Row) {
 		l.warnedOfExtraCell = true
 		last := len(row.Cells) - 1
 		l.Rows.Warnings = append(l.Rows.Warnings, fmt.Sprintf(
-			"the lines of %s have more cells than its header; if the header lacks a name, later columns are shifted, so check that %q on %s belongs into the column %q",
+			"the lines of %s have more cells than its header; if the header lacks a name, later columns are shifted, "+
+				"so check that %q on %s belongs in the column %q",
 			l.Rows.File, clip(row.Cells[last], 40), from.Where(), l.Rows.Columns[last]))
 	}
 	l.inOneLine = slices.DeleteFunc(l.inOneLine, func(ref *placeholder.Ref) bool {
@@ -280,7 +281,7 @@ func (l *listReader) noticeExceptedAddress(from tableRow) {
 			continue
 		}
 		if l.mailedDespiteExcept == 0 {
-			l.firstDespiteExcept = fmt.Sprintf("%s, who gets the mail of %s in %s by the column %q; to prevent that, list the id of that row, or change that cell",
+			l.firstDespiteExcept = fmt.Sprintf("%s, who still gets the email for %s in %s (column %q); to prevent that, add that row's ID to the suppression list, or change that cell",
 				mention, from.Where(), l.Rows.File, ref.Field)
 		}
 		l.mailedDespiteExcept++

@@ -63,7 +63,7 @@ const maxRunDepth = 10
 // the file names.
 func ReadForJob(args RunArgs, allow func(path string) error, now time.Time) (*File, error) {
 	if strings.Count(args.Under, "/") >= maxRunDepth {
-		return nil, fmt.Errorf("%s lies more than %d files deep; check whether the files run each other", args.File, maxRunDepth)
+		return nil, fmt.Errorf("%s is nested more than %d files deep; check whether the files run each other", args.File, maxRunDepth)
 	}
 	if allow != nil {
 		if err := allow(args.File); err != nil {
@@ -86,7 +86,7 @@ func ReadForJob(args RunArgs, allow func(path string) error, now time.Time) (*Fi
 
 // Check returns the check for the lists of the file that the job runs.
 func (args RunArgs) Check(tell func(line string)) ListCheck {
-	return ListCheck{SkipBad: args.SkipBadRows, SkipBadHint: "skip-bad-rows: true beside run", Tell: tell}
+	return ListCheck{SkipBad: args.SkipBadRows, SkipBadHint: "skip-bad-rows: true next to the run key", Tell: tell}
 }
 
 // Result returns the result of the job that has read the file, without its notes.
@@ -140,14 +140,14 @@ var namesWorkflowFile = regexp.MustCompile(`(?i)\.ya?ml$`)
 // checkRunKind points to the key run if an entry tries to run a file with a kind.
 func (r *reader) checkRunKind(e *Entry, at map[string]*yaml.Node) {
 	if e.Kind == placeholder.RunKind {
-		r.fault(at["kind"], "to run another file, write run: FILE in place of kind and args")
+		r.fault(at["kind"], "to run another file, write run: FILE instead of kind and args")
 	}
 	if e.Kind != "run" || at["args"] == nil {
 		return
 	}
 	for _, n := range at["args"].Content {
 		if namesWorkflowFile.MatchString(n.Value) {
-			r.warn(at["kind"], "run would be a kind of your own; to run that workflow file, write run: %s in place of kind and args", n.Value)
+			r.warn(at["kind"], `"run" would be treated as a custom job kind; to run that workflow file, write run: %s instead of kind and args`, n.Value)
 		}
 	}
 }
@@ -202,7 +202,8 @@ func (r *reader) warnOfEarlyLists() {
 				files = append(files, filepath.Base(path))
 			}
 		}
-		r.warn(e.Each.at, "%s waits for %s, but Heddle reads %s %s, and does not see later changes; to read later, move %[1]s into a file of its own, and write here: %[1]s: {after: %[5]s, run: %[1]s.yaml}",
+		r.warn(e.Each.at, "%s waits for %s, but Heddle reads %s %s, and does not see later changes; "+
+			"to read the list after the wait, move %[1]s into a separate file, and replace it here with: %[1]s: {after: %[5]s, run: %[1]s.yaml}",
 			e.Name, r.file.Entries[at].Name, strings.Join(files, " and "), when, e.After[0].Name)
 	}
 }

@@ -46,7 +46,7 @@ func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line stri
 		}
 		*filesRead++
 		if *filesRead > maxFilesRun {
-			return e.mistake("%s: %s would run more than %d files in all; use fewer entries with run, or a list with each", e.Name, filepath.Base(outer[0]), maxFilesRun)
+			return e.mistake(`%s: %s would run more than %d files in total; use fewer "run" entries, or a list with "each"`, e.Name, filepath.Base(outer[0]), maxFilesRun)
 		}
 		if err := e.readAhead(ctx, now, tell); err != nil {
 			return err
@@ -104,7 +104,7 @@ func (e *Entry) readAhead(ctx context.Context, now time.Time, tell func(line str
 		return e.mistake("%s: %v", e.Name, err)
 	}
 	if e.Run.Ahead.Series != nil {
-		tell(fmt.Sprintf("%s: each reading starts the series for the rows that are new to it", filepath.Base(args.File)))
+		tell(fmt.Sprintf("%s: each scan of the list starts the series for new rows", filepath.Base(args.File)))
 	} else {
 		tell(fmt.Sprintf("%s: reads %s when it starts", e.Path(), filepath.Base(args.File)))
 	}
@@ -155,7 +155,7 @@ func (f *File) checkLimitsAgree() error {
 	seen := map[string]bool{}
 	for _, limit := range f.AllLimits() {
 		if seen[limit.GetMatch()] {
-			return fmt.Errorf("%s and the files that it runs set the limit %s in different ways; keep it in one of them", f.Path, limit.GetMatch())
+			return fmt.Errorf("%s and the files that it runs set the limit %s differently; define the limit in only one file", f.Path, limit.GetMatch())
 		}
 		seen[limit.GetMatch()] = true
 	}

@@ -42,11 +42,11 @@ func (r *reader) series(at map[string]*yaml.Node) {
 		r.fault(at["name"], "name has %d bytes; the limit for a series is %d", len(f.Name), maxBytes)
 	}
 	if list.Each.ID == "" {
-		r.fault(at["each"], "a series knows its rows by their id; name the column, such as each: {file: people.csv, id: email}")
+		r.fault(at["each"], "a series identifies rows by ID; name the ID column, such as each: {file: people.csv, id: email}")
 	}
 	r.checkListIsFixed(r.uses[earlierUses:])
 	if at["once"] != nil {
-		r.fault(at["once"], "a series starts each row once by itself; remove once")
+		r.fault(at["once"], "a series already starts each row only once; remove the once key")
 	}
 	if !skipsOverlaps(f.Schedule) {
 		r.fault(at["schedule"], "%s", overlapAdvice)
@@ -57,14 +57,14 @@ func (r *reader) series(at map[string]*yaml.Node) {
 func (r *reader) checkListIsFixed(uses []use) {
 	for _, u := range uses {
 		if u.ref.Source == placeholder.Input && (u.what == "file" || u.what == "sheet") {
-			u.place.Text = fmt.Sprintf("%s: an input cannot choose the %s of a series, since an id that two lists have would start only once; "+
-				"give each list a workflow file with a name of its own", u.ref, u.what)
+			u.place.Text = fmt.Sprintf("%s: an input cannot choose the %s of a series, because an ID that appears in two lists would start only once; "+
+				"give each list its own workflow file with a unique name", u.ref, u.what)
 			r.mistakes = append(r.mistakes, u.place)
 		}
 	}
 }
 
-const overlapAdvice = "the schedule of a series needs the overlap skip, or a question that nobody answers would go unnoticed; remove overlap"
+const overlapAdvice = `the schedule of a series needs the overlap policy "skip", or an unanswered approval would go unnoticed; remove the overlap key`
 
 func skipsOverlaps(s *heddlev1.Schedule) bool {
 	return s.GetOverlap() == heddlev1.Overlap_OVERLAP_UNSPECIFIED || s.GetOverlap() == heddlev1.Overlap_OVERLAP_SKIP
@@ -83,11 +83,11 @@ func (r *reader) checkSeriesEntries() {
 		}
 		switch {
 		case e.Each != nil:
-			r.fault(e.Each.at, "the file has each at its top, so %s runs for each row already; remove its own each", e.Name)
+			r.fault(e.Each.at, `the file has a top-level "each", so %s already runs for every row; remove "each" from that entry`, e.Name)
 		case e.Run != nil:
 			r.fault(e.at, "a series cannot run another file; move the entries of that file here")
 		case e.Wait.GetUntil() != nil:
-			r.fault(e.at, "%s: in a series, sleep needs a duration such as 3d, because each row begins on its own day", e.Name)
+			r.fault(e.at, "%s: in a series, sleep needs a duration such as 3d, because each row starts at a different time", e.Name)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func (f *File) recipientsOfSeries() (columns []string) {
 // file, so a worker reads that anew each time.
 func (f *File) reading(inputs map[string]string) (*File, error) {
 	if f.Path == "-" {
-		return nil, f.Series.list.mistake("a worker reads the file of a series again and again; save it, and name it in place of -")
+		return nil, f.Series.list.mistake("a series cannot be read from standard input, because a worker rereads the file on every scan; save it to a file, and pass the path instead of -")
 	}
 	path, err := filepath.Abs(f.Path)
 	if err != nil {
@@ -165,7 +165,7 @@ func (f *File) checkSeriesAhead() error {
 		}
 		name := e.Run.Ahead.Name
 		if first := firstOfName[name]; first != nil && first.Run.File != e.Run.File {
-			return e.mistake("%s and %s are both the series %s, so a row would get only one of them; give each its own name",
+			return e.mistake("%s and %s both define the series %s, so a row would start only one of them; give each series a unique name",
 				filepath.Base(first.Run.File), filepath.Base(e.Run.File), name)
 		}
 		if !skipsOverlaps(f.Schedule) {
@@ -188,7 +188,7 @@ func (c ListCheck) readSeries(ctx context.Context, f *File) error {
 	}
 	c.tellAll(f.SeriesNotes())
 	for _, fault := range list.Rows.Faults {
-		c.Tell("warning: gets no run: " + fault)
+		c.Tell("warning: row will not start: " + fault)
 	}
 	var sample []Row
 	failing := 0
@@ -215,8 +215,8 @@ func (c ListCheck) readSeries(ctx context.Context, f *File) error {
 		c.Tell("warning: " + warning)
 	}
 	if f.hasOnlyWhereToStopLetters() {
-		c.Tell(fmt.Sprintf("warning: %s: where only says which rows start, so a later change in the column %s stops no letter; "+
-			"to stop the emails of such rows, add recheck: true to each", f.Name, list.Each.where[0].Column))
+		c.Tell(fmt.Sprintf(`warning: %s: "where" only selects which rows start, so a later change in the column %s does not stop a row's emails; `+
+			`to stop them, add recheck: true under "each"`, f.Name, list.Each.where[0].Column))
 	}
 	return err
 }

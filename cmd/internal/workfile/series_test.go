@@ -10,10 +10,10 @@ func TestMistakesOfASeries(t *testing.T) {
 	for keys, want := range map[string]string{
 		"inputs: {s: a}, each: {file: '${input.s}.csv', id: n}, " + job:            "an input cannot choose the file",
 		"inputs: {s: a}, each: {file: p.xlsx, sheet: '${input.s}', id: n}, " + job: "an input cannot choose the sheet",
-		"each: p.csv, " + job:    "knows its rows by their id",
-		list + "once: o, " + job: "remove once",
-		list + "schedule: {cron: '@daily', overlap: allow}, " + job: "needs the overlap skip",
-		list + "jobs: {a: {kind: k, each: q.csv}}":                  "remove its own each",
+		"each: p.csv, " + job:    "identifies rows by ID",
+		list + "once: o, " + job: "remove the once key",
+		list + "schedule: {cron: '@daily', overlap: allow}, " + job: `needs the overlap policy "skip"`,
+		list + "jobs: {a: {kind: k, each: q.csv}}":                  `remove "each"`,
 		list + "jobs: {a: {run: other.yaml}}":                       "cannot run another file",
 		list + "jobs: {a: {sleep: '09:00'}}":                        "sleep needs a duration",
 	} {
@@ -146,7 +146,7 @@ func TestTheCheckSaysThatWhereStopsNoLetter(t *testing.T) {
 		said := ""
 		check := ListCheck{Tell: func(line string) { said += line }}
 		err := check.readSeries(t.Context(), seriesOf(t, keys, "order,email,status\n1,a@x.de,ok\n"))
-		if err != nil || strings.Contains(said, "in the column status stops no letter") != warns {
+		if err != nil || strings.Contains(said, "in the column status does not stop a row's emails") != warns {
 			t.Errorf("%s: %v: %s", keys, err, said)
 		}
 	}

@@ -36,7 +36,7 @@ func (r *reader) limits(n *yaml.Node) []*heddlev1.Limit {
 			n, notNumber := strconv.ParseInt(many, 10, 32)
 			per, err := when.Duration(in)
 			if notNumber != nil || n < 1 || err != nil {
-				r.fault(at["rate"], "rate: %q is not unlimited, or a number and a time such as 100/1m", rate)
+				r.fault(at["rate"], `rate: %q is neither "unlimited" nor a count per period such as 100/1m`, rate)
 			}
 			l.Rate, l.Per = int32(n), durationpb.New(per)
 		}

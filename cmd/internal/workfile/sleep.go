@@ -27,7 +27,7 @@ func (r *reader) sleep(e *Entry, n *yaml.Node) {
 	case until.Unix() < 0 || until.UTC().Year() > 9999:
 		r.fault(n, "sleep: %q is not a time from 1970 to 9999; check the year", text)
 	case r.file.Schedule != nil:
-		r.fault(n, "sleep: in a file with a schedule it needs a duration such as 10m, because all runs would share one time")
+		r.fault(n, "sleep: a file with a schedule needs a duration such as 10m, because a fixed time would be the same for every run")
 	case when.HasPassed(until, r.now):
 		r.warn(n, "sleep: %s has passed, so %s does not wait", when.Show(until, r.now), e.Name)
 	case when.Surprise(text, r.now) != "":
@@ -58,7 +58,7 @@ func (r *reader) warnOfOvertakenSleeps() {
 				end = earlier.Wait.GetUntil().AsTime()
 			}
 			if end.After(until.AsTime()) {
-				r.warn(e.at, "%s sleeps until %s, which will have passed when %s ends; write a later date before the time", e.Name, when.Show(until.AsTime(), r.now), earlier.Name)
+				r.warn(e.at, "%s sleeps until %s, which will have passed when %s finishes; add a later date to the time", e.Name, when.Show(until.AsTime(), r.now), earlier.Name)
 				break
 			}
 		}

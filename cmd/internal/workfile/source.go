@@ -43,7 +43,7 @@ var (
 // Decode returns the text of a file in UTF-8 and with plain line ends, however it was saved.
 func Decode(raw []byte) (string, error) {
 	for begin, what := range map[string]string{
-		"PK\x03\x04": "a document of Word or Excel", "\xD0\xCF\x11\xE0": "a document of Word or Excel",
+		"PK\x03\x04": "a Word or Excel document", "\xD0\xCF\x11\xE0": "a Word or Excel document",
 		`{\rtf`: "rich text (RTF)", "%PDF-": "a PDF", "\x1f\x8b": "compressed",
 	} {
 		if bytes.HasPrefix(raw, []byte(begin)) {
@@ -61,7 +61,7 @@ func Decode(raw []byte) (string, error) {
 	for i, r := range text {
 		if r == 0 || r == utf8.RuneError && !strings.HasPrefix(text[i:], "\uFFFD") {
 			line, _ := position(text, i)
-			return "", fmt.Errorf("line %d is not text in UTF-8, it has the byte 0x%02X; save the file with the encoding UTF-8", line, text[i])
+			return "", fmt.Errorf("line %d is not valid UTF-8 (it has the byte 0x%02X); save the file as UTF-8", line, text[i])
 		}
 	}
 	return text, nil
@@ -137,7 +137,7 @@ func (r *reader) parse(text string) *yaml.Node {
 			return nil
 		case isNull(doc.Content[0]):
 		case root != nil:
-			r.fault(doc.Content[0], "a second document begins here; a file has one workflow")
+			r.fault(doc.Content[0], "a second YAML document begins here; a file can define only one workflow")
 		default:
 			root = doc.Content[0]
 			unmaskYAML12(root)

@@ -21,7 +21,7 @@ func (s *spool) add(line []byte) error {
 	if s.file == nil {
 		f, err := os.CreateTemp("", "heddle-rows-")
 		if err != nil {
-			return fmt.Errorf("keep the rows in a temporary file: %w", err)
+			return fmt.Errorf("write the rows to a temporary file: %w", err)
 		}
 		s.file, s.out = f, bufio.NewWriterSize(f, 64<<10)
 		_ = os.Remove(f.Name()) // so that not even a kill leaves it behind; Windows refuses that
@@ -36,7 +36,7 @@ func (s *spool) reader() func(into any) error {
 		return func(any) error { return io.EOF }
 	}
 	if err := s.out.Flush(); err != nil {
-		return func(any) error { return fmt.Errorf("keep the rows in a temporary file: %w", err) }
+		return func(any) error { return fmt.Errorf("write the rows to a temporary file: %w", err) }
 	}
 	return json.NewDecoder(bufio.NewReaderSize(io.NewSectionReader(s.file, 0, math.MaxInt64), 64<<10)).Decode
 }

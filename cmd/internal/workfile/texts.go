@@ -56,7 +56,7 @@ func (r *reader) source(n *yaml.Node, s scope) (string, placeholder.Text) {
 			text, err = Decode(raw)
 		}
 		if err != nil && namesRowFile(n) {
-			r.fault(n, "!file %s: only the path of an attachment can have a cell; for a letter by column, write an entry with where for each", n.Value)
+			r.fault(n, `!file %s: only an attachment path can use a row placeholder; to choose a template by column, write one entry per template, each with a "where" filter`, n.Value)
 		} else if err != nil {
 			r.fault(n, "!file %s: %v", n.Value, err)
 		} else if strings.TrimSpace(text) == "" {
@@ -79,7 +79,7 @@ func (r *reader) source(n *yaml.Node, s scope) (string, placeholder.Text) {
 	if s.entry != nil && s.entry.Kind == "smtp" {
 		for _, at := range mangled.FindAllStringSubmatchIndex(text, -1) {
 			m := place(at[2])
-			m.Text = fmt.Sprintf("%q would be sent as it is; a placeholder looks like ${row.name}, and an editor may have changed this one", text[at[2]:at[3]])
+			m.Text = fmt.Sprintf("%q would be sent literally; a placeholder looks like ${row.name}, and an editor may have changed this one", text[at[2]:at[3]])
 			r.mistakes = append(r.mistakes, m)
 		}
 	}
@@ -97,7 +97,7 @@ func (r *reader) checkNotCutOff(n *yaml.Node, what string) {
 	line := []rune(r.lines[n.Line-1])
 	rest, ok := strings.CutPrefix(string(line[min(n.Column-1, len(line)):]), n.Value)
 	if ok && cutOff.MatchString(rest) {
-		r.fault(n, "%s: YAML takes %q for a comment; put the whole value in quotes or, if it is a comment, a space after the #", what, strings.TrimSpace(rest))
+		r.fault(n, "%s: YAML treats %q as a comment; quote the whole value or, if it is a comment, add a space after the #", what, strings.TrimSpace(rest))
 	}
 }
 
@@ -152,7 +152,7 @@ func (r *reader) checkUses() {
 func (r *reader) problem(u use) string {
 	f, ref := r.file, u.ref
 	if ref.Lines && (u.entry == nil || u.entry.Kind == "" || u.entry.Kind == "smtp" && u.what != "html") {
-		return "|lines writes HTML, which " + u.what + " would show as it is; remove the filter"
+		return "|lines writes HTML, which " + u.what + " would show literally; remove the filter"
 	}
 	if value, ok := f.Inputs[ref.Field]; ref.Source == placeholder.Input {
 		if !ok {
@@ -168,7 +168,7 @@ func (r *reader) problem(u use) string {
 	switch ref.Source {
 	case placeholder.Row:
 		if u.entry.Each == nil && f.Series == nil {
-			return u.entry.Name + " has no each, so there is no row"
+			return u.entry.Name + ` has no "each" key, so there is no row to read`
 		}
 		return ""
 	case placeholder.Run:
@@ -183,7 +183,7 @@ func (r *reader) problem(u use) string {
 		}
 	case placeholder.Secret:
 		if u.entry.Kind == "smtp" {
-			return "a mail cannot have a secret; only http and exec get them"
+			return "an email cannot use a secret; only http and exec jobs can"
 		} else if u.entry.Run != nil {
 			return "an input cannot be a secret; write the placeholder into the file that needs it"
 		} else if u.what == "program" {
@@ -199,10 +199,10 @@ func (r *reader) problem(u use) string {
 	}
 	from := f.Entry(ref.Source)
 	if u.filled == early && from != nil && from.Run != nil {
-		return fmt.Sprintf("%s is filled before %s reads its file; move it into that file", u.what, from.Name)
+		return fmt.Sprintf("%s is evaluated before %s reads its file; move it into that file", u.what, from.Name)
 	}
 	if u.filled == early {
-		return u.what + " is filled before the run starts, so it can use only row, input, run.name and the rows of a job"
+		return u.what + " is evaluated before the run starts, so it can use only row, input, run.name and a job's rows field"
 	}
 	return ""
 }
@@ -224,19 +224,19 @@ func (u use) reads(from *Entry, f *File) string {
 			fields = slices.Concat(fields, placeholder.CountFields)
 		}
 	case f.readsRow(u.ref) && slices.Contains(fields, field):
-		return fmt.Sprintf("%s has a result for each row; to read that of the same row, %s needs an each with the same file and id", from.Name, u.entry.Name)
+		return fmt.Sprintf(`%s has one result per row; to read the result for the same row, %s needs an "each" with the same file and id`, from.Name, u.entry.Name)
 	case from.Each != nil, from.Run != nil:
 		field, fields = u.ref.Field, placeholder.CountFields
 	case from.Wait.GetQuestion() != nil:
 		fields = answerFields
 	case from.isSleep():
-		return from.Name + " sleeps, and has no result"
+		return from.Name + " is a sleep, and has no result"
 	}
 	if fields != nil && !slices.Contains(fields, field) {
 		return fmt.Sprintf("%s has no field %q; %s", from.Name, field, suggest(field, fields))
 	}
 	if u.filled == late && u.entry.pathTo(from, map[*Entry]bool{}) == nil {
-		return fmt.Sprintf("%s does not wait for %s; add it to its after", u.entry.Name, from.Name)
+		return fmt.Sprintf(`%s does not wait for %s; add that job to its "after" list`, u.entry.Name, from.Name)
 	}
 	return ""
 }
@@ -269,7 +269,7 @@ func (r *reader) checkLinks() {
 			if !slices.Contains(names, p.Name) {
 				r.fault(p.at, "after: there is no job %q; %s", p.Name, suggest(p.Name, names))
 			} else if slices.ContainsFunc(e.After[:i], func(o Parent) bool { return o.Name == p.Name }) {
-				r.fault(p.at, "after names %s twice", p.Name)
+				r.fault(p.at, `"after" lists %s twice`, p.Name)
 			}
 		}
 		if cycle := e.pathTo(e, map[*Entry]bool{}); cycle != nil && !inCycle[e.Name] {

@@ -35,7 +35,7 @@ func TestWarnings(t *testing.T) {
 	}
 	const mail = "name: n\njobs:\n  a:\n    kind: smtp\n    args:\n      to: a@b.c\n"
 	for text, want := range map[string]string{
-		limited("smtp/a", "a: {kind: k}"):                                              "f.yaml:4:10: no job of this file uses the limit smtp/a, so it slows none of them; write uses: smtp/a",
+		limited("smtp/a", "a: {kind: k}"):                                              "f.yaml:4:10: no job in this file uses the limit smtp/a, so it has no effect on them; write uses: smtp/a",
 		limited("smtp/a", "a: {kind: k, uses: smtp/b}"):                                "uses the limit smtp/a",
 		limited("smtp/a", "a: {kind: k, each: p.csv, uses: 'api/${row.street|url}'}"):  "uses the limit smtp/a",
 		limited("key/*", "a: {kind: k}"):                                               "write key: NAME",
@@ -48,49 +48,49 @@ func TestWarnings(t *testing.T) {
 		limited("queue/default", "a: {kind: k}"):                                       "",
 		limited("tenant/t", "a: {kind: k, tenant: t}"):                                 "",
 
-		jobs("ok: {ask: Go}, a: {kind: k}"):                                                     "nothing waits for ok, so a starts without it; add after: ok",
+		jobs("ok: {ask: Go}, a: {kind: k}"):                                                     "nothing waits for ok, so a starts without waiting; add after: ok",
 		jobs("s: {signal: go}, a: {kind: k}"):                                                   "nothing waits for s",
 		jobs("s: {sleep: 1h}, a: {kind: k}"):                                                    "nothing waits for s",
 		jobs("ok: {ask: '${a.rows}'}, a: {kind: k, each: p.csv}, b: {kind: k, after: [a, ok]}"): "ok asks about a, which starts without the answer",
 		jobs("a: {kind: k}, ok: {ask: Seen, after: a}"):                                         "",
 		jobs("a: {kind: k}") + "inputs: {dry: yes}":                                             "nothing uses the input dry",
 		jobs("a: {kind: k, after: []}"):                                                         "after is empty, so the job waits for nothing",
-		jobs("a: {kind: k, each: {file: p.csv, id: street, except: }}"):                         "except is empty, so nobody is left out",
+		jobs("a: {kind: k, each: {file: p.csv, id: street, except: }}"):                         "except is empty, so no one is excluded",
 
-		jobs("a: {kind: SMTP}"):  "SMTP would be a kind of your own, which the ready-made worker does not run; write kind: smtp",
+		jobs("a: {kind: SMTP}"):  "SMTP would be treated as a custom job kind, which the built-in worker does not run; write kind: smtp",
 		jobs("a: {kind: http.}"): "write kind: http",
 
 		jobs("s: {sleep: '09:00'}"):                                                    "sleep: 09:00 has passed today, so it means Sat 19 Dec 09:00",
 		jobs("s: {sleep: '1:30'}"):                                                     "1:30 is a time of day, and means Sat 19 Dec 01:30; for a duration, write 1h30m",
 		jobs("s: {sleep: 2025-12-24}"):                                                 "Wed 24 Dec 2025 00:00 has passed, so s does not wait",
 		jobs("s: {sleep: 3 days}"):                                                     `refused: f.yaml:3:19: sleep: "3 days" is not a duration such as 90s, 1h30m or 3d, or a time such as 2026-12-19T09:00`,
-		jobs("s: {sleep: 3d}, t: {after: s, sleep: '14:00'}"):                          "t sleeps until Fri 18 Dec 14:00, which will have passed when s ends",
+		jobs("s: {sleep: 3d}, t: {after: s, sleep: '14:00'}"):                          "t sleeps until Fri 18 Dec 14:00, which will have passed when s finishes",
 		jobs("s: {sleep: 1h}, t: {after: s, sleep: '14:00'}"):                          "",
 		"name: n\njobs: {a: {kind: k}}\nschedule: {cron: '@daily', end: 2026-01-01}":   "the schedule starts no more runs",
 		"name: n\njobs: {a: {kind: k}}\nschedule: {cron: '@daily', start: 2026-01-01}": "",
 
-		jobs(by("a", "de") + by("b", "fr")):                              `no job takes the rows of p.csv whose lang is one of ["" "it"]`,
+		jobs(by("a", "de") + by("b", "fr")):                              `no job handles the rows of p.csv whose lang is one of ["" "it"]`,
 		jobs(by("a", "de") + by("b", "fr") + by("c", "{not: [de, fr]}")): "",
 		jobs(by("a", "de") + by("b", "de")):                              "",
 		jobs(by("a", "{not: [de, fra]}")):                                `no row has "fra" in the column lang`,
 
-		html(`<img src="logo.png">`, ""):                                          `readers cannot load the image "logo.png"`,
-		html(`<IMG alt=x src=file:///C:/logo.png>`, ""):                           "readers cannot load the image",
-		html(`<a href="www.shop.de">`, ""):                                        `readers cannot follow the link "www.shop.de"`,
+		html(`<img src="logo.png">`, ""):                                          `recipients cannot load the image "logo.png"`,
+		html(`<IMG alt=x src=file:///C:/logo.png>`, ""):                           "recipients cannot load the image",
+		html(`<a href="www.shop.de">`, ""):                                        `recipients cannot follow the link "www.shop.de"`,
 		html(`<img src="cid:logo">`, ""):                                          `no attachment has the cid "logo"`,
-		html(`Hi`, ", attachments: {cid: logo, text: x}"):                         `nothing shows the attachment with the cid "logo"`,
+		html(`Hi`, ", attachments: {cid: logo, text: x}"):                         `no image uses the attachment with the cid "logo"`,
 		html(`<img src="cid:logo">`, ", attachments: {cid: logo, text: x}"):       "",
 		html(`<a href="#top"><a href="${run.url}"><img src="https://a.b/c">`, ""): "",
 		html(`${row.street}`, ""):                                                 `line 2 has a line break in the column "street", which html shows as a space; to keep it, write ${row.street|lines}`,
 		html(`${row.street|lines}`, ""):                                           "",
 		html(`x`, ", text: '${row.street|lines}'"):                                "refused: f.yaml:3:73: ${row.street}: |lines writes HTML",
 
-		jobs("a: {kind: k, each: p.csv, stages: {sizes: [1, 1,500]}}"):            "sizes: 1,500 are two sizes; write 1500 for one",
+		jobs("a: {kind: k, each: p.csv, stages: {sizes: [1, 1,500]}}"):            "sizes: 1,500 is read as two sizes; write 1500 for a single size",
 		jobs("a: {kind: k, each: p.csv, stages: {sizes: [100,500]}}"):             "",
 		jobs("a: {kind: k}, b: {after: a, kind: http, args: {url: '${a.link}'}}"): "add |raw",
-		jobs("a: {kind: k, each: shifted.csv}"):                                   `check that "Rome" on line 2 belongs into the column "name"`,
-		mail + "      text: t\n      subject: #1 in tea\n":                        `refused: f.yaml:8:15: subject: YAML takes "#1 in tea" for a comment`,
-		mail + "      text: t\n      headers:\n        X-A: #1\n":                 `YAML takes "#1" for a comment`,
+		jobs("a: {kind: k, each: shifted.csv}"):                                   `check that "Rome" on line 2 belongs in the column "name"`,
+		mail + "      text: t\n      subject: #1 in tea\n":                        `refused: f.yaml:8:15: subject: YAML treats "#1 in tea" as a comment`,
+		mail + "      text: t\n      headers:\n        X-A: #1\n":                 `YAML treats "#1" as a comment`,
 		mail + "      text: \"!file l.txt\"\n":                                    "to insert that file, remove the quotes",
 	} {
 		got := told(t, text,
@@ -151,7 +151,7 @@ func TestAnIDThatASpreadsheetHasRounded(t *testing.T) {
 		}
 		const series = "{name: n, each: {file: p.csv, id: order}, jobs: {a: {kind: k}}}"
 		got = told(t, series, "p.csv", list, "f.yaml", series)
-		if strings.Contains(got, why) != want || strings.Contains(got, "gets no run") != want {
+		if strings.Contains(got, why) != want || strings.Contains(got, "row will not start") != want {
 			t.Errorf("%s in a series: %s", id, got)
 		}
 	}

@@ -32,7 +32,7 @@ func (r *reader) where(n *yaml.Node) []condition {
 			}
 		}
 		if c.Values == nil && (values != nil || len(p.value.Content) == 0) { // else fields has named the wrong key
-			r.fault(p.key, `where %s has no value; for empty cells, write ""`, p.name)
+			r.fault(p.key, `the "where" filter on %s has no value; to match empty cells, write ""`, p.name)
 		}
 		all = append(all, c)
 	}
@@ -61,11 +61,12 @@ func (c condition) valueAmong(cell string) string {
 
 // tagsWarning says that a cell does not match, although it has one of the values.
 func (c condition) tagsWarning(place, cell, value string) string {
-	effect := "is left out"
+	effect := "is excluded"
 	if c.Not {
-		effect = "stays in"
+		effect = "is included"
 	}
-	return fmt.Sprintf("where compares whole cells, so %s %s, although %q in the column %s has %q; add such cells to where, in quotes, or give that value a column of its own",
+	return fmt.Sprintf(`"where" compares whole cells, so %s %s, although %q in the column %s contains %q; `+
+		`add the whole cell value to "where", in quotes, or move that value to its own column`,
 		place, effect, clip(cell, 80), c.Column, value)
 }
 
@@ -102,7 +103,7 @@ func (e *Entry) idleValues() (warnings []string) {
 		counts := e.Rows.whereCells[fold(c.Column)]
 		for _, value := range c.Values {
 			if c.Not && value != "" && counts != nil && counts[fold(value)] == 0 {
-				warnings = append(warnings, fmt.Sprintf("where: no row has %q in the column %s, so that value leaves out nobody", value, c.Column))
+				warnings = append(warnings, fmt.Sprintf("where: no row has %q in the column %s, so that value excludes no one", value, c.Column))
 			}
 		}
 	}
@@ -138,7 +139,7 @@ func (f *File) forgottenRows() (warnings []string) {
 		})
 		if len(counts) > 0 {
 			cells := slices.Sorted(maps.Keys(counts))
-			warnings = append(warnings, fmt.Sprintf("no job takes the rows of %s whose %s is one of %.40q; for all others, add a job with where: {%[2]s: {not: [...]}}",
+			warnings = append(warnings, fmt.Sprintf("no job handles the rows of %s whose %s is one of %.40q; to handle the remaining rows, add a job with where: {%[2]s: {not: [...]}}",
 				first.entry.Rows.File, first.Column, cells[:min(len(cells), 5)]))
 		}
 	}

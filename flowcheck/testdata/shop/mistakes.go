@@ -34,16 +34,16 @@ func world(f *heddle.Flow) {
 	_ = time.Now()                              // want time.Now reads the clock
 	_ = time.Since(f.Now())                     // want time.Since reads the clock
 	time.Sleep(time.Second)                     // want use f.Sleep
-	_ = helpers.Stamp()                         // want Stamp calls time.Now, and that reads the clock
-	_ = rand.IntN(6)                            // want rand.IntN returns another value
-	_ = rand.N(6)                               // want rand.N returns another value
-	_ = cryptorand.Text()                       // want rand.Text returns another value
-	_ = uuid.NewString()                        // want uuid.NewString returns another value
-	_, _ = client.Submit(nil, Pay.Job(1))       // want heddle.Client.Submit talks to another system
-	_, _ = Pay.Call(nil, client, 1)             // want heddle.Kind.Call talks to another system
-	_, _ = db.Exec("DELETE FROM carts")         // want sql.DB.Exec talks to another system
-	_, _ = http.Get("http://shop.example/")     // want http.Get talks to another system
-	_ = prices.Of(context.Background(), "tea")  // want talks to another system
+	_ = helpers.Stamp()                         // want Stamp calls time.Now, which reads the clock
+	_ = rand.IntN(6)                            // want rand.IntN returns a different value
+	_ = rand.N(6)                               // want rand.N returns a different value
+	_ = cryptorand.Text()                       // want rand.Text returns a different value
+	_ = uuid.NewString()                        // want uuid.NewString returns a different value
+	_, _ = client.Submit(nil, Pay.Job(1))       // want heddle.Client.Submit calls an external system
+	_, _ = Pay.Call(nil, client, 1)             // want heddle.Kind.Call calls an external system
+	_, _ = db.Exec("DELETE FROM carts")         // want sql.DB.Exec calls an external system
+	_, _ = http.Get("http://shop.example/")     // want http.Get calls an external system
+	_ = prices.Of(context.Background(), "tea")  // want calls an external system
 	_ = countDown(3)                            // want countDown calls rand.Int
 	helpers.Twice(f, func() { _ = time.Now() }) // want reads the clock
 	f.Undo(func() error {
@@ -74,7 +74,7 @@ type order struct {
 func (o *order) pay() {
 	_, _ = Pay.Run(o.flow, time.Now().Second()) // want reads the clock
 	_ = heddle.DoStep(o.flow, "total", func(context.Context) error {
-		o.total = 5 // want o loses what the step sets
+		o.total = 5 // want o loses the value that the step assigns
 		return nil
 	})
 }
@@ -86,23 +86,23 @@ func (o *order) load(context.Context) error {
 
 func methodAsStep(f *heddle.Flow) {
 	var o order
-	_ = heddle.DoStep(f, "load", o.load) // want o loses what the step sets
-	_, _ = os.ReadFile("prices.csv")     // want os.ReadFile uses the files
+	_ = heddle.DoStep(f, "load", o.load) // want o loses the value that the step assigns
+	_, _ = os.ReadFile("prices.csv")     // want os.ReadFile accesses local files
 	Sell.Again(o.total)                  // want Again has no effect
 }
 
 func loops(f *heddle.Flow, cents map[string]int, o *order) {
-	for _, amount := range cents { // want a map has another order
+	for _, amount := range cents { // want map iteration order differs
 		_, _ = Pay.Run(f, amount)
 	}
-	for range maps.Keys(cents) { // want a map has another order
+	for range maps.Keys(cents) { // want map iteration order differs
 		helpers.Task(f)
 	}
-	for range slices.Collect(maps.Values(cents)) { // want a map has another order
+	for range slices.Collect(maps.Values(cents)) { // want map iteration order differs
 		o.pay()
 	}
 	pause := func() { f.Sleep("pause", time.Second) }
-	for range cents { // want a map has another order
+	for range cents { // want map iteration order differs
 		pause()
 	}
 }
@@ -110,7 +110,7 @@ func loops(f *heddle.Flow, cents map[string]int, o *order) {
 func steps(f *heddle.Flow, byName map[string]int) int {
 	var price, scanned, count int
 	_ = heddle.DoStep(f, "price", func(ctx context.Context) error {
-		price = 500                                               // want price loses what the step sets
+		price = 500                                               // want price loses the value that the step assigns
 		count++                                                   // want count loses
 		byName["tea"] = 1                                         // want byName loses
 		return db.QueryRowContext(ctx, "SELECT 1").Scan(&scanned) // want scanned loses
@@ -145,18 +145,18 @@ func sinces(f *heddle.Flow) {
 		_, _ = Pay.Run(f, 1)
 	}
 	f.Undo(func() error {
-		_ = f.Since("charge later") // want f.Since("charge later") is also asked at mistakes.go:
+		_ = f.Since("charge later") // want f.Since("charge later") is also called at mistakes.go:
 		return nil
 	})
 	_ = helpers.IsV2(f)
-	_ = helpers.IsV2(f) // want f.Since("v2") is also asked
+	_ = helpers.IsV2(f) // want f.Since("v2") is also called
 	helpers.Task(f)
-	_ = f.Since("tasks") // want is also asked at helpers.go:
+	_ = f.Since("tasks") // want is also called at helpers.go:
 }
 
 func futures(f *heddle.Flow) {
-	Pay.Start(f, 1)             // want this Future is dropped
-	_ = Paid.Tell(f, "bank", 1) // want this Future is dropped
+	Pay.Start(f, 1)             // want this Future is discarded
+	_ = Paid.Tell(f, "bank", 1) // want this Future is discarded
 }
 
 func environment(f *heddle.Flow, group *sync.WaitGroup) {

@@ -13,15 +13,15 @@ const LargeAdditions = "additions that are larger than one request"
 // LargeAdditionAdvice returns the text that follows an engine's refusal of an added graph that is too large.
 func LargeAdditionAdvice(engineLacksBatches bool) string {
 	if engineLacksBatches {
-		return "; to add more jobs than fit into one request, upgrade all engines of the cluster"
+		return "; to add more jobs than fit into one request, upgrade all engines in the cluster"
 	}
-	return "; inner batches, jobs with edges and the edges must fit into one request, so divide them among several calls of AddNow or Append"
+	return "; nested batches, jobs with dependencies and their edges must fit into one request, so split them across several calls to AddNow or Append"
 }
 
 // RequireBatches returns an error that wraps dag.ErrRefused if an engine is below ability.Batches. what names the work in it.
 func (a *Attempt) RequireBatches(what string) error {
 	if a.EngineLacksBatches {
-		return fmt.Errorf("%w: the engines do not support %s; upgrade all engines of the cluster", dag.ErrRefused, what)
+		return fmt.Errorf("%w: the engines do not support %s; upgrade all engines in the cluster", dag.ErrRefused, what)
 	}
 	return nil
 }
@@ -31,7 +31,7 @@ func (a *Attempt) failIfSkipIsUnknown(end End, output *Output) End {
 	if end.Ending != heddlev1.Ending_ENDING_SKIPPED || !a.EngineLacksBatches {
 		return end
 	}
-	output.Err = fmt.Errorf("the handler has skipped the job (%s): %w", end.Error, a.RequireBatches("heddle.Skip"))
+	output.Err = fmt.Errorf("the handler skipped the job (%s): %w", end.Error, a.RequireBatches("heddle.Skip"))
 	end.Ending = heddlev1.Ending_ENDING_FAILED
 	end.Error = output.Err.Error()
 	return end

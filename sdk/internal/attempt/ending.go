@@ -234,7 +234,7 @@ func NoRetry(err error) error {
 // the deferred function that has recovered. A nil value means that the goroutine was ended by runtime.Goexit.
 func NewPanicError(p any) error {
 	if p == nil {
-		p = "the handler ended its goroutine"
+		p = "the handler exited its goroutine without returning"
 	}
 	if e, ok := p.(error); ok {
 		return &PanicError{Err: fmt.Errorf("%w: %w", ErrPanic, e), Stack: panicStack()}

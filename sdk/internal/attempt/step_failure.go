@@ -68,7 +68,7 @@ func (f *storedFailure) addCauses(err error) {
 func decodeFailure(stored []byte) error {
 	f := &storedFailure{}
 	if json.Unmarshal(stored, f) != nil || f.Text == "" {
-		f.Text = "the step has failed in an earlier attempt"
+		f.Text = "the step failed in an earlier attempt"
 	}
 	return f
 }
@@ -89,7 +89,7 @@ func (a *Attempt) storeIfFinal(ctx context.Context, name string, stepErr error, 
 		steps := a.stepState()
 		steps.mu.Lock()
 		defer steps.mu.Unlock()
-		steps.unstoredFailure = fmt.Errorf("the step %q has failed before, and that is not stored: %w", name, err)
+		steps.unstoredFailure = fmt.Errorf("the step %q failed earlier, and the failure could not be stored: %w", name, err)
 	}
 	return stepErr
 }

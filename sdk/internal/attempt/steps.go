@@ -93,7 +93,7 @@ func (steps *stepState) reserve(ctx context.Context, a *Attempt, name string) (r
 	steps.mu.Lock()
 	defer steps.mu.Unlock()
 	if _, twice := steps.usedNames[name]; twice {
-		return nil, false, fmt.Errorf("this attempt has used the name already; give each step a name of its own, in a loop with the item, such as %q", name+"/7")
+		return nil, false, fmt.Errorf("this attempt already used the step name; give each step a unique name (in a loop, include the item, such as %q)", name+"/7")
 	}
 	if steps.unstoredFailure != nil {
 		return nil, false, steps.unstoredFailure
@@ -111,9 +111,9 @@ func (steps *stepState) reserve(ctx context.Context, a *Attempt, name string) (r
 	}
 	switch {
 	case steps.stepCount >= bounds.Steps:
-		return nil, false, fmt.Errorf("the job has stored %d steps, and more are not allowed; do several pieces of work in one step, or divide the work among several jobs", steps.stepCount)
+		return nil, false, fmt.Errorf("the job has stored %d steps, which is the limit; do several pieces of work in one step, or divide the work among several jobs", steps.stepCount)
 	case steps.resultBytes >= bounds.StepBytes:
-		return nil, false, fmt.Errorf("the results of the job's steps have %d MiB, and more are not allowed; keep large results elsewhere, and return where they are", bounds.StepBytes>>20)
+		return nil, false, fmt.Errorf("the job's step results have reached the limit of %d MiB; store large results elsewhere, and return a reference", bounds.StepBytes>>20)
 	}
 	steps.usedNames[name] = struct{}{}
 	steps.stepCount++
@@ -214,7 +214,7 @@ func (a *Attempt) FinishInTx(ctx context.Context, result []byte, write func(life
 		return err
 	}
 	if a.ThenGraph != nil {
-		return errors.New("nodes added with Then are not part of the transaction; submit what follows with Submit of sdkpgx or sdksql, in the same transaction")
+		return errors.New("nodes added with Then are not part of the transaction; submit the follow-up work with sdkpgx.Submit or sdksql.Submit in the same transaction")
 	}
 	life, err := a.stepState().beginFinish(ctx, a)
 	if err != nil {

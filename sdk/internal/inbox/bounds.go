@@ -53,7 +53,8 @@ func readBounds(ctx context.Context, tx Tx, table string) (*engineBounds, error)
 
 // NoTable returns the error for a database without Heddle's tables.
 func NoTable(table string) error {
-	return fmt.Errorf("this database has no table %s; connect to the database of the engine, and start the engine once before; if it has another schema, set Options.Schema", table)
+	return fmt.Errorf("this database has no table %s; connect to the engine's database, and start the engine once to create its tables; "+
+		"if the engine uses another schema, set Options.Schema", table)
 }
 
 // checkAll checks all works, and joins their errors.
@@ -65,7 +66,7 @@ func (b *engineBounds) checkAll(works []encodedWork) error {
 // the user could no longer be told. heddle.Encode has checked what does not depend on the engines.
 func (b *engineBounds) check(w *encodedWork) error {
 	if w.idTime.Sub(b.now).Abs() > bounds.IDWindow {
-		return invalid("id %s was made at %s, more than a day off the database's clock, %s; make a new id, and check the clock of this machine",
+		return invalid("id %s was generated at %s, more than a day off the database's clock, %s; generate a new ID, and check the clock of this machine",
 			w.id, w.idTime.UTC().Format(time.RFC3339), b.now.UTC().Format(time.RFC3339))
 	}
 	if b.Level >= ability.Batches && len(w.body) <= min(b.MaxBody, b.MaxNodes) {
@@ -106,7 +107,8 @@ func (b *engineBounds) check(w *encodedWork) error {
 
 func (b *engineBounds) checkJob(where string, job *heddlev1.JobSpec) error {
 	if size := len(job.GetArgs()); size > b.MaxBody {
-		return invalid("%s of kind %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key, or start the engine with a larger --max-body",
+		return invalid("%s of kind %q has %d bytes of arguments, but at most %d are allowed; "+
+			"store the data elsewhere and pass a key, or start the engine with a larger --max-body",
 			where, job.GetKind(), size, b.MaxBody)
 	}
 	return nil

@@ -44,7 +44,7 @@ func insertDone(ctx context.Context, tx Tx, schema string, a *attempt.Attempt, l
 		return err
 	}
 	if len(result) > bounds.MaxBody {
-		return fmt.Errorf("%w: the result has %d bytes, but at most %d are allowed; keep it elsewhere and return where it is, or start the engine with a larger --max-body",
+		return fmt.Errorf("%w: the result has %d bytes, but at most %d are allowed; store it elsewhere and return a reference, or start the engine with a larger --max-body",
 			heddle.ErrInvalid, len(result), bounds.MaxBody)
 	}
 	insert := `insert into ` + Table(schema, "done_jobs") + ` (workflow_id, node, life, result) values ($1::uuid, $2::int4, $3::int4, nullif($4::bytea, '')) returning 1`

@@ -75,7 +75,7 @@ func SubmitAll(ctx context.Context, tx Tx, count int, workAt func(i int) heddle.
 		}
 		id := works[i].id
 		if other, twice := indexByID[id]; twice {
-			return invalid("id %s is also that of work %d; give each workflow an id of its own", id, other)
+			return invalid("ID %s is also used by work item %d; give each workflow a unique ID", id, other)
 		}
 		indexByID[id] = i
 		runs[i] = heddle.NewRun(o.Client, id)

@@ -18,7 +18,7 @@ func TestASubmissionThatBypassesTheCodecsIsLoggedOnce(t *testing.T) {
 	wantWarnings := func(client *heddle.Client, want int) {
 		t.Helper()
 		_, err := encode(t.Context(), client, heddle.NewKind[string, heddle.None]("note").Job("secret"))
-		if got := strings.Count(logged.String(), "stored in clear"); err != nil || got != want {
+		if got := strings.Count(logged.String(), "stored unencrypted"); err != nil || got != want {
 			t.Fatalf("%d warnings, want %d: %v", got, want, err)
 		}
 	}

@@ -51,8 +51,8 @@ var reportedFields sync.Map
 
 // These are the warnings about a field that JSON leaves out.
 const (
-	unexportedText = `an unexported field has a value, which JSON leaves out; export the field, or give it the tag json:"-"`
-	besideTimeText = `a field beside an embedded time.Time has a value, but JSON has only the time; give the time a name, as in "At time.Time"`
+	unexportedText = `an unexported field has a value, which JSON omits; export the field, or give it the tag json:"-"`
+	besideTimeText = `a struct that embeds time.Time has another field with a value, but JSON encodes only the time; use a named field, such as "At time.Time"`
 )
 
 // NewlyDroppedField names a field that is set but left out, such as "shop.Order.cents", and returns a warning about it. That may be a
@@ -122,7 +122,7 @@ func canHoldStructs(t reflect.Type) bool {
 
 func (l *losses) walkStruct(v reflect.Value) {
 	if message := asMessage(v); message != nil && isLostInJSON(message) {
-		l.emptied = EmptiedError(fmt.Sprintf("encoding/json cannot carry this %v, which is a protobuf message; pass the result of protojson.Marshal as a json.RawMessage", v.Type()))
+		l.emptied = EmptiedError(fmt.Sprintf("encoding/json cannot encode this %v, which is a protobuf message; pass the result of protojson.Marshal as a json.RawMessage", v.Type()))
 		return
 	}
 	hasOwnFields, hiddenField := l.walkFields(v, nil)
@@ -131,9 +131,9 @@ func (l *losses) walkStruct(v reflect.Value) {
 	case hasOwnFields && l.dropped == "":
 		l.dropped = hiddenField
 	case !hasOwnFields && encodesItself(v.Type(), true):
-		l.emptied = EmptiedError(fmt.Sprintf("a %v would arrive empty, because only a pointer to it has a JSON form; use a pointer", v.Type()))
+		l.emptied = EmptiedError(fmt.Sprintf("a %v would arrive empty, because its marshal method has a pointer receiver; use a pointer", v.Type()))
 	case !hasOwnFields:
-		l.emptied = EmptiedError(fmt.Sprintf(`a %v would arrive empty, because JSON leaves out unexported fields; export them, or leave the value out with the tag json:"-"`, v.Type()))
+		l.emptied = EmptiedError(fmt.Sprintf(`a %v would arrive empty, because JSON omits unexported fields; export them, or omit the value with the tag json:"-"`, v.Type()))
 	}
 }
 

@@ -31,8 +31,8 @@ func TestReleases(t *testing.T) {
 		"calls may change their order": {beforeRelease, {after: succeeds("b"), code: do(child("b"), step("a")), want: "return B A"}},
 		"another type":                 {beforeRelease, {code: start("a"), want: `stuck: the call "a" is stored as a step, but is now a job of "a"...`}},
 		"another kind":                 {beforeRelease, {code: startWith(childKey("b", "c"), "b"), want: `stuck: the call "b" is stored as a job of "b", but is now a job of "c"...`}},
-		"other arguments":              {beforeRelease, {code: startWith(childKey("b", "b"), "c"), want: `stuck: the call "b" was started with other arguments...`}},
-		"another name":                 {beforeRelease, {code: startWith(childKey("c", "b"), "b"), want: `stuck: the new call "c" has the kind and the arguments of the stored call "b"...`}},
+		"different arguments":          {beforeRelease, {code: startWith(childKey("b", "b"), "c"), want: `stuck: the call "b" was started with different arguments...`}},
+		"another name":                 {beforeRelease, {code: startWith(childKey("c", "b"), "b"), want: `stuck: the new call "c" has the same kind and arguments as the stored call "b"...`}},
 		"Since keeps the old branch for a flow that is past it": {
 			beforeRelease, {code: do(since(step("new"), step("a")), child("b")), want: "park for b"},
 		},
@@ -43,7 +43,7 @@ func TestReleases(t *testing.T) {
 		},
 		"code without a Since passes over its new branch only if an older SDK has stored the marker": {
 			{code: do(since(step("new"), do()), child("b")), want: "write; run new; write; start b; park for b"},
-			{code: child("b"), want: `stuck: the flow has made the call "new" after...`},
+			{code: child("b"), want: `stuck: the flow made the call "new" after...`},
 			{after: func(e *fakeEngine) { e.state.Calls[0].Notes.GuardsBranch = false }, want: "unreached [1]; park for b"},
 		},
 	})

@@ -41,7 +41,7 @@ func TestCalls(t *testing.T) {
 		"a message to another flow is sent once": {
 			{code: do(tell("hi", "ada"), get("hi")), want: "send hi; park for hi"},
 			{want: "park for hi"},
-			{code: tell("hi", "bob"), want: `stuck: the call "hi" was sent to "ada", but is now for "bob"...`},
+			{code: tell("hi", "bob"), want: `stuck: the call "hi" was sent to "ada", but the code now sends it to "bob"...`},
 		},
 		"a batch is filled once": {
 			{code: do(batch("b", 1, do()), get("b")), want: "fill b; start b; park for b"},
@@ -67,7 +67,7 @@ func TestCalls(t *testing.T) {
 			{code: do(tag("new"), child("check"), child("a"), tag("paid"), child("b")), want: "check is late; start check; unreached [0 1]; park for check"},
 		},
 		"Again": {
-			{code: returns(&AgainError{Kind: "other"}), want: "stuck: ...a flow can only begin anew as its own kind"},
+			{code: returns(&AgainError{Kind: "other"}), want: "stuck: ...a flow can only continue as new with its own kind"},
 			{code: returns(&AgainError{Kind: "order"}), want: `again with ""`},
 		},
 	})
@@ -88,7 +88,7 @@ func TestNames(t *testing.T) {
 			{code: startWith(exact, "2"), want: "park for a"},
 		},
 		"a long name leaves room for its number": {{code: repeat(2, startWith(childKey(long, "k"), "")), want: "...; park for " + long[:194] + "#2"}},
-		"an exact name twice":                    {{code: repeat(2, startWith(exact, "")), want: `stuck: the flow has used the name "a" twice...`}},
+		"an exact name twice":                    {{code: repeat(2, startWith(exact, "")), want: `stuck: the flow used the name "a" twice...`}},
 		"no name":                                {{code: step(""), want: "stuck: a step has no name..."}},
 		"too long":                               {{code: step(long + "x"), want: "stuck: ...at most 200 bytes"}},
 		"not UTF-8":                              {{code: step("\xff"), want: "stuck: ...must be UTF-8..."}},
@@ -170,7 +170,7 @@ func TestWaits(t *testing.T) {
 		"the order settles a draw": {race, {after: all(passes(time.Hour), posted("go", "x"), succeeds("a")), want: "return a"}},
 		"the winner stays if a release reorders the events": {
 			{after: posted("go", "x"), code: do(first("1h", "go"), child("a")), want: "start a; park for a"},
-			{code: do(first("1h"), child("a")), want: `stuck: the call "first" has ended by signal go, which it no longer waits for...`},
+			{code: do(first("1h"), child("a")), want: `stuck: the call "first" was completed by signal go, but the code no longer waits for...`},
 			{after: succeeds("a"), code: do(first("go", "1h"), child("a")), want: "return go A"},
 		},
 		"no events": {{code: first(), want: `stuck: the call "first" waits for 0 events...`}},
@@ -197,23 +197,23 @@ func TestMessages(t *testing.T) {
 		"a reply needs a message": {{code: accept, want: "stuck: Reply was called before the flow had received a message"}},
 		"an acceptance stands": {
 			{after: posted("go", "x"), code: do(receive("go"), accept, sleep(time.Hour)), want: "reply ok to 1; park for 13:00"},
-			{code: do(receive("go"), reject), want: `stuck: the flow has accepted the message of the call "go", but its code now rejects it...`},
+			{code: do(receive("go"), reject), want: `stuck: the flow previously accepted the message of the call "go", but its code now rejects it...`},
 		},
 		"to go on is to accept": {
 			{after: posted("go", "x"), code: do(receive("go"), child("a")), want: "start a; park for a"},
-			{code: do(receive("go"), reject), want: `stuck: the flow has gone on to "a" after the message of the call "go"...`},
+			{code: do(receive("go"), reject), want: `stuck: the flow previously continued to "a" after the message of the call "go"...`},
 		},
 		"a rejection stands": {
 			{after: posted("go", "x"), code: do(receive("go"), reject, receive("go")), want: "reject 1; park for signal go"},
 			{want: "park for signal go"},
 			{code: do(receive("go"), accept), want: "stuck: ...but its code now accepts it..."},
 			{code: do(receive("go"), step("a")), want: `stuck: ...makes the new call "a" without rejecting it again...`},
-			{code: repeat(2, receive("go")), want: "stuck: ...receives the next one without rejecting it again..."},
+			{code: repeat(2, receive("go")), want: "stuck: ...receives the next message without rejecting it again..."},
 		},
 		"a message that was taken gets its reply later": {
 			{after: all(posted("go", "x"), posted("other", "y")), code: do(take("go"), receive("other"), child("a"), replyTo("go", errNo), child("b")), want: "start a; park for a"},
 			{after: succeeds("a"), want: "start b; reject 1; park for b"},
-			{code: do(take("go"), receive("other"), child("a"), child("b")), want: "stuck: ...goes on without rejecting it again..."},
+			{code: do(take("go"), receive("other"), child("a"), child("b")), want: "stuck: ...continues without rejecting it again..."},
 		},
 	})
 }
@@ -233,14 +233,14 @@ func TestMistakesOfTheFunction(t *testing.T) {
 			{code: stepThat("a", panics), want: "run a; cut off; stuck: ...oops..."},
 			{code: stepThat("a", giveUp), want: `run a; try later: "a": no`},
 		},
-		"a deferred function does nothing new during a panic": {{code: deferring(step("a"), panics), want: "stuck: ...a deferred function has then made a call..."}},
+		"a deferred function does nothing new during a panic": {{code: deferring(step("a"), panics), want: "stuck: ...a deferred function then made a call..."}},
 		"a replayed loop does not hide a call from another goroutine": {
 			{code: repeat(4, start("a")), want: "...park for a#4"},
 			{code: do(repeat(3, start("a")), onOtherGoroutine), want: "stuck: ...a call from another goroutine..."},
 		},
 		"a replayed loop does not hide a panic": {
 			{code: do(repeat(3, step("a")), child("b")), want: "...park for b"},
-			{code: deferring(repeat(4, step("a")), panics), want: "stuck: ...a deferred function has then made a call..."},
+			{code: deferring(repeat(4, step("a")), panics), want: "stuck: ...a deferred function then made a call..."},
 		},
 		"a deferred function makes no call when the flow parks": {
 			{code: deferring(step("b"), child("a")), want: "start a; park for a"},
@@ -267,7 +267,7 @@ func TestLimits(t *testing.T) {
 		"a step's result":     {{code: do(step(fits+"x"), simple(func(f *function) { f.fake.logf("%s", f.answers[0]) })), want: "...; write; ...it has 101 bytes..."}},
 		"one write":           {{after: allowsMiB, code: repeat(3, startWith(childKey("a", "k"), strings.Repeat("x", maxPendingBytes/2))), want: "start a; start a#2; write; start a#3; park for a#3"}},
 		"all bytes": {
-			{code: do(repeat(flow.Bytes>>20, readsMiB), step("a"), step("b")), want: "run a; write; fail: the arguments and answers of the flow's calls have more than 16 MiB..."},
+			{code: do(repeat(flow.Bytes>>20, readsMiB), step("a"), step("b")), want: "run a; write; fail: the arguments and results of the flow's calls exceed 16 MiB..."},
 		},
 		"all calls, which leave room for undoing": {
 			{code: do(undo(step("u")), repeat(flow.Calls, sleep(0)), note("allowed"), step("a")), want: "allowed; write; run u; write; fail: the flow has made 10000 calls..."},
@@ -279,7 +279,7 @@ func TestLimits(t *testing.T) {
 
 func TestOlderEngines(t *testing.T) {
 	isOld := func(e *fakeEngine) { e.state.KeepsNotes, e.state.Together = false, false }
-	const upgrade = "stuck: ...upgrade all engines of the cluster"
+	const upgrade = "stuck: ...upgrade all engines in the cluster"
 	playStories(t, Rules{}, map[string]story{
 		"Since": {{after: isOld, code: since(do(), do()), want: upgrade}},
 		"Take":  {{after: isOld, code: take("go"), want: upgrade}},

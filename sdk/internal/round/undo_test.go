@@ -36,7 +36,7 @@ func TestUndoFunctions(t *testing.T) {
 		},
 		"they keep their number once the undoing has begun": {
 			{code: do(undo(child("u")), giveUp), want: "start u; park for u"},
-			{code: do(undo(child("u")), undo(step("v")), giveUp), want: "stuck: the flow has begun to undo its work with 1 undo function, but its code now registers 2..."},
+			{code: do(undo(child("u")), undo(step("v")), giveUp), want: "stuck: the flow started compensation with 1 undo function, but its code now registers 2..."},
 			{after: waived, want: "park for u"},
 		},
 		"they have answers of their own": {
@@ -87,7 +87,7 @@ func TestHalting(t *testing.T) {
 			{after: cancelled, code: do(), want: "unreached [0]; " + ended},
 		},
 		"Again does not outlive a cancel": {{after: cancelled, code: returns(&AgainError{Kind: "order"}), want: ended}},
-		"a cancel ends a stuck flow":      {{after: cancelled, code: do(undo(step("u")), panics), want: "write; run u; write; " + ended + " where its code fails: ...oops..."}},
+		"a cancel ends a stuck flow":      {{after: cancelled, code: do(undo(step("u")), panics), want: "write; run u; write; " + ended + " while stuck on an error in its code: ...oops..."}},
 		"a deadline is a failure":         {{after: all(cancelled, isOverdue), code: step("a"), want: "fail: deadline exceeded"}},
 	})
 }

@@ -117,11 +117,11 @@ func foreignResponseError(req *http.Request, res *http.Response) error {
 	case http.StatusRequestEntityTooLarge:
 		// A wire error counts as the engine's own, so the request is not repeated at other engines.
 		return connect.NewWireError(connect.CodeResourceExhausted, fmt.Errorf(
-			"a proxy before %s refuses requests of this size (%s); raise its limit (nginx: client_max_body_size)", req.URL.Host, status))
+			"a proxy in front of %s rejects requests of this size (%s); raise its limit (nginx: client_max_body_size)", req.URL.Host, status))
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests, http.StatusRequestTimeout:
-		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("a proxy before the engine answered %s", status))
+		return connect.NewError(connect.CodeUnavailable, fmt.Errorf("a proxy in front of the engine returned %s", status))
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired:
-		return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("a proxy before the engine answered %s", status))
+		return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("a proxy in front of the engine returned %s", status))
 	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
 		to := strings.TrimSuffix(res.Header.Get("Location"), procedureOf(req.URL.Path))
 		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("%w; the server redirects to %s", ErrNoAPI, to))
@@ -129,7 +129,7 @@ func foreignResponseError(req *http.Request, res *http.Response) error {
 	if res.StatusCode == http.StatusBadRequest && req.URL.Scheme == "http" {
 		status += "; does it need https?"
 	}
-	return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("%w (the server answered %s)", ErrNoAPI, status))
+	return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("%w (the server returned %s)", ErrNoAPI, status))
 }
 
 // firstLine returns the first line of a response in plain text, in which a server may say that it expects TLS, for example.

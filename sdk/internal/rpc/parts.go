@@ -63,7 +63,7 @@ func (c *HTTPClient) send(req *http.Request) (*http.Response, error) {
 }
 
 // ErrResendInParts means that a proxy has refused a stream as too long. The caller has to send it again, and it then goes in parts.
-var ErrResendInParts = errors.New("a proxy before the engine refused the request as too large; sending it in parts")
+var ErrResendInParts = errors.New("a proxy in front of the engine refused the request as too large; sending it in parts")
 
 // noteResponse records by which version of HTTP a response has come.
 func (h *hostState) noteResponse(res *http.Response) {

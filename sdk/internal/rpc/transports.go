@@ -214,4 +214,4 @@ func speaksHTTP2(dial func(ctx context.Context, network, addr string) (net.Conn,
 }
 
 // errSilentServer is the error of a probe that has got a connection but no response.
-var errSilentServer = errors.New("the server accepts connections but does not answer")
+var errSilentServer = errors.New("the server accepts connections but does not respond")

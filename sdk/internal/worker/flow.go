@@ -211,7 +211,7 @@ func (j *job) storeRound(ctx context.Context, req *heddlev1.StoreCallsRequest) (
 		return nil, err
 	}
 	if len(res.GetRounds()) != 1 {
-		return nil, fmt.Errorf("%d answers to one round", len(res.GetRounds()))
+		return nil, fmt.Errorf("the engine returned %d responses for one flow replay", len(res.GetRounds()))
 	}
 	return res.GetRounds()[0], nil
 }

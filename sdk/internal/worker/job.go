@@ -201,7 +201,7 @@ func (j *job) setError(r *heddlev1.AttemptReport, end attempt.End) {
 	if j.level >= ability.Together {
 		r.ErrorCodes = end.Codes.List()
 	} else if own := end.Codes.OfApplication(); len(own) > 0 {
-		r.Error += fmt.Sprintf(" (errors.Is will not find %q, which needs engines that know heddle.NewError; upgrade all engines of the cluster)", own[0])
+		r.Error += fmt.Sprintf(" (errors.Is will not find %q, which needs engines that support heddle.NewError; upgrade all engines in the cluster)", own[0])
 	}
 }
 

@@ -16,7 +16,7 @@ func (j *job) LastResult(ctx context.Context, kind, name string) (*heddlev1.Last
 	res, err := callWithRetries(ctx, j.session.w, "read", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LastResultResponse], error) {
 		res, err := rpc.API(e).Workers.LastResult(ctx, connect.NewRequest(req))
 		if rpc.IsUnknownMethod(err) {
-			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support the last results of schedules; upgrade it"))
+			err = connect.NewError(connect.CodeFailedPrecondition, errors.New("the engine does not support reading a schedule's last result; upgrade it"))
 		}
 		return res, err
 	})

@@ -58,7 +58,7 @@ func (w *worker) sendNews(ctx context.Context, req *heddlev1.TellRequest) {
 			w.noteResponse(e, res.Header())
 			w.outbox.SetFollowed(res.Msg.GetFollowed())
 			if refused := res.Msg.GetReasons(); len(refused) > 0 {
-				w.log.Warn("the engine refuses what jobs have logged", "jobs", len(refused), "error", refused[0].GetText())
+				w.log.Warn("the engine rejected job log lines", "jobs", len(refused), "error", refused[0].GetText())
 			}
 			return
 		case ctx.Err() != nil:
@@ -67,7 +67,7 @@ func (w *worker) sendNews(ctx context.Context, req *heddlev1.TellRequest) {
 			w.outbox.MuteUntil(time.Now().Add(muteOldEngineFor))
 			return
 		case isRefusal(err), isContentRefused(err):
-			w.log.Warn("the engine refuses what jobs have logged", "jobs", len(req.GetNews()), "error", err)
+			w.log.Warn("the engine rejected job log lines", "jobs", len(req.GetNews()), "error", err)
 			return
 		}
 		w.noteFailure(e, err)

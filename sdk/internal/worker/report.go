@@ -206,7 +206,7 @@ func (w *worker) resendLoop(ctx context.Context) {
 			backoff.Reset()
 			resendsInVain = 0
 		} else if resendsInVain == resendsBeforeWarning {
-			w.log.Warn("the engine does not take some reports, trying again", "reports", len(left), "workflow", left[0].WorkflowID(), "node", left[0].Lease.GetNode(), "reason", left[0].resendReason)
+			w.log.Warn("the engine did not accept some job reports, trying again", "reports", len(left), "workflow", left[0].WorkflowID(), "node", left[0].Lease.GetNode(), "reason", left[0].resendReason)
 		}
 		w.resendLater(left)
 	}
@@ -297,7 +297,7 @@ func (w *worker) replaceRefusedReport(j *job, why error) []*job {
 	switch {
 	case j.Lease.GetFlow() && !j.replacedByFailure: // the flow is tried again, and the changes of this round are lost
 		w.residents.Drop(j.Lease)
-		w.log.Error("the engine refused the round of a flow", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
+		w.log.Error("the engine rejected the result of a flow replay", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
 		j.replacedByFailure = true
 		r.Ending = heddlev1.Ending_ENDING_FAILED
 		r.Error = storableError(text)
@@ -368,7 +368,7 @@ func (w *worker) sendReports(ctx context.Context, e *rpc.Engine, group []*job) (
 	w.noteResponse(e, res.Header())
 	statuses := res.Msg.GetStatuses()
 	if len(statuses) != len(group) {
-		return nil, connect.NewError(connect.CodeInternal, fmt.Errorf("%d answers to %d reports", len(statuses), len(group)))
+		return nil, connect.NewError(connect.CodeInternal, fmt.Errorf("the engine returned %d responses for %d job reports", len(statuses), len(group)))
 	}
 	var (
 		toResend []*job
@@ -408,5 +408,5 @@ func reasonFor(res *heddlev1.ReportResponse, report int) string {
 			return r.GetText()
 		}
 	}
-	return "the engine did not say why"
+	return "the engine gave no reason"
 }

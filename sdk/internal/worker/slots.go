@@ -147,7 +147,7 @@ func (w *worker) leaveLine(j *job) {
 	case j.gotSlot:
 		w.startJobs([]*job{j})
 	default:
-		w.giveBack(j, "the steps of flows have taken all slots of the worker", false)
+		w.giveBack(j, "flow steps are using all of the worker's slots", false)
 		w.wakePolls()
 	}
 }

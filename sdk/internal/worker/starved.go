@@ -35,7 +35,7 @@ func (s *session) hasJustBecomeStarved() bool {
 	s.starved = true
 	w.mu.Unlock()
 	if w.warningThrottle.News("starved") {
-		w.log.Warn("the worker is short of CPU time; if its handlers compute, set Slots to about the number of cores",
+		w.log.Warn("the worker is short of CPU time; if its handlers are CPU-bound, set Slots to about the number of cores",
 			"slots", w.cfg.Slots, "cores", runtime.GOMAXPROCS(0), "delay", lag.Round(time.Millisecond))
 	}
 	return true

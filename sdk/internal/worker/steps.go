@@ -73,7 +73,7 @@ func (j *job) StoreStep(ctx context.Context, name string, result []byte, ran tim
 				return nil, err
 			}
 		}
-		why := errors.New("the engine did not say why")
+		why := errors.New("the engine gave no reason")
 		for _, r := range res.GetReasons() {
 			why = errors.New(callerr.TrimGroupIndex(r.GetText()))
 		}

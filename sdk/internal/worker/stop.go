@@ -40,13 +40,13 @@ func (w *worker) stop(ctx context.Context, s *session, mode stopMode) error {
 		select {
 		case <-flushed:
 		case <-timeout:
-			w.log.Warn("worker stopped, but the engine has not stored all lines that jobs have logged", "session", s.id)
+			w.log.Warn("worker stopped, but the engine has not stored all job log lines", "session", s.id)
 		}
 	case <-timeout:
 		w.log.Warn("worker stopped, but the engine has not acknowledged all reports", "session", s.id)
 	}
 	if s.holdsOnlyAttempt() {
-		w.log.Warn("session left to expire, because closing it would let a job with one attempt begin again", "session", s.id)
+		w.log.Warn("session left to expire, because closing it would let a single-attempt job run again", "session", s.id)
 	} else if err := s.close(context.WithoutCancel(ctx)); err != nil {
 		w.log.Warn("session not closed", "session", s.id, "error", err)
 	}

@@ -157,7 +157,7 @@ func (w *worker) serve(ctx context.Context, s *session) (sessionLost bool, err e
 		w.log.Info("worker draining", "session", s.id)
 		return false, w.stop(ctx, s, stopByDraining)
 	case err := <-s.refused:
-		w.log.Error("the engines refuse this worker, which stops", "session", s.id, "error", err)
+		w.log.Error("the engines rejected this worker, so it is stopping", "session", s.id, "error", err)
 		return false, errors.Join(err, w.stop(ctx, s, stopWithinTimeout))
 	case <-ctx.Done():
 		w.log.Info("worker stopping", "session", s.id)

@@ -164,7 +164,7 @@ func (r *Run) Job(ctx context.Context, node int32) (*heddlev1.Job, error) {
 	return res.GetJob(), workfile.CheckDecrypted(res.GetJob())
 }
 
-var errRowsHidden = errors.New("the engine does not show the rows to this token; use one with the role operator")
+var errRowsHidden = errors.New("this token may not read the rows; use a token with the role operator")
 
 // recordOf returns an empty record if the job is something else.
 func recordOf(job *heddlev1.Job) (record workfile.Record, err error) {

@@ -42,7 +42,7 @@ type resultPlace struct{ offset, size int64 }
 func (r *Run) ReadResults(ctx context.Context, paths []string, authorization string) (*Results, error) {
 	file, err := os.CreateTemp("", "heddle-results-")
 	if err != nil {
-		return nil, fmt.Errorf("keep the results in a temporary file: %w", err)
+		return nil, fmt.Errorf("write the results to a temporary file: %w", err)
 	}
 	_ = os.Remove(file.Name()) // so that not even a kill leaves it behind; Windows refuses that
 	results := &Results{run: r, file: file, places: map[int32]resultPlace{}}
