@@ -13,9 +13,9 @@ func (p *program) approveCommand() *cobra.Command {
 	var note string
 	cmd := &cobra.Command{
 		Use:   "approve ID [KEY=VALUE]",
-		Short: "say yes to a question",
-		Long: `Says yes to the question of a node that waits for a decision. If the question has a form, fill it in with pairs such
-as people=500.`,
+		Short: "approve a pending approval",
+		Long: `Approves a node that is waiting for a person's decision. If the approval has a form, fill in its
+fields with pairs such as people=500.`,
 		Example: `heddle approve 01a28863-1f0e/sent
 heddle approve 01a28863-1f0e/budget cents=50000 --note 'as agreed'`,
 		SuggestFor:        []string{"accept", "confirm", "decide"},
@@ -43,14 +43,14 @@ heddle approve 01a28863-1f0e/budget cents=50000 --note 'as agreed'`,
 			return p.printWaitOutcome(res.Msg, n, args[0], heddlev1.State_STATE_SUCCEEDED)
 		},
 	}
-	cmd.Flags().StringVar(&note, "note", "", "`what` you want to add, for the record")
+	cmd.Flags().StringVar(&note, "note", "", "`comment` to record with the decision")
 	return cmd
 }
 
 func (p *program) approvalCommand() *cobra.Command {
 	noun := &cobra.Command{
 		Use:     "approval COMMAND",
-		Short:   "questions that wait for somebody's decision",
+		Short:   "list pending approvals, and create approval links",
 		Example: "heddle approval list",
 	}
 	addSubcommands(noun, p.approvalListCommand(), p.approvalLinkCommand())
@@ -61,7 +61,7 @@ func (p *program) approvalListCommand() *cobra.Command {
 	var maxRows int32
 	cmd := &cobra.Command{
 		Use:         "list",
-		Short:       "all questions that wait, the most urgent first",
+		Short:       "list pending approvals, the most urgent first",
 		Example:     "heddle approval list",
 		SuggestFor:  []string{"ls", "get", "show"},
 		Annotations: allowsCSV,
@@ -122,9 +122,9 @@ func (p *program) printApprovals(all []*heddlev1.Approval, nextPageToken string)
 func (p *program) approvalLinkCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "link ID NAME",
-		Short: "a link for somebody without an account",
-		Long: `Prints a link by which somebody without an account can answer the question, once. NAME is who gets it: the record
-names them. Whoever has the link can use it.`,
+		Short: "create an approval link for someone without an account",
+		Long: `Prints a single-use link with which someone without an account can approve or reject. NAME is the
+recipient, and is recorded as the person who decided. Anyone who has the link can use it.`,
 		Example:           "heddle approval link 01a28863-1f0e/refund ada@example.com",
 		Args:              namedArgs("ID", "NAME"),
 		ValidArgsFunction: p.completeIDs(),

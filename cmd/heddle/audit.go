@@ -19,9 +19,10 @@ func (p *program) auditCommand() *cobra.Command {
 	var filter auditFilter
 	cmd := p.withEngine(&cobra.Command{
 		Use:   "audit",
-		Short: "who did what, newest first",
-		Long: `Lists the changes that people and programs have made. --type lists who submitted, who read payloads, what was refused
-and who logged in. With --by, --action or --run, all types are searched.`,
+		Short: "show the audit log, newest first",
+		Long: `Lists the audit log. By default, it shows the changes that people and programs made. Use --type to
+see submissions, payload reads, refused requests or logins. With --by, --action or --run, entries of
+all types are searched.`,
 		Example: `heddle audit -n 10
 heddle audit --type refusal --since 1h
 heddle audit --action cancel
@@ -33,9 +34,9 @@ heddle audit --by ada --type read`,
 		if err != nil {
 			return err
 		}
-		none := "nothing has been changed by hand"
+		none := "the audit log has no manual changes"
 		if filter.isSet() {
-			none = "no entry of the audit matches"
+			none = "no audit log entry matches"
 		}
 		all, nextPageToken, err := readPages(maxRows, func(size int32, token string) ([]*heddlev1.Deed, string, error) {
 			req.PageSize = size
@@ -45,7 +46,7 @@ heddle audit --by ada --type read`,
 				return nil, "", err
 			}
 			if filter.isSet() && len(res.Msg.GetTypes()) == 0 {
-				return nil, "", errors.New("this engine cannot search the audit; upgrade all engines")
+				return nil, "", errors.New("this engine cannot search the audit log; upgrade all engines")
 			}
 			return res.Msg.GetDeeds(), res.Msg.GetNextPageToken(), nil
 		})

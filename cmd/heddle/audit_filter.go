@@ -26,11 +26,11 @@ type auditFilter struct {
 func (f *auditFilter) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&f.types, "type", nil, "list these `types` of entries: "+strings.Join(auditTypes, ", ")+" or all")
-	flags.StringVar(&f.author, "by", "", "only what the caller with this `name` did")
-	flags.StringVar(&f.action, "action", "", "only actions that contain this `text`, such as cancel")
-	flags.StringVar(&f.run, "run", "", "only the run with this `id` or unique key; a deleted run needs its whole id")
-	flags.StringVar(&f.since, "since", "", "only entries from this `time` on, such as 2h or 2026-05-01")
-	flags.StringVar(&f.until, "until", "", "only entries before this `time`")
+	flags.StringVar(&f.author, "by", "", "show only entries for the caller with this `name`")
+	flags.StringVar(&f.action, "action", "", "show only actions that contain this `text`, such as cancel")
+	flags.StringVar(&f.run, "run", "", "show only entries for the run with this `id` or unique key; for a deleted run, use the full ID")
+	flags.StringVar(&f.since, "since", "", "show only entries since this `time`, such as 2h or 2026-05-01")
+	flags.StringVar(&f.until, "until", "", "show only entries before this `time`")
 }
 
 func (f *auditFilter) isSet() bool {

@@ -13,7 +13,7 @@ import (
 )
 
 func (p *program) clusterCommand() *cobra.Command {
-	noun := &cobra.Command{Use: "cluster COMMAND", Short: "the engines, and which of them leads", Example: "heddle cluster status"}
+	noun := &cobra.Command{Use: "cluster COMMAND", Short: "inspect and manage the cluster of engines", Example: "heddle cluster status"}
 	addSubcommands(noun, p.clusterStatusCommand(), p.clusterTransferCommand(), p.clusterRemoveCommand(), p.clusterAdoptCommand())
 	return noun
 }
@@ -21,8 +21,8 @@ func (p *program) clusterCommand() *cobra.Command {
 func (p *program) clusterStatusCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:        "status",
-		Short:      "the engines; do they hand out jobs?",
-		Long:       "Shows the engines of the cluster. The exit code is 1 if no leader hands out jobs.",
+		Short:      "show the engines, and whether a leader is dispatching jobs",
+		Long:       "Shows the engines of the cluster. The exit code is 1 if no leader is dispatching jobs.",
 		Example:    "heddle cluster status\nheddle -e prod cluster status -o json",
 		SuggestFor: []string{"list", "ls", "show"},
 		Args:       namedArgs(),
@@ -57,7 +57,7 @@ func (p *program) completeMembers() cobra.CompletionFunc {
 func (p *program) clusterTransferCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:               "transfer [NODE]",
-		Short:             "make another engine the leader: NODE, or the most up-to-date one",
+		Short:             "transfer leadership to NODE, or to the most up-to-date engine",
 		Example:           "heddle cluster transfer b",
 		Args:              namedArgs("[NODE]"),
 		ValidArgsFunction: p.completeMembers(),
@@ -73,7 +73,7 @@ func (p *program) clusterTransferCommand() *cobra.Command {
 func (p *program) clusterRemoveCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:               "remove NODE",
-		Short:             "remove an engine from the cluster for good",
+		Short:             "permanently remove an engine from the cluster",
 		Example:           "heddle cluster remove c",
 		SuggestFor:        []string{"rm", "delete"},
 		Args:              namedArgs("NODE"),
@@ -90,20 +90,24 @@ func (p *program) clusterRemoveCommand() *cobra.Command {
 func (p *program) clusterAdoptCommand() *cobra.Command {
 	var owner string
 	cmd := p.withEngine(&cobra.Command{
-		Use:     "adopt --owner ID",
-		Short:   "take over the database of a cluster that is gone for good",
-		Long:    "Takes over the database of the cluster --owner, which is gone for good. Jobs that were running there run again,\neven those with a single attempt, and nothing records that.",
+		Use:   "adopt --owner ID",
+		Short: "take over the database of a permanently lost cluster",
+		Long: `Takes over the database of a cluster that is permanently lost. --owner is the ID of that cluster.
+
+Jobs that were running in the lost cluster run again, even jobs that allow only one attempt. The
+repeated execution is not recorded.`,
 		Example: "heddle cluster adopt --owner 01a28800-0000-7000-8000-000000000000",
 		Args:    namedArgs(),
 	}, func(ctx context.Context, e *dial.Engine, _ []string) error {
 		if owner == "" {
-			return usageErrorf(`heddle cluster adopt needs --owner, the id of the cluster that owns the database; "heddle cluster status" and the engine's log show it`)
+			return usageErrorf(`heddle cluster adopt needs --owner, the ID of the cluster that owns the database; "heddle cluster status" and the engine's log show it`)
 		}
 		res, err := e.Cluster.Adopt(ctx, connect.NewRequest(&heddlev1.ClusterServiceAdoptRequest{Owner: owner}))
 		if err != nil {
 			return err
 		}
-		return p.printResult(res.Msg, owner, "this cluster now owns the database; its leader takes over within seconds, and jobs that were running run again, even those with a single attempt")
+		return p.printResult(res.Msg, owner, "this cluster now owns the database; its leader takes over within seconds, "+
+			"and jobs that were running will run again, even if they allow only one attempt")
 	})
 	cmd.Flags().StringVar(&owner, "owner", "", "`id` of the cluster that owns the database")
 	return cmd

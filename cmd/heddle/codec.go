@@ -23,21 +23,23 @@ import (
 func (p *program) codecCommand() *cobra.Command {
 	noun := &cobra.Command{
 		Use:     "codec COMMAND",
-		Short:   "make and rotate the keys that encrypt arguments and results",
+		Short:   "create and rotate the keys that encrypt arguments and results",
 		Example: "heddle codec add-key heddle.keys",
 	}
 	addSubcommands(noun, &cobra.Command{
 		Use:   "add-key FILE",
-		Short: "add a new key to a key file, or make the file",
-		Long: `Adds a new key to a key file, and prints its name. The first key of a new file is in use at once. A later one only decrypts,
-until use-key chooses it.`,
+		Short: "add a new key to a key file, creating the file if needed",
+		Long: `Adds a new key to a key file, and prints the key's name. The first key of a new file is used for
+encryption immediately. Keys added later are used only for decryption until you select them with
+use-key.`,
 		Example: "heddle codec add-key heddle.keys",
 		Args:    namedArgs("FILE"),
 		RunE:    func(_ *cobra.Command, args []string) error { return p.addCodecKey(args[0]) },
 	}, &cobra.Command{
 		Use:   "use-key FILE [NAME]",
-		Short: "choose the key that encrypts",
-		Long:  "Chooses the key that encrypts: the one with this name, or else the last one in the file. With none, the keys only decrypt.",
+		Short: "select the key that encrypts new payloads",
+		Long: `Selects the key that encrypts new payloads. NAME defaults to the last key in the file. If NAME is
+"none", new payloads are not encrypted, and the keys are used only for decryption.`,
 		Example: `heddle codec use-key heddle.keys
 heddle codec use-key heddle.keys none`,
 		Args: namedArgs("FILE", "[NAME]"),
@@ -52,10 +54,10 @@ func (p *program) addCodecKey(path string) error {
 		if file == nil {
 			file = keyfile.New(p.now)
 			name = file.InUse
-			nextStep = "made " + path + "; give it to all clients and workers, and keep a copy: nothing else can decrypt their payloads"
+			nextStep = "created " + path + "; give it to all clients and workers, and keep a backup: payloads cannot be decrypted without it"
 		} else {
 			name = file.AddKey(p.now)
-			nextStep = "once all programs run with this file: heddle codec use-key " + output.ShellWord(path) + " " + name
+			nextStep = "after all programs have restarted with this file, activate the key: heddle codec use-key " + output.ShellWord(path) + " " + name
 		}
 		return file, nil
 	})

@@ -27,8 +27,8 @@ func (p *program) completionCommand() *cobra.Command {
 	}
 	return &cobra.Command{
 		Use:   "completion SHELL",
-		Short: "print a script for bash, zsh, fish or powershell",
-		Long: `Prints a script that completes commands, flags, names and ids when you press the tab key.
+		Short: "print a completion script for bash, zsh, fish or powershell",
+		Long: `Prints a script that completes commands, flags, names and IDs when you press the tab key.
 
   bash        eval "$(heddle completion bash)"         in ~/.bashrc
   zsh         eval "$(heddle completion zsh)"          in ~/.zshrc, after compinit

@@ -27,12 +27,13 @@ import (
 func (p *program) devCommand() *cobra.Command {
 	return withOwnFlags(&cobra.Command{
 		Use:   "dev",
-		Short: "Postgres, an engine, the page and a worker in one process",
-		Long: `Runs all of Heddle on this machine: Postgres, an engine, the admin page and the ready-made worker. Work is stored on
-disk, and continues when you start it again.
+		Short: "run Postgres, an engine, the admin page and a worker locally",
+		Long: `Runs all of Heddle on this machine: Postgres, an engine, the admin page and the built-in worker.
+Work is stored on disk, and continues after a restart.
 
-Mails are caught and shown on a web page, not sent, until you name a mail server with --smtp-addr. Work with caught
-mails and work with real mails are stored apart, so that neither ever continues as the other.`,
+By default, emails are not sent. They are caught and shown on a local web page. To send real emails,
+set --smtp-addr. The two modes use separate databases, so a test run never continues with real
+emails, or the reverse.`,
 		Example: `heddle dev
 heddle dev --smtp-addr smtp.example.com:587 --smtp-user shop --smtp-from news@example.com
 heddle dev --catch-mail --allow-http shop.example.com`,
@@ -84,8 +85,8 @@ func (d *devWorker) Flags(fs *flag.FlagSet) {
 	level := fs.Lookup("log-level")
 	level.DefValue = "warn"
 	_ = level.Value.Set(level.DefValue) // the flag accepts any text
-	fs.BoolVar(&d.mail.catch, "catch-mail", false, "catch mails, although real ones were sent from this data directory before")
-	fs.StringVar(&d.mail.listen, "mail-listen", "", "loopback `address` of the page that shows caught mails; default: the port after that of --listen, or a free one")
+	fs.BoolVar(&d.mail.catch, "catch-mail", false, "catch emails instead of sending them, even if this data directory was used to send real emails")
+	fs.StringVar(&d.mail.listen, "mail-listen", "", "loopback `address` of the page that shows caught emails; default: the --listen port plus one, or a free port")
 	_ = readyworker.Command{Stderr: io.Discard, Flags: func(worker *flag.FlagSet) { // the call only lists the worker's flags
 		worker.VisitAll(func(f *flag.Flag) {
 			if fs.Lookup(f.Name) != nil || slices.Contains([]string{"engine", "name", "tls-ca"}, f.Name) {
@@ -113,12 +114,12 @@ func (d *devWorker) flagValue(name string) string {
 func (d *devWorker) Prepare(c engine.Config, dir string) (string, error) {
 	d.needsToken = c.Tokens != "" || c.OIDC != nil
 	if d.needsToken && d.flagValue("token") == "" {
-		return "", errors.New(`with --tokens, the worker needs a token too; create one with "heddle token create dev worker --file FILE", and give it as --token`)
+		return "", errors.New(`with --tokens, the worker needs a token too; create one with "heddle token create dev worker --file FILE", and pass it as --token`)
 	}
 	d.mail.server = d.flagValue("smtp-addr")
 	// A login in the environment may be there for later. One on the command line is meant for now.
 	if user := d.flagValue("smtp-user"); d.mail.server == "" && !d.mail.catch && user != d.p.env("HEDDLE_SMTP_USER") {
-		return "", fmt.Errorf("--smtp-user %s needs --smtp-addr, the mail server as host:port; to catch mails instead, add --catch-mail", user)
+		return "", fmt.Errorf("--smtp-user %s needs --smtp-addr, the mail server as host:port; to catch emails instead, add --catch-mail", user)
 	}
 	if err := d.workerCommand(engines.Default, "127.0.0.1:25").Check(); err != nil {
 		return "", err
@@ -171,7 +172,7 @@ func (d *devWorker) Run(ctx context.Context, url string, log *slog.Logger) error
 			return err
 		}
 	}
-	stopping := "stopping; work that has not ended continues at the next start"
+	stopping := "stopping; unfinished work continues at the next start"
 	if d.flags.Lookup("ephemeral").Value.String() == "true" {
 		stopping = "stopping, and deleting all data"
 	}
@@ -202,14 +203,14 @@ func (d *devWorker) greet(url, mailPageURL string) {
 		fmt.Fprintln(out, line)
 	}
 	if name := d.p.typedName(); name != "heddle" {
-		fmt.Fprintf(out, "Where a hint or the manual has the command heddle, type %s.\n", name)
+		fmt.Fprintf(out, "Wherever a hint or the manual shows the command heddle, type %s.\n", name)
 	}
 	if d.mail.isCaught() {
 		fmt.Fprintf(out, "\nIn another terminal, try:\n  %s submit smtp to=ada@example.com subject=Hello text=Hello --wait\n", heddle)
 		return
 	}
 	if d.flagValue("smtp-from") == "" {
-		fmt.Fprintln(out, "--smtp-from is not set, so a mail fails unless it names its sender.")
+		fmt.Fprintln(out, "--smtp-from is not set, so every email must specify its own sender, or it fails.")
 	}
 	fmt.Fprintf(out, "\nIn another terminal, see what is running:\n  %s status\n", heddle)
 }

@@ -66,9 +66,9 @@ func (m *devMail) prepare(root string) (string, error) {
 	case !m.isCaught():
 		return filepath.Join(root, realDir), nil
 	case err == nil && !m.catch:
-		return "", fmt.Errorf(`real mails were sent from %s before, through %s, and that work may not have ended
-to continue it, start with --smtp-addr %[2]s and your other mail flags
-to catch mails instead, add --catch-mail; the real work waits meanwhile`, root, m.previousServer)
+		return "", fmt.Errorf(`the data directory %s was used to send real emails through %s, and may have unfinished work
+to continue that work, start with --smtp-addr %[2]s and your other SMTP flags
+to catch emails instead, add --catch-mail; the work with real emails does not run in that mode`, root, m.previousServer)
 	}
 	return filepath.Join(root, caughtDir), nil
 }
@@ -89,18 +89,18 @@ func (m *devMail) saveServer() error {
 // greetingLines tells the user where mails go. page shows those that are caught.
 func (m *devMail) greetingLines(page string) []string {
 	if m.isCaught() {
-		next := "To send real mails, start with --smtp-addr HOST:PORT."
+		next := "To send real emails, start with --smtp-addr HOST:PORT."
 		if m.previousServer != "" {
-			next = fmt.Sprintf("The work with real mails waits until you start with --smtp-addr %s, without --catch-mail.", m.previousServer)
+			next = fmt.Sprintf("Work that sends real emails does not run until you start with --smtp-addr %s, without --catch-mail.", m.previousServer)
 		}
-		return []string{"Mails are CAUGHT, NOT SENT. Read them at " + page, next}
+		return []string{"Emails are CAUGHT, NOT SENT. Read them at " + page, next}
 	}
-	notes := []string{"Mails are REALLY SENT, through " + m.server + "."}
+	notes := []string{"Emails are REALLY SENT, through " + m.server + "."}
 	if m.previousServer != "" && m.previousServer != m.server {
-		notes = append(notes, "Until now they went through "+m.previousServer+". Work that has not ended continues with the new server.")
+		notes = append(notes, "Previously, emails were sent through "+m.previousServer+". Unfinished work continues with the new server.")
 	}
 	if _, err := os.Stat(filepath.Join(m.dataDir, caughtDir)); err == nil {
-		notes = append(notes, "The work with caught mails is kept apart, and does not run now. To return to it, add --catch-mail.")
+		notes = append(notes, "Work with caught emails is stored separately, and does not run in this mode. To return to it, add --catch-mail.")
 	}
 	return notes
 }
@@ -119,7 +119,7 @@ type mailCatcher struct {
 func (c *mailCatcher) start(dir, listen, engineURL string) (err error) {
 	c.store, err = mailcatch.Open(filepath.Join(dir, "mails"))
 	if err != nil {
-		return fmt.Errorf("directory of caught mails: %w", err)
+		return fmt.Errorf("directory of caught emails: %w", err)
 	}
 	web, err := listenForPage(listen, engineURL)
 	if err != nil {
@@ -181,13 +181,13 @@ func (c *mailCatcher) startReports(out io.Writer, engineURL string) error {
 		warned := map[string]bool{}
 		for pace.Sleep(ctx, mailReportInterval) == nil {
 			if n := c.store.Count(); n != reportedCount {
-				fmt.Fprintf(out, "%s caught so far, none sent: %s\n", howMany(n, "mail"), c.pageURL)
+				fmt.Fprintf(out, "%s caught so far, none sent: %s\n", howMany(n, "email"), c.pageURL)
 				reportedCount = n
 			}
 			_, others := mailWorkers(ctx, e)
 			for _, name := range others {
 				if !warned[name] {
-					fmt.Fprintf(out, "warning: the worker %q also takes mails, and those are not caught; stop it, or start heddle dev with --smtp-addr\n", output.Plain(name))
+					fmt.Fprintf(out, "warning: the worker %q also runs email jobs, and its emails are not caught; stop that worker, or start heddle dev with --smtp-addr\n", output.Plain(name))
 				}
 				warned[name] = true
 			}
@@ -220,6 +220,6 @@ func sayIfCaught(ctx context.Context, e *dial.Engine, workflow string, line *out
 	}
 	res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{WorkflowId: &workflow, Kind: new("smtp"), PageSize: 1}))
 	if err == nil && len(res.Msg.GetJobs()) > 0 {
-		line.Say("heddle dev catches these mails and does not send them; read them at " + page)
+		line.Say("heddle dev catches these emails and does not send them; read them at " + page)
 	}
 }

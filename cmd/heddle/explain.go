@@ -15,10 +15,14 @@ import (
 func (p *program) explainCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain ID",
-		Short: "why it is not running",
-		Long: `Says why a job is not running. For a workflow or a batch, it explains some of its jobs: those that are due if
-there are any, one of each queue and kind. It also names every full or closed resource that holds its jobs back, the
-longest first. For a flow, it says what the flow waits for, and explains those calls.`,
+		Short: "explain why a job, workflow or flow is not running",
+		Long: `Explains why a job is not running.
+
+For a workflow or batch, it explains a sample of the jobs: one for each queue and job kind,
+preferring jobs that are due. It also lists every resource that delays the jobs because it is at its
+limit or closed, longest delay first.
+
+For a flow, it shows which calls the flow is waiting for, and explains each of them.`,
 		Example: `heddle explain 01a28863-1f0e
 heddle explain 01a28863-1f0e/emails/letter`,
 		SuggestFor:        []string{"why"},

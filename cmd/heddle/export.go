@@ -21,22 +21,25 @@ func (p *program) exportCommand() *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
 		Use:   "export ID | --flows [WORD...] | --keys [WORD...]",
-		Short: "a table with the status of each row or job, idempotency keys, or open flows",
-		Long: `Prints each row of a run's lists with its columns, and then heddle_status, heddle_attempts, heddle_error,
-heddle_doubt, heddle_job and heddle_list. Rows that were left out are there too. If the workflow has no lists, it
-prints a row for each job. The table is CSV or, with --output json, JSON Lines. In CSV, a cell that a spreadsheet
-would take for a formula begins with '. With the name of a series in place of ID, it prints a line for each row and
-letter, and adds them up.
+		Short: "export the status of each row or job, idempotency keys, or open flows",
+		Long: `Prints a report with one line for each row of a run's lists (its input tables), including excluded
+rows. Each line has the row's own columns, followed by heddle_status, heddle_attempts, heddle_error,
+heddle_doubt, heddle_job and heddle_list. If the workflow has no lists, the report has one line for
+each job. If ID is the name of a series, the report has one line for each email of each row, and the
+command also prints totals.
 
-With --results, the fields of each job's result follow, in columns such as result.status and result.json.code.
-The table can be the list of the next file.
+The format is CSV, or JSON Lines with --output json. In CSV, a cell that a spreadsheet would
+interpret as a formula is prefixed with an apostrophe.
 
-With --flows, it prints the open flows that match the search words as JSON Lines, for sdktest's PreviewFile. They
-contain arguments, results and messages.
+--results adds the fields of each job's result, in columns such as result.status and
+result.json.code. Another workflow file can then use the export as its list.
 
-With --keys, it prints the idempotency keys of the jobs that match and of their steps, to hold them against the books of
-another system. attempt:cutoff finds the work that may have been done twice after a crash, and open:TIME that after
-the restore of a backup from that time.
+--flows prints the open flows that match the search terms as JSON Lines, for use with PreviewFile in
+the sdktest package. The output includes arguments, results and messages.
+
+--keys prints the idempotency keys of the matching jobs and their steps, so that you can reconcile
+them with another system's records. To find work that may have run twice, search for attempt:cutoff
+after a crash, or for open:TIME after restoring a backup taken at TIME.
 
 ` + wordsHelp,
 		Example: `heddle export 01a28863-1f0e
@@ -57,13 +60,13 @@ heddle export --keys attempt:cutoff created:2d`,
 			case flows && keys:
 				return usageErrorf("use --flows or --keys, not both")
 			case results && (flows || keys):
-				return usageErrorf("--results is for the table of a run; leave out --flows and --keys")
+				return usageErrorf("--results applies only to the export of a run; omit --flows and --keys")
 			case cmd.Flags().Changed("limit") && !flows:
 				return usageErrorf("--limit needs --flows")
 			case cmd.Flags().Changed("limit") && limit < 1:
-				return usageErrorf("--limit is %d; give at least 1, or leave it out to get all flows", limit)
+				return usageErrorf("--limit is %d; use at least 1, or omit it to export all flows", limit)
 			case flows && (bom || p.format == output.CSV):
-				return usageErrorf("--flows prints JSON Lines; leave out --bom and --output")
+				return usageErrorf("--flows prints JSON Lines; omit --bom and --output")
 			case flows:
 				return p.exportFlows(cmd.Context(), args, limit)
 			}
@@ -114,11 +117,11 @@ heddle export --keys attempt:cutoff created:2d`,
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&bom, "bom", false, "begin with a byte order mark, which Excel needs to show letters such as é")
+	cmd.Flags().BoolVar(&bom, "bom", false, "start with a byte order mark, which Excel needs to display characters such as é")
 	cmd.Flags().BoolVar(&results, "results", false, "add a column for each field of the jobs' results")
 	cmd.Flags().BoolVar(&flows, "flows", false, "print open flows with their calls and messages, to test new code against them")
 	cmd.Flags().BoolVar(&keys, "keys", false, "print the idempotency keys of jobs and steps, such as those that may have run twice")
-	cmd.Flags().IntVar(&limit, "limit", 0, "with --flows, print only so many, from the newest run on")
+	cmd.Flags().IntVar(&limit, "limit", 0, "with --flows, the maximum number of flows to print, newest first")
 	return cmd
 }
 
@@ -228,7 +231,7 @@ func (x *runExport) writeLines(ctx context.Context, run *account.Run, table *exp
 	case err != nil || missing <= 0:
 		return err
 	case adder != "":
-		return fmt.Errorf("the table is not complete: %s has yet to add %s of the rows; repeat the command once that job has succeeded", adder, numberText(missing))
+		return fmt.Errorf("the export is incomplete: %s has not yet added %s of the rows; repeat the command after that job succeeds", adder, numberText(missing))
 	}
-	return fmt.Errorf("the table is not complete: the engine no longer has %s of the rows", numberText(missing))
+	return fmt.Errorf("the export is incomplete: the engine no longer has %s of the rows", numberText(missing))
 }

@@ -47,11 +47,11 @@ func (p *program) exportFlows(ctx context.Context, words []string, limit int) er
 		return err
 	})
 	if errors.Is(err, errLimitReached) {
-		p.say(fmt.Sprintf("there are more than these %s; raise --limit to get them", numberText(count)))
+		p.say(fmt.Sprintf("only the first %s flows were exported; raise --limit to get more", numberText(count)))
 		err = nil
 	}
 	if err == nil && count == 0 {
-		return errors.New(`no open flow matches; "heddle list --by kind" shows which kinds there are`)
+		return errors.New(`no open flow matches; "heddle list --by kind" lists the kinds`)
 	}
 	return errors.Join(err, out.Flush())
 }

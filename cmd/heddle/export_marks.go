@@ -41,11 +41,12 @@ func (p *program) warnOfNextRun(run *account.Run, x *runExport) {
 		return
 	}
 	if x.hasOpenWork && !hasEnded(run.Workflow.GetState()) {
-		p.say("warning: the run has not ended, and can still send; if this table is to replace it as the list of a new run, first use " +
-			p.commandLine("cancel", p.shortID(run.ID)) + ", and export again once it has ended")
+		p.say("warning: the run is unfinished and can still send emails; before you use this export as the list of a new run, use " +
+			p.commandLine("cancel", p.shortID(run.ID)) + ", and export again after the run has finished")
 	}
 	if x.hasLeftOutLater && len(run.Readers) > 0 {
-		p.say("warning: people were left out during the run; a new run keeps them out only of the entries that read this table, so add them to except in the files that it runs")
+		p.say("warning: some recipients were excluded during the run; a new run excludes them only from entries that read this export, " +
+			"so also add them to the suppression list (`except`) of any other files that it runs")
 	}
 }
 

@@ -20,7 +20,7 @@ func (p *program) readResults(ctx context.Context, e *dial.Engine, run *account.
 		return nil, err
 	}
 	if caller.Msg.GetPayloadsHidden() {
-		return nil, errors.New("the engine does not show results to this token; use one with the role operator")
+		return nil, errors.New("this token is not allowed to read results; use a token with the role operator")
 	}
 	authorization := ""
 	if p.engine.Token != "" {
@@ -55,7 +55,8 @@ func incompleteResultsError(results *account.Results) error {
 	case results == nil || !results.Incomplete:
 		return nil
 	case len(results.Columns) == account.MostResultColumns:
-		return fmt.Errorf("the table is not complete: the results have more than %d different fields; let the jobs return fewer, or take them from result.body", account.MostResultColumns)
+		return fmt.Errorf("the export is incomplete: the results have more than %d different fields; return fewer fields from the jobs, or read them from the result.body column", account.MostResultColumns)
 	}
-	return errors.New("the table is not complete: some results have fields that it lacks, as when jobs end meanwhile; export again once the run has ended")
+	return errors.New("the export is incomplete: some result fields have no column, " +
+		"which can happen if jobs finish during the export; export again after the run has finished")
 }

@@ -16,7 +16,7 @@ import (
 // exportSeries prints a line for each row and entry of a series, and then their sums.
 func (p *program) exportSeries(ctx context.Context, e *dial.Engine, name string, bom, results bool) error {
 	if results {
-		return usageErrorf("--results is for the table of one run; name the run of a row, or leave the flag out")
+		return usageErrorf("--results applies to a single run, not to a series; name the run of one row, or omit the flag")
 	}
 	var o outage
 	progress := p.progressLine()
@@ -43,7 +43,7 @@ func (p *program) exportSeries(ctx context.Context, e *dial.Engine, name string,
 	if err := table.write(p, bom); err != nil {
 		return err
 	}
-	p.sayf("%s: the engine has the runs of %s; it keeps only a key of rows that were old, deleted, or removed by retention", name, workfile.Count(len(ids), "row"))
+	p.sayf("%s: the engine has the runs of %s; rows that were too old to start, or whose runs were deleted or removed by retention, are stored only as keys", name, workfile.Count(len(ids), "row"))
 	for _, sum := range sums {
 		for _, line := range append([]string{sum.String()}, failureLines(sum, "  ")...) {
 			p.sayf("%s", line)

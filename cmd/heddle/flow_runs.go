@@ -101,6 +101,6 @@ func (p *program) redirectAdvice(res *heddlev1.PostResponse, req *heddlev1.PostR
 	if res.GetAwaitedAt() != "" {
 		name = fmt.Sprintf("%q", res.GetAwaitedAt())
 	}
-	return fmt.Sprintf("that flow is not waiting for it, but %s inside it is\nto give it to that one: %s\nthe next time: %s", name,
+	return fmt.Sprintf("that flow is not waiting for this message, but its child flow %s is\nto redirect the message to the child: %s\nto post to the child next time: %s", name,
 		p.commandLine("mailbox", "redirect", outer, req.GetSignal(), "--to", inner), p.commandLine("post", inner, req.GetSignal(), "VALUE"))
 }

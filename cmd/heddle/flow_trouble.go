@@ -31,7 +31,7 @@ func (p *program) markText(ctx context.Context, e *dial.Engine, j *heddlev1.Job,
 		text += ": " + j.GetMarkReason()
 	}
 	if j.GetMarkOpen() {
-		return text + "; when that is dealt with: " + p.commandLine("dismiss-mark", p.nameOfJob(ctx, e, j, run))
+		return text + "; after you have cleaned up: " + p.commandLine("dismiss-mark", p.nameOfJob(ctx, e, j, run))
 	}
 	for _, a := range j.GetActions() { // the newest comes first
 		switch {
@@ -89,11 +89,11 @@ func (p *program) cancelText(ctx context.Context, e *dial.Engine, s snapshot, an
 	id := p.nameOfSnapshot(s)
 	switch n := int64(answer.GetStoppingFlows()); {
 	case answer.GetWaiting() != "":
-		return fmt.Sprintf("%s; for the other ways out: %s", answer.GetWaiting(), p.commandLine("explain", id))
+		return fmt.Sprintf("%s; for other ways to recover: %s", answer.GetWaiting(), p.commandLine("explain", id))
 	case n > 0 && s.isFlow:
-		return "asked to stop; it ends when it has undone its work; to follow it: " + p.commandLine("watch", id)
+		return "asked to stop; it finishes after its undo functions have run; to watch it: " + p.commandLine("watch", id)
 	case n > 0:
-		return fmt.Sprintf("asked to stop; it ends after the undoing of %s; to follow it: %s", howMany(n, "flow"), p.commandLine("watch", id))
+		return fmt.Sprintf("asked to stop; it finishes after the compensation of %s; to watch it: %s", howMany(n, "flow"), p.commandLine("watch", id))
 	}
 	if s.isFlow { // it may have undone its work in the meantime, or failed to
 		if now, err := readSnapshot(ctx, e, s.node, time.Millisecond); err == nil && now.ended {
@@ -101,7 +101,7 @@ func (p *program) cancelText(ctx context.Context, e *dial.Engine, s snapshot, an
 		}
 	}
 	if s.counts.GetRunning() > 0 || !s.hasMembers() && s.state == heddlev1.State_STATE_RUNNING {
-		return "cancelled; what is running is asked to stop, and may still succeed"
+		return "cancelled; running jobs are asked to stop, but may still succeed"
 	}
 	return "cancelled"
 }
@@ -117,7 +117,7 @@ func (p *program) sayIfFlowsAreStopping(ctx context.Context, e *dial.Engine, pl 
 		}
 		for _, j := range res.Msg.GetJobs() {
 			if j.GetCancelRequested() && strings.HasPrefix(j.GetKind(), flow.Prefix) {
-				p.say("flows among them have yet to undo their work, and a stuck one may keep the cancel waiting; to find those: " + p.commandLine("list", "problem:stuck"))
+				p.say("some cancelled flows still have to run their undo functions, and a stuck flow may delay the cancellation; to find stuck flows: " + p.commandLine("list", "problem:stuck"))
 				return
 			}
 		}

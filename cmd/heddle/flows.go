@@ -41,12 +41,15 @@ func waitingText(s *heddlev1.Standing) string {
 func (p *program) flowsCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:   "flows [KIND]",
-		Short: "how many flows wait at each call, for how long, and why",
-		Long: `Without a kind, it counts the open flows of each kind. With a kind, it lists the calls in their usual order, with the flows
-that wait at each, and then those whose work may not be undone. A count with + was cut short.
+		Short: "show where open flows are waiting, for how long, and why",
+		Long: `Without KIND, counts the open flows of each kind.
 
-The column WORDS has the search words that find the flows of a row. Give them with the kind to "heddle list", or to a
-command such as "heddle cancel".`,
+With KIND, lists that flow's calls (such as steps and sleeps) in their usual order, with the number
+of flows waiting at each call. It then lists finished flows whose compensation may be incomplete. A
+count followed by + is a lower bound.
+
+The WORDS column shows the search terms that select the flows in that row. Pass them, together with
+the kind, to "heddle list" or to a command such as "heddle cancel".`,
 		Example: `heddle flows
 heddle flows sell
 heddle list kind:flow:sell at:label for:failing`,
@@ -59,7 +62,7 @@ heddle list kind:flow:sell at:label for:failing`,
 		if len(args) > 0 {
 			req.Kind = strings.TrimPrefix(args[0], "kind:")
 			if strings.TrimSpace(req.Kind) == "" {
-				return usageErrorf("KIND is empty; name a kind of flows, or leave it out to see all")
+				return usageErrorf("KIND is empty; name a flow kind, or omit it to see all kinds")
 			}
 		}
 		res, err := e.Flows.Standings(ctx, connect.NewRequest(req))
@@ -132,7 +135,7 @@ func (p *program) standingListing() listing[*heddlev1.StandingRow] {
 		return quotedSearchWord("kind", r.GetFilter().GetKind()) + " " + searchWordsOfRow(r)
 	}
 	return listing[*heddlev1.StandingRow]{
-		id: allWords, emptyText: "no flow of this kind is open, and none has ended lately",
+		id: allWords, emptyText: "no flow of this kind is open, and none finished recently",
 		columns: []output.Column{{Title: "at", Cut: true}, {Title: "waiting for"}, {Title: "flows"}, {Title: "oldest"}, {Title: "words"}, {Title: "error", Spare: true}},
 		tableRow: func(r *heddlev1.StandingRow) []string {
 			at := callText(r.GetStanding())

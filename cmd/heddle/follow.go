@@ -52,13 +52,13 @@ func (p *program) follow(ctx context.Context, e *dial.Engine, n node, options fo
 	switch {
 	case err == nil, options.callerCancels && ctx.Err() != nil:
 	case options.callerCancels && limited.Err() != nil:
-		err = exitError{exitTimeout, fmt.Errorf("%s has not ended after %s", id, when.Span(options.timeout))}
+		err = exitError{exitTimeout, fmt.Errorf("%s has not finished after %s", id, when.Span(options.timeout))}
 	case ctx.Err() != nil:
-		f.line.Say("the work continues; to follow it again: " + p.commandLine("watch", id))
+		f.line.Say("the work continues; to watch it again: " + p.commandLine("watch", id))
 	case limited.Err() != nil && f.last.workflow.GetPaused():
-		err = exitError{exitTimeout, fmt.Errorf("%s has not ended after %s, and is paused; to let it continue: %s", id, when.Span(options.timeout), p.commandLine("resume", id))}
+		err = exitError{exitTimeout, fmt.Errorf("%s has not finished after %s, and is paused; to resume it: %s", id, when.Span(options.timeout), p.commandLine("resume", id))}
 	case limited.Err() != nil:
-		err = exitError{exitTimeout, fmt.Errorf("%s has not ended after %s; the work continues; to follow it again: %s", id, when.Span(options.timeout), p.commandLine("watch", id))}
+		err = exitError{exitTimeout, fmt.Errorf("%s has not finished after %s; the work continues; to watch it again: %s", id, when.Span(options.timeout), p.commandLine("watch", id))}
 	}
 	return f.last, err
 }
@@ -118,8 +118,8 @@ func (p *program) progressText(ctx context.Context, e *dial.Engine, s snapshot) 
 		return strings.TrimSpace(fmt.Sprintf("%s is %s  %s", title, shownState(s.state), p.reportedProgress(ctx, e, s.node.workflow, s.node.number)))
 	}
 	ended := c.GetSucceeded() + c.GetFailed() + c.GetCancelled() + c.GetSkipped()
-	text := fmt.Sprintf("%s: %s of %s ended (%d%%)", title, when.Number(ended), when.Number(c.GetTotal()), 100*ended/max(c.GetTotal(), 1))
-	for _, part := range []string{countUnlessZero(c.GetFailed(), "failed"), countUnlessZero(c.GetRunning(), "running"), countUnlessZero(c.GetRetryable(), "to be tried again")} {
+	text := fmt.Sprintf("%s: %s of %s finished (%d%%)", title, when.Number(ended), when.Number(c.GetTotal()), 100*ended/max(c.GetTotal(), 1))
+	for _, part := range []string{countUnlessZero(c.GetFailed(), "failed"), countUnlessZero(c.GetRunning(), "running"), countUnlessZero(c.GetRetryable(), "waiting to retry")} {
 		if part != "" {
 			text += ", " + part
 		}

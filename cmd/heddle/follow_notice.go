@@ -108,11 +108,11 @@ func (f *follower) sayIfHeld(ctx context.Context, b *heddlev1.Batch) {
 		return
 	}
 	lines := []string{
-		fmt.Sprintf("%s has failed, and holds back what follows it; jobs %s", cmp.Or(b.GetPath(), id), countsText(b.GetMembers())),
+		fmt.Sprintf("%s has failed, and is blocking downstream jobs; jobs %s", cmp.Or(b.GetPath(), id), countsText(b.GetMembers())),
 		"  to see why:                    " + f.p.commandLine("show", id),
 		"  to run the failed jobs again:  " + f.p.retryOffer(ctx, f.e, node{f.last.node.workflow, b.GetNode()}),
 		"  to continue without them:      " + f.p.commandLine("dismiss", id),
-		"  to skip what follows:          " + f.p.commandLine("give-up", id),
+		"  to skip downstream jobs:       " + f.p.commandLine("give-up", id),
 	}
 	for _, note := range giveUpNotes(ctx, f.e, &heddlev1.GiveUpRequest{WorkflowId: f.last.node.workflow, Node: b.GetNode()}) {
 		lines = append(lines, "    "+note)
@@ -139,8 +139,8 @@ func (f *follower) sayOpenQuestions(ctx context.Context) {
 		for _, r := range why.Msg.GetReasons() {
 			if id := f.p.shortID(j.GetId()); r.GetCode() == "approval" {
 				f.sayOnce(j.GetId(), cmp.Or(j.GetName(), id)+" "+strings.TrimPrefix(r.GetText(), "it "),
-					"  to say yes:  "+f.p.commandLine("approve", id),
-					"  to say no:   "+f.p.commandLine("reject", id, "REASON"))
+					"  to approve:  "+f.p.commandLine("approve", id),
+					"  to reject:   "+f.p.commandLine("reject", id, "REASON"))
 			}
 		}
 	}

@@ -66,7 +66,7 @@ func findNode(ctx context.Context, e *dial.Engine, word string) (node, error) {
 // A word that looks like the beginning of an id is tried as one first, and any other word as a key first.
 func withWholeID(ctx context.Context, e *dial.Engine, word string) (string, error) {
 	if strings.TrimSpace(word) == "" {
-		return "", usageErrorf("%q is not an id such as 01a28863-1f0e or 01a28863-1f0e/emails/letter", word)
+		return "", usageErrorf("%q is not an ID such as 01a28863-1f0e or 01a28863-1f0e/emails/letter", word)
 	}
 	run, _, _ := strings.Cut(word, "/")
 	asID := func() (string, error) {
@@ -74,7 +74,7 @@ func withWholeID(ctx context.Context, e *dial.Engine, word string) (string, erro
 			return word, nil
 		}
 		if !idPrefixPattern.MatchString(word) {
-			return "", unknownRunError{fmt.Errorf("%q is not an id such as 01a28863-1f0e, and no run has that unique key", word)}
+			return "", unknownRunError{fmt.Errorf("%q is not an ID such as 01a28863-1f0e, and no run has that unique key", word)}
 		}
 		id, err := expandID(ctx, e, run)
 		return id + word[len(run):], err
@@ -111,11 +111,11 @@ func expandID(ctx context.Context, e *dial.Engine, part string) (string, error) 
 	case len(ids) == 1:
 		return ids[0], nil
 	case len(ids) > 1:
-		return "", fmt.Errorf("several ids begin with %s; type more of the one you mean:\n%s", digits, strings.Join(ids, "\n"))
+		return "", fmt.Errorf("several IDs begin with %s; use a longer prefix:\n%s", digits, strings.Join(ids, "\n"))
 	case idSuffixPattern.MatchString(digits):
-		return "", unknownRunError{fmt.Errorf("no id begins with %s, and no recent one ends with it; for older work, give the whole id", digits)}
+		return "", unknownRunError{fmt.Errorf("no ID begins with %s, and no recent ID ends with it; for older work, use the full ID", digits)}
 	}
-	return "", unknownRunError{fmt.Errorf("no workflow or job has an id that begins with %s", digits)}
+	return "", unknownRunError{fmt.Errorf("no workflow or job has an ID that begins with %s", digits)}
 }
 
 // shortID cuts an id down to its time, which is usually enough to find it. If the output is not a terminal, it returns the

@@ -70,7 +70,7 @@ func parseMessage(file string, text []byte, field string, into proto.Message) er
 		return usageErrorf("%s is not a JSON object: %w", file, err)
 	}
 	if _, ok := fields[field]; !ok {
-		return usageErrorf(`%s has no field "%s"; it looks like {"%s": [...]}`, file, field, field)
+		return usageErrorf(`%s has no field "%s"; the expected format is {"%s": [...]}`, file, field, field)
 	}
 	if err := protojson.Unmarshal(text, into); err != nil {
 		reason := strings.ReplaceAll(err.Error(), "\u00a0", " ") // protojson uses such spaces at random
@@ -91,7 +91,7 @@ func (p *program) workToSchedule(file string, job []string) (*heddlev1.Submissio
 			return nil, err
 		}
 		if n := len(req.GetSubmissions()); n != 1 {
-			return nil, usageErrorf("%s has %d submissions; a schedule runs one", file, n)
+			return nil, usageErrorf("%s has %d submissions; a schedule needs exactly one", file, n)
 		}
 		return req.GetSubmissions()[0], nil
 	case len(job) == 0:
@@ -117,7 +117,7 @@ func pairsToJSON(pairs []string) (string, error) {
 		}
 		if name, isJSON := strings.CutSuffix(key, ":"); isJSON {
 			if !json.Valid([]byte(value)) {
-				return "", fmt.Errorf("%s: %q is not JSON; for a text, write %s=%s", name, value, name, value)
+				return "", fmt.Errorf("%s: %q is not JSON; for a string, write %s=%s", name, value, name, value)
 			}
 			all[name] = json.RawMessage(value)
 			continue

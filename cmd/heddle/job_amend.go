@@ -55,7 +55,7 @@ func amendedArgs(j *heddlev1.Job, pairs []string) (string, error) {
 func withFields(j *heddlev1.Job, args []byte, changes string) (json.RawMessage, error) {
 	var all, set map[string]json.RawMessage
 	if json.Unmarshal(args, &all) != nil || all == nil {
-		return nil, fmt.Errorf("the arguments of job %s are not a JSON object, or are hidden from you, so no field of them can be set", j.GetId())
+		return nil, fmt.Errorf("the arguments of job %s are not a JSON object, or are hidden from you, so --set cannot change their fields", j.GetId())
 	}
 	if err := json.Unmarshal([]byte(changes), &set); err != nil {
 		return nil, err
@@ -121,13 +121,13 @@ func withCells(call placeholder.Call, pairs []string) (string, error) {
 			for _, key := range slices.Sorted(maps.Keys(oldFiles)) {
 				names = append(names, oldFiles[key].Name)
 			}
-			return "", fmt.Errorf("the job is a row of a list, and uses no cell %q; set one of: %s", column, strings.Join(names, ", "))
+			return "", fmt.Errorf("the job belongs to a row of a list, and does not use a column %q; set one of: %s", column, strings.Join(names, ", "))
 		}
 	}
 	for _, file := range oldFiles {
 		for _, cell := range file.Cells {
 			if call.Row[cell] != before[cell] {
-				return "", fmt.Errorf("the cell %q has chosen the attachment %s, which is stored with the job; to say which file the mail gets now, add --set %s",
+				return "", fmt.Errorf("the column %q selected the attachment %s, which is already stored with the job; to specify which file to attach now, add --set %s",
 					cell, file.Name, output.ShellWord(file.Name+"=PATH"))
 			}
 		}
@@ -146,10 +146,10 @@ func copyJob(ctx context.Context, e *dial.Engine, id string, sub *heddlev1.Submi
 		return err
 	}
 	if j.GetQueue() == "" {
-		return fmt.Errorf("%s only waits, so there is no job to run again", id)
+		return fmt.Errorf("%s is a wait, not a job, so it cannot be submitted again", id)
 	}
 	if _, isRow := rowCall(j); isRow {
-		return fmt.Errorf("%s is a row of a list, and needs the template in its workflow; retry it, or add a row with \"heddle run --add-rows\"", id)
+		return fmt.Errorf(`%s is a row of a list, and cannot run without its workflow's template; retry it, or add a row with "heddle run --add-rows"`, id)
 	}
 	named := sub.GetJob()
 	options := cmp.Or(j.GetOptions(), &heddlev1.JobOptions{})

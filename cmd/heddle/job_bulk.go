@@ -87,11 +87,11 @@ func (c *change) completeCommand(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += "\n\n" + idsOrWordsHelp
 	addStateFlag(cmd, &c.states)
 	flags := cmd.Flags()
-	flags.BoolVar(&c.all, "all", false, "every job to which this applies; needed if there are no ids or words")
-	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask")
-	flags.BoolVar(&c.dryRun, "dry-run", false, "only say what would change")
+	flags.BoolVar(&c.all, "all", false, "select every eligible job; required if you pass no IDs or search terms")
+	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask for confirmation")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "show what would change without changing it")
 	if c.action != heddlev1.Action_ACTION_DELETE && c.action != heddlev1.Action_ACTION_RUN_NOW {
-		flags.StringVar(&c.note, "note", "", "`why`, for the record")
+		flags.StringVar(&c.note, "note", "", "`reason` to record with the change")
 	}
 	var unique bool
 	addUniqueFlag(cmd, &unique)
@@ -136,7 +136,7 @@ func (c *change) run(ctx context.Context, args []string) error {
 			return err
 		}
 		if count.GetSpared() > 0 {
-			c.p.say("spared as cleanup or undo work: " + howMany(count.GetSpared(), "job") + "; to cancel that too, add --force, which skips the undo functions of flows")
+			c.p.say("cleanup or compensation work that is not cancelled: " + howMany(count.GetSpared(), "job") + "; to cancel that too, add --force, which skips the undo functions of flows")
 		}
 		if c.action != heddlev1.Action_ACTION_DELETE || pl.usesOperations { // for ids, its warnings say the same
 			c.p.say(count.GetNotes()...)
@@ -199,9 +199,9 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 	}
 	switch {
 	case c.all && len(args) > 0:
-		return nil, usageErrorf("give --all or %q, not both", args[0])
+		return nil, usageErrorf("use --all or %q, not both", args[0])
 	case !c.all && len(args) == 0:
-		return nil, usageErrorf("heddle %s needs an id or search words such as kind:smtp; to %s every %s, add --all", c.name, c.verb, cmp.Or(c.noun, "job"))
+		return nil, usageErrorf("heddle %s needs an ID or search terms such as kind:smtp; to %s every %s, add --all", c.name, c.verb, cmp.Or(c.noun, "job"))
 	case len(args) == 1 && args[0] == "-":
 		text, err := c.p.readFileOrStdin("-")
 		if err != nil {
@@ -225,7 +225,7 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 			c.idsCameFromSearch = true
 			return c.planIDs(ctx, ids)
 		case len(ids) > 0:
-			c.p.say("the runs of a series have that tag, but not their jobs; to retry all its runs: " + c.p.commandLine("retry", output.ShellWord("tag:"+f.GetTag())))
+			c.p.say("that tag is on the runs of a series, not on their jobs; to retry all runs of the series: " + c.p.commandLine("retry", output.ShellWord("tag:"+f.GetTag())))
 		}
 	}
 	return &changePlan{selections: []*heddlev1.Selection{c.selectionFor(f)}, usesOperations: true, needsConfirmation: true}, nil
@@ -262,7 +262,7 @@ func (c *change) planIDs(ctx context.Context, ids []string) (*changePlan, error)
 		}
 	}
 	if pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.callPath != "" }) {
-		return nil, usageErrorf("a call that is not a job must be named by itself, without --state and without the ids of batches or workflows")
+		return nil, usageErrorf("a flow call that is not a job, such as a step, cannot be combined with --state or with batch or workflow IDs; name it by itself")
 	}
 	pl.needsConfirmation = pl.usesOperations || c.idsCameFromSearch
 	return pl, nil

@@ -34,7 +34,7 @@ func (c *change) runOperations(ctx context.Context, selections []*heddlev1.Selec
 		}
 		op, err := c.awaitOperation(ctx, res.Msg.GetOperation())
 		if err != nil {
-			c.p.say("the engine continues with it; to stop that: " + c.p.commandLine("operation", "stop", req.GetId()))
+			c.p.say("the operation continues in the engine; to stop it: " + c.p.commandLine("operation", "stop", req.GetId()))
 			return err
 		}
 		all = append(all, op)
@@ -52,10 +52,10 @@ func (c *change) awaitOperation(ctx context.Context, op *heddlev1.Operation) (*h
 	for wait := minPollInterval; op.GetFinishedAt() == nil; wait = min(2*wait, maxPollInterval) {
 		text := fmt.Sprintf("%s of %s jobs", when.Number(op.GetDone()), atLeast(op.GetTotal(), op.GetMore()))
 		if op.GetTrying() {
-			text += "; waiting until these have ended"
+			text += "; waiting for the first jobs to finish"
 		}
 		if op.GetInTurn() {
-			text += "; the runs of a schedule take turns"
+			text += "; runs of the same schedule are retried one at a time"
 		}
 		line.Show(text)
 		if err := pace.Sleep(ctx, wait); err != nil {
@@ -86,11 +86,11 @@ func (c *change) reportOperations(all []*heddlev1.Operation) error {
 		if op.GetStopRequested() && op.GetStoppedBy() == "" && op.GetError() != "" {
 			faults = append(faults, errors.New(op.GetError()))
 		} else if op.GetStopRequested() {
-			faults = append(faults, fmt.Errorf("%s has stopped it after %s of %s jobs", op.GetStoppedBy(), when.Number(op.GetDone()), atLeast(op.GetTotal(), op.GetMore())))
+			faults = append(faults, fmt.Errorf("%s stopped the operation after %s of %s jobs", op.GetStoppedBy(), when.Number(op.GetDone()), atLeast(op.GetTotal(), op.GetMore())))
 		}
 	}
 	if changed == 0 && passedOver > 0 && c.action == heddlev1.Action_ACTION_RETRY {
-		faults = append(faults, errors.New("nothing was retried; if the jobs are in a workflow or batch that was cancelled, retry that by its id"))
+		faults = append(faults, errors.New("nothing was retried; if the jobs are in a cancelled workflow or batch, retry the workflow or batch by its ID"))
 	} else if changed == 0 && passedOver > 0 && (c.fromCall != "" || c.signal != "") {
 		faults = append(faults, errors.New("nothing was changed"))
 	}
@@ -98,10 +98,10 @@ func (c *change) reportOperations(all []*heddlev1.Operation) error {
 	if passedOver > 0 {
 		text += "; it did not apply to " + when.Number(passedOver)
 		if c.action == heddlev1.Action_ACTION_CANCEL && !c.force {
-			text += " (jobs that were cancelled before, or that clean up or undo; --force skips that work)"
+			text += " (jobs that were already cancelled, or that do cleanup or compensation; --force skips that work)"
 		}
 	} else if changed == 0 && len(faults) == 0 {
-		text = fmt.Sprintf("no %s matches that can be %s; nothing was changed", cmp.Or(c.noun, "job"), c.pastTense)
+		text = fmt.Sprintf("no matching %s can be %s; nothing was changed", cmp.Or(c.noun, "job"), c.pastTense)
 		defer c.p.sayIfTakenForKind(c.words)
 	}
 	if c.p.quiet {

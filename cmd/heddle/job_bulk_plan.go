@@ -90,7 +90,7 @@ func (c *change) sumOfPlans(pl *changePlan, plans []*heddlev1.Plan) *heddlev1.Op
 		id := c.p.nameOfSnapshot(pl.named[i])
 		if p.GetRefused() != "" {
 			sum.PassedOver++
-			sum.Notes = append(sum.Notes, fmt.Sprintf("%s would be left alone: %s.", id, p.GetRefused()))
+			sum.Notes = append(sum.Notes, fmt.Sprintf("%s would not be changed: %s.", id, p.GetRefused()))
 		}
 		for _, note := range p.GetNotes() {
 			if len(plans) > 1 {

@@ -38,7 +38,7 @@ func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
 		}
 		text := "the engine is updating about " + when.Number(int64(members)) + " more jobs"
 		if !c.p.canAsk {
-			c.p.say(text + "; to see how far it is: " + c.p.commandLine("show", c.p.shortID(id)))
+			c.p.say(text + "; to see the progress: " + c.p.commandLine("show", c.p.shortID(id)))
 			return
 		}
 		line.Show(text + "; it continues if you press Ctrl+C")
@@ -62,11 +62,11 @@ func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool 
 		return false
 	}
 	c.awaitedRuns = append(c.awaitedRuns, other)
-	c.p.say(fmt.Sprintf("%s waits for its turn until %s has ended; if you stop this command, it will not be %s", c.p.nameOfSnapshot(s), c.p.shortID(other), c.pastTense))
+	c.p.say(fmt.Sprintf("%s must wait until %s has finished; if you stop this command, it will not be %s", c.p.nameOfSnapshot(s), c.p.shortID(other), c.pastTense))
 	for {
 		run, err := readSnapshot(ctx, c.e, node{other, wholeRun}, maxPollInterval)
 		if run.ended && run.state != heddlev1.State_STATE_SUCCEEDED {
-			c.p.say(fmt.Sprintf("%s has ended as %s; to see why: %s", c.p.shortID(other), stateName(run.state), c.p.commandLine("show", c.p.shortID(other))))
+			c.p.say(fmt.Sprintf("%s finished as %s; to see why: %s", c.p.shortID(other), stateName(run.state), c.p.commandLine("show", c.p.shortID(other))))
 		}
 		if err != nil || run.ended {
 			return err == nil

@@ -43,7 +43,7 @@ func (p *program) cancelCommand() *cobra.Command {
 	}
 	c.sendRequest = func(ctx context.Context, s snapshot, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
 		if s.ended {
-			return nil, "", fmt.Errorf("it has already ended: %s; nothing was changed", stateName(s.state))
+			return nil, "", fmt.Errorf("it has already finished: %s; nothing was changed", stateName(s.state))
 		}
 		res, err := c.e.Workflows.Cancel(ctx, connect.NewRequest(command.GetCancel()))
 		if err != nil {
@@ -62,18 +62,24 @@ func (p *program) cancelCommand() *cobra.Command {
 		return nil
 	}
 	cmd := c.completeCommand(&cobra.Command{
-		Short: "stop jobs that have not ended",
-		Long: `Cancels a workflow, a batch or jobs. Running jobs are asked to stop. "heddle retry" runs cancelled jobs after all.
-A flow ends only after it has undone its work. If it is stuck, the cancel may have to wait, and says so.
-tag: also takes the workflows that have the tag. Runs that the work has started, such as with Detach, are named but go on.
+		Short: "cancel unfinished jobs, batches or workflows",
+		Long: `Cancels a workflow, a batch or individual jobs. Running jobs are asked to stop. You can run
+cancelled jobs later with "heddle retry".
 
---force skips the cleanup jobs, and the undo functions of flows, also of those inside a workflow: a payment is then not
-refunded. The audit records the force, and such a flow gets the mark "undo skipped".`,
+A cancelled flow finishes only after its undo functions (compensation) have run. If the flow is
+stuck, the cancellation may have to wait, and the command reports this.
+
+A tag: search also selects the workflows that have the tag. Separate runs that the cancelled work
+started, such as with Detach, are listed but keep running.
+
+--force skips cleanup jobs and the undo functions of flows, including flows inside a workflow. For
+example, a payment is then not refunded. The audit log records the forced cancellation, and the
+affected flows get the compensation status "undo skipped".`,
 		Example: `heddle cancel 01a28975-0b31 --note 'wrong list'
 heddle cancel queue:bulk --state available --dry-run`,
 		SuggestFor: []string{"stop", "kill", "abort", "terminate"},
 	})
-	cmd.Flags().BoolVar(&c.force, "force", false, "skip cleanup jobs and the undo functions of flows, so that nothing is taken back")
+	cmd.Flags().BoolVar(&c.force, "force", false, "skip cleanup jobs and the undo functions of flows, so that no completed work is reverted")
 	return cmd
 }
 
@@ -92,11 +98,11 @@ func (p *program) triggerCommand() *cobra.Command {
 			return nil, "", err
 		}
 		if verb := map[string]string{builtin.SignalKind: "signal", builtin.ApprovalKind: "approve"}[res.Msg.GetJob().GetKind()]; verb != "" && !s.ended {
-			return nil, "", fmt.Errorf("it is not waiting for a time; to end its wait: %s", p.commandLine(verb, cmp.Or(s.typedKey, p.shortID(s.jobNode().String()))))
+			return nil, "", fmt.Errorf("it is waiting for an event, not for a time; to end the wait: %s", p.commandLine(verb, cmp.Or(s.typedKey, p.shortID(s.jobNode().String()))))
 		}
 		text := "it is due now"
 		if res.Msg.GetJob().GetState() == heddlev1.State_STATE_BLOCKED {
-			text = "it and its failing calls are due now; a sleep is not cut short"
+			text = "the flow and its failing calls are due now; sleeps are not shortened"
 		}
 		return describeResponse(c.e.Jobs.RunNow(ctx, connect.NewRequest(command.GetRunNow())))(text)
 	}
@@ -117,11 +123,15 @@ func (p *program) triggerCommand() *cobra.Command {
 		return err
 	}
 	return c.completeCommand(&cobra.Command{
-		Short: "start jobs now that wait for their time",
-		Long: `Ends the wait of jobs that are scheduled for later or waiting to retry. The id of a batch or workflow selects its jobs.
-For a flow, it wakes the flow, and starts the next attempt of a failing step or child. So a waiting flow sees at once
-what a release has changed. It does not cut a sleep of a flow short. The id of a graph's sleep ends that sleep;
-it says first what would start, and asks. The admin page calls this "Run now", or "End the sleep now".`,
+		Short: "run scheduled or retrying jobs now",
+		Long: `Makes jobs due immediately if they are scheduled for later or are waiting to retry. The ID of a
+batch or workflow selects its jobs. The admin page calls this "Run now".
+
+For a flow, the command wakes the flow and starts the next attempt of any failing step or child job.
+Use this to make a waiting flow pick up newly deployed code. It does not shorten a sleep in a flow.
+
+For a sleep node in a workflow graph, pass the node's ID to end the sleep early. The command shows
+what would start, and asks for confirmation. The admin page calls this "End the sleep now".`,
 		Example: "heddle trigger 01a28975-5e08\nheddle trigger kind:smtp --state retryable",
 	})
 }
@@ -138,7 +148,7 @@ func (p *program) deleteCommand() *cobra.Command {
 			return err
 		}
 		if !wholeFlows {
-			pl.warnings = append(pl.warnings, "an engine is older than this program, so the earlier runs of flows stay; upgrade all engines to delete those too")
+			pl.warnings = append(pl.warnings, "an engine is older than this program, so the earlier runs of flows are not deleted; upgrade all engines to delete those too")
 		}
 		for _, sel := range pl.selections {
 			sel.WholeFlows = wholeFlows
@@ -152,25 +162,25 @@ func (p *program) deleteCommand() *cobra.Command {
 			case s.node.number > 1 || s.node.number == 1 && !isLoneJob(w):
 				return usageErrorf("%s is part of a workflow, which can only be deleted as a whole: %s", s.node, p.commandLine("delete", id))
 			case !hasEnded(w.GetState()):
-				return fmt.Errorf("%s has not ended; cancel it first: %s", id, p.commandLine("cancel", id))
+				return fmt.Errorf("%s has not finished; cancel it first: %s", id, p.commandLine("cancel", id))
 			case series.IsKey(w.GetUnique()):
-				pl.warnings = append(pl.warnings, "the series still knows the row, and does not start it again; to change that: "+p.commandLine("free", "SERIES", "ID"))
+				pl.warnings = append(pl.warnings, "the series still remembers the row, and will not start it again; to allow that: "+p.commandLine("free", "SERIES", "ID"))
 			case w.GetUnique() != "":
-				pl.warnings = append(pl.warnings, fmt.Sprintf("without %s, nothing holds its unique key %q, so the same work can run again", cmp.Or(w.GetName(), id), w.GetUnique()))
+				pl.warnings = append(pl.warnings, fmt.Sprintf("deleting %s frees its unique key %q, so the same work can run again", cmp.Or(w.GetName(), id), w.GetUnique()))
 				shared, err := keyHadOtherRuns(ctx, c.e, w)
 				switch {
 				case isDenied(err):
-					pl.warnings = append(pl.warnings, "any other runs that have had that key stay; this token may not list them")
+					pl.warnings = append(pl.warnings, "any other runs that used that key are not deleted; this token is not allowed to list them")
 				case err != nil:
 					return err
 				case shared:
-					pl.warnings = append(pl.warnings, "other runs have had that key, and they stay; to delete all of them: "+p.commandLine("delete", "unique:"+w.GetUnique()))
+					pl.warnings = append(pl.warnings, "other runs used the same key, and are not deleted; to delete all of them: "+p.commandLine("delete", "unique:"+w.GetUnique()))
 				}
 			}
 		}
 		n, err := c.count(ctx, pl)
 		if marks := n.GetOpenMarks(); marks > 0 {
-			pl.warnings = append(pl.warnings, fmt.Sprintf("this removes %s whose work may not be undone; to see such flows: %s",
+			pl.warnings = append(pl.warnings, fmt.Sprintf("this deletes %s whose compensation may be incomplete; to list such flows: %s",
 				howMany(marks, "flow"), p.commandLine("list", "problem:mark")))
 		}
 		return err
@@ -186,10 +196,15 @@ func (p *program) deleteCommand() *cobra.Command {
 		return describeResponse(res, err)("deleted")
 	}
 	return c.completeCommand(&cobra.Command{
-		Short: "remove ended work and its history",
-		Long: `Removes work that has ended, with its history. This cannot be undone, so it always asks. A workflow is removed as a
-whole, even if only one of its jobs matches. The id or key of a flow, or a match in its last run, removes all its runs.
-tag: also takes the workflows that have the tag. Runs that the work has started, such as with Detach, are named but stay.`,
+		Short: "delete finished work and its history",
+		Long: `Deletes finished work and its history. This cannot be undone, so the command always asks for
+confirmation.
+
+A workflow is deleted as a whole, even if only one of its jobs matches. If you pass a flow's ID or
+unique key, or if the search matches the flow's last run, all runs of that flow are deleted.
+
+A tag: search also selects the workflows that have the tag. Separate runs that the deleted work
+started, such as with Detach, are listed but not deleted.`,
 		Example:    "heddle delete 01a28975-77c2\nheddle delete kind:http --state succeeded ended:..7d --dry-run",
 		SuggestFor: []string{"rm", "remove", "purge"},
 	})
@@ -242,11 +257,15 @@ func (p *program) giveUpCommand() *cobra.Command {
 	var note string
 	cmd := p.withRunOrNode(&cobra.Command{
 		Use:   "give-up ID",
-		Short: "let a failure stand, and take it off the overview",
-		Long: `Says that nobody will repair a failed run, batch or job. It stays failed, and is no longer a problem on the overview.
-If it is on hold, what needs its success is skipped, and the command names what still starts.
-The id of an open workflow is enough if one of its batches is on hold.
-The admin page calls this "Resolve", or "Give up" for what is on hold.`,
+		Short: "accept a failure, and remove it from the list of problems",
+		Long: `Records that a failed run, batch or job will not be repaired. It stays failed, but the admin page's
+overview no longer lists it as a problem.
+
+If the failure is on hold (the jobs after it are waiting for a repair), the jobs that need it to
+succeed are skipped, and the command lists the jobs that still start. If one batch of an open
+workflow is on hold, you can pass just the workflow's ID.
+
+The admin page calls this "Resolve", or "Give up" for a failure that is on hold.`,
 		Example: "heddle give-up 01a28975-3a9f/tests --note 'next release'",
 	}, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
 		number, err := p.nodeToGiveUp(s)
@@ -255,9 +274,9 @@ The admin page calls this "Resolve", or "Give up" for what is on hold.`,
 		}
 		req := &heddlev1.GiveUpRequest{WorkflowId: s.node.workflow, Node: number, Note: note}
 		p.say(giveUpNotes(ctx, e, req)...)
-		return describeResponse(e.Workflows.GiveUp(ctx, connect.NewRequest(req)))("given up; work that needs it to succeed is skipped, and the failure is no longer a problem")
+		return describeResponse(e.Workflows.GiveUp(ctx, connect.NewRequest(req)))("given up; work that needs it to succeed is skipped, and the failure is no longer listed as a problem")
 	})
-	cmd.Flags().StringVar(&note, "note", "", "`why`, for the record")
+	cmd.Flags().StringVar(&note, "note", "", "`reason` to record with the change")
 	return cmd
 }
 
@@ -294,7 +313,7 @@ func (p *program) requireOpenWorkflow(s snapshot, verb string) error {
 	if s.workflow == nil {
 		return usageErrorf("only a whole workflow can %s: %s", verb, p.commandLine(verb, p.shortID(s.node.workflow)))
 	} else if s.ended {
-		return fmt.Errorf("%s has already ended: %s", p.nameOfSnapshot(s), stateName(s.state))
+		return fmt.Errorf("%s has already finished: %s", p.nameOfSnapshot(s), stateName(s.state))
 	}
 	return nil
 }
@@ -302,10 +321,14 @@ func (p *program) requireOpenWorkflow(s snapshot, verb string) error {
 func (p *program) pauseCommand() *cobra.Command {
 	return p.withRunOrSeries(&cobra.Command{
 		Use:   "pause ID",
-		Short: "hold back the jobs of a workflow or series that have not started",
-		Long: `Holds back the jobs of a workflow that have not started. ID may also be the name of a series, unless that is a unique key too.
-The pause of a series also covers the rows that start meanwhile. To correct the emails of a paused campaign or series, edit its
-file, and use "heddle run FILE --replace".`,
+		Short: "pause a workflow or series",
+		Long: `Pauses a workflow. Running jobs finish, and no other jobs start.
+
+ID can also be the name of a series, unless a run has the same name as its unique key. Pausing a
+series also applies to rows that start during the pause.
+
+To correct the emails of a paused campaign or series, edit its file and run
+"heddle run FILE --replace".`,
 		Example:    "heddle pause 01a28863-1f0e",
 		SuggestFor: []string{"suspend", "hold"},
 	}, p.pauseSeries, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
@@ -319,7 +342,7 @@ file, and use "heddle run FILE --replace".`,
 func (p *program) resumeCommand() *cobra.Command {
 	return p.withRunOrSeries(&cobra.Command{
 		Use:        "resume ID",
-		Short:      "let a paused workflow or series continue",
+		Short:      "resume a paused workflow or series",
 		Example:    "heddle resume 01a28863-1f0e",
 		SuggestFor: []string{"continue", "unpause"},
 	}, p.resumeSeries, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
@@ -337,12 +360,12 @@ func (p *program) resumeCommand() *cobra.Command {
 func (p *program) sealCommand() *cobra.Command {
 	return p.withRunOrNode(&cobra.Command{
 		Use:        "seal ID",
-		Short:      "close an open batch or workflow, so that it can end",
+		Short:      "close an open batch or workflow to new jobs, so that it can finish",
 		Example:    "heddle seal 01a28975-3a9f/uploads",
 		SuggestFor: []string{"close"},
 	}, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
 		return describeResponse(e.Workflows.Seal(ctx, connect.NewRequest(&heddlev1.SealRequest{
 			WorkflowId: s.node.workflow, Node: s.node.numberOrRoot(),
-		})))("sealed; it ends with its last member")
+		})))("sealed; it finishes when its last member finishes")
 	})
 }

@@ -14,7 +14,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-const answerReplacedText = "its answer is replaced, and the flow reads it again"
+const answerReplacedText = "its result was replaced, and the flow will read the new result"
 
 // dismissal is one run of heddle dismiss.
 type dismissal struct {
@@ -30,23 +30,25 @@ func (p *program) dismissCommand() *cobra.Command {
 	d.sendRequest = d.send
 	d.review = func(ctx context.Context, pl *changePlan) error {
 		if d.result != "" && (pl.usesOperations || len(pl.named) != 1) {
-			return usageErrorf("--result is for one job or step; give its id, as in 01a28975-6c14/invoice")
+			return usageErrorf("--result is for one job or step; give its ID, as in 01a28975-6c14/invoice")
 		}
 		if slices.ContainsFunc(pl.selections, func(sel *heddlev1.Selection) bool { return sel.GetFilter().GetStuck() }) {
-			return usageErrorf("stuck flows are dismissed by their ids; to waive the missing undo functions of many: %s | %s",
+			return usageErrorf("stuck flows can only be dismissed by ID; to let many flows continue without their missing undo functions: %s | %s",
 				p.commandLine("list", "problem:stuck", "-q"), p.commandLine("dismiss", "-"))
 		}
 		d.warnOfSpentAlarms(ctx, pl, func(node, []*heddlev1.Card) { p.say(p.laterFailuresAdvice()) })
 		return nil
 	}
 	cmd := d.completeCommand(&cobra.Command{
-		Short: "count failed jobs as succeeded; help a stuck flow",
-		Long: `Counts failed jobs as succeeded without running them, so that what waits for them continues. The id of a batch or
-workflow selects its failed jobs. To include cancelled jobs, add --state failed,cancelled.
-The admin page calls this "Count as succeeded".
+		Short: "treat failed jobs as succeeded, or unblock a stuck flow",
+		Long: `Treats failed jobs as succeeded without running them again, so that the jobs that depend on them can
+continue. The ID of a batch or workflow selects its failed jobs. To include cancelled jobs, add
+--state failed,cancelled. The admin page calls this "Count as succeeded".
 
-It also helps a stuck flow. With the path of a step, a child or a job of a Map, it replaces an answer that the flow cannot
-read by --result. With the id of a flow that is stuck on its undo functions, it lets the flow go on with those that it has.`,
+The command can also unblock a stuck flow. If the flow cannot decode the stored result of a step,
+child or Map job, pass the path of that call and a new result in --result. If the flow is stuck
+because undo functions are missing from its code, pass the flow's ID. The flow then runs only the
+undo functions that it still has.`,
 		Example: `heddle dismiss 01a28975-77c2/letter --note 'sent by hand'
 heddle dismiss kind:smtp 'error:no such user'
 heddle dismiss 01a28975-6c14/invoice --result '"invoices/17.pdf"'`,
@@ -58,7 +60,7 @@ heddle dismiss 01a28975-6c14/invoice --result '"invoices/17.pdf"'`,
 
 func (d *dismissal) checkResult() error {
 	if d.result != "" && !json.Valid([]byte(d.result)) {
-		return usageErrorf(`--result: %.100q is not JSON; put a text in double quotes, as in '"paid"'`, d.result)
+		return usageErrorf(`--result: %.100q is not JSON; put a string in double quotes, as in '"paid"'`, d.result)
 	}
 	return nil
 }
@@ -66,7 +68,7 @@ func (d *dismissal) checkResult() error {
 // requireResult lets a path name a step or a job of a Map only with --result. Without it, a slip would erase an answer.
 func (d *dismissal) requireResult(notFound error) error {
 	if d.result == "" {
-		return fmt.Errorf("%s; if that is a step or a job of a Map, give its new answer with --result", d.p.engine.Explain(notFound).Error())
+		return fmt.Errorf("%s; if you mean a step or a Map job, pass its new result with --result", d.p.engine.Explain(notFound).Error())
 	}
 	return nil
 }
@@ -84,15 +86,15 @@ func (d *dismissal) send(ctx context.Context, s snapshot, command *heddlev1.Plan
 	text := "dismissed; it now counts as succeeded"
 	switch {
 	case s.callPath != "":
-		text = "dismissed; the flow reads its answer again"
+		text = "dismissed; the flow will read its result again"
 	case s.state == heddlev1.State_STATE_SUCCEEDED:
 		text = answerReplacedText
 	case !s.ended && s.jobOrRun != nil && errtext.AsksToPassOver(s.jobOrRun.GetStuck().GetError()):
-		text = "dismissed; it goes on without the calls that its code passes over"
+		text = "dismissed; the flow continues without the calls that its code skips"
 	case !s.ended:
-		text = `the missing undo functions are waived; it goes on with those that it has, and ends with the mark "undo skipped"`
+		text = `the missing undo functions are skipped; the flow runs the remaining ones, and finishes with the compensation status "undo skipped"`
 	case s.jobOrRun.GetMarkOpen():
-		text += "; its mark stays a problem until: " + d.p.commandLine("dismiss-mark", d.p.nameOfSnapshot(s))
+		text += "; its compensation status is listed as a problem until you run: " + d.p.commandLine("dismiss-mark", d.p.nameOfSnapshot(s))
 	}
 	return describeResponse(d.e.Workflows.Dismiss(ctx, connect.NewRequest(command.GetDismiss())))(text)
 }
@@ -108,13 +110,16 @@ func (p *program) dismissMarkCommand() *cobra.Command {
 		}}}, nil
 	}
 	c.sendRequest = func(ctx context.Context, _ snapshot, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
-		return describeResponse(c.e.Workflows.DismissMark(ctx, connect.NewRequest(command.GetDismissMark())))("the mark is dismissed, and is no longer a problem")
+		return describeResponse(c.e.Workflows.DismissMark(ctx, connect.NewRequest(command.GetDismissMark())))("the compensation status (mark) is dismissed, and is no longer listed as a problem")
 	}
 	return c.completeCommand(&cobra.Command{
-		Short: "say that the marks of flows are dealt with",
-		Long: `Says that somebody has dealt with what a flow has left behind. Its mark is then no longer a problem, and retention may
-remove the run. The flow keeps its outcome and its mark. The id of a batch or workflow selects its flows that are
-not undone. The admin page calls this "Resolve".`,
+		Short: "resolve flows whose compensation is incomplete",
+		Long: `Records that someone has cleaned up after a flow whose compensation failed, was skipped or is
+uncertain. The flow keeps its outcome and its compensation status (mark), but is no longer listed as
+a problem, and retention can delete it.
+
+The ID of a batch or workflow selects all of its flows with incomplete compensation. The admin page
+calls this "Resolve".`,
 		Example: `heddle dismiss-mark 01a28975-f35a --note 'refunded by hand'
 heddle dismiss-mark kind:flow:sell undo:unsure`,
 	})

@@ -36,24 +36,30 @@ func (p *program) rerunCommand() *cobra.Command {
 	r.findIDs, r.review, r.afterwards = r.idsOfMatches, r.reviewPlan, r.followIfWaiting
 	r.buildRequest, r.sendRequest = r.rerunRequest, r.send
 	cmd := r.completeCommand(&cobra.Command{
-		Short: "repeat a job, a batch or a run, with all that follows it",
-		Long: `Repeats a job, a batch or a whole run that has run, with everything inside and after it, also what has succeeded.
-The jobs get new idempotency keys, so other systems treat their work as new. They forget their steps, flows forget
-their calls, and the jobs that they had added are replaced. Jobs that were left out stay out. The rows of a list keep
-their letter, and their except list is not read again.
+		Short: "run a job, batch or workflow again, with everything downstream",
+		Long: `Repeats a job, a batch or a whole run, together with everything inside it and downstream of it.
+Unlike "heddle retry", this also repeats work that succeeded.
 
-It says how many jobs of each kind would be repeated and, on a terminal, asks. It is refused inside a flow, and while
-one of those jobs is under way. Several runs of a schedule that allows no overlap are repeated in turn, the oldest first;
-the command then has to keep running until the last one has begun.`,
+The jobs get new idempotency keys, so other systems treat their work as new. Stored step results and
+flow calls are discarded, and any jobs that the repeated jobs added are replaced. Excluded jobs stay
+excluded. The rows of a list keep their template, and the suppression list ("except") is not read
+again.
+
+The command shows how many jobs of each kind would be repeated and, in a terminal, asks for
+confirmation. You cannot rerun part of a flow, or rerun while one of the affected jobs is in
+progress.
+
+If you select several runs of a schedule that does not allow overlap, they are repeated one at a
+time, oldest first. Keep the command running until the last run has started.`,
 		Example: `heddle rerun 01a28975-77c2/letter
 heddle rerun 01a28975-d9e4 --args '{"file": "fixed.csv"}' --wait
 heddle rerun workflow:01a28975-77c2 name:letter --dry-run`,
 		SuggestFor: []string{"redo", "clear", "repeat"},
 	})
 	flags := cmd.Flags()
-	flags.BoolVar(&r.wait, "wait", false, "follow the run to its end, as \"heddle watch\" does; needs one id")
-	flags.StringArrayVar(&r.set, "set", nil, "change a field of the arguments, as `KEY=VALUE` or KEY:=JSON; needs the id of one job")
-	flags.StringVar(&r.args, "args", "", "replace the arguments with this `JSON`; needs the id of one job")
+	flags.BoolVar(&r.wait, "wait", false, `watch the run until it finishes, like "heddle watch"; needs exactly one ID`)
+	flags.StringArrayVar(&r.set, "set", nil, "change a field of the arguments, as `KEY=VALUE` or KEY:=JSON; needs the ID of one job")
+	flags.StringVar(&r.args, "args", "", "replace the arguments with this `JSON`; needs the ID of one job")
 	flags.Lookup("all").Hidden = true
 	addTimeoutFlag(cmd, &r.followOptions.timeout)
 	return cmd
@@ -64,9 +70,9 @@ func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string
 	isWord := func(arg string) bool { return arg != "-" && !search.IsID(arg) }
 	switch hasWords := slices.ContainsFunc(args, isWord); {
 	case r.all || len(args) == 0:
-		return nil, usageErrorf("heddle rerun needs an id, or search words such as kind:report created:7d")
+		return nil, usageErrorf("heddle rerun needs an ID, or search terms such as kind:report created:7d")
 	case !hasWords && len(r.states) > 0:
-		return nil, usageErrorf("--state needs search words; an id stands for everything inside and after it")
+		return nil, usageErrorf("--state needs search terms; an ID always selects everything inside it and downstream of it")
 	case !hasWords:
 		r.idsCameFromSearch = args[0] == "-"
 		return args, nil
@@ -87,7 +93,7 @@ func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string
 		return nil
 	})
 	if err == nil && len(ids) == 0 {
-		err = usageErrorf("no job that has run and ended matches, so there is nothing to rerun; a job that never started needs heddle retry")
+		err = usageErrorf("no matching job has run and finished, so there is nothing to rerun; for jobs that never started, use heddle retry")
 	}
 	slices.Reverse(ids) // the list begins with the newest
 	r.states, r.idsCameFromSearch = nil, true
@@ -98,13 +104,13 @@ func (r *rerunChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	changesArgs := r.args != "" || len(r.set) > 0
 	switch {
 	case len(pl.named) == 0:
-		return usageErrorf("standard input has no ids")
+		return usageErrorf("standard input has no IDs")
 	case r.args != "" && len(r.set) > 0:
-		return usageErrorf("give --args or --set, not both")
+		return usageErrorf("use --args or --set, not both")
 	case changesArgs && (len(pl.named) != 1 || pl.named[0].hasMembers()):
-		return usageErrorf("--args and --set need the id of one job")
+		return usageErrorf("--args and --set need the ID of one job")
 	case r.wait && len(pl.named) != 1:
-		return usageErrorf(`--wait needs one id; without it, "heddle list" shows what becomes of the jobs`)
+		return usageErrorf(`--wait needs exactly one ID; omit --wait, and check the jobs with "heddle list"`)
 	case r.followOptions.timeout > 0 && !r.wait:
 		return usageErrorf("--timeout needs --wait")
 	}
@@ -163,7 +169,7 @@ func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
 			}
 			wait := node{w.GetId(), number}
 			if j, _ := getJob(ctx, r.e, wait); j.GetKind() == builtin.EndedKind { // a batch is no job, and no wait
-				pl.warnings = append(pl.warnings, fmt.Sprintf("the wait %s still has the result from before the other run was repeated; to read the new result: %s",
+				pl.warnings = append(pl.warnings, fmt.Sprintf("the wait %s still has the old result of the run that it waited for, which was repeated since; to read the new result: %s",
 					cmp.Or(j.GetName(), decimal(number)), r.p.commandLine("rerun", r.p.shortID(wait.String()))))
 			}
 		}
@@ -175,7 +181,7 @@ func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
 		if len(times) > 1 {
 			span += " to " + r.p.timeText(times[len(times)-1])
 		}
-		pl.warnings = append(pl.warnings, fmt.Sprintf("this concerns %s of the schedule %s, for %s", howMany(int64(len(times)), "run"), schedule, span))
+		pl.warnings = append(pl.warnings, fmt.Sprintf("this affects %s of the schedule %s, for %s", howMany(int64(len(times)), "run"), schedule, span))
 	}
 	return nil
 }

@@ -43,17 +43,25 @@ func (p *program) retryCommand() *cobra.Command {
 	r.buildRequest, r.sendRequest = r.retryRequest, r.send
 	cmd := r.completeCommand(&cobra.Command{
 		Short: "run failed or cancelled jobs again",
-		Long: `Runs jobs again that have failed or were cancelled, with a full set of attempts. What was skipped because of them waits
-again. If mails among them may have been delivered already, it says how many, and asks. On a terminal, it also asks
-before it takes back a cancel. If it repeats no call of a failed flow, it says so. The jobs keep their idempotency keys;
-to repeat work that has succeeded, use "heddle rerun".
+		Long: `Runs failed or cancelled jobs again, with a full set of attempts. Jobs that were skipped because of
+them go back to waiting. Retried jobs keep their idempotency keys. To repeat work that succeeded,
+use "heddle rerun".
 
-The path of a flow's batch, or of one of its members, retries only those failures, also after the flow has gone on or ended.
-Several runs of a schedule that allows no overlap are retried in turn.
+If some of the jobs are emails that may already have been delivered, the command shows how many and
+asks for confirmation. In a terminal, it also asks before it reverts a cancellation. It tells you if
+retrying a failed flow would not repeat any of the flow's calls.
 
-With --from, flows forget a call and all later ones, and run again from there. Nothing is undone first. That works for
-flows that have ended, also with success, and for open ones, whose open calls are cancelled. With search words, each
-flow goes back to its last call of that name. On a terminal, it asks before it repeats work that has succeeded.`,
+To retry only the failures in a batch that a flow started, pass the path of the batch or of one
+member. This works even after the flow has continued or finished.
+
+If you select several runs of a schedule that does not allow overlap, they are retried one at a
+time.
+
+--from resets flows to an earlier call. The stored results of that call and all later calls are
+discarded, and the flow runs again from there. No undo functions run first. You can reset finished
+flows, even successful ones, and open flows, whose unfinished calls are cancelled. With search
+terms, each flow is reset to its last call with that name. In a terminal, the command asks before it
+repeats work that succeeded.`,
 		Example: `heddle retry 01a28975-77c2
 heddle retry 01a28975-77c2 --skip-delivered --dry-run
 heddle retry kind:smtp error:timeout ended:2h
@@ -67,14 +75,14 @@ heddle retry kind:flow:sell at:label --from label --dry-run`,
 		return nil
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&r.skipDelivered, "skip-delivered", false, "leave out the mails that may have been delivered already")
-	flags.BoolVar(&r.downstream, "downstream", false, "also run again what has already run after these jobs")
+	flags.BoolVar(&r.skipDelivered, "skip-delivered", false, "do not retry emails that may already have been delivered")
+	flags.BoolVar(&r.downstream, "downstream", false, "also repeat downstream jobs that have already run")
 	flags.StringVar(&r.fromCall, "from", "", "run flows again from this `call`, such as label")
-	flags.BoolVar(&r.fresh, "fresh", false, "repeat the steps and calls that the jobs have stored; needs ids")
-	flags.BoolVar(&r.wait, "wait", false, "follow the work to its end, as \"heddle watch\" does; needs one id")
+	flags.BoolVar(&r.fresh, "fresh", false, "discard stored step and call results, so that the steps and calls run again; needs IDs")
+	flags.BoolVar(&r.wait, "wait", false, `watch the work until it finishes, like "heddle watch"; needs exactly one ID`)
 	flags.Int32Var(&r.tryFirst, "try-first", 0, "retry `n` jobs first, and the others only if those succeed")
-	flags.StringArrayVar(&r.set, "set", nil, "change a field of the arguments, as `KEY=VALUE` or KEY:=JSON; needs the id of one job")
-	flags.StringVar(&r.args, "args", "", "replace the arguments with this `JSON`; needs the id of one job")
+	flags.StringArrayVar(&r.set, "set", nil, "change a field of the arguments, as `KEY=VALUE` or KEY:=JSON; needs the ID of one job")
+	flags.StringVar(&r.args, "args", "", "replace the arguments with this `JSON`; needs the ID of one job")
 	addTimeoutFlag(cmd, &r.followOptions.timeout)
 	return cmd
 }
@@ -85,7 +93,7 @@ func (r *retryChange) checkFlags() error {
 		return nil
 	}
 	if r.fresh || r.skipDelivered || r.tryFirst != 0 || r.args != "" || len(r.set) > 0 {
-		return usageErrorf("give --from without --fresh, --skip-delivered, --try-first, --args and --set")
+		return usageErrorf("--from cannot be combined with --fresh, --skip-delivered, --try-first, --args or --set")
 	}
 	r.action = heddlev1.Action_ACTION_RETRY_FROM
 	r.allowedStates = slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED})
@@ -109,7 +117,7 @@ func (r *retryChange) retryRequest(_ context.Context, s snapshot) (*heddlev1.Pla
 
 func (r *retryChange) send(ctx context.Context, s snapshot, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
 	if with := command.GetRetryWith(); with != nil {
-		return describeResponse(r.e.Jobs.RetryWith(ctx, connect.NewRequest(with)))("retried with other arguments")
+		return describeResponse(r.e.Jobs.RetryWith(ctx, connect.NewRequest(with)))("retried with new arguments")
 	}
 	res, err := r.e.Workflows.Retry(ctx, connect.NewRequest(command.GetRetry()))
 	switch {
@@ -133,17 +141,17 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	}
 	switch {
 	case r.args != "" && len(r.set) > 0:
-		return usageErrorf("give --args or --set, not both")
+		return usageErrorf("use --args or --set, not both")
 	case changesArgs && (len(pl.named) != 1 || pl.named[0].hasMembers() || pl.usesOperations || r.skipDelivered || r.downstream):
-		return usageErrorf("--args and --set need the id of one job, without --state, --try-first, --skip-delivered and --downstream")
+		return usageErrorf("--args and --set need the ID of one job, and cannot be combined with --state, --try-first, --skip-delivered or --downstream")
 	case r.wait && len(pl.named) != 1:
-		return usageErrorf(`--wait needs one id; without it, "heddle list" shows what becomes of the jobs`)
+		return usageErrorf(`--wait needs exactly one ID; omit --wait, and check the jobs with "heddle list"`)
 	case r.followOptions.timeout > 0 && !r.wait:
 		return usageErrorf("--timeout needs --wait")
 	case pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.callPath != "" }):
-		return usageErrorf("--try-first needs jobs, but a call that is not a job is named")
+		return usageErrorf("--try-first applies only to jobs, but you named a flow call that is not a job")
 	case r.fresh && (pl.usesOperations || r.skipDelivered):
-		return usageErrorf("--fresh needs ids, without search words, --state, --try-first and --skip-delivered")
+		return usageErrorf("--fresh needs IDs, and cannot be combined with search terms, --state, --try-first or --skip-delivered")
 	}
 	if r.fromCall != "" {
 		if pl.usesOperations {
@@ -172,14 +180,14 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	if err != nil || len(inDoubt) == 0 {
 		return err
 	}
-	mails := when.Number(int64(len(inDoubt))) + " of these mails " + errtext.MayHaveBeenDelivered + " already"
+	mails := when.Number(int64(len(inDoubt))) + " of these emails " + errtext.MayHaveBeenDelivered + " already"
 	if !r.skipDelivered {
-		pl.needsConfirmation, pl.warnings = true, []string{mails + ", and would then arrive twice", "  to leave them out, add --skip-delivered"}
+		pl.needsConfirmation, pl.warnings = true, []string{mails + ", and would then arrive twice", "  to skip them, add --skip-delivered"}
 		return nil
 	}
 	if !pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.hasMembers() && s.state == heddlev1.State_STATE_CANCELLED }) {
 		// The jobs of a cancelled batch or workflow cannot be retried one by one.
-		pl.warnings = []string{mails + "; they are left out, and count as cancelled"}
+		pl.warnings = []string{mails + "; they are not retried, and count as cancelled"}
 		return r.exceptJobs(ctx, pl, inDoubt)
 	}
 	var others []string
@@ -195,7 +203,7 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	}
 	pl.usesOperations = true
 	pl.selections = nil
-	pl.warnings = []string{mails + "; they are left out"}
+	pl.warnings = []string{mails + "; they are not retried"}
 	for ids := range slices.Chunk(others, maxIDsPerOperation) {
 		pl.selections = append(pl.selections, &heddlev1.Selection{Ids: ids})
 	}
@@ -205,7 +213,7 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 // exceptJobs notes which jobs the retry of a batch or workflow must not run again.
 func (r *retryChange) exceptJobs(ctx context.Context, pl *changePlan, jobs map[string]bool) error {
 	if len(pl.named) > 1 {
-		return usageErrorf("with --skip-delivered, retry a cancelled workflow or batch by itself")
+		return usageErrorf("with --skip-delivered, retry a cancelled workflow or batch in a separate command")
 	}
 	for id := range jobs {
 		n, err := findNode(ctx, r.e, id)
@@ -248,7 +256,7 @@ func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map
 }
 
 // mailsInDoubt names what findMailsInDoubt looks for.
-const mailsInDoubt = "mails that " + errtext.MayHaveBeenDelivered
+const mailsInDoubt = "emails that " + errtext.MayHaveBeenDelivered
 
 func (r *retryChange) eachJob(ctx context.Context, f *heddlev1.JobFilter, wanted string, do func(*heddlev1.Job) error) error {
 	return r.p.eachJobOf(ctx, r.e, f, wanted, do)

@@ -34,13 +34,13 @@ func (r *retryChange) reviewAlarms(ctx context.Context, pl *changePlan) error {
 	needsQuestion := false
 	r.warnOfSpentAlarms(ctx, pl, func(target node, alarms []*heddlev1.Card) {
 		if target.number <= 0 && hasCardIn(alarms, heddlev1.State_STATE_FAILED) {
-			r.p.say("  it has failed too, so a plain retry runs it now, for the old failure")
+			r.p.say("  the on-failure job also failed, so a plain retry runs it again now, for the old failure")
 		}
 		if canAddDownstream && r.downstreamRepeatsOnly(ctx, target, alarms) {
 			needsQuestion = needsQuestion || hasCardIn(alarms, heddlev1.State_STATE_SUCCEEDED)
-			r.p.say("  if running it twice is safe (an alarm, not a refund), use this instead; it will repeat nothing else: " + r.p.commandLine("retry", r.p.shortID(target.String()), "--downstream"))
+			r.p.say("  if the on-failure job is safe to run twice (an alert, not a refund), use this command instead, which resets it and repeats nothing else: " + r.p.commandLine("retry", r.p.shortID(target.String()), "--downstream"))
 		} else {
-			r.p.say("  --downstream may repeat other work too", r.p.laterFailuresAdvice())
+			r.p.say("  --downstream resets on-failure jobs, but may repeat other work too", r.p.laterFailuresAdvice())
 		}
 	})
 	if !needsQuestion || !r.p.canAsk || r.dryRun {
@@ -60,11 +60,11 @@ func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan, advise f
 			continue
 		}
 		hasWarned = true
-		c.p.say(fmt.Sprintf("warning: in %s, what waits for a failure has already run, and will not run at the next one: %s", c.p.shortID(target.workflow), labelsOf(alarms)))
+		c.p.say(fmt.Sprintf("warning: in %s, these on-failure jobs have already run, and will not run again at the next failure: %s", c.p.shortID(target.workflow), labelsOf(alarms)))
 		advise(target, alarms)
 	}
 	if hasWarned && len(targets) > maxRunsCompared {
-		c.p.say(fmt.Sprintf("  only the first %d were checked for that", maxRunsCompared))
+		c.p.say(fmt.Sprintf("  only the first %d were checked for on-failure jobs", maxRunsCompared))
 	}
 }
 
@@ -75,7 +75,7 @@ func (r *fileRun) warnOfAlarmsForAddedRows(ctx context.Context, runID string) {
 		return // A warning must not stop the command.
 	}
 	if alarms := alarmsIn(res.Msg); len(alarms) > 0 {
-		r.say("warning: what waits for a failure will not run if an added row fails: "+labelsOf(alarms), r.laterFailuresAdvice())
+		r.say("warning: these on-failure jobs will not run if an added row fails: "+labelsOf(alarms), r.laterFailuresAdvice())
 	}
 }
 

@@ -97,7 +97,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 		return err
 	}
 	if rows.series != "" && !r.repeatsSucceeded() && r.args == "" && len(r.set) == 0 {
-		r.p.say("the emails of a series are retried with the cells and the template that they have, whatever the files say now",
+		r.p.say("the emails of a series are retried with their stored row values and template, even if the files have changed",
 			"  to send a corrected text, use "+r.p.commandLine("pause", output.ShellWord(rows.series))+" before the retry, and run the file with --replace after it")
 		if rows.failedSeriesMail != "" {
 			r.p.say("  to correct an address: " + r.p.commandLine("retry", r.p.shortID(rows.failedSeriesMail), "--set", "email=ADDRESS"))
@@ -105,7 +105,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 	}
 	runs := slices.Sorted(maps.Keys(rows.runs))
 	if len(runs) > maxRunsCompared {
-		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep the letter and the except list that they began with; to compare a run with its files, %s it by itself", len(runs), r.verb))
+		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep their original template and suppression list; to compare a run with its current files, %s that run by itself", len(runs), r.verb))
 		return nil
 	}
 	isStale := false
@@ -116,7 +116,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 		}
 		r.p.say(warnings...)
 		if err != nil {
-			r.p.say(fmt.Sprintf("the rows of %s keep the letter and the except list that they began with, and cannot be compared with the files: %v", r.p.shortID(id), err))
+			r.p.say(fmt.Sprintf("the rows of %s keep their original template and suppression list, and cannot be compared with the current files: %v", r.p.shortID(id), err))
 		}
 		isStale = isStale || len(warnings) > 0
 	}
@@ -183,7 +183,7 @@ func (r *retryChange) missedEditWarnings(ctx context.Context, id string, rows *r
 func (r *retryChange) warningsOfList(ctx context.Context, run *account.Run, e *workfile.Entry, excepted *rowGroup) (warnings []string) {
 	edits := editsOfArguments(run, e)
 	for _, edit := range edits {
-		warnings = append(warnings, fmt.Sprintf("warning: %s: %s; a %s uses what the run has", e.Path(), edit, r.verb))
+		warnings = append(warnings, fmt.Sprintf("warning: %s: %s; a %s uses the version stored in the run", e.Path(), edit, r.verb))
 	}
 	noun, keepOut := "unsent row", "first run the file with --drop-rows, or use: "
 	if r.repeatsSucceeded() {
@@ -192,16 +192,16 @@ func (r *retryChange) warningsOfList(ctx context.Context, run *account.Run, e *w
 	switch {
 	case len(edits) == 0:
 	case r.repeatsSucceeded():
-		warnings = append(warnings, "  to use the new files for all rows, run the file again; if it has once, give that another value")
+		warnings = append(warnings, "  to use the new files for all rows, run the file again; if it has a `once` key, give that key a new value")
 	case !hasEnded(run.Workflow.GetState()) && placeholder.Ready(e.Kind):
 		warnings = append(warnings, "  "+r.p.correctionAdvice(run))
 	default:
-		warnings = append(warnings, "  to use the new files for the rest, "+r.p.newRunAdvice(ctx, run, e.Path()))
+		warnings = append(warnings, "  to use the new files for the remaining rows, "+r.p.newRunAdvice(ctx, run, e.Path()))
 	}
 	if excepted.count > 0 {
 		warnings = append(warnings,
-			fmt.Sprintf("warning: %s: except now has %s %s, but a %s does not read it again", e.Path(), workfile.Count(excepted.count, noun), excepted.names(), r.verb),
-			"  to keep them out, "+keepOut+r.p.commandLine("leave-out", r.p.shortID(run.ID), "ADDRESS"))
+			fmt.Sprintf("warning: %s: the suppression list (`except`) now matches %s %s, but a %s does not read that list again", e.Path(), workfile.Count(excepted.count, noun), excepted.names(), r.verb),
+			"  to exclude them, "+keepOut+r.p.commandLine("leave-out", r.p.shortID(run.ID), "ADDRESS"))
 	}
 	return warnings
 }
@@ -227,7 +227,7 @@ func (p *program) submittedFile(ctx context.Context, run *account.Run) (*workfil
 	}
 	outline := workfile.OutlineOf(record.GetOptions().GetHeaders())
 	if outline == nil || outline.Origin == nil {
-		return nil, errors.New("the run does not say where its file is")
+		return nil, errors.New("the run did not record the path of its file")
 	}
 	path := outline.Origin.File
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {

@@ -41,14 +41,14 @@ func (r *retryChange) reviewRecipients(ctx context.Context, s snapshot) error {
 		return err
 	}
 	if !rechecks(run, list.Name()) && slices.ContainsFunc(list.List.Except, func(c workfile.ExceptCount) bool { return c.IDs > c.Found }) {
-		r.p.say("warning: the run knows only those in except who were in its list; see for yourself that except does not have " + added[0])
+		r.p.say("warning: the run stored only the suppressed addresses that were in its list; check that the suppression list (`except`) does not contain " + added[0])
 	}
 	r.p.say(warnings...)
 	if len(warnings) == 0 || !r.p.canAsk || r.dryRun {
 		return nil
 	}
 	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
-	return r.p.confirm(r.yes, "Send it all the same?")
+	return r.p.confirm(r.yes, "Send it anyway?")
 }
 
 // recipientWarnings returns warnings about sending a mail of a list to these addresses, or an error if it must not go there.
@@ -78,11 +78,11 @@ func recipientWarnings(ctx context.Context, run *account.Run, list *account.List
 		warning := ""
 		switch {
 		case isExcluded && name == list.Name() && len(own) == 1: // With several, it may be for the sake of another one.
-			return fmt.Errorf("%s was left out of %s, so no mail of it may go there; nothing was changed", who, name)
+			return fmt.Errorf("%s was excluded from %s, so none of its emails can be sent to that address; nothing was changed", who, name)
 		case isExcluded:
-			warning = fmt.Sprintf("warning: a row for %s was left out of %s", who, name)
+			warning = fmt.Sprintf("warning: a row for %s was excluded from %s", who, name)
 		case line.Job != nil && name == list.Name():
-			warning = fmt.Sprintf("warning: another row of %s goes to %s, who would get the mail twice", name, who)
+			warning = fmt.Sprintf("warning: another row of %s goes to %s, who would get the email twice", name, who)
 		}
 		if warning != "" && !slices.Contains(warnings, warning) {
 			warnings = append(warnings, warning)

@@ -72,10 +72,10 @@ func (r *retryChange) reviewCancelledRows(ctx context.Context, pl *changePlan) e
 	if r.downstream {
 		would = "may send"
 	}
-	r.p.say(fmt.Sprintf("warning: this retry %s %s", would, amount), "  to keep somebody out for good: "+r.p.commandLine("leave-out", "ID", "ADDRESS"))
+	r.p.say(fmt.Sprintf("warning: this retry %s %s", would, amount), "  to exclude a recipient permanently: "+r.p.commandLine("leave-out", "ID", "ADDRESS"))
 	canNarrow := !r.downstream && !r.fresh
 	if canNarrow {
-		r.p.say("  to retry only what has failed, add --state failed")
+		r.p.say("  to retry only the failed jobs, add --state failed")
 	}
 	if !r.p.canAsk || r.yes || r.dryRun {
 		return nil
@@ -85,7 +85,7 @@ func (r *retryChange) reviewCancelledRows(ctx context.Context, pl *changePlan) e
 	if refusal == nil || !canNarrow || ctx.Err() != nil {
 		return refusal
 	}
-	r.p.say("so only the jobs that have failed are retried")
+	r.p.say("only the failed jobs are retried")
 	for _, sel := range pl.selections {
 		sel.GetFilter().States = []heddlev1.State{heddlev1.State_STATE_FAILED}
 	}
@@ -118,8 +118,9 @@ func (r *retryChange) warnOfSkippedWork(ctx context.Context, pl *changePlan) err
 		}
 	}
 	if rows.count > 0 {
-		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s, but it starts all that was skipped for that, such as later stages; those jobs are not in its count",
-			workfile.Count(rows.count, "left-out row"), rows.names()))
+		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s, but it starts all jobs that were skipped because of those rows, "+
+			"such as later stages; the count does not include those jobs",
+			workfile.Count(rows.count, "excluded row"), rows.names()))
 	}
 	return nil
 }
@@ -146,7 +147,7 @@ func (r *retryChange) refuseLeftOut(ctx context.Context, n node, args string) er
 			return err
 		}
 		if len(keys) > 0 {
-			return fmt.Errorf("%s was left out of this run, so no mail of it may go there; nothing was changed", who)
+			return fmt.Errorf("%s was excluded from this run, so none of its emails can be sent to that address; nothing was changed", who)
 		}
 	}
 	return nil

@@ -26,7 +26,7 @@ func lacksTaggedWorkflows(err error) bool {
 }
 
 func (c *change) sayTaggedWorkflowsStay(sel *heddlev1.Selection) {
-	c.p.say("an engine is older than this program, so workflows that have the tag stay; to see them: " +
+	c.p.say("an engine is older than this program, so workflows that have the tag are not affected; to see them: " +
 		c.p.commandLine("list", "--by", "workflow", "tag:"+sel.GetFilter().GetTag()))
 }
 
@@ -52,7 +52,7 @@ func (c *change) findStartedRuns(ctx context.Context, pl *changePlan) (*heddlev1
 		return c.sumOfPlans(pl, plans).GetStartedRuns(), err
 	}
 	if !isDenied(err) { // advice must not hold up a cancel, and the command itself says what it is denied
-		c.p.say("could not look for runs that these have started: " + c.p.engine.Explain(err).Error())
+		c.p.say("could not search for runs started by the selected work: " + c.p.engine.Explain(err).Error())
 	}
 	return nil, nil
 }
@@ -78,12 +78,12 @@ func (c *change) sayStartedRuns(ctx context.Context, pl *changePlan) error {
 		}
 	}
 	if len(runs) > 0 {
-		c.p.say(fmt.Sprintf("this leaves out %s that these have started:", howMany(int64(len(runs)), "run")))
+		c.p.say(fmt.Sprintf("this does not include %s started by the selected work:", howMany(int64(len(runs)), "run")))
 		c.p.say(mapped(runs[:min(len(runs), maxStartedRunsDescribed)], describeStartedRun)...)
 		c.sayHowToInclude(runs)
 	}
 	if started.GetMore() {
-		c.p.say("there was too much to look for all runs that these have started; to be sure, take fewer at a time, such as with created:")
+		c.p.say("the selection is too large to find all the runs that it started; select fewer jobs at a time, for example with a created: filter")
 	}
 	return nil
 }
@@ -111,9 +111,9 @@ func (c *change) sayHowToInclude(runs []*heddlev1.StartedRun) {
 		c.p.say("to include them: " + c.p.commandLine(append([]string{c.name}, own...)...))
 	}
 	if len(shared) > 0 {
-		c.p.say("others may share a run that has a unique key; to include those all the same: " + c.p.commandLine(append([]string{c.name}, shared...)...))
+		c.p.say("runs with a unique key may be shared with other callers; to include them anyway: " + c.p.commandLine(append([]string{c.name}, shared...)...))
 	}
 	if c.action == heddlev1.Action_ACTION_DELETE && slices.ContainsFunc(runs, (*heddlev1.StartedRun).GetOpen) {
-		c.p.say("some of them have not ended; cancel those first")
+		c.p.say("some of them have not finished; cancel those first")
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func (p *program) kindCommand() *cobra.Command {
-	noun := &cobra.Command{Use: "kind COMMAND", Short: "how each kind of job is doing, and its stored defaults", Example: "heddle kind list"}
+	noun := &cobra.Command{Use: "kind COMMAND", Short: "show statistics and stored defaults for job kinds", Example: "heddle kind list"}
 	addSubcommands(noun, p.kindListCommand(), p.kindDefaultsCommand(), p.kindResetCommand())
 	return noun
 }
@@ -25,7 +25,7 @@ func (p *program) kindListCommand() *cobra.Command {
 	req := &heddlev1.StatsServiceKindsRequest{}
 	cmd := p.withEngine(&cobra.Command{
 		Use:         "list",
-		Short:       "attempts, failures and times of the last minutes; what got slower comes first",
+		Short:       "show recent attempts, failures and latency for each job kind, with slowdowns first",
 		Example:     "heddle kind list --minutes 15",
 		SuggestFor:  []string{"ls", "get", "show"},
 		Annotations: allowsCSV,
@@ -43,7 +43,7 @@ func (p *program) kindListCommand() *cobra.Command {
 			return k.GetNow().GetSucceeded() + k.GetNow().GetCancelled() + failed(k)
 		}
 		return listing[*heddlev1.KindStats]{
-			id: (*heddlev1.KindStats).GetKind, emptyText: "no attempt has ended lately",
+			id: (*heddlev1.KindStats).GetKind, emptyText: "no attempt finished recently",
 			columns: []output.Column{{Title: "kind", Cut: true}, {Title: "attempts"}, {Title: "failed"}, {Title: "waits p50"}, {Title: "runs p50"}, {Title: "runs p95"}, {Title: "slower"}},
 			tableRow: func(k *heddlev1.KindStats) []string {
 				now := k.GetNow()
@@ -62,8 +62,8 @@ func (p *program) kindListCommand() *cobra.Command {
 			},
 		}.print(p, res.Msg.GetKinds(), res.Msg)
 	})
-	cmd.Flags().Int32Var(&req.Minutes, "minutes", 0, "how many minutes count, 1 to 60; default: 5")
-	cmd.Flags().StringVar(&req.Queue, "queue", "", "only the jobs of the queue with this `name`")
+	cmd.Flags().Int32Var(&req.Minutes, "minutes", 0, "time window in minutes, 1 to 60; default: 5")
+	cmd.Flags().StringVar(&req.Queue, "queue", "", "count only jobs in the queue with this `name`")
 	addRowsFlag(cmd, &req.Limit, 50)
 	return cmd
 }

@@ -16,7 +16,7 @@ import (
 func (p *program) kindDefaultsCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:         "defaults",
-		Short:       "the default options that programs have stored for their kinds",
+		Short:       "list the default options that programs have stored for their job kinds",
 		Example:     "heddle kind defaults",
 		SuggestFor:  []string{"options"},
 		Annotations: allowsCSV,
@@ -46,9 +46,9 @@ func (p *program) kindResetCommand() *cobra.Command {
 	var yes bool
 	cmd := p.withEngine(&cobra.Command{
 		Use:   "reset KIND",
-		Short: "remove the stored defaults of a kind",
-		Long: `Removes the stored defaults of a kind, until a program stores them again. Jobs that exist keep their options.
-For a flow, write "flow:" before its kind.`,
+		Short: "remove the stored defaults of a job kind",
+		Long: `Removes the stored default options of a job kind, until a program stores them again. Existing jobs
+keep their options. For a flow, prefix the kind with "flow:".`,
 		Example:           "heddle kind reset charge --yes",
 		SuggestFor:        []string{"rm", "remove", "delete"},
 		Args:              namedArgs("KIND"),
@@ -62,11 +62,11 @@ For a flow, write "flow:" before its kind.`,
 			return err
 		}
 		if !res.Msg.GetDeleted() {
-			return fmt.Errorf("the kind %q has no stored defaults; to see which have: %s", args[0], p.commandLine("kind", "defaults"))
+			return fmt.Errorf("the kind %q has no stored defaults; to list the stored defaults: %s", args[0], p.commandLine("kind", "defaults"))
 		}
-		return p.printResult(res.Msg, args[0], "the stored defaults of %s are removed", args[0])
+		return p.printResult(res.Msg, args[0], "the stored defaults of %s were removed", args[0])
 	})
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 

@@ -87,23 +87,29 @@ func (p *program) leaveOutCommand() *cobra.Command {
 	l := &leaveOutCall{program: p, typedByIdentity: map[string]string{}, isMatched: map[string]bool{}}
 	cmd := &cobra.Command{
 		Use:   "leave-out ID ADDRESS...",
-		Short: "keep a run from mailing somebody, for good",
-		Long: `Takes addresses, or ids of rows, out of all that a run has not sent. That includes lists that the run reads later.
-Such rows cost no tolerance, and no retry sends them. It cannot be undone.
-ID may be a path such as RUN/remind, or the name of a series. With --all, there is no ID. "-" reads the addresses from standard input.
-Other open runs that would still mail them are named. Runs that are submitted later know nothing of it,
-so also add the addresses to your except file.`,
+		Short: "permanently exclude recipients from a run",
+		Long: `Excludes recipients from every email that a run has not yet sent, including emails for lists that
+the run reads later. Identify the recipients by address or row ID, or pass "-" to read addresses
+from standard input.
+
+Exclusion cannot be undone. Excluded rows do not count against the batch's failure tolerance, and a
+retry does not send them.
+
+ID can also be a path such as RUN/remind, or the name of a series. With --all, omit ID.
+
+The command lists other open runs that would still email these recipients. It does not affect runs
+that are submitted later, so also add the addresses to your suppression list ("except").`,
 		Example: `heddle leave-out 01a28975-77c2 bob@example.com
 heddle leave-out 01a28975-77c2 bob@example.com --dry-run
 heddle leave-out --all --file unsubscribed.csv`,
 		SuggestFor: []string{"unsubscribe", "exclude", "suppress", "drop", "leaveout"},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&l.all, "all", false, "every run with a mail that has not been sent, or a file that has not been read")
-	flags.StringVar(&l.file, "file", "", "read the addresses from this `file`: one on each line, or a table with a column of them")
-	flags.BoolVar(&l.dryRun, "dry-run", false, "only say what would change")
-	flags.BoolVarP(&l.yes, "yes", "y", false, "do not ask before it stops invoices too")
-	flags.StringVar(&l.note, "note", "", "`why`, for the record")
+	flags.BoolVar(&l.all, "all", false, "apply to every run that still has emails to send or a file to read")
+	flags.StringVar(&l.file, "file", "", "read the addresses from this `file`: one per line, or a table with an address column")
+	flags.BoolVar(&l.dryRun, "dry-run", false, "show what would change without changing it")
+	flags.BoolVarP(&l.yes, "yes", "y", false, "do not ask for confirmation if invoices would also be stopped")
+	flags.StringVar(&l.note, "note", "", "`reason` to record with the change")
 	return p.withEngine(cmd, l.execute)
 }
 
@@ -112,7 +118,7 @@ func (l *leaveOutCall) execute(ctx context.Context, e *dial.Engine, args []strin
 	id := ""
 	if !l.all {
 		if len(args) == 0 || len(args) == 1 && l.file == "" {
-			return usageErrorf("heddle leave-out needs a run and an address, as in: heddle leave-out 01a28975-77c2 bob@example.com; for every run, give --all in place of the id")
+			return usageErrorf("heddle leave-out needs a run and an address, as in: heddle leave-out 01a28975-77c2 bob@example.com; for every run, use --all instead of the ID")
 		}
 		id, args = args[0], args[1:]
 	}
@@ -132,13 +138,13 @@ func (l *leaveOutCall) execute(ctx context.Context, e *dial.Engine, args []strin
 			continue
 		}
 		if err != nil {
-			l.say("not everybody is left out yet; it is safe to repeat the command")
+			l.say("some recipients are not excluded yet; it is safe to repeat the command")
 			return err
 		}
 	}
 	if !l.all {
 		if err := l.warnOfOtherRuns(ctx, targets); err != nil {
-			l.say("warning: cannot tell whether other runs will mail them: " + l.engine.Explain(err).Error())
+			l.say("warning: cannot tell whether other runs will email these recipients: " + l.engine.Explain(err).Error())
 		}
 	}
 	return l.report(len(targets))
@@ -161,7 +167,7 @@ func (l *leaveOutCall) readPeople(args []string) error {
 		}
 		people, err := workfile.PeopleIn(text)
 		if err != nil {
-			return usageErrorf("%s: %w; nobody was left out", file, err)
+			return usageErrorf("%s: %w; nobody was excluded", file, err)
 		}
 		args = append(args, people...)
 	}
@@ -172,9 +178,9 @@ func (l *leaveOutCall) readPeople(args []string) error {
 		case who == "":
 			return usageErrorf("an address is empty")
 		case strings.Contains(who, "@") && !isAddress:
-			return usageErrorf("%q is not one address; give each address by itself, or on a line of its own", who)
+			return usageErrorf("%q is not a single address; pass each address as a separate argument, or on its own line", who)
 		case l.all && !isAddress:
-			return usageErrorf("%q is not an address; --all takes no ids of rows, since other lists may use them for other people", who)
+			return usageErrorf("%q is not an address; --all does not accept row IDs, because other lists may use the same IDs for other people", who)
 		}
 		if l.typedByIdentity[identity] == "" {
 			l.typedByIdentity[identity] = who
@@ -182,7 +188,7 @@ func (l *leaveOutCall) readPeople(args []string) error {
 		}
 	}
 	if len(l.people) == 0 {
-		return usageErrorf("there is no address to leave out")
+		return usageErrorf("there is no address to exclude")
 	}
 	return nil
 }
@@ -195,7 +201,7 @@ func (l *leaveOutCall) findRuns(ctx context.Context, id string) ([]node, error) 
 	if !l.all {
 		target, err := findNode(ctx, l.e, id)
 		if isUnknownRun(err) && strings.Contains(id, "@") {
-			return nil, usageErrorf("%q is not a run; name the run first, or give --all", id)
+			return nil, usageErrorf("%q is not a run; name the run first, or use --all", id)
 		}
 		return []node{target}, err
 	}
@@ -249,7 +255,7 @@ func (p *program) sendLeaveOut(ctx context.Context, run *account.Run, req *heddl
 	}
 }
 
-var errCannotLeaveOut = errors.New("the engine is older than this program, and cannot leave anybody out; upgrade it, and until then pause the run")
+var errCannotLeaveOut = errors.New("the engine is older than this program, and cannot exclude recipients; upgrade it, and until then pause the run")
 
 // rememberedKeys returns those of the keys that a run leaves out. Without keys, it returns one such key if the run has any.
 func (p *program) rememberedKeys(ctx context.Context, run *account.Run, keys []string) ([]string, error) {
@@ -273,11 +279,11 @@ func (l *leaveOutCall) storeKeys(ctx context.Context, run *account.Run, path str
 
 // leaveOutAdvice suggests heddle leave-out if a cancel seems to be meant for one person.
 func (p *program) leaveOutAdvice(words []string, pl *changePlan) []string {
-	const better = "a cancelled row counts against the tolerance, and a retry sends it; to take somebody out for good"
+	const better = "a cancelled row counts against the failure tolerance, and a retry sends it; to exclude a recipient permanently"
 	for _, word := range words {
 		name, address, _ := strings.Cut(word, ":")
 		if search.IsNamed(word) && slices.Contains([]string{"tag", "name", "args"}, name) && workfile.IsAddress(address) {
-			return []string{better + ", however the list spells the address: " + p.commandLine("leave-out", "--all", address)}
+			return []string{better + ", regardless of how the list spells the address: " + p.commandLine("leave-out", "--all", address)}
 		}
 	}
 	for _, s := range pl.named {

@@ -41,7 +41,7 @@ func (l *leaveOutCall) warnOfOtherRuns(ctx context.Context, given []node) error 
 	var lines []string
 	if len(runs) > maxOtherRunsSearched {
 		runs = runs[:maxOtherRunsSearched]
-		lines = append(lines, fmt.Sprintf("warning: more than %d runs have mails to send, and the rest of them were not searched", maxOtherRunsSearched))
+		lines = append(lines, fmt.Sprintf("warning: more than %d runs have emails to send, and the runs beyond that number were not searched", maxOtherRunsSearched))
 	}
 	others := l.newPreview(addresses)
 	for _, run := range runs {
@@ -59,7 +59,7 @@ func (l *leaveOutCall) warnOfOtherRuns(ctx context.Context, given []node) error 
 		}
 	}
 	if len(lines) > 0 {
-		l.say(append(lines, "to leave them out of all runs: "+l.commandForAll(addresses))...)
+		l.say(append(lines, "to exclude them from all runs: "+l.commandForAll(addresses))...)
 	}
 	return nil
 }
@@ -69,9 +69,9 @@ func (run *leftOutRun) stillToSend() string {
 	at := slices.IndexFunc(run.Jobs, func(c *leftOutMail) bool { return c.isOpen && c.Status == statusLeftOut })
 	switch unread := slices.Concat(run.Unread, run.Adding); {
 	case at >= 0:
-		return fmt.Sprintf("will still mail %s (%s)", run.Jobs[at].Who, run.Jobs[at].Path)
+		return fmt.Sprintf("will still email %s (%s)", run.Jobs[at].Who, run.Jobs[at].Path)
 	case len(unread) > 0:
-		return fmt.Sprintf("may still mail them: %s has yet to read its list", unread[0])
+		return fmt.Sprintf("may still email them: %s has not read its list yet", unread[0])
 	}
 	return ""
 }
@@ -98,12 +98,12 @@ func (l *leaveOutCall) confirmReceipts(ctx context.Context, targets []node) erro
 	if len(preview.receiptEntries) == 0 {
 		return nil
 	}
-	l.say(fmt.Sprintf("warning: this also stops, for good, what looks like invoices or receipts: %s", strings.Join(preview.receiptEntries, ", ")),
-		"to stop only a letter, name its entry in place of the run, as in: "+l.commandLine("leave-out", "RUN/remind", "ADDRESS"))
+	l.say(fmt.Sprintf("warning: this also permanently stops emails that look like invoices or receipts: %s", strings.Join(preview.receiptEntries, ", ")),
+		"to stop only one email, name its entry instead of the run, as in: "+l.commandLine("leave-out", "RUN/remind", "ADDRESS"))
 	if l.dryRun || !l.canAsk {
 		return nil
 	}
-	return l.confirm(l.yes, "Stop those too?")
+	return l.confirm(l.yes, "Stop those emails too?")
 }
 
 // findReceipts notes the entries of a run that would send the people a receipt. It reads the rows only if a list has

@@ -55,7 +55,7 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 		will = "would"
 	}
 	if slices.ContainsFunc(l.people, func(who string) bool { return !workfile.IsAddress(workfile.Identity(who)) }) {
-		proviso = "; but an id only counts in a list that has the same id, spelled alike, so give the address as well"
+		proviso = "; a row ID matches only in lists that use exactly the same ID, so pass the address as well"
 	}
 	for _, run := range l.result.Runs {
 		lines = append(lines, fmt.Sprintf("%s%s %s:", l.enginePrefix(), l.shortID(run.ID), run.Name))
@@ -67,10 +67,10 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 			lines = append(lines, strings.TrimSuffix(fmt.Sprintf("  %s: %s: %s; %s", c.Who, status, c.Path, c.Note), "; "))
 		}
 		for _, entry := range run.Unread {
-			lines = append(lines, fmt.Sprintf("  %s has yet to read its file, and %s leave them out too%s", entry, will, proviso))
+			lines = append(lines, fmt.Sprintf("  %s has not read its file yet, and %s exclude them too%s", entry, will, proviso))
 		}
 		for _, job := range run.Adding {
-			lines = append(lines, fmt.Sprintf("  %s has not added all its rows yet, and %s leave them out too%s", job, will, proviso))
+			lines = append(lines, fmt.Sprintf("  %s has not added all its rows yet, and %s exclude them too%s", job, will, proviso))
 		}
 		if len(run.Unread)+len(run.Adding) > 0 {
 			yet = " yet"
@@ -84,7 +84,8 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 		lines = append(lines, fmt.Sprintf("matched nobody%s: %s", yet, named))
 	}
 	if l.all {
-		lines = append(lines, fmt.Sprintf("searched %s that could still send, and none that has sent everything; also put the addresses in except, or --add-rows and later runs may mail them", workfile.Count(runsSearched, "run")))
+		lines = append(lines, fmt.Sprintf("searched %s with unsent emails, but not the runs that have sent everything; "+
+			"also add the addresses to the suppression list (`except`), or --add-rows and later runs may email them", workfile.Count(runsSearched, "run")))
 	}
 	if l.dryRun {
 		lines = append(lines, "nothing was changed")

@@ -103,7 +103,7 @@ func (s *runSearch) respellNumbers(ctx context.Context) error {
 		switch ids := spellings[workfile.PlainNumber(who)]; {
 		case len(ids) == 0, slices.Contains(ids, workfile.Identity(who)):
 		case len(ids) > 1:
-			s.addProblem("%s is not left out, since the run has the ids %s; give the one that you mean", who, strings.Join(ids, " and "))
+			s.addProblem("%s was not excluded, because it matches the row IDs %s; pass the exact ID", who, strings.Join(ids, " and "))
 		case s.typedByIdentity[ids[0]] == "":
 			s.typedByIdentity[ids[0]] = who
 			s.respelledIDs = append(s.respelledIDs, ids[0])
@@ -183,7 +183,7 @@ func (s *runSearch) examineLine(ctx context.Context, line account.Line) error {
 	}
 	hasOtherLists := !s.run.IsOfSeries() && len(s.run.Readers) > 0 || len(s.run.Lists) > 1
 	if len(otherAddresses) > 0 && len(otherAddresses) == len(audience.Own) && hasOtherLists && s.namedNode == 0 {
-		s.sayf("warning: %s is an id, so lists with other ids may still mail %s; to prevent that: %s",
+		s.sayf("warning: %s is a row ID, so lists that use other IDs may still email %s; to prevent that: %s",
 			s.typedByIdentity[people[0]], otherAddresses[0], s.commandLine("leave-out", s.shortID(s.run.ID), output.ShellWord(otherAddresses[0])))
 	}
 	return nil
@@ -228,7 +228,7 @@ func (s *runSearch) noteProblems(line account.Line, audience workfile.Audience) 
 	for _, identity := range audience.Fixed {
 		if who := s.typedByIdentity[identity]; who != "" {
 			s.isMatched[who] = true
-			s.addProblem("%s is not left out of %s: the file sends that address the mail of every row; to stop all of them: %s", who, where, s.commandLine("cancel", where))
+			s.addProblem("%s was not excluded from %s, because the file sends every row's email to that address; to stop all of those emails: %s", who, where, s.commandLine("cancel", where))
 		}
 	}
 	if audience.Unknown {
@@ -242,9 +242,10 @@ func (s *runSearch) noteUnknownAudiences() {
 	switch len(places) {
 	case 0:
 	case 1:
-		s.addProblem("cannot tell whom %s goes to, since that comes from another job or is hidden from you; it may still go to these addresses", places[0])
+		s.addProblem("cannot determine the recipients of %s, because they come from another job or are hidden from you; the email may still go to these addresses", places[0])
 	default:
-		s.addProblem("cannot tell whom %s and %s more go to, since that comes from another job or is hidden from you; they may still go to these addresses",
+		s.addProblem("cannot determine the recipients of %s and %s more, "+
+			"because they come from another job or are hidden from you; the emails may still go to these addresses",
 			places[0], numberText(len(places)-1))
 	}
 }
@@ -298,9 +299,9 @@ func (s *runSearch) stageNote(line account.Line) string {
 	stage := s.batches[line.Job.GetBatch()]
 	switch {
 	case stage != nil && isHeld(stage):
-		return was + ", and no longer holds its stage back"
+		return was + ", and no longer blocks its stage"
 	case stage != nil && slices.Contains(failedOrCancelled, stage.GetState()):
-		return was + ", and what was skipped for that stays skipped until a retry of the run"
+		return was + ", and the jobs skipped because of it stay skipped until you retry the run"
 	}
 	return was
 }
@@ -322,7 +323,7 @@ func (s *runSearch) leaveOutFound(ctx context.Context) error {
 			c.Status = statusRefused
 			c.Note = ""
 			err = nil
-			s.addProblem("%s is not left out of %s, which a flow has started; to stop it: %s", c.Who, c.Job, s.commandLine("cancel", c.Job))
+			s.addProblem("%s was not excluded from %s, because a flow started that job; to stop it: %s", c.Who, c.Job, s.commandLine("cancel", c.Job))
 		}
 		if err != nil {
 			return err
@@ -343,7 +344,7 @@ func (s *runSearch) leaveOutMails(ctx context.Context, mails []*leftOutMail) err
 		case slices.Contains(res.GetSucceeded(), c.node):
 			c.Status = statusSent
 		case slices.Contains(res.GetRunning(), c.node):
-			c.Status, c.Note = statusBeingSent, "it was told to stop, but may still arrive; it is not tried again"
+			c.Status, c.Note = statusBeingSent, "it was told to stop, but may still arrive; it will not be retried"
 		case c.Status != statusLeftOutBefore:
 			c.Status = statusLeftOut
 		}

@@ -22,7 +22,7 @@ import (
 func (p *program) limitCommand() *cobra.Command {
 	noun := &cobra.Command{
 		Use:   "limit COMMAND",
-		Short: "how many jobs run at once, and how fast they start",
+		Short: "manage concurrency limits and rate limits",
 		Example: `heddle limit set smtp/gmail.com --running 20 --rate 100/1m
 heddle limit list`,
 	}
@@ -65,7 +65,7 @@ func (p *program) completeLimits(includeResources bool) cobra.CompletionFunc {
 func (p *program) limitListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:         "list",
-		Short:       "all limits, what runs under them, and what is closed",
+		Short:       "list limits, their current usage, and closed resources",
 		Example:     "heddle limit list",
 		SuggestFor:  []string{"ls", "get", "show"},
 		Annotations: allowsCSV,
@@ -170,9 +170,12 @@ func (p *program) limitSetCommand() *cobra.Command {
 	var flags limitFlags
 	cmd := &cobra.Command{
 		Use:   "set RESOURCE",
-		Short: "create or change one",
-		Long: `Creates a limit, or changes those of its settings that you name. RESOURCE is what jobs name in their uses, or
-queue/QUEUE, kind/KIND, key/KEY or tenant/TENANT. If it ends in *, the limit applies to every name that starts with what comes before.`,
+		Short: "create or update a limit",
+		Long: `Creates a limit, or updates only the settings that you pass.
+
+RESOURCE is a name that jobs declare in their "uses" option, or one of queue/QUEUE, kind/KIND,
+key/KEY and tenant/TENANT. If it ends in *, the limit applies to every resource name with that
+prefix.`,
 		Example: `heddle limit set smtp/gmail.com --running 20
 heddle limit set 'smtp/*' --rate 100/1m
 heddle limit set tenant/acme --weight 3`,
@@ -188,10 +191,10 @@ heddle limit set tenant/acme --weight 3`,
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVar(&flags.running, "running", "", "`how many` jobs that use it run at once, or unlimited; if empty, a wider limit decides")
-	f.StringVar(&flags.rate, "rate", "", "`how many` may start in which time, such as 100/1m, or unlimited; if empty, a wider limit decides")
-	f.BoolVar(&flags.smooth, "smooth", false, "let them start evenly")
-	f.StringVar(&flags.weight, "weight", "", "`share` of the slots of a key or tenant, 0.01 to 100; if empty, a wider limit decides, or it is 1")
+	f.StringVar(&flags.running, "running", "", "maximum `number` of jobs that use the resource at once, or unlimited; if empty, a broader matching limit applies")
+	f.StringVar(&flags.rate, "rate", "", "maximum `rate` of job starts, such as 100/1m, or unlimited; if empty, a broader matching limit applies")
+	f.BoolVar(&flags.smooth, "smooth", false, "spread job starts evenly over the rate's period")
+	f.StringVar(&flags.weight, "weight", "", "relative `share` of worker slots for a key or tenant, 0.01 to 100; if empty, the weight of a broader matching limit, or 1")
 	completeFlag(cmd, "running", fixedCompletions("unlimited"))
 	completeFlag(cmd, "rate", fixedCompletions("unlimited"))
 	completeFlag(cmd, "weight", fixedCompletions())
@@ -201,12 +204,12 @@ heddle limit set tenant/acme --weight 3`,
 // applyTo copies the flags that were given into a limit.
 func (f *limitFlags) applyTo(flags *pflag.FlagSet, to *heddlev1.Limit) error {
 	if !flags.Changed("running") && !flags.Changed("rate") && !flags.Changed("smooth") && !flags.Changed("weight") {
-		return usageErrorf("nothing to set; name --running, --rate or --weight, as in: heddle limit set %s --running 20", to.GetMatch())
+		return usageErrorf("nothing to set; pass --running, --rate or --weight, as in: heddle limit set %s --running 20", to.GetMatch())
 	}
 	if flags.Changed("running") {
 		n, ok := parseJobCount(f.running)
 		if !ok {
-			return usageErrorf("--running: %q is not unlimited or a number from 1 on", f.running)
+			return usageErrorf(`--running: %q is not a positive integer or "unlimited"`, f.running)
 		}
 		to.Running = n
 	}
@@ -215,7 +218,7 @@ func (f *limitFlags) applyTo(flags *pflag.FlagSet, to *heddlev1.Limit) error {
 		n, ok := parseJobCount(jobsText)
 		per, err := when.Duration(periodText)
 		if !ok || hasPeriod != (n > 0) || hasPeriod && (err != nil || per <= 0) {
-			return usageErrorf("--rate: %q is not unlimited, or a number and a time such as 100/1m", f.rate)
+			return usageErrorf(`--rate: %q is not a rate such as 100/1m, or "unlimited"`, f.rate)
 		}
 		to.Rate, to.Per = n, nil
 		if hasPeriod {
@@ -284,9 +287,10 @@ func (p *program) limitCloseCommand() *cobra.Command {
 	var durationText string
 	cmd := &cobra.Command{
 		Use:   "close RESOURCE",
-		Short: "let no job start that uses it, for a while",
-		Long: `Lets no job start that uses a resource, as for maintenance. Running ones finish. When it opens, one job may run, and
-one more for each that ends.`,
+		Short: "temporarily stop starting jobs that use a resource",
+		Long: `Closes a resource temporarily, for example during maintenance. Running jobs finish, but no other job
+that uses the resource starts. When the resource reopens, concurrency ramps up: it starts at one
+job, and grows by one for each job that finishes.`,
 		Example:           "heddle limit close smtp/gmail.com --for 30m",
 		SuggestFor:        []string{"pause", "stop", "shut"},
 		Args:              namedArgs("RESOURCE"),
@@ -307,7 +311,7 @@ one more for each that ends.`,
 			return p.printResult(res.Msg, args[0], "%s is closed for %s", args[0], when.Span(d))
 		},
 	}
-	cmd.Flags().StringVar(&durationText, "for", "1h", "`how long`")
+	cmd.Flags().StringVar(&durationText, "for", "1h", "`duration` for which the resource stays closed")
 	completeFlag(cmd, "for", fixedCompletions())
 	return cmd
 }
@@ -315,7 +319,7 @@ one more for each that ends.`,
 func (p *program) limitOpenCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "open RESOURCE",
-		Short:             "end that at once",
+		Short:             "reopen a closed resource now",
 		Example:           "heddle limit open smtp/gmail.com",
 		SuggestFor:        []string{"resume", "start"},
 		Args:              namedArgs("RESOURCE"),
@@ -338,8 +342,8 @@ func (p *program) limitDeleteCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:               "delete RESOURCE",
-		Short:             "remove one",
-		Long:              "Removes a limit. A wider limit that matches then applies instead.",
+		Short:             "delete a limit",
+		Long:              "Deletes a limit. If a broader limit matches the resource, that limit applies instead.",
 		Example:           "heddle limit delete smtp/gmail.com --yes",
 		SuggestFor:        []string{"rm", "remove", "del"},
 		Args:              namedArgs("RESOURCE"),
@@ -359,7 +363,7 @@ func (p *program) limitDeleteCommand() *cobra.Command {
 			return p.printResult(res.Msg, args[0], "the limit %s is deleted", args[0])
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 

@@ -27,9 +27,12 @@ func (p *program) listCommand() *cobra.Command {
 	var maxRows int32
 	cmd := p.withEngine(&cobra.Command{
 		Use:   "list [WORDS]",
-		Short: "jobs; --by workflow, batch, kind, queue, error, state or call",
-		Long: "Lists jobs, newest first. With --by, it lists workflows or batches, or counts the jobs in groups.\n" +
-			"A table leaves out the jobs that Heddle makes for itself, such as those of locks, unless you name their kind.\n\n" + wordsHelp,
+		Short: "list jobs, workflows or batches, or count jobs by group",
+		Long: `Lists jobs, newest first. With --by, lists workflows or batches, or counts jobs by group. Table
+output omits Heddle's internal jobs, such as those that implement locks, unless you search for their
+kind.
+
+` + wordsHelp,
 		Example: `heddle list
 heddle list kind:smtp tag:customer-4711 created:1d
 heddle list 01a28863-1f0e --state failed --by error
@@ -55,7 +58,7 @@ heddle list --by workflow -n 10`,
 		return p.listGroups(ctx, e, f, by, maxRows)
 	})
 	addStateFlag(cmd, &states)
-	cmd.Flags().StringVar(&by, "by", "", "`what` to list in the place of jobs: "+strings.Join(listByChoices, ", "))
+	cmd.Flags().StringVar(&by, "by", "", "`what` to list instead of jobs: "+strings.Join(listByChoices, ", "))
 	completeFlag(cmd, "by", cobra.FixedCompletions(listByChoices, cobra.ShellCompDirectiveNoFileComp))
 	addRowsFlag(cmd, &maxRows, 50)
 	return cmd
@@ -133,7 +136,7 @@ func countCells(c *heddlev1.Counts) []string {
 
 func (p *program) listWorkflows(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, maxRows int32) error {
 	if !proto.Equal(f, &heddlev1.JobFilter{States: f.GetStates(), Name: f.Name, Tag: f.Tag, Unique: f.Unique, From: f.GetFrom(), To: f.GetTo()}) {
-		return usageErrorf("--by workflow takes only the words name:, tag:, unique: and created:, and --state")
+		return usageErrorf("--by workflow supports only the search terms name:, tag:, unique: and created:, and --state")
 	}
 	all, nextPageToken, err := readPages(maxRows, func(size int32, token string) ([]*heddlev1.Workflow, string, error) {
 		req := &heddlev1.ListRequest{
@@ -178,7 +181,7 @@ func (p *program) workflowListing(all []*heddlev1.Workflow) listing[*heddlev1.Wo
 
 func (p *program) listBatches(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, maxRows int32) error {
 	if !proto.Equal(f, &heddlev1.JobFilter{States: f.GetStates(), Name: f.Name, WorkflowId: f.WorkflowId}) {
-		return usageErrorf("--by batch takes only the words name: and workflow:, and --state")
+		return usageErrorf("--by batch supports only the search terms name: and workflow:, and --state")
 	}
 	all, nextPageToken, err := readPages(maxRows, func(size int32, token string) ([]*heddlev1.BatchOf, string, error) {
 		res, err := e.Batches.List(ctx, connect.NewRequest(&heddlev1.BatchServiceListRequest{
@@ -228,7 +231,7 @@ func (p *program) listGroups(ctx context.Context, e *dial.Engine, f *heddlev1.Jo
 		all = withoutInternalGroups(ctx, e, f, by, all)
 	}
 	if back := res.Msg.GetSearchedBackTo(); back != nil {
-		defer p.say("the engine has not counted all jobs, only those back to " + when.Show(back.AsTime(), p.now) + "; add search words")
+		defer p.say("the engine counted only the jobs back to " + when.Show(back.AsTime(), p.now) + "; add search terms to narrow the search")
 	}
 	return listing[*heddlev1.JobGroup]{
 		id: (*heddlev1.JobGroup).GetKey, emptyText: "no job matches",

@@ -79,7 +79,7 @@ func (p *program) idShortener(ids []string) func(string) string {
 
 // addRowsFlag adds the flag -n of lists.
 func addRowsFlag(cmd *cobra.Command, n *int32, defaultRows int32) {
-	cmd.Flags().Int32VarP(n, "rows", "n", defaultRows, "largest `number` of rows")
+	cmd.Flags().Int32VarP(n, "rows", "n", defaultRows, "maximum `number` of rows")
 }
 
 // readPages reads pages until it has maxRows rows. It also returns the token of the next page.

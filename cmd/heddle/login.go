@@ -20,8 +20,8 @@ func (p *program) loginCommand() *cobra.Command {
 	cmd := p.withEngine(&cobra.Command{
 		Use:   "login",
 		Short: "log in with single sign-on",
-		Long: "Logs you in through a browser, and keeps the login for later commands to the same engine.\n" +
-			"Over ssh, it prints an address to open on any machine, and asks for the code that you get there.",
+		Long: `Logs you in through a browser, and saves the login for later commands to the same engine. Over SSH,
+it prints a URL that you can open on any machine, and asks for the code shown there.`,
 		Example: "heddle -e prod login\nheddle -e prod login --no-browser",
 		Args:    namedArgs(),
 	}, func(ctx context.Context, e *dial.Engine, _ []string) error {
@@ -36,8 +36,8 @@ func (p *program) loginCommand() *cobra.Command {
 		}
 		return p.redeemLoginCode(ctx, e, code, verifier)
 	})
-	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "open no browser on this machine")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask if the engine's admin page has another address than --engine")
+	cmd.Flags().BoolVar(&noBrowser, "no-browser", false, "do not open a browser on this machine")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation if the admin page's address differs from --engine")
 	return cmd
 }
 
@@ -50,24 +50,24 @@ func (p *program) findLoginURL(ctx context.Context, e *dial.Engine, yes bool) (s
 	startURL := res.Msg.GetSsoUrl()
 	addrs := strings.Join(p.engine.Addrs, ", ")
 	if startURL == "" {
-		return "", fmt.Errorf("%s has no single sign-on; if it needs a token, send one with --token (or HEDDLE_TOKEN)", addrs)
+		return "", fmt.Errorf("%s is not configured for single sign-on; if it needs a token, send one with --token (or HEDDLE_TOKEN)", addrs)
 	}
 	if err := dial.CheckAddr(startURL); err != nil {
-		return "", fmt.Errorf("the engine's address for logins: %w", err)
+		return "", fmt.Errorf("the engine's login URL: %w", err)
 	}
 	pageURL := strings.TrimSuffix(startURL, "/sso/login")
 	if slices.ContainsFunc(p.engine.Addrs, func(addr string) bool { return strings.TrimRight(addr, "/") == pageURL }) {
 		return startURL, nil
 	}
 	// A server could name the page of another installation, to get the person's login for that one.
-	return startURL, p.confirm(yes, "%s will get your login for %s. Are they the same Heddle?", addrs, pageURL)
+	return startURL, p.confirm(yes, "%s will receive your login for %s. Do both addresses belong to the same Heddle installation?", addrs, pageURL)
 }
 
 // redeemLoginCode exchanges a code for a login, and saves that.
 func (p *program) redeemLoginCode(ctx context.Context, e *dial.Engine, code, verifier string) error {
 	res, err := e.Access.Login(ctx, connect.NewRequest(&heddlev1.AccessServiceLoginRequest{Code: code, Verifier: verifier}))
 	if refusal, ok := errors.AsType[*connect.Error](err); ok && refusal.Code() == connect.CodeUnauthenticated {
-		return fmt.Errorf("%s; begin again: %s", refusal.Message(), p.commandLine("login"))
+		return fmt.Errorf("%s; try again: %s", refusal.Message(), p.commandLine("login"))
 	}
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func (p *program) redeemLoginCode(ctx context.Context, e *dial.Engine, code, ver
 	}
 	who.Token = "" // --output json prints the message
 	if p.engine.Token != "" && !p.engine.TokenIsLogin {
-		fmt.Fprintln(p.stderr, "commands send your token instead of this login; remove --token, HEDDLE_TOKEN or the engine's token-file")
+		fmt.Fprintln(p.stderr, "your token takes precedence over this login; to use the login, remove --token, HEDDLE_TOKEN or the engine's token-file setting")
 	}
 	role := strings.ToLower(strings.TrimPrefix(who.GetRole().String(), "ROLE_"))
 	until := who.GetExpiresAt().AsTime().In(p.now.Location()).Format("2006-01-02 15:04 MST")

@@ -51,7 +51,7 @@ func (p *program) obtainLoginCode(ctx context.Context, startURL, challenge strin
 	case <-ctx.Done():
 	}
 	if code == "" {
-		return "", fmt.Errorf("no code has arrived; begin again: %s", p.commandLine("login"))
+		return "", fmt.Errorf("no login code was received; try again: %s", p.commandLine("login"))
 	}
 	return code, nil
 }

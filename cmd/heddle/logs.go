@@ -29,9 +29,10 @@ func (p *program) logsCommand() *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
 		Use:   "logs ID",
-		Short: "what its handlers logged; -f follows",
-		Long: `Prints what the handlers of a job logged, in all its attempts. For a batch or workflow, it prints the logs of all jobs.
-With --follow, it waits for new lines, also of jobs that have not started, until all have ended.`,
+		Short: "print or follow the logs of jobs",
+		Long: `Prints the logs of all attempts of a job. For a batch or workflow, prints the logs of all its jobs.
+With --follow, keeps printing new lines until all jobs have finished, including jobs that have not
+started yet.`,
 		Example: `heddle logs 01a28863-1f0e/emails/letter
 heddle logs -f 01a28863-1f0e
 heddle logs 01a28863-1f0e/412 -o json`,
@@ -41,7 +42,7 @@ heddle logs 01a28863-1f0e/412 -o json`,
 		ValidArgsFunction: p.completeIDs(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if p.quiet {
-				return usageErrorf("heddle logs prints no ids; leave out --quiet")
+				return usageErrorf("heddle logs prints no IDs; omit --quiet")
 			}
 			e, err := p.openEngine()
 			if err != nil {
@@ -54,7 +55,7 @@ heddle logs 01a28863-1f0e/412 -o json`,
 			return p.printLogs(cmd.Context(), e, n, follow)
 		},
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new lines until all jobs have ended")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new lines until all jobs have finished")
 	return cmd
 }
 
@@ -68,7 +69,7 @@ func (p *program) printLogs(ctx context.Context, e *dial.Engine, n node, follow 
 		res, err := e.Progress.Logs(ctx, connect.NewRequest(req))
 		if follow && !first && dial.NoAnswer(err) && ctx.Err() == nil {
 			if !printer.isDisconnected {
-				fmt.Fprintln(p.stderr, "the engine does not answer; trying again")
+				fmt.Fprintln(p.stderr, "the engine is not responding; trying again")
 			}
 			printer.isDisconnected = true
 			select {
@@ -189,7 +190,7 @@ func (l *logPrinter) finish(ctx context.Context, e *dial.Engine, last *heddlev1.
 		return nil
 	}
 	if me, err := e.Access.WhoAmI(ctx, connect.NewRequest(&heddlev1.AccessServiceWhoAmIRequest{})); err == nil && me.Msg.GetPayloadsHidden() {
-		return fmt.Errorf("you are not allowed to see what jobs log; use a token with the role operator")
+		return fmt.Errorf("you are not allowed to read job logs; use a token with the role operator")
 	}
 	fmt.Fprintln(l.p.stderr, "nothing was logged")
 	return nil

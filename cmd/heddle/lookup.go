@@ -20,7 +20,7 @@ func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node
 	}
 	newest := func(ids []string, others ...string) (node, error) {
 		if len(ids) > 1 {
-			p.say("this is the newest of several; to list them: " + p.commandLine(append([]string{"list"}, others...)...))
+			p.say("this is the newest of several matches; to list them: " + p.commandLine(append([]string{"list"}, others...)...))
 		}
 		return findNode(ctx, e, ids[0])
 	}
@@ -54,7 +54,7 @@ func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node
 		return asRowOfSeries(findErr)
 	}
 	if len(jobs) == 0 {
-		return asRowOfSeries(fmt.Errorf("found no id, unique key, name or tag %q; to search the arguments of jobs: %s", word, p.commandLine("list", "args:"+word)))
+		return asRowOfSeries(fmt.Errorf("found no ID, unique key, name or tag %q; to search the arguments of jobs: %s", word, p.commandLine("list", "args:"+word)))
 	}
 	return newest(mapped(jobs, (*heddlev1.Job).GetId), "tag:"+word)
 }

@@ -20,9 +20,10 @@ func (p *program) mailboxCommand() *cobra.Command {
 
 func (p *program) mailboxShowCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:               "show ID",
-		Short:             "count the unread messages of a flow, by signal",
-		Long:              `The flow is named by its id or its unique key. "heddle show" lists single messages, with their numbers.`,
+		Use:   "show ID",
+		Short: "count the unread messages of a flow, by signal",
+		Long: `Counts a flow's unread messages by signal. ID is the flow's ID or unique key. To see individual
+messages and their numbers, use "heddle show".`,
 		Example:           "heddle mailbox show cart-7",
 		SuggestFor:        []string{"list"},
 		Args:              namedArgs("ID"),
@@ -74,9 +75,9 @@ type mailboxChange struct {
 func (c *mailboxChange) completeCommand(p *program, cmd *cobra.Command, change func(context.Context, *dial.Engine, *heddlev1.UnreadSelection, string) error) *cobra.Command {
 	cmd.Args = namedArgs("ID", "[SIGNAL]")
 	cmd.ValidArgsFunction = p.completeIDs()
-	cmd.Flags().Int64SliceVar(&c.numbers, "number", nil, "`numbers` of single messages, as \"heddle show\" lists them")
-	cmd.Flags().StringVar(&c.note, "note", "", "`text` for the audit, and for senders who wait for a reply")
-	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask")
+	cmd.Flags().Int64SliceVar(&c.numbers, "number", nil, "`numbers` of individual messages, as listed by \"heddle show\"")
+	cmd.Flags().StringVar(&c.note, "note", "", "`text` for the audit log, and for senders that are waiting for a reply")
+	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if bySignal := len(args) == 2; bySignal == (len(c.numbers) > 0) {
 			return usageErrorf(`name a SIGNAL or give --number, not both; "heddle mailbox show %s" lists the signals`, args[0])
@@ -107,9 +108,10 @@ func (c *mailboxChange) completeCommand(p *program, cmd *cobra.Command, change f
 func (p *program) mailboxDropCommand() *cobra.Command {
 	var c mailboxChange
 	return c.completeCommand(p, &cobra.Command{
-		Use:        "drop ID [SIGNAL]",
-		Short:      "take unread messages out of a mailbox",
-		Long:       "The messages count as rejected, so the flow never receives them, and posting their ids again changes nothing.",
+		Use:   "drop ID [SIGNAL]",
+		Short: "discard unread messages",
+		Long: `Discards unread messages from a flow's mailbox. The messages count as rejected, so the flow never
+receives them. Posting a message with the same ID again has no effect.`,
 		Example:    "heddle mailbox drop cart-7 viewed --note 'no longer sent'",
 		SuggestFor: []string{"delete", "withdraw"},
 	}, func(ctx context.Context, e *dial.Engine, selection *heddlev1.UnreadSelection, what string) error {
@@ -129,14 +131,15 @@ func (p *program) mailboxRedirectCommand() *cobra.Command {
 	var to, signal string
 	cmd := c.completeCommand(p, &cobra.Command{
 		Use:   "redirect ID [SIGNAL]",
-		Short: "give unread messages to another flow, or another signal",
-		Long:  "The messages keep their order, and come after those that are there. The flow that had them lists them as rejected.",
+		Short: "move unread messages to another flow or signal",
+		Long: `Moves unread messages to another flow or signal. The messages keep their order, and are queued after
+any messages already in the target mailbox. The original flow lists them as rejected.`,
 		Example: `heddle mailbox redirect cart-7 chekout --as checkout
 heddle mailbox redirect cart-7 withdraw --to 01a28863-1f0e/order`,
 		SuggestFor: []string{"move"},
 	}, func(ctx context.Context, e *dial.Engine, selection *heddlev1.UnreadSelection, what string) error {
 		if to == "" && signal == "" {
-			return usageErrorf("where to? Give --to with a flow, --as with a signal, or both")
+			return usageErrorf("the destination is missing; pass --to with a flow, --as with a signal, or both")
 		}
 		req := &heddlev1.FlowServiceRedirectMessagesRequest{Messages: selection, ToSignal: signal, Note: c.note}
 		if to != "" {
@@ -159,8 +162,8 @@ heddle mailbox redirect cart-7 withdraw --to 01a28863-1f0e/order`,
 		}
 		return p.printResult(res.Msg, selection.GetId(), "redirected %s", messageCountText(res.Msg.GetRedirected()))
 	})
-	cmd.Flags().StringVar(&to, "to", "", "`id` or unique key of the flow that gets them; default: the same flow")
-	cmd.Flags().StringVar(&signal, "as", "", "`signal` that they get; default: their own")
+	cmd.Flags().StringVar(&to, "to", "", "`id` or unique key of the target flow; default: the same flow")
+	cmd.Flags().StringVar(&signal, "as", "", "deliver the messages as this `signal`; default: their original signal")
 	return cmd
 }
 

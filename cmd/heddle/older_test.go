@@ -32,10 +32,10 @@ func TestAnEngineOfTheLastRelease(t *testing.T) {
 	for args, want := range map[string]said{
 		"list":                   {out: "smtp"},
 		"list -o csv":            {out: "smtp"},
-		"list tenant:acme":       {code: 1, err: `does not know "tenant"; upgrade all engines`},
+		"list tenant:acme":       {code: 1, err: `does not support "tenant"; upgrade all engines`},
 		"show " + id:             {out: "letters"},
-		"submit k --after " + id: {code: 1, err: `does not know "ended"; upgrade all engines`},
-		"audit":                  {code: 1, err: "cannot do that; upgrade all engines"},
+		"submit k --after " + id: {code: 1, err: `does not support "ended"; upgrade all engines`},
+		"audit":                  {code: 1, err: "does not support this request; upgrade all engines"},
 	} {
 		got := call([]string{"HEDDLE_ENGINE=" + server.URL}, strings.Fields(args)...)
 		if (got.code == 0) != (want.code == 0) || !strings.Contains(got.out, want.out) || !strings.Contains(got.err, want.err) {

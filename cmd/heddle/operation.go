@@ -16,7 +16,7 @@ import (
 )
 
 func (p *program) operationCommand() *cobra.Command {
-	noun := &cobra.Command{Use: "operation COMMAND", Short: "changes to many jobs", Example: "heddle operation list -o json"}
+	noun := &cobra.Command{Use: "operation COMMAND", Short: "list and stop bulk operations", Example: "heddle operation list -o json"}
 	addSubcommands(noun, p.operationListCommand(), p.operationStopCommand())
 	return noun
 }
@@ -54,7 +54,7 @@ func (p *program) operationListCommand() *cobra.Command {
 	var maxRows int32
 	cmd := p.withEngine(&cobra.Command{
 		Use:         "list",
-		Short:       "changes to many jobs, newest first, and how far they are",
+		Short:       "list bulk operations and their progress, newest first",
 		Example:     "heddle operation list -n 10 -o csv",
 		SuggestFor:  []string{"ls", "get", "show"},
 		Annotations: allowsCSV,
@@ -67,7 +67,7 @@ func (p *program) operationListCommand() *cobra.Command {
 		defer p.sayIfMoreRows(len(all), nextPageToken)
 		short := p.idShortener(mapped(all, (*heddlev1.Operation).GetId))
 		return listing[*heddlev1.Operation]{
-			id: (*heddlev1.Operation).GetId, emptyText: "nobody has changed many jobs at once",
+			id: (*heddlev1.Operation).GetId, emptyText: "there are no bulk operations",
 			columns: []output.Column{{Title: "id"}, {Title: "action"}, {Title: "state"}, {Title: "changed"}, {Title: "started"}, {Title: "by", Cut: true}, {Title: "note", Spare: true}},
 			tableRow: func(op *heddlev1.Operation) []string {
 				verb, state := verbAndState(op)
@@ -92,7 +92,7 @@ func (p *program) operationStopCommand() *cobra.Command {
 	const maxRows = 10_000
 	return p.withEngine(&cobra.Command{
 		Use:        "stop ID",
-		Short:      "stop one; what it has changed stays changed",
+		Short:      "stop a bulk operation without reverting its changes",
 		Example:    "heddle operation stop 01a28999-42aa",
 		SuggestFor: []string{"cancel", "abort"},
 		Args:       namedArgs("ID"),
@@ -102,7 +102,7 @@ func (p *program) operationStopCommand() *cobra.Command {
 		}),
 	}, func(ctx context.Context, e *dial.Engine, args []string) error {
 		if !idPrefixPattern.MatchString(args[0]) {
-			return usageErrorf("%q is not an id such as 01a28999-42aa", args[0])
+			return usageErrorf("%q is not an ID such as 01a28999-42aa", args[0])
 		}
 		all, _, err := listOperations(ctx, e, true, maxRows)
 		if err != nil {
@@ -110,14 +110,14 @@ func (p *program) operationStopCommand() *cobra.Command {
 		}
 		ids := slices.DeleteFunc(mapped(all, (*heddlev1.Operation).GetId), func(id string) bool { return !strings.HasPrefix(id, strings.ToLower(args[0])) })
 		if len(ids) == 0 {
-			return fmt.Errorf("no running operation has an id that begins with %s; see: %s", args[0], p.commandLine("operation", "list"))
+			return fmt.Errorf("no running operation has an ID that begins with %s; see: %s", args[0], p.commandLine("operation", "list"))
 		} else if len(ids) > 1 {
-			return fmt.Errorf("several ids begin with %s; type more of the one you mean:\n%s", args[0], strings.Join(ids, "\n"))
+			return fmt.Errorf("several IDs begin with %s; use a longer prefix:\n%s", args[0], strings.Join(ids, "\n"))
 		}
 		res, err := e.Operations.Stop(ctx, connect.NewRequest(&heddlev1.OperationServiceStopRequest{Id: ids[0]}))
 		if err != nil {
 			return err
 		}
-		return p.printResult(res.Msg, ids[0], "%s stops; what it has changed stays changed", p.shortID(ids[0]))
+		return p.printResult(res.Msg, ids[0], "%s is stopping; the changes that it already made are not reverted", p.shortID(ids[0]))
 	})
 }

@@ -21,9 +21,9 @@ func (o *outage) pauseIfUnanswered(ctx context.Context, line *output.Progress, e
 	case ctx.Err() != nil:
 		return false
 	case isUnanswered && !o.isOngoing:
-		line.Say("the engine does not answer; trying again")
+		line.Say("the engine is not responding; trying again")
 	case !isUnanswered && o.isOngoing:
-		line.Say("the engine answers again")
+		line.Say("the engine is responding again")
 	}
 	o.isOngoing = isUnanswered
 	return isUnanswered && pace.Sleep(ctx, reconnectInterval) == nil

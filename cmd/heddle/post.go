@@ -26,11 +26,13 @@ func (p *program) postCommand() *cobra.Command {
 	bulk := &change{p: p}
 	cmd := &cobra.Command{
 		Use:   "post ID|WORDS SIGNAL [VALUE]",
-		Short: "put a message into the mailbox of a flow",
-		Long: `Posts a message to a flow, which is named by its id or its unique key. The value is JSON, or
-pairs such as count:=2 and sku=A-1. With --wait, it prints the flow's reply, and fails if there is none.
+		Short: "send a message to a flow",
+		Long: `Posts a message to a flow's mailbox. Identify the flow by its ID or unique key. VALUE is JSON, or
+pairs such as count:=2 and sku=A-1. With --wait, the command prints the flow's reply, and fails if
+there is none.
 
-With search words, it posts the message once to each open flow that they find. It counts the flows and asks first.`,
+With search terms, the command posts the message once to each matching open flow. It first counts
+the flows and asks for confirmation.`,
 		Example: `heddle post 01a28870-55c1 item sku=A-1 count:=2
 heddle post kind:flow:sell at:packed packed --dry-run
 heddle post --unique cart-7 checkout --wait 30s
@@ -42,15 +44,15 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if words := searchWordsIn(args); len(words) > 0 && !unique {
 				if wait != 0 || req.Path != "" || req.Id != "" {
-					return usageErrorf("--wait, --path and --id need one flow; with search words, leave them out")
+					return usageErrorf("--wait, --path and --id need a single flow; omit them when you use search terms")
 				}
 				return bulk.postToMany(cmd.Context(), words, args[len(words):])
 			}
 			if bulk.dryRun {
-				return usageErrorf("--dry-run needs search words, such as kind:flow:sell or unique:order-103")
+				return usageErrorf("--dry-run needs search terms, such as kind:flow:sell or unique:order-103")
 			}
 			if wait < 0 {
-				return usageErrorf("--wait is %s; give a length of time, such as 30s", wait)
+				return usageErrorf("--wait is %s; use a duration such as 30s", wait)
 			}
 			req.ValueJson, err = signalValue(args[2:])
 			if err != nil {
@@ -71,7 +73,7 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 				req.WorkflowId = n.workflow
 				req.Node = n.numberOrRoot()
 				if req.Node != 0 && req.Path != "" {
-					return usageErrorf("name the flow behind the id or with --path, not both")
+					return usageErrorf("put the flow's path after the ID or in --path, not both")
 				}
 				if req.Path == "" && holdsKey(cmd.Context(), e, n, args[0]) { // the message then follows the key
 					req.WorkflowId, req.Unique = "", args[0]
@@ -89,11 +91,11 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&unique, "unique", false, "the first argument is the unique key of a run, not its id")
+	flags.BoolVar(&unique, "unique", false, "treat the first argument as a run's unique key instead of an ID")
 	flags.StringVar(&req.Path, "path", "", "`path` of the flow, if it is part of a larger run")
-	flags.StringVar(&req.Id, "id", "", "`id` of the message; if you post it again, it counts once")
-	flags.BoolVarP(&bulk.yes, "yes", "y", false, "with search words, do not ask")
-	flags.BoolVar(&bulk.dryRun, "dry-run", false, "with search words, only say what would change")
+	flags.StringVar(&req.Id, "id", "", "message `id` for deduplication; a message posted again with the same ID counts once")
+	flags.BoolVarP(&bulk.yes, "yes", "y", false, "with search terms, do not ask for confirmation")
+	flags.BoolVar(&bulk.dryRun, "dry-run", false, "with search terms, show what would change without changing it")
 	flags.DurationVar(&wait, "wait", 0, "how long to wait for the reply, such as 30s")
 	return cmd
 }
@@ -138,7 +140,7 @@ func (p *program) printPostResult(res *heddlev1.PostResponse, req *heddlev1.Post
 	switch res.GetState() {
 	case heddlev1.MessageState_MESSAGE_STATE_UNSPECIFIED:
 		if !res.GetPosted() {
-			return p.printResult(res, run, "%s already has the message %s with the id %s", name, signal, req.GetId())
+			return p.printResult(res, run, "%s already has the message %s with the ID %s", name, signal, req.GetId())
 		}
 		if elsewhere := p.redirectAdvice(res, req); elsewhere != "" {
 			defer p.say(strings.Split(elsewhere, "\n")...)
@@ -151,14 +153,14 @@ func (p *program) printPostResult(res *heddlev1.PostResponse, req *heddlev1.Post
 		}
 		return p.out.Line("%s", payloadText(res.GetReplyJson(), res.GetReply()))
 	case heddlev1.MessageState_MESSAGE_STATE_REJECTED:
-		return fmt.Errorf("the flow has rejected %s: %s", signal, res.GetError())
+		return fmt.Errorf("the flow rejected %s: %s", signal, res.GetError())
 	case heddlev1.MessageState_MESSAGE_STATE_NO_REPLY:
-		return fmt.Errorf("the flow has received %s, and has gone on without a reply", signal)
+		return fmt.Errorf("the flow received %s, and continued without replying", signal)
 	case heddlev1.MessageState_MESSAGE_STATE_UNREAD:
-		return fmt.Errorf("the flow has ended without receiving %s", signal)
+		return fmt.Errorf("the flow finished without receiving %s", signal)
 	}
 	if elsewhere := p.redirectAdvice(res, req); elsewhere != "" {
 		return fmt.Errorf("%s is unread in the mailbox of %s after %s; %s", signal, name, wait, elsewhere)
 	}
-	return fmt.Errorf("%s is posted, but has no reply after %s; to keep waiting, repeat the command with --id %s", signal, wait, req.GetId())
+	return fmt.Errorf("%s was posted, but has no reply after %s; to keep waiting, repeat the command with --id %s", signal, wait, req.GetId())
 }

@@ -25,7 +25,7 @@ func searchWordsIn(args []string) []string {
 // postToMany posts one message to each open flow that search words find. rest is the signal and the value.
 func (c *change) postToMany(ctx context.Context, words, rest []string) (err error) {
 	if len(rest) == 0 {
-		return usageErrorf("heddle post needs a signal after the search words, as in: heddle post kind:flow:sell at:packed packed")
+		return usageErrorf("heddle post needs a signal after the search terms, as in: heddle post kind:flow:sell at:packed packed")
 	}
 	c.valueJSON, err = signalValue(rest[1:])
 	if err != nil {

@@ -43,7 +43,7 @@ func (p *program) sayf(format string, args ...any) {
 // sayIfMoreRows says that a list was cut at --rows, if there is a token for a next page.
 func (p *program) sayIfMoreRows(shown int, token string) {
 	if token != "" {
-		fmt.Fprintf(p.stderr, "there are more than these %d; -n %d shows more\n", shown, 10*shown)
+		fmt.Fprintf(p.stderr, "showing only the first %d; -n %d shows more\n", shown, 10*shown)
 	}
 }
 

@@ -82,7 +82,7 @@ func (p *program) run(ctx context.Context, args []string) int {
 		err = p.engine.Explain(err)
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) && slices.Equal(p.engine.Addrs, []string{engines.Default}) {
-		err = fmt.Errorf("%w\nto run one on this machine, type \"%s dev\" in another terminal", err, p.typedName())
+		err = fmt.Errorf("%w\nto run an engine on this machine, type \"%s dev\" in another terminal", err, p.typedName())
 	}
 	prefix := "heddle: "
 	for line := range strings.Lines(err.Error()) {
@@ -130,7 +130,7 @@ func (p *program) confirm(yes bool, format string, args ...any) error {
 	}
 	question := output.Plain(fmt.Sprintf(format, args...))
 	if !p.canAsk {
-		return usageErrorf("%s Nobody can answer without a terminal; add --yes", question)
+		return usageErrorf("%s Cannot ask for confirmation without a terminal; add --yes", question)
 	}
 	fmt.Fprintf(p.stderr, "%s [y/N] ", question)
 	answer, err := bufio.NewReader(p.in).ReadString('\n')

@@ -16,7 +16,7 @@ import (
 )
 
 func (p *program) queueCommand() *cobra.Command {
-	noun := &cobra.Command{Use: "queue COMMAND", Short: "where jobs wait for a worker", Example: "heddle queue list"}
+	noun := &cobra.Command{Use: "queue COMMAND", Short: "list, pause and resume queues", Example: "heddle queue list"}
 	addSubcommands(noun, p.queueListCommand(), p.queuePauseCommand(), p.queueResumeCommand())
 	return noun
 }
@@ -39,7 +39,7 @@ func (p *program) completeQueues() cobra.CompletionFunc {
 func (p *program) queueListCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:         "list",
-		Short:       "how many jobs wait and run in each queue",
+		Short:       "show the number of waiting and running jobs in each queue",
 		Example:     "heddle queue list -o csv",
 		SuggestFor:  []string{"ls", "get", "show"},
 		Annotations: allowsCSV,
@@ -69,7 +69,7 @@ func (p *program) queueListCommand() *cobra.Command {
 func (p *program) queuePauseCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:               "pause NAME",
-		Short:             "let no job of a queue start",
+		Short:             "pause a queue, so that none of its jobs start",
 		Example:           "heddle queue pause bulk",
 		Args:              namedArgs("NAME"),
 		ValidArgsFunction: p.completeQueues(),
@@ -92,7 +92,7 @@ func (p *program) queuePauseCommand() *cobra.Command {
 func (p *program) queueResumeCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:               "resume NAME",
-		Short:             "let its jobs start again",
+		Short:             "resume a paused queue",
 		Example:           "heddle queue resume bulk",
 		SuggestFor:        []string{"unpause"},
 		Args:              namedArgs("NAME"),

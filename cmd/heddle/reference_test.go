@@ -39,8 +39,9 @@ const referenceHead = `<!-- Generated from the help of the commands by "make gen
 
 # Commands and flags
 
-This page has what ` + "`--help`" + ` says about each command of ` + "`heddle`" + `, but only its first example.
-[The command line](cli.md) explains what they have in common.
+This page describes every ` + "`heddle`" + ` command and its flags. For more examples, run a command with ` + "`--help`" + `.
+[The command line](cli.md) explains IDs, search terms, output formats and exit codes, and
+[the glossary](words.md) defines Heddle's terms.
 `
 
 // minCommandsOfSharedFlag is how many commands must have a flag for the reference to describe it only once.
@@ -213,8 +214,8 @@ func writeFlags(page *strings.Builder, flags []flagHelp) {
 // writeText writes the paragraphs of a help text. What many commands say about ids and search words becomes a link.
 func writeText(page *strings.Builder, text string) {
 	text = strings.NewReplacer(
-		idsOrWordsHelp, "It takes [ids or search words](cli.md#changing-work).",
-		wordsHelp, "It takes [search words](cli.md#finding-jobs).",
+		idsOrWordsHelp, "The command accepts [IDs or search terms](cli.md#changing-work).",
+		wordsHelp, "The command accepts [search terms](cli.md#finding-jobs).",
 	).Replace(text)
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
 		if strings.HasPrefix(paragraph, " ") || strings.Contains(paragraph, "\n ") {

@@ -20,7 +20,7 @@ func init() { cobra.EnableCommandSorting = false } // help lists what is used mo
 func (p *program) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "heddle COMMAND",
-		Short: "Runs Heddle, submits work to it, and shows and changes that work.",
+		Short: "Runs Heddle, and submits, inspects and manages jobs and workflows.",
 		Example: `heddle dev
 heddle status
 heddle explain 01a28863-1f0e
@@ -29,7 +29,7 @@ heddle -e prod show 01a28863-1f0e/emails/letter`,
 		SilenceErrors: true, SilenceUsage: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			if p.format == output.CSV && cmd.Annotations["rows"] == "" {
-				return usageErrorf("%s prints no rows; use --output json", cmd.CommandPath())
+				return usageErrorf("%s does not support CSV output; use --output json", cmd.CommandPath())
 			}
 			if p.format == output.JSON {
 				p.out.Writer = output.EscapeJSON(p.out.Writer)
@@ -50,8 +50,8 @@ heddle -e prod show 01a28863-1f0e/emails/letter`,
 	flags.SortFlags = false
 	flags.StringVarP(&p.engineFlags.Engine, "engine", "e", "", "`engine` to call: a URL or a name in ~/.config/heddle/engines.yaml; default: HEDDLE_ENGINE, or http://127.0.0.1:7400")
 	flags.VarP((*formatFlag)(&p.format), "output", "o", "`format` of the results: table, json or csv")
-	flags.BoolVarP(&p.quiet, "quiet", "q", false, "print only ids or names")
-	flags.BoolVarP(&p.verbose, "verbose", "v", false, "show each call and how long it took")
+	flags.BoolVarP(&p.quiet, "quiet", "q", false, "print only IDs or names")
+	flags.BoolVarP(&p.verbose, "verbose", "v", false, "show each API call and how long it took")
 	flags.StringVar(&p.engineFlags.Token, "token", "", "`token` to send; default: HEDDLE_TOKEN")
 	flags.StringVar(&p.engineFlags.CA, "tls-ca", "", "`file` with the CA certificate that signed the engine's certificate; default: the system's CAs")
 	flags.StringVar(&p.engineFlags.Cert, "tls-cert", "", "`file` with a client certificate to send")
@@ -62,10 +62,10 @@ heddle -e prod show 01a28863-1f0e/emails/letter`,
 
 	addSubcommands(root, slices.Concat(
 		underHeading(root, "start work", p.devCommand(), p.runCommand(), p.submitCommand(), p.scheduleCommand()),
-		underHeading(root, "look at work", p.statusCommand(), p.listCommand(), p.flowsCommand(), p.showCommand(), p.watchCommand(), p.explainCommand(), p.logsCommand(), p.exportCommand(), p.auditCommand()),
+		underHeading(root, "inspect work", p.statusCommand(), p.listCommand(), p.flowsCommand(), p.showCommand(), p.watchCommand(), p.explainCommand(), p.logsCommand(), p.exportCommand(), p.auditCommand()),
 		underHeading(root, "stop and repair work",
 			p.retryCommand(), p.rerunCommand(), p.cancelCommand(), p.leaveOutCommand(), p.freeCommand(), p.dismissCommand(), p.dismissMarkCommand(), p.giveUpCommand(), p.triggerCommand(), p.pauseCommand(), p.resumeCommand(), p.sealCommand(), p.deleteCommand(), p.operationCommand()),
-		underHeading(root, "answer work that waits", p.signalCommand(), p.postCommand(), p.mailboxCommand(), p.approveCommand(), p.rejectCommand(), p.approvalCommand()),
+		underHeading(root, "send signals and approvals", p.signalCommand(), p.postCommand(), p.mailboxCommand(), p.approveCommand(), p.rejectCommand(), p.approvalCommand()),
 		underHeading(root, "run the system", p.limitCommand(), p.queueCommand(), p.kindCommand(), p.workerCommand(), p.clusterCommand(), p.engineCommand(), p.tokenCommand(), p.codecCommand()),
 		underHeading(root, "other commands", p.loginCommand(), p.logoutCommand(), p.simCommand(), p.completionCommand(), p.versionCommand()),
 	)...)
@@ -103,7 +103,7 @@ func addSubcommands(noun *cobra.Command, commands ...*cobra.Command) {
 		if len(args) == 0 {
 			cmd.SetOut(cmd.ErrOrStderr())
 			printHelp(cmd, nil)
-			return usageErrorf("which command?")
+			return usageErrorf("a command is required")
 		}
 		var names []string
 		for _, c := range commands {
@@ -113,7 +113,7 @@ func addSubcommands(noun *cobra.Command, commands ...*cobra.Command) {
 		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 			return usageErrorf(`"%s %s" is not a command; use "%s %s"`, cmd.CommandPath(), args[0], cmd.CommandPath(), near[0])
 		}
-		return usageErrorf(`"%s %s" is not a command; there are %s`, cmd.CommandPath(), args[0], strings.Join(names, ", "))
+		return usageErrorf(`"%s %s" is not a command; the commands are %s`, cmd.CommandPath(), args[0], strings.Join(names, ", "))
 	}
 }
 

@@ -36,11 +36,16 @@ func (p *program) runCommand() *cobra.Command {
 	r := &fileRun{program: p}
 	cmd := &cobra.Command{
 		Use:   "run FILE [KEY=VALUE]...",
-		Short: "submit a workflow file and follow it to its end",
-		Long: `Checks a workflow file and every row of its lists, submits it, follows it, and ends with an account of the rows.
-KEY=VALUE sets one of the file's inputs. If the file has "once", running it again joins the first run, and says
-what has changed. Ctrl+C ends the following, not the work.
-FILE is YAML as in docs/files.md, or JSON as in docs/http.md; - reads it from stdin.`,
+		Short: "submit a workflow file and watch it until it finishes",
+		Long: `Validates a workflow file and every row of its lists, submits the workflow, and watches it until it
+finishes. It then prints a report of what happened to the rows. Ctrl+C stops watching; the workflow
+keeps running.
+
+FILE is YAML (see docs/files.md) or JSON (see docs/http.md). Use "-" to read it from standard input.
+KEY=VALUE sets one of the file's inputs.
+
+If the file has a "once" key, running it again does not start a second run. The command joins
+(attaches to) the existing run, and reports how the files have changed.`,
 		Example: `heddle run spring-news.yaml --dry-run
 heddle run spring-news.yaml --try me@example.com
 heddle run spring-news.yaml
@@ -69,7 +74,7 @@ heddle run close-day.yaml region=us`,
 			case r.replace && len(modes) > 0 && !(len(modes) == 1 && r.isDryRun):
 				return usageErrorf("use --replace or %s, not both", modes[len(modes)-1])
 			case r.yes && !r.dropRows:
-				return usageErrorf("--yes answers only the question of --drop-rows; to answer one of the run, use heddle approve")
+				return usageErrorf("--yes applies only to the confirmation of --drop-rows; to answer an approval in the run, use heddle approve")
 			case cmd.Flags().Changed("try") && r.tryTo == "":
 				return usageErrorf("--try is empty; give your own address, such as me@example.com")
 			}
@@ -78,15 +83,15 @@ heddle run close-day.yaml region=us`,
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.BoolVar(&r.checkOnly, "check", false, "only check the file and its rows; needs no engine")
-	f.BoolVar(&r.isDryRun, "dry-run", false, "check, and show the graph, three finished jobs, the counts and the shortest time")
-	f.StringVar(&r.tryTo, "try", "", "send the first three mails of each list to this `address` alone")
-	f.BoolVar(&r.addRows, "add-rows", false, "add the rows that are new to the run that exists, after a new approval")
-	f.BoolVar(&r.dropRows, "drop-rows", false, "leave out, for good, the unsent rows of the run that the files now leave out")
-	f.BoolVarP(&r.yes, "yes", "y", false, "let --drop-rows drop a large part of a list without asking")
-	f.BoolVar(&r.replace, "replace", false, "use the files as they are now: start a run anew that has sent nothing, or replace the templates of a paused run or series")
-	f.BoolVar(&r.skipBad, "skip-bad-rows", false, "leave out rows with a repeated id, a bad address or a missing value")
-	f.BoolVar(&r.noWait, "no-wait", false, "print the run's id, and do not follow it")
+	f.BoolVar(&r.checkOnly, "check", false, "only validate the file and its rows; does not need an engine")
+	f.BoolVar(&r.isDryRun, "dry-run", false, "validate without submitting, and show the graph, three sample jobs, the row counts and the minimum duration")
+	f.StringVar(&r.tryTo, "try", "", "send the first three emails of each list as a test, to this `address` only")
+	f.BoolVar(&r.addRows, "add-rows", false, "add new rows from the lists to the existing run, after a new approval")
+	f.BoolVar(&r.dropRows, "drop-rows", false, "permanently exclude unsent rows from the existing run if the files now omit or exclude them")
+	f.BoolVarP(&r.yes, "yes", "y", false, "with --drop-rows, do not ask for confirmation before dropping a large part of a list")
+	f.BoolVar(&r.replace, "replace", false, "apply your edits to the files: restart a run that has sent nothing, or replace the templates of a paused run or series")
+	f.BoolVar(&r.skipBad, "skip-bad-rows", false, "exclude rows with a duplicate ID, an invalid address or a missing value")
+	f.BoolVar(&r.noWait, "no-wait", false, "print the run's ID and exit without watching the run")
 	addTimeoutFlag(cmd, &r.followOptions.timeout)
 	f.BoolVar(&r.printsSchema, "schema", false, "print the JSON Schema of workflow files, for your editor")
 	return cmd
@@ -162,7 +167,7 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 	}
 	switch {
 	case lacksKey:
-		return fmt.Errorf("no open run is sending from %s, so there is nothing to correct; a run that has yet to read the file will find your edits; nothing was submitted", path)
+		return fmt.Errorf("no open run is sending from %s, so there is nothing to correct; a run that has not read the file yet will use your edits; nothing was submitted", path)
 	case r.tryTo != "":
 		if err := r.warnIfStale(ctx); err != nil {
 			return err
@@ -183,11 +188,11 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 func (r *fileRun) printVerdict(path string) error {
 	switch err := r.file.ErrorAhead(); {
 	case err == nil:
-		return r.out.Line("%s has no mistakes", path)
+		return r.out.Line("%s is valid", path)
 	case r.file.OnlyReadsSeries() && !errors.Is(err, fs.ErrNotExist):
-		return usageErrorf("%s can start no row until you correct that", path)
+		return usageErrorf("%s cannot start any rows until you fix these errors", path)
 	}
-	return r.out.Line("%s itself has no mistakes, but a list that it reads later cannot be used as it is now", path)
+	return r.out.Line("%s itself is valid, but a list that it reads later is not usable in its current state", path)
 }
 
 func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
@@ -198,11 +203,11 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 	case id != "":
 		return r.join(ctx, id)
 	case r.dropRows && r.file.Once == "":
-		return "", usageErrorf("--drop-rows needs a file with once, which says which run is meant; otherwise, use heddle leave-out")
+		return "", usageErrorf("--drop-rows needs a file with a `once` key, which identifies the run; for other files, use heddle leave-out")
 	case r.dropRows:
 		return "", fmt.Errorf("no run has the key %q, so no rows can be dropped; run the file without --drop-rows", r.file.Once)
 	case r.addRows && r.file.Once == "":
-		return "", usageErrorf("--add-rows needs a file with once, which says to which run the rows belong")
+		return "", usageErrorf("--add-rows needs a file with a `once` key, which identifies the run to add the rows to")
 	case r.addRows:
 		return "", fmt.Errorf("no run has the key %q, so no rows can be added; run the file without --add-rows", r.file.Once)
 	}

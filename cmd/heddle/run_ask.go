@@ -34,7 +34,7 @@ type typedLine struct {
 }
 
 // errQuestionClosed says that a question was answered elsewhere, or that its time is over.
-var errQuestionClosed = errors.New("the question is no longer open")
+var errQuestionClosed = errors.New("the approval is no longer pending")
 
 // askOpenQuestion asks the first question of the run that is open, if there is one.
 func (a *asker) askOpenQuestion(ctx context.Context, s snapshot, line *output.Progress) error {
@@ -59,7 +59,7 @@ func (a *asker) askOpenQuestion(ctx context.Context, s snapshot, line *output.Pr
 	return a.repeatUntilAnswered(ctx, func(bool) error {
 		res, err := a.e.Approvals.Decide(ctx, connect.NewRequest(&heddlev1.ApprovalServiceDecideRequest{WorkflowId: open.GetWorkflowId(), Node: open.GetNode(), Decision: decision}))
 		if connect.CodeOf(err) == connect.CodeFailedPrecondition || err == nil && res.Msg.GetNotTaken() {
-			a.sayf("your answer was not taken: %v", errQuestionClosed)
+			a.sayf("your answer was not accepted: %v", errQuestionClosed)
 			return nil
 		}
 		return err
@@ -95,7 +95,7 @@ func (a *asker) ask(ctx context.Context, open *heddlev1.Approval) (*heddlev1.Dec
 	}
 	q := open.GetQuestion()
 	at := node{open.GetWorkflowId(), open.GetNode()}
-	a.sayf("%s asks; answer here, on the page, or with: %s", open.GetName(), a.commandLine("approve", a.shortID(at.String())))
+	a.sayf("%s needs approval; answer here, on the admin page, or with: %s", open.GetName(), a.commandLine("approve", a.shortID(at.String())))
 	for line := range strings.Lines(q.GetText()) {
 		a.sayf("  %s", strings.TrimSpace(line))
 	}

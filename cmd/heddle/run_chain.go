@@ -34,7 +34,7 @@ func (p *program) checkReaders(ctx context.Context, e *dial.Engine, file *workfi
 		return err
 	}
 	if old := outdatedAmong(workers); old != "" && file.HasRecheck() {
-		return fmt.Errorf("the worker %s is of an earlier release, and would fail the rows that have recheck; upgrade or stop it\nnothing was submitted", old)
+		return fmt.Errorf("the worker %s runs an earlier release, and would fail the rows that use the recheck option; upgrade or stop it\nnothing was submitted", old)
 	}
 	missing := missingReaderWarnings(file, workers)
 	if len(missing) > 0 && allAreDevWorkers(workers) {
@@ -66,7 +66,7 @@ func missingReaderWarnings(file *workfile.File, workers []*heddlev1.Session) []s
 		if queue != "default" {
 			flags += ", and with " + output.ShellWord(queue) + " among its --queues"
 		}
-		lines = append(lines, fmt.Sprintf("%s %s %s, but no worker may read files; start %s with %s", entry.Path(), reads, filepath.Base(file), worker, flags))
+		lines = append(lines, fmt.Sprintf("%s %s %s, but no worker is allowed to read files; start %s with %s", entry.Path(), reads, filepath.Base(file), worker, flags))
 	}
 	return lines
 }
@@ -94,7 +94,7 @@ func allAreDevWorkers(workers []*heddlev1.Session) bool {
 func (p *program) readerAccountLines(file account.File) []string {
 	switch file.Status {
 	case account.Open:
-		return []string{fmt.Sprintf("%s: has yet to read %s", file.Entry, file.Name)}
+		return []string{fmt.Sprintf("%s: has not read %s yet", file.Entry, file.Name)}
 	case account.Succeeded:
 	default:
 		return []string{fmt.Sprintf("%s: has not run %s (%s)", file.Entry, file.Name, file.Status)}
@@ -106,7 +106,7 @@ func (p *program) readerAccountLines(file account.File) []string {
 		}
 	}
 	if file.Series != "" {
-		lines = append(lines, "each row has a run of its own; for the account of all: "+p.commandLine("export", output.ShellWord(file.Series))+" > account.csv")
+		lines = append(lines, "each row has its own run; for a delivery report of all rows: "+p.commandLine("export", output.ShellWord(file.Series))+" > report.csv")
 	}
 	return lines
 }

@@ -143,7 +143,8 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*fileDiff, err
 	}
 	if outline == nil {
 		outline = partialOutline(run, entries)
-		c.uncompared = append(c.uncompared, "cannot compare options, after, sleeps, questions and the arguments of jobs without rows: the run does not say what its file had, as is usual for a run of an earlier release")
+		c.uncompared = append(c.uncompared, "cannot compare options, dependencies, sleeps, approvals or the arguments of jobs without rows: "+
+			"the run did not record them, which is normal for runs from an earlier release")
 	}
 	for _, l := range run.Lists {
 		if _, isRevised := run.Revisions[l.TemplateNode()]; isRevised {
@@ -197,40 +198,40 @@ func (c *fileDiff) describeRows(e *workfile.Entry, l *listDiff) {
 	say := func(format string, args ...any) { c.rows = append(c.rows, e.Name+": "+fmt.Sprintf(format, args...)) }
 	file := e.Rows.File
 	if g := l.added; g.count > 0 {
-		noun := "new id"
+		noun := "new ID"
 		if e.Each.ID == "" {
 			noun = "new row"
 		}
-		say("%s has %s; only --add-rows adds them to the run %s", file, workfile.Count(g.count, noun), g.names())
+		say("%s has %s; use --add-rows to add them to the run %s", file, workfile.Count(g.count, noun), g.names())
 	}
 	if g := l.gone; g.count > 0 {
 		say("%s no longer has %s %s; %s", file, workfile.Count(g.count, "row"), g.names(), g.dropAdvice())
 	}
 	for _, reason := range [][2]string{{workfile.Hidden, "hidden"}, {workfile.Where, "where"}, {workfile.Excepted, "except"}, {workfile.Marked, "heddle_status"}} {
 		if g := l.leftOut[reason[0]]; g != nil {
-			say("%s now leaves out %s %s; %s", reason[1], workfile.Count(g.count, "row"), g.names(), g.dropAdvice())
+			say("%s now excludes %s %s; %s", reason[1], workfile.Count(g.count, "row"), g.names(), g.dropAdvice())
 		}
 	}
 	if g := l.leftOut[workfile.Bad]; g != nil {
-		say("%s now has %s %s; the run keeps the old cells", file, workfile.Count(g.count, "bad row"), g.names())
+		say("%s now has %s %s; the run keeps the old values", file, workfile.Count(g.count, "bad row"), g.names())
 	}
 	if g := l.changed; g.count > 0 {
-		say("%s has %s %s; the run keeps the old cells and attachments", file, workfile.Count(g.count, "changed row"), g.names())
+		say("%s has %s %s; the run keeps the old values and attachments", file, workfile.Count(g.count, "changed row"), g.names())
 	}
 	if len(l.NewColumns) > 0 {
 		say("%s has columns that the run does not have: %s", file, strings.Join(l.NewColumns, ", "))
 	}
 	if len(l.GoneColumns) > 0 {
-		say("%s no longer has these columns of the run: %s", file, strings.Join(l.GoneColumns, ", "))
+		say("%s no longer has these columns, which the run has: %s", file, strings.Join(l.GoneColumns, ", "))
 	}
 	c.needsReplace = c.needsReplace || l.changed.count+len(l.NewColumns)+len(l.GoneColumns) > 0
 }
 
 func (g *rowGroup) dropAdvice() string {
 	if g.unsent == 0 {
-		return "the run has done that work already"
+		return "the run has already processed them"
 	}
-	return "the run keeps them, unless --drop-rows leaves out the " + numberText(g.unsent) + " not yet done"
+	return "the run keeps them, unless you use --drop-rows to exclude the " + numberText(g.unsent) + " not yet processed"
 }
 
 // describeReaders says what becomes of the files that the run's jobs read. They are not compared.
@@ -242,11 +243,11 @@ func (r *fileRun) describeReaders(c *fileDiff, run *account.Run) {
 		case job.GetState() == heddlev1.State_STATE_SUCCEEDED:
 			c.hasReadFiles = true
 			readAt := when.Show(job.GetStartedAt().AsTime(), r.now)
-			c.uncompared = append(c.uncompared, fmt.Sprintf("%s has read %s (%s), and keeps it and its lists as they were then; they are not compared", entry, job.GetName(), readAt))
+			c.uncompared = append(c.uncompared, fmt.Sprintf("%s already read %s (%s), and keeps that version of the file and its lists; they are not compared", entry, job.GetName(), readAt))
 		case r.movedFileNote(reader) != "":
 			c.edits = append(c.edits, r.movedFileNote(reader))
 		case !hasEnded(run.Workflow.GetState()):
-			c.notes = append(c.notes, fmt.Sprintf("%s has not read %s yet, and will read it and its lists as they are then", entry, job.GetName()))
+			c.notes = append(c.notes, fmt.Sprintf("%s has not read %s yet, and will use the latest version of that file and its lists when it starts", entry, job.GetName()))
 		}
 	}
 }
@@ -267,11 +268,11 @@ func (r *fileRun) limitNotes(ctx context.Context) (notes []string) {
 func (c *fileDiff) summaryLines() (lines []string) {
 	switch {
 	case c.hasDifferences():
-		lines = append(lines, "the files differ from the run, which keeps what it began with:")
+		lines = append(lines, "the files have changed, but the run keeps using the original version:")
 	case len(c.uncompared) > 0:
-		lines = append(lines, "what can be compared has not changed, but:")
+		lines = append(lines, "no changes were found, but the comparison is incomplete:")
 	default:
-		lines = append(lines, "nothing has changed: the run has the entries, the arguments and the rows of this file")
+		lines = append(lines, "nothing has changed: the run has the same entries, arguments and rows as this file")
 	}
 	for _, group := range [][]string{c.edits, c.rows, c.uncompared} {
 		for _, line := range group {
@@ -286,19 +287,19 @@ func (r *fileRun) nextSteps(ctx context.Context, run *account.Run, c *fileDiff) 
 	id := r.shortID(run.ID)
 	switch state := run.Workflow.GetState(); {
 	case state == heddlev1.State_STATE_SUCCEEDED:
-		lines = append(lines, "it has ended, and nothing runs again; to start afresh, change once, or use: "+r.commandLine("delete", id))
+		lines = append(lines, "the run has finished, and nothing runs again; to start over, give the `once` key a new value, or use: "+r.commandLine("delete", id))
 	case hasEnded(state) && slices.ContainsFunc(r.file.Lists(), func(e *workfile.Entry) bool { return len(editsOfArguments(run, e)) > 0 }):
-		lines = append(lines, "it has ended without success, and a retry would send what the run began with, not your edits")
+		lines = append(lines, "the run finished without success, and a retry would send the original version, not your edits")
 	case hasEnded(state):
-		lines = append(lines, "it has ended without success; to continue it without repeating what has succeeded: "+r.retryOffer(ctx, r.e, node{run.ID, wholeRun}),
-			"with another once, or after heddle delete, all of it would run again")
+		lines = append(lines, "the run finished without success; to continue it without repeating what has succeeded: "+r.retryOffer(ctx, r.e, node{run.ID, wholeRun}),
+			"with a new `once` key, or after heddle delete, the whole workflow would run again")
 	case run.Workflow.GetPaused():
-		lines = append(lines, "it is paused; to let it continue: "+r.commandLine("resume", id))
+		lines = append(lines, "the run is paused; to resume it: "+r.commandLine("resume", id))
 	}
 	switch {
 	case c.replaceWasRefused:
 	case c.begunJob == "" && !isOpenAndUpToDate(run, c):
-		lines = append(lines, "the run has sent nothing, so --replace can start it anew from the files as they are now")
+		lines = append(lines, "the run has sent nothing, so --replace can restart it from the current files")
 	case c.begunJob != "" && len(c.edits) > 0 && c.needsOnlyCorrection(run):
 		lines = append(lines, r.correctionAdvice(run))
 	case c.begunJob != "" && c.needsReplace:
@@ -314,7 +315,7 @@ func (r *fileRun) previewJoin(ctx context.Context) (lines []string, isStale bool
 	if err != nil || id == "" {
 		return nil, false, err
 	}
-	lines = []string{fmt.Sprintf("the run %s already has the key %q, so this file would only join it", r.shortID(id), r.file.Once)}
+	lines = []string{fmt.Sprintf("the run %s already has the key %q, so this file would join that run instead of starting a new one", r.shortID(id), r.file.Once)}
 	var c *fileDiff
 	run, err := r.loadRun(ctx, r.e, id)
 	if err == nil {
@@ -343,7 +344,7 @@ func (r *fileRun) previewJoin(ctx context.Context) (lines []string, isStale bool
 func (r *fileRun) warnIfStale(ctx context.Context) error {
 	lines, isStale, err := r.previewJoin(ctx)
 	if isStale {
-		r.sayf("warning: these mails are made from the files, and the run that exists may send others")
+		r.sayf("warning: these emails are rendered from the current files; the existing run may send different ones")
 		r.sayLines(lines)
 	}
 	return err

@@ -74,7 +74,7 @@ func (b *badRows) err() error {
 	if b.count == 0 {
 		return nil
 	}
-	return fmt.Errorf("the new template does not work for %s; correct it, or take those rows out with heddle leave-out\n%s",
+	return fmt.Errorf("the new template does not work for %s; correct it, or exclude those rows with heddle leave-out\n%s",
 		workfile.Count(b.count, "unsent row"), strings.Join(b.first, "\n"))
 }
 
@@ -92,11 +92,12 @@ func canCorrect(run *account.Run, c *fileDiff) bool {
 // works for all of them.
 func (r *fileRun) correctRun(ctx context.Context, run *account.Run, c *fileDiff) error {
 	if len(c.otherEdits) > 0 {
-		return fmt.Errorf("the run has begun its work (%s), so --replace can only replace the templates of its lists; nothing was changed, because the file has other edits:\n  %s\nrevert those or, to use the whole file for the rest, %s",
+		return fmt.Errorf("the run has already started (%s), so --replace can only replace its templates; nothing was changed, "+
+			"because the file has other edits:\n  %s\nrevert those edits or, to use the whole file for the remaining rows, %s",
 			c.begunJob, strings.Join(c.otherEdits, "\n  "), r.newRunAdvice(ctx, run, r.listToExport()))
 	}
 	if c.outline.Partial {
-		r.sayf("the run does not say what else its file had, so it takes only the args of the lists")
+		r.sayf("the run did not record the rest of its file, so only the templates (`args`) of its lists are replaced")
 	}
 	r.sayLines(c.rows)
 	return r.correctLists(ctx, run, r.file)
@@ -107,7 +108,7 @@ func (r *fileRun) correctLists(ctx context.Context, run *account.Run, submitted 
 	files, err := r.rereadFiles(run)
 	for _, file := range files {
 		defer file.Close()
-		r.sayf("%s has already read %s, so it takes only the args of that file's lists", file.Under, filepath.Base(file.Path))
+		r.sayf("%s has already read %s, so only the templates (`args`) of that file's lists are replaced", file.Under, filepath.Base(file.Path))
 	}
 	var corrections map[string]*correction
 	if err == nil {
@@ -129,9 +130,9 @@ func (r *fileRun) correctLists(ctx context.Context, run *account.Run, submitted 
 		r.sayf("%s%s: %s the template of %s", r.enginePrefix(), path.Dir(c.after), r.replacedWord(), workfile.Count(c.unsent, "unsent row"))
 	}
 	if len(all) == 0 {
-		r.sayf("the unsent rows already have the templates of the files")
+		r.sayf("the unsent rows already use the current templates")
 	}
-	r.sayf("the run is still paused; to let it continue: %s", r.commandLine("resume", r.shortID(run.ID)))
+	r.sayf("the run is still paused; to resume it: %s", r.commandLine("resume", r.shortID(run.ID)))
 	return nil
 }
 
@@ -187,7 +188,7 @@ func (r *fileRun) storeCorrections(ctx context.Context, all []*correction) error
 		return nil
 	}
 	if old := outdatedWorker(ctx, r.e); old != "" {
-		return fmt.Errorf("the worker %s is of an earlier release, and would keep using the old template; upgrade or stop it; nothing was changed", old)
+		return fmt.Errorf("the worker %s runs an earlier release, and would keep using the old template; upgrade or stop it; nothing was changed", old)
 	}
 	if r.isDryRun {
 		return nil

@@ -73,9 +73,9 @@ func (d *listDrop) reasonToAsk() string {
 	case 2*n > d.rowCount && n > 1, n == d.rowCount && n > 0:
 		return fmt.Sprintf("that is %s of the run's %s", numberText(n), workfile.Count(d.rowCount, "row"))
 	case missing > maxGoneWithoutAsking && 10*missing > d.rowCount:
-		return fmt.Sprintf("%s lacks %s of the run's %s, so it may have been cut off", file, numberText(missing), workfile.Count(d.rowCount, "row"))
+		return fmt.Sprintf("%s lacks %s of the run's %s, so it may have been truncated", file, numberText(missing), workfile.Count(d.rowCount, "row"))
 	case missing > 0 && d.entry.Rows.LeftOut[workfile.Bad] > d.badBefore:
-		return file + " has new bad rows, so a row that seems gone may only be damaged"
+		return file + " has new invalid rows, so a row that appears to be removed may only be malformed"
 	}
 	return ""
 }
@@ -105,7 +105,8 @@ func (r *fileRun) dropLeftOutRows(ctx context.Context, run *account.Run) error {
 		}
 	}
 	if adding != "" {
-		return fmt.Errorf("%s has not added all its rows yet, and the rest were not dropped; repeat the command once that job has succeeded, or use heddle leave-out", adding)
+		return fmt.Errorf("%s has not added all its rows yet, so the rows still to be added were not dropped; "+
+			"repeat the command once that job has succeeded, or use heddle leave-out", adding)
 	}
 	return nil
 }
@@ -114,7 +115,7 @@ func (r *fileRun) dropLeftOutRows(ctx context.Context, run *account.Run) error {
 func (r *fileRun) rereadFiles(run *account.Run) ([]*workfile.File, error) {
 	for _, reader := range run.Readers {
 		if reader.Job.GetState() != heddlev1.State_STATE_SUCCEEDED {
-			r.sayf("%s has yet to read its file, and will find it as it is then", reader.Batch.GetPath())
+			r.sayf("%s has not read its file yet, and will use the latest version when it starts", reader.Batch.GetPath())
 		}
 	}
 	return r.filesReadBy(run)
@@ -129,7 +130,7 @@ func (p *program) filesReadBy(run *account.Run) (files []*workfile.File, err err
 		}
 		var result workfile.RunResult
 		if json.Unmarshal(reader.Job.GetResult(), &result) != nil || result.Read == nil {
-			return files, fmt.Errorf("the run does not say which file %s has read; use heddle leave-out", path)
+			return files, fmt.Errorf("the run did not record which file %s read; use heddle leave-out", path)
 		}
 		if result.Read.Under != path { // A retry with downstream has replaced it.
 			continue
@@ -165,7 +166,7 @@ func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*work
 		}
 	}
 	if len(drops)+len(run.Readers) == 0 {
-		return nil, "", usageErrorf("%s has no each, so it has no rows to drop", r.file.Path)
+		return nil, "", usageErrorf("%s has no entry with an `each` key, so it has no rows to drop", r.file.Path)
 	}
 	unknown := map[string]bool{}
 	err = run.Each(ctx, false, func(line account.Line) error {
@@ -184,7 +185,7 @@ func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*work
 			d.compareRow(line, current)
 		} else if line.Status == account.Open && !unknown[name] {
 			unknown[name] = true
-			r.sayf("warning: the files no longer have the list %s, so its rows stay; to stop them: %s", name, r.commandLine("cancel", r.shortID(run.ID)+"/"+name))
+			r.sayf("warning: the files no longer have the list %s, so its rows were not dropped; to stop them: %s", name, r.commandLine("cancel", r.shortID(run.ID)+"/"+name))
 		}
 		return nil
 	})
@@ -200,7 +201,8 @@ func (r *fileRun) confirmDrop(d *listDrop) error {
 			return err
 		}
 		if hasNew {
-			return usageErrorf("the rows of %s have no id, and %s has new or changed ones, so nobody can tell whether %s is gone %s; no row was dropped\nuse heddle leave-out with the addresses",
+			return usageErrorf("the rows of %s have no `id` key, and %s has new or changed rows, "+
+				"so Heddle cannot tell whether you removed or edited %s %s; no row was dropped\nuse heddle leave-out with the addresses",
 				path, d.entry.Rows.File, workfile.Count(g.count, "row"), g.names())
 		}
 	}
@@ -210,17 +212,17 @@ func (r *fileRun) confirmDrop(d *listDrop) error {
 		}
 	}
 	if g := d.groups[workfile.Bad]; g != nil {
-		r.sayf("warning: %s: the run keeps %s that would now be bad %s", path, workfile.Count(g.count, "row"), g.names())
+		r.sayf("warning: %s: the run keeps %s that would now be invalid %s", path, workfile.Count(g.count, "row"), g.names())
 	}
 	reasonToAsk := d.reasonToAsk()
 	switch {
 	case reasonToAsk == "":
 		return nil
 	case r.isDryRun:
-		r.sayf("warning: %s: %s; without --dry-run, the command asks first", path, reasonToAsk)
+		r.sayf("warning: %s: %s; without --dry-run, the command asks for confirmation", path, reasonToAsk)
 		return nil
 	}
-	return r.confirm(r.yes, "%s: %s. Leave out %s for good?", path, reasonToAsk, workfile.Count(d.count(), "row"))
+	return r.confirm(r.yes, "%s: %s. Permanently exclude %s?", path, reasonToAsk, workfile.Count(d.count(), "row"))
 }
 
 func (r *fileRun) dropFromList(ctx context.Context, run *account.Run, d *listDrop) error {

@@ -41,11 +41,11 @@ func (r *fileRun) followRun(ctx context.Context, id string) error {
 	case err == nil:
 		err = r.errorUnlessSucceeded(s)
 	case errors.Is(err, errHeld):
-		next := "to follow it after that: " + r.commandLine("watch", r.shortID(id))
+		next := "to watch it afterwards: " + r.commandLine("watch", r.shortID(id))
 		if r.file != nil && r.file.Once != "" { // without once, the command would start a second run
 			next = "after that, run this command again"
 		}
-		err = exitError{exitFailed, fmt.Errorf("%s cannot continue until you decide about what has failed; %s", r.shortID(id), next)}
+		err = exitError{exitFailed, fmt.Errorf("%s cannot continue until you retry, dismiss or give up the failed jobs; %s", r.shortID(id), next)}
 	case ctx.Err() != nil || !errors.As(err, new(exitError)) || s.workflow == nil:
 		return err
 	default: // --timeout has passed, so the command must end even if the engine is gone
@@ -85,7 +85,7 @@ func (r *fileRun) printAccount(ctx context.Context, s snapshot) error {
 	}
 	a, err := run.Account(ctx)
 	if isDenied(err) { // A submitter learns the outcome, but cannot list the rows.
-		r.sayf("the account is not shown, because this token cannot list the run's jobs")
+		r.sayf("the delivery report is not shown, because this token cannot list the run's jobs")
 		a, err = nil, nil
 	}
 	if err != nil {
@@ -124,7 +124,7 @@ func (r *fileRun) printAccount(ctx context.Context, s snapshot) error {
 	}
 	lines = append(lines, failureLines(a.Others, "")...)
 	if len(a.Lists) > 0 {
-		lines = append(lines, "for a table of all rows: "+r.commandLine("export", r.shortID(run.ID))+" > account.csv")
+		lines = append(lines, "for a table of all rows: "+r.commandLine("export", r.shortID(run.ID))+" > report.csv")
 	}
 	for _, line := range lines {
 		if err := r.out.Line("%s", line); err != nil {
@@ -148,7 +148,7 @@ func failureLines(sum *account.Sum, indent string) (lines []string) {
 			lines = append(lines, indent+"  "+c.Name)
 		}
 		if more := g.Count - len(g.First); more > 0 {
-			lines = append(lines, indent+"  and "+numberText(more)+" more; the export names all")
+			lines = append(lines, indent+"  and "+numberText(more)+" more; the export lists them all")
 		}
 	}
 	addGroup(account.Failed, &sum.Failed, true)

@@ -43,13 +43,14 @@ func (r *fileRun) join(ctx context.Context, id string) (string, error) {
 	f := r.file
 	run, err := r.loadRun(ctx, r.e, id)
 	if connect.CodeOf(err) == connect.CodeNotFound {
-		return "", fmt.Errorf("the run %s has had the key %q, and is no longer kept, so nobody can tell which rows are new; nothing was submitted\nto run all rows again, change once", id, f.Once)
+		return "", fmt.Errorf("the run %s used the key %q, but is no longer stored, so Heddle cannot tell which rows are new; "+
+			"nothing was submitted\nto run all rows again, give the `once` key a new value", id, f.Once)
 	} else if err != nil {
 		return "", err
 	}
 	w := run.Workflow
 	if w.GetName() != f.Name {
-		r.sayf("warning: the key %q belongs to a run with the name %q; if this file is other work, change its once", f.Once, w.GetName())
+		r.sayf("warning: the key %q belongs to a run with the name %q; if this file is a different workflow, give its `once` key a new value", f.Once, w.GetName())
 	}
 	r.sayf("%sjoined the run %s of %s, which has the key %q", r.enginePrefix(), r.shortID(id), when.Show(w.GetCreatedAt().AsTime(), r.now), f.Once)
 	if r.dropRows {
@@ -59,7 +60,7 @@ func (r *fileRun) join(ctx context.Context, id string) (string, error) {
 	}
 	c, err := r.compare(ctx, run)
 	if isDenied(err) && !r.addRows && !r.replace {
-		r.sayf("this token cannot compare the files with the run, which keeps what it began with")
+		r.sayf("this token is not allowed to compare the files with the run; the run keeps using the original version")
 		return id, nil
 	}
 	if err != nil {
@@ -99,7 +100,7 @@ func (r *fileRun) sayLines(lines []string) {
 func (r *fileRun) addNewRows(ctx context.Context, run *account.Run, outline *workfile.Outline) error {
 	f := r.file
 	if len(f.Lists()) == 0 {
-		return usageErrorf("%s has no each in its jobs, so it has no rows to add; %s", f.Path, seriesAdvice)
+		return usageErrorf("%s has no entry with an `each` key, so it has no rows to add; %s", f.Path, seriesAdvice)
 	}
 	newcomers := f.Newcomers()
 	newcomers.Follow(outline)
@@ -135,7 +136,7 @@ func (r *fileRun) addNewRows(ctx context.Context, run *account.Run, outline *wor
 		}
 	}
 	if question := newcomers.Question(); question != "" && (r.noWait || !r.canAsk || lateErr != nil) {
-		r.sayf("none of the added rows is sent before somebody says yes: %s", r.commandLine("approve", r.shortID(run.ID)+"/"+question))
+		r.sayf("the added rows are not sent until someone approves them: %s", r.commandLine("approve", r.shortID(run.ID)+"/"+question))
 	}
 	return lateErr
 }
@@ -184,7 +185,7 @@ func (r *fileRun) newcomerNotes(run *account.Run, newcomers *workfile.Newcomers)
 	}
 	for _, e := range newcomers.Lists() {
 		if earlier := earlierLists(e.Name); earlier != "" && e.Rows.Jobs > 0 {
-			lines = append(lines, fmt.Sprintf("%s: a row that is new in %s too waits for its own job there, and for the sleeps in between; none goes before the first rows of %[1]s", e.Name, earlier))
+			lines = append(lines, fmt.Sprintf("%s: a row that is also new in %s first waits for its job there, and for any sleeps in between; no added row runs before the original rows of %[1]s", e.Name, earlier))
 		}
 	}
 	for _, reader := range run.Readers {
@@ -193,9 +194,10 @@ func (r *fileRun) newcomerNotes(run *account.Run, newcomers *workfile.Newcomers)
 		switch earlier := earlierLists(entry); {
 		case earlier == "":
 		case reader.Job.GetState() == heddlev1.State_STATE_SUCCEEDED:
-			lines = append(lines, fmt.Sprintf("warning: %s has read %s already, so it does nothing for rows that were not in its lists then", entry, file))
+			lines = append(lines, fmt.Sprintf("warning: %s has already read %s, so it ignores rows that were added to that file's lists afterwards", entry, file))
 		default:
-			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows that are added to %s; those that the lists of %s have when it starts are treated like the first rows, however short a time they have had; to spare them, list them in its except; %s", entry, earlier, file, seriesAdvice))
+			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows added to %s. If they are in the lists of %s when it starts, it processes them with the original rows, "+
+				"however recently they were added. To exclude them, add them to that file's suppression list (`except`); %s", entry, earlier, file, seriesAdvice))
 		}
 	}
 	return lines
@@ -215,19 +217,20 @@ func rechecks(run *account.Run, entry string) bool {
 func (r *fileRun) readNewRows(ctx context.Context, run *account.Run, e *workfile.Entry, known *workfile.Known) error {
 	lists := listsOf(run, e.Name)
 	if len(lists) == 0 {
-		return fmt.Errorf("the run has no rows with the name %s", e.Name)
+		return fmt.Errorf("the run has no list named %s", e.Name)
 	}
 	if err := e.Continue(&lists[0].Record); err != nil {
 		return err
 	}
 	if state := lists[0].Batch.GetState(); state == heddlev1.State_STATE_SKIPPED || state == heddlev1.State_STATE_CANCELLED {
-		return fmt.Errorf("%s was %s, so no rows can be added; retry the run or, to start afresh, change once", e.Name, stateName(state))
+		return fmt.Errorf("%s was %s, so no rows can be added; retry the run or, to start over, give the `once` key a new value", e.Name, stateName(state))
 	}
 	if err := r.listCheck().Read(ctx, e, known); err != nil {
 		return err
 	}
 	if e.Rows.Moved != 0 {
-		return fmt.Errorf("the rows of %s have no id, and row %d has changed, so nobody can tell which rows are new; add new rows at the end, and change no others", e.Name, e.Rows.Moved)
+		return fmt.Errorf("the rows of %s have no `id` key, and row %d has changed, "+
+			"so Heddle cannot tell which rows are new; add new rows at the end, and do not edit existing rows", e.Name, e.Rows.Moved)
 	}
 	return nil
 }

@@ -10,13 +10,13 @@ import (
 )
 
 // seriesAdvice is for somebody who adds rows to a run of several letters.
-const seriesAdvice = "to write to each row of a list that keeps growing, make its file a series, as docs/series.md describes"
+const seriesAdvice = "to email each new row of a growing list, make its file a series (see docs/series.md)"
 
 // checkForLateRows returns an error if the files that jobs of the run have read have got new rows since. --add-rows cannot add those.
 func (r *fileRun) checkForLateRows(ctx context.Context, run *account.Run, known map[string]*workfile.Known) error {
 	files, err := r.rereadFiles(run)
 	if err != nil {
-		r.sayf("warning: --add-rows adds nothing to the files that the run has read, and cannot tell whether they have new rows: %v", err)
+		r.sayf("warning: --add-rows does not apply to chained files that the run has already read, and could not check them for new rows: %v", err)
 	}
 	var faults []error
 	for _, file := range files {
@@ -28,7 +28,7 @@ func (r *fileRun) checkForLateRows(ctx context.Context, run *account.Run, known 
 			if err := e.ReadRows(ctx, known[e.Path()]); err != nil {
 				r.sayf("warning: %s: cannot tell whether its list has new rows: %v", e.Path(), err)
 			} else if late := e.Rows.Jobs; late > 0 {
-				faults = append(faults, fmt.Errorf("%s: %s has %s, and nothing is sent for that, since --add-rows does not reach a file that the run has read",
+				faults = append(faults, fmt.Errorf("%s: %s has %s that will not be sent, because --add-rows does not apply to a chained file that the run has already read",
 					e.Path(), e.Rows.File, workfile.Count(late, "new row")))
 			}
 		}

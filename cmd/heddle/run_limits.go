@@ -22,7 +22,7 @@ func (p *program) missingLimits(ctx context.Context, e *dial.Engine, wanted []*h
 	case isDenied(err) && len(wanted) == 0:
 		return nil, nil, nil
 	case isDenied(err):
-		p.sayf(`this token cannot check the limits of the file; let an operator create them with "heddle limit set", and take "limits" out of the file`)
+		p.sayf(`this token cannot check the file's limits; ask an operator to create them with "heddle limit set", and remove "limits" from the file`)
 		return nil, nil, err
 	case err != nil:
 		return nil, nil, err

@@ -55,7 +55,7 @@ func (r *fileRun) samples() ([]sampleJob, error) {
 
 func (r *fileRun) printDryRun(ctx context.Context) error {
 	if r.format != output.Table {
-		return usageErrorf("--dry-run prints for people; leave out --output")
+		return usageErrorf("--dry-run prints only human-readable text; omit --output")
 	}
 	joining, isStale, err := r.previewJoin(ctx)
 	if err != nil && !dial.NoAnswer(err) {
@@ -82,7 +82,7 @@ func (r *fileRun) printDryRun(ctx context.Context) error {
 	}
 	for _, s := range samples {
 		if isStale {
-			s.title += " (from the files, not from the run that exists: see below)"
+			s.title += " (from the current files, not from the existing run: see below)"
 		}
 		fmt.Fprintln(r.out)
 		if err := errors.Join(r.out.Line("%s:", s.title), r.out.Fields(argumentFields("  ", s.job.GetArgs()))); err != nil {
@@ -92,10 +92,10 @@ func (r *fileRun) printDryRun(ctx context.Context) error {
 	fmt.Fprintln(r.out)
 	notes, limits, err := r.engineNotesAndLimits(ctx, samples)
 	if dial.NoAnswer(err) {
-		notes, err = []string{"the engine does not answer, so its limits, workers and runs are not known"}, nil
+		notes, err = []string{"the engine is not responding, so its limits, workers and runs are not known"}, nil
 	}
 	if least := r.file.Shortest(limits, r.now); least > 0 {
-		notes = append(notes, "limits, pauses and sleeps let the run take "+when.Span(least)+" at least")
+		notes = append(notes, "because of limits, pauses and sleeps, the run takes "+when.Span(least)+" or longer")
 	}
 	for _, note := range slices.Concat(notes, joining, []string{"nothing was submitted"}) {
 		err = errors.Join(err, r.out.Line("%s", note))
@@ -151,7 +151,7 @@ func (r *fileRun) entryText(e *workfile.Entry) string {
 	}
 	text += ", in stages of " + strings.Join(sizes, " + ")
 	if e.Each.Ask {
-		return text + ", with a question between them"
+		return text + ", with an approval between stages"
 	} else if e.Each.Pause != nil {
 		return text + ", " + when.Span(e.Each.Pause.AsDuration()) + " apart"
 	}
@@ -212,7 +212,7 @@ func (r *fileRun) engineNotesAndLimits(ctx context.Context, samples []sampleJob)
 func (r *fileRun) missingWorkerNotes(ctx context.Context, samples []sampleJob) (notes []string, err error) {
 	workers, err := r.e.Sessions.List(ctx, connect.NewRequest(&heddlev1.SessionServiceListRequest{}))
 	if isDenied(err) {
-		return []string{"this token does not see the workers, so it is not known whether any serves these jobs"}, nil
+		return []string{"this token cannot list workers, so the command cannot check that a worker serves these jobs"}, nil
 	}
 	if err != nil {
 		return nil, err

@@ -38,7 +38,7 @@ func isOpenAndUpToDate(run *account.Run, c *fileDiff) bool {
 }
 
 func (r *fileRun) cannotReplaceError(ctx context.Context, run *account.Run, begunJob string) error {
-	return fmt.Errorf("the run has begun its work (%s), so --replace cannot replace it; to use the new files for the rest, %s", begunJob, r.newRunAdvice(ctx, run, r.listToExport()))
+	return fmt.Errorf("the run has already started (%s), so --replace cannot replace it; to use the new files for the remaining rows, %s", begunJob, r.newRunAdvice(ctx, run, r.listToExport()))
 }
 
 // listToExport returns the list for newRunAdvice.
@@ -63,7 +63,7 @@ func (p *program) correctionAdvice(run *account.Run) string {
 }
 
 // rowResultsAdvice is for two entries that cannot have an export each, since they need the same list.
-const rowResultsAdvice = `if an entry reads the results of another, that can take two runs, as "The same row's result" in docs/files.md describes`
+const rowResultsAdvice = `if an entry reads the results of another entry, you may need two runs; see "The same row's result" in docs/files.md`
 
 // newRunAdvice says how a new run can do what a run has not done. list is the path of an entry with rows, if there is one.
 func (p *program) newRunAdvice(ctx context.Context, run *account.Run, list string) string {
@@ -73,20 +73,20 @@ func (p *program) newRunAdvice(ctx context.Context, run *account.Run, list strin
 		first = "use " + p.commandLine("cancel", id) + ", "
 	}
 	if list == "" {
-		return first + "remove the entries that are done, and change once"
+		return first + "remove the completed entries from the file, and give the `once` key a new value"
 	}
-	advice := fmt.Sprintf("%ssave %s > rest.csv, write file: rest.csv and where: {heddle_status: {not: succeeded}} into each, and change once", first, p.commandLine("export", id+"/"+list))
+	advice := fmt.Sprintf("%ssave %s > rest.csv, set file: rest.csv and where: {heddle_status: {not: succeeded}} under the `each` key, and give the `once` key a new value", first, p.commandLine("export", id+"/"+list))
 	if slices.ContainsFunc(run.Lists, func(l *account.List) bool { return l.Recheck != nil && len(l.Recheck.Where) > 0 }) {
-		advice += " (rest.csv is a copy, so from then on, put those who withdraw their consent into except)"
+		advice += " (rest.csv is a copy, so add anyone who unsubscribes later to the suppression list)"
 	}
 	repeats, err := rowsDoneByOtherEntries(ctx, run, list)
 	if err != nil {
-		repeats = []string{"other entries may run again for rows for which they have succeeded"}
+		repeats = []string{"other entries may run again for rows that already succeeded"}
 	}
 	if len(repeats) == 0 {
 		return advice
 	}
-	return fmt.Sprintf("%s; but do not give one export to several entries: %s; remove an entry that is done, and give each of the others its own export; %s",
+	return fmt.Sprintf("%s. Do not use the same export for several entries: %s. Remove completed entries, and give each remaining entry its own export; %s",
 		advice, strings.Join(repeats, ", and "), rowResultsAdvice)
 }
 
@@ -112,7 +112,7 @@ func rowsDoneByOtherEntries(ctx context.Context, run *account.Run, path string) 
 	})
 	for _, entry := range slices.Sorted(maps.Keys(doneByEntry)) {
 		if repeated := slices.DeleteFunc(doneByEntry[entry], func(id string) bool { return !isLeft[id] }); len(repeated) > 0 {
-			repeats = append(repeats, fmt.Sprintf("%s would run again for %s for which it has succeeded", entry, workfile.Count(len(repeated), "row")))
+			repeats = append(repeats, fmt.Sprintf("%s would run again for %s that already succeeded", entry, workfile.Count(len(repeated), "row")))
 		}
 	}
 	return repeats, err
@@ -123,7 +123,7 @@ func (r *fileRun) wantsReplace(ctx context.Context, run *account.Run, c *fileDif
 	mayDiffer := c.hasDifferences() || len(c.uncompared) > 0
 	switch {
 	case r.replace && c.begunJob != "" && c.needsOnlyCorrection(run):
-		return false, fmt.Errorf("the run has begun its work (%s), and is not paused; %s", c.begunJob, r.correctionAdvice(run))
+		return false, fmt.Errorf("the run has already started (%s), and is not paused; %s", c.begunJob, r.correctionAdvice(run))
 	case r.replace && c.begunJob != "" && mayDiffer:
 		return false, r.cannotReplaceError(ctx, run, c.begunJob)
 	case c.begunJob != "", isOpenAndUpToDate(run, c):
@@ -139,8 +139,8 @@ func (r *fileRun) wantsReplace(ctx context.Context, run *account.Run, c *fileDif
 		return false, ctx.Err()
 	}
 	r.in = bufio.NewReader(r.in) // later questions get what is typed ahead
-	r.sayf("the run has sent nothing; a new one asks its questions again, and begins its sleeps and its waits for signals anew")
-	declined := r.confirm(false, "Replace the run by one from the files as they are now?")
+	r.sayf("the run has sent nothing; a new run asks for its approvals again, and restarts its sleeps and signal waits")
+	declined := r.confirm(false, "Replace the run with a new run from the current files?")
 	return declined == nil, ctx.Err()
 }
 
@@ -158,7 +158,8 @@ func (r *fileRun) checkReplacement(ctx context.Context, run *account.Run) error 
 		maxBytes = readyworker.MaxBytesToEncrypt(maxBytes)
 	}
 	if size := graph.LargestArgs(); size > maxBytes {
-		return usageErrorf("a job would have %s bytes of arguments, with its files, and engines take %s by default; make it smaller or, if yours takes more, cancel and delete the run by hand",
+		return usageErrorf("a job's arguments would be %s bytes including its files, but the engine's default limit is %s; "+
+			"make the job smaller or, if your engine allows more, cancel and delete the run manually",
 			numberText(size), numberText(maxBytes))
 	}
 	if err := r.checkReaders(ctx, r.e, r.file); err != nil {
@@ -183,7 +184,7 @@ func (r *fileRun) replaceRun(ctx context.Context, run *account.Run) (id string, 
 	r.sayf("%sdeleted the run %s, which had sent nothing", r.enginePrefix(), r.shortID(run.ID))
 	id, err = r.submit(ctx)
 	if err != nil {
-		return "", fmt.Errorf("%w\nthe old run is deleted; run the file again", err)
+		return "", fmt.Errorf("%w\nthe old run was deleted; run the file again", err)
 	}
 	return id, nil
 }
@@ -199,7 +200,7 @@ func (r *fileRun) deleteUnsent(ctx context.Context, run *account.Run) error {
 	}
 	// Somebody may have resumed the run, or left a person out, since the last check.
 	if err := r.checkDeletable(ctx, run); err != nil {
-		return fmt.Errorf("%w\nthe run has ended; to continue it instead: %s", err, r.retryOffer(ctx, r.e, node{run.ID, wholeRun}))
+		return fmt.Errorf("%w\nthe run has finished; to continue it instead: %s", err, r.retryOffer(ctx, r.e, node{run.ID, wholeRun}))
 	}
 	return r.repeatUntilAnswered(ctx, func(bool) error {
 		_, err := r.e.Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: run.ID}))
@@ -269,7 +270,8 @@ func (r *fileRun) checkDeletable(ctx context.Context, run *account.Run) error {
 		return err
 	}
 	if len(remembered) > 0 {
-		return fmt.Errorf("heddle leave-out has taken people out of the run, and a new run would mail them; add them to except, and then cancel the run and use %s", r.commandLine("delete", r.shortID(run.ID)))
+		return fmt.Errorf("recipients were excluded from this run with heddle leave-out, and a new run would email them; "+
+			"add them to the suppression list (`except`), then cancel the run and use %s", r.commandLine("delete", r.shortID(run.ID)))
 	}
 	return r.checkNoInterruptedAttempt(ctx, run)
 }

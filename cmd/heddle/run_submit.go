@@ -135,7 +135,7 @@ func hasJSONField(text, field string) bool {
 // submitJSON runs a file with the body of a call of Submit.
 func (r *fileRun) submitJSON(ctx context.Context, path, text string, inputs []string) (err error) {
 	if len(inputs) > 0 || r.addRows || r.skipBad || r.tryTo != "" {
-		return usageErrorf("%s is the JSON of a submission, which has neither inputs nor rows", path)
+		return usageErrorf("%s is a JSON submission, which has neither inputs nor rows", path)
 	}
 	var req heddlev1.SubmitRequest
 	if err := parseMessage(path, []byte(text), "submissions", &req); err != nil {
@@ -145,7 +145,7 @@ func (r *fileRun) submitJSON(ctx context.Context, path, text string, inputs []st
 		return usageErrorf("%s has no submissions", path)
 	}
 	if r.checkOnly || r.isDryRun {
-		return r.out.Line("%s has the form of %s; only an engine can check the values", path, workfile.Count(len(req.GetSubmissions()), "submission"))
+		return r.out.Line("%s is well-formed and contains %s; only an engine can check the values", path, workfile.Count(len(req.GetSubmissions()), "submission"))
 	}
 	r.e, err = r.openEngine()
 	if err != nil {

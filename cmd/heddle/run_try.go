@@ -48,9 +48,9 @@ func (r *fileRun) sendTrial(ctx context.Context) error {
 	if slices.ContainsFunc(mails, func(s sampleJob) bool { return s.isRow }) {
 		mails = slices.DeleteFunc(mails, func(s sampleJob) bool { return !s.isRow })
 	} else if len(mails) == 0 && r.file.OnlyReadsSeries() {
-		return usageErrorf("--try sends the mails of one row, but %s has no mail, or its list has no good row; add a row for yourself", r.file.Path)
+		return usageErrorf("--try sends the emails of one row, but %s has no email, or its list has no valid row; add a row for yourself", r.file.Path)
 	} else if len(mails) == 0 {
-		return usageErrorf("--try sends mails, but %s has no job of the kind smtp; use --dry-run", r.file.Path)
+		return usageErrorf("--try sends emails, but %s has no job of the kind smtp; use --dry-run", r.file.Path)
 	}
 	graph := &heddlev1.Graph{}
 	var resources []string
@@ -73,7 +73,7 @@ func (r *fileRun) sendTrial(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.sayf("%ssending %s to %s", r.enginePrefix(), workfile.Count(len(mails), "mail"), r.tryTo)
+	r.sayf("%ssending %s to %s", r.enginePrefix(), workfile.Count(len(mails), "email"), r.tryTo)
 	if r.noWait {
 		return r.followRun(ctx, ids[0])
 	}
@@ -117,7 +117,7 @@ func (r *fileRun) followTrial(ctx context.Context, id string, resources []string
 	if _, err := r.e.Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: id})); err != nil {
 		return errors.Join(r.errorUnlessSucceeded(s), err)
 	}
-	return exitError{exitFailed, errors.New("the trial has failed, and nothing of it is sent later; correct the cause, and try again")}
+	return exitError{exitFailed, errors.New("the test send failed, and none of its emails will be sent later; fix the cause, and try again")}
 }
 
 // checkResourcesOpen returns an error if one of the resources is closed.
@@ -154,10 +154,10 @@ func (r *fileRun) cancelTrial(ctx context.Context, id string) {
 	defer cancel()
 	_, err := r.e.Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: id, Note: "nobody waits for the trial any longer"}))
 	if err != nil {
-		r.sayf("the trial could not be cancelled: %v; what is not sent within %s of its start is never sent", err, when.Span(trialDeadline))
+		r.sayf("the test send could not be cancelled: %v; emails that are not sent within %s of its start are never sent", err, when.Span(trialDeadline))
 		return
 	}
-	r.sayf("the trial is cancelled; what has not been sent yet is never sent")
+	r.sayf("the test send was cancelled; its remaining emails will not be sent")
 }
 
 // withOnlyRecipient returns the arguments of a mail with one recipient in place of all others.

@@ -80,7 +80,7 @@ func (p *program) warningsForUnserved(ctx context.Context, e *dial.Engine, jobs 
 	if file := runArgsOf(job).File; err == nil && file != "" {
 		folder = output.ShellWord(filepath.Dir(file))
 	}
-	return []string{fmt.Sprintf("warning: the run %s has yet to read %s, but no worker may read files; start heddle dev or a worker with --allow-run %s",
+	return []string{fmt.Sprintf("warning: the run %s still needs to read %s, but no worker is allowed to read files; start heddle dev or a worker with --allow-run %s",
 		first.GetWorkflowId(), first.GetName(), folder)}
 }
 
@@ -95,7 +95,7 @@ func unservedScheduleWarnings(ctx context.Context, e *dial.Engine) []string {
 		name := view.GetSchedule().GetName()
 		whole, err := e.Schedules.Get(ctx, connect.NewRequest(&heddlev1.ScheduleServiceGetRequest{Name: name}))
 		if err == nil && slices.ContainsFunc(whole.Msg.GetSchedule().GetSchedule().GetWork().GetGraph().GetNodes(), readsFile) {
-			return []string{fmt.Sprintf("warning: the schedule %s runs a file, but no worker may read files; start heddle dev with --allow-run FOLDER", name)}
+			return []string{fmt.Sprintf("warning: the schedule %s runs a file, but no worker is allowed to read files; start heddle dev with --allow-run FOLDER", name)}
 		}
 	}
 	return nil
@@ -111,11 +111,11 @@ func (r *fileRun) movedFileNote(reader account.Reader) string {
 	}
 	job := path.Join(r.shortID(reader.Job.GetWorkflowId()), entry.Name, reader.Job.GetName())
 	retry := r.commandLine("retry", output.ShellWord(job), "--set", output.ShellWord("file="+entry.Run.File))
-	text := fmt.Sprintf("%s reads %s and the lists beside it, not those in %s", entry.Name, old, filepath.Dir(entry.Run.File))
+	text := fmt.Sprintf("%s reads %s and the lists in its folder, not the files in %s", entry.Name, old, filepath.Dir(entry.Run.File))
 	if slices.Contains(failedOrCancelled, reader.Job.GetState()) {
-		return text + "; to use these: " + retry
+		return text + "; to use the new location: " + retry
 	}
-	return text + "; keep the old ones up to date, or remove that folder and, when the job has failed, use: " + retry
+	return text + "; keep the old files up to date, or remove the old folder, wait for the job to fail, and use: " + retry
 }
 
 // confirmIfSentTwice warns if running the file may send what a schedule or a waiting run sends too. A terminal asks.
@@ -124,7 +124,7 @@ func (r *fileRun) confirmIfSentTwice(ctx context.Context) error {
 	mailsList := slices.ContainsFunc(f.Entries, (*workfile.Entry).MailsList)
 	switch {
 	case f.Schedule != nil && f.OnlyReadsSeries():
-		r.sayf("this reads the list once; to install the schedule: %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
+		r.sayf("this scans the list once; to install the schedule: %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
 	case f.Schedule != nil:
 		r.sayf("warning: this runs %s now, and again each time you repeat the command; it installs no schedule", f.Path)
 		r.sayf("  to install it:         %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
@@ -148,7 +148,8 @@ func (r *fileRun) warnOfWaitingRun(ctx context.Context) bool {
 		job, err := getJob(ctx, r.e, node{listed.GetWorkflowId(), listed.GetNode()})
 		if err == nil && isSameFile(runArgsOf(job).File, r.file.Path) {
 			id := r.shortID(job.GetWorkflowId())
-			r.sayf("warning: the run %s will run %s too, whatever its once is, so the list would get it twice; to let that run send it now: %s",
+			r.sayf("warning: the run %s will also run %s, regardless of the file's `once` key, "+
+				"so the recipients would be emailed twice; to let that run send now instead: %s",
 				id, r.file.Path, r.commandLine("trigger", id))
 			return true
 		}

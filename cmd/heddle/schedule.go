@@ -21,7 +21,7 @@ import (
 func (p *program) scheduleCommand() *cobra.Command {
 	noun := &cobra.Command{
 		Use:   "schedule COMMAND",
-		Short: "work that starts by the clock",
+		Short: "manage cron schedules",
 		Example: `heddle schedule set ping --cron '*/5 * * * *' http url=https://example.com
 heddle schedule list
 heddle schedule runs ping`,
@@ -67,7 +67,7 @@ func (p *program) scheduleListCommand() *cobra.Command {
 	var maxRows int32
 	cmd := &cobra.Command{
 		Use:         "list [WORDS]",
-		Short:       "all schedules, how the last run went, next time",
+		Short:       "list schedules with their last outcome and next occurrence",
 		Example:     "heddle schedule list\nheddle schedule list books --owner billing",
 		SuggestFor:  []string{"ls", "get"},
 		Annotations: allowsCSV,
@@ -92,7 +92,7 @@ func (p *program) scheduleListCommand() *cobra.Command {
 			return p.printSchedules(all, nextPageToken)
 		},
 	}
-	cmd.Flags().StringVar(&owner, "owner", "", "only those of this `owner`")
+	cmd.Flags().StringVar(&owner, "owner", "", "show only the schedules of this `owner`")
 	addRowsFlag(cmd, &maxRows, 50)
 	return cmd
 }

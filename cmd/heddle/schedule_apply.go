@@ -13,9 +13,12 @@ func (p *program) scheduleApplyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply OWNER FILE [KEY=VALUE]...",
 		Short: "make an owner's schedules match a file",
-		Long: `Creates and changes the schedules in a file, and deletes those of the same owner that it no longer has: all of
-it, or nothing. The file is {"schedules": [...]}, in the form that "heddle schedule show NAME -o json" prints
-a schedule. - reads it from stdin. Or name one or more workflow files that have a schedule, each followed by its inputs.`,
+		Long: `Makes the schedules of OWNER match a file, atomically. It creates or updates the schedules in the
+file, and deletes the owner's other schedules.
+
+FILE is JSON of the form {"schedules": [...]}, with each schedule as printed by
+"heddle schedule show NAME -o json". Use "-" to read it from standard input. Alternatively, pass one
+or more workflow files that have a schedule, each followed by its inputs.`,
 		Example: "heddle schedule apply billing schedules.json --dry-run\nheddle schedule apply billing schedules.json\nheddle schedule apply shop close-day.yaml region=us",
 		Args: func(cmd *cobra.Command, args []string) error {
 			return namedArgs("OWNER", "FILE")(cmd, args[:min(len(args), 2)])
@@ -47,7 +50,7 @@ a schedule. - reads it from stdin. Or name one or more workflow files that have 
 			return p.printApplied(res.Msg, req.GetDryRun())
 		},
 	}
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only say what would change")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change without changing it")
 	return cmd
 }
 

@@ -16,7 +16,7 @@ func (p *program) scheduleTriggerCommand() *cobra.Command {
 	return p.withSchedule(&cobra.Command{
 		Use:        "trigger NAME",
 		Short:      "start a run now",
-		Long:       "Starts a run now, even beside another run and in a pause.",
+		Long:       "Starts a run now, even if another run is in progress or the schedule is paused.",
 		Example:    "heddle schedule trigger close-books",
 		SuggestFor: []string{"run", "start", "fire"},
 	}, func(ctx context.Context, e *dial.Engine, name string) error {
@@ -27,7 +27,7 @@ func (p *program) scheduleTriggerCommand() *cobra.Command {
 		run := res.Msg.GetWorkflowId()
 		outcome := "started"
 		if res.Msg.GetJoined() {
-			outcome = "was already going"
+			outcome = "was already in progress"
 		}
 		return p.printResult(res.Msg, run, "%s: run %s %s", name, p.shortID(run), outcome)
 	})
@@ -39,9 +39,10 @@ func (p *program) scheduleBackfillCommand() *cobra.Command {
 		dryRun, yes       bool
 	)
 	cmd := p.withSchedule(&cobra.Command{
-		Use:     "backfill NAME",
-		Short:   "start past times that did not run",
-		Long:    "Starts past times that did not run, the oldest first. It counts them, and asks before it starts any. To stop a backfill, use heddle schedule stop-backfill.",
+		Use:   "backfill NAME",
+		Short: "run past occurrences that did not run",
+		Long: `Runs the past occurrences of a schedule that did not run, oldest first. The command first counts
+them and asks for confirmation. To stop a backfill, use "heddle schedule stop-backfill".`,
 		Example: "heddle schedule backfill close-books --from 7d --dry-run\nheddle schedule backfill close-books --from 2026-12-01 --to 2026-12-08 --yes",
 	}, func(ctx context.Context, e *dial.Engine, name string) error {
 		req := &heddlev1.ScheduleServiceBackfillRequest{Name: name, DryRun: true}
@@ -69,9 +70,9 @@ func (p *program) scheduleBackfillCommand() *cobra.Command {
 		}
 		n := when.Number(int64(res.Msg.GetTimes()))
 		if dryRun || res.Msg.GetTimes() == 0 {
-			return p.printResult(res.Msg, name, "%s: %s past times would start", name, n)
+			return p.printResult(res.Msg, name, "%s: %s past occurrences would start", name, n)
 		}
-		if err := p.confirm(yes, "%sStart %s past times of %s?", p.enginePrefix(), n, name); err != nil {
+		if err := p.confirm(yes, "%sStart %s past occurrences of %s?", p.enginePrefix(), n, name); err != nil {
 			return err
 		}
 		req.DryRun = false
@@ -79,23 +80,24 @@ func (p *program) scheduleBackfillCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return p.printResult(res.Msg, name, "%s: %s past times start", name, when.Number(int64(res.Msg.GetTimes())))
+		return p.printResult(res.Msg, name, "%s: %s past occurrences will start", name, when.Number(int64(res.Msg.GetTimes())))
 	})
 	cmd.Flags().SortFlags = false
-	cmd.Flags().StringVar(&from, "from", "", "start times from this `time` on: 2026-12-18, 14:00 or 3d")
-	cmd.Flags().StringVar(&to, "to", "", "start times before this `time`; default: now")
-	cmd.Flags().StringVar(&overlap, "overlap", "", "queue runs them one at a time, allow all at once (default queue)")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only count")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().StringVar(&from, "from", "", "backfill occurrences since this `time`, such as 2026-12-18, 14:00 or 3d")
+	cmd.Flags().StringVar(&to, "to", "", "backfill occurrences before this `time`; default: now")
+	cmd.Flags().StringVar(&overlap, "overlap", "", `"queue" runs the occurrences one at a time, and "allow" runs them all at once (default queue)`)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "count the occurrences without starting them")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	completeFlag(cmd, "overlap", fixedCompletions("queue", "allow"))
 	return cmd
 }
 
 func (p *program) scheduleStopBackfillCommand() *cobra.Command {
 	return p.withSchedule(&cobra.Command{
-		Use:     "stop-backfill NAME",
-		Short:   "remove the backfilled times that have not started",
-		Long:    "Removes the times of a backfill that have not started. Runs that have started continue, and a later backfill can start the removed times.",
+		Use:   "stop-backfill NAME",
+		Short: "remove the backfilled occurrences that have not started",
+		Long: `Stops a backfill by removing the occurrences that have not started. Runs that have started continue.
+You can backfill the removed occurrences again later.`,
 		Example: "heddle schedule stop-backfill close-books",
 	}, func(ctx context.Context, e *dial.Engine, name string) error {
 		res, err := e.Schedules.StopBackfill(ctx, connect.NewRequest(&heddlev1.ScheduleServiceStopBackfillRequest{Name: name}))
@@ -103,9 +105,9 @@ func (p *program) scheduleStopBackfillCommand() *cobra.Command {
 			return err
 		}
 		if res.Msg.GetTimes() == 0 {
-			return p.printResult(res.Msg, name, "%s: no backfilled times were waiting", name)
+			return p.printResult(res.Msg, name, "%s: no backfilled occurrences were waiting", name)
 		}
-		return p.printResult(res.Msg, name, "%s: the backfill is stopped, and runs that have started continue; times removed: %s", name, when.Number(int64(res.Msg.GetTimes())))
+		return p.printResult(res.Msg, name, "%s: the backfill is stopped, and runs that have started continue; occurrences removed: %s", name, when.Number(int64(res.Msg.GetTimes())))
 	})
 }
 
@@ -113,7 +115,7 @@ func (p *program) schedulePauseCommand() *cobra.Command {
 	var note string
 	cmd := p.withSchedule(&cobra.Command{
 		Use:        "pause NAME",
-		Short:      "let its times pass",
+		Short:      "pause a schedule, so that its occurrences start no runs",
 		Example:    "heddle schedule pause close-books --note 'until the audit is over'",
 		SuggestFor: []string{"stop", "disable", "suspend"},
 	}, func(ctx context.Context, e *dial.Engine, name string) error {
@@ -123,7 +125,7 @@ func (p *program) schedulePauseCommand() *cobra.Command {
 		}
 		return p.printResult(res.Msg, name, "%s is paused", name)
 	})
-	cmd.Flags().StringVar(&note, "note", "", "`text` that says why, for the record")
+	cmd.Flags().StringVar(&note, "note", "", "`reason` to record with the pause")
 	return cmd
 }
 
@@ -131,7 +133,7 @@ func (p *program) scheduleResumeCommand() *cobra.Command {
 	var catchUp bool
 	cmd := p.withSchedule(&cobra.Command{
 		Use:        "resume NAME",
-		Short:      "end a pause",
+		Short:      "resume a paused schedule",
 		Example:    "heddle schedule resume close-books --catch-up",
 		SuggestFor: []string{"enable", "unpause", "continue"},
 	}, func(ctx context.Context, e *dial.Engine, name string) error {
@@ -141,7 +143,7 @@ func (p *program) scheduleResumeCommand() *cobra.Command {
 		}
 		return p.printResult(res.Msg, name, "%s is active again", name)
 	})
-	cmd.Flags().BoolVar(&catchUp, "catch-up", false, "also start the newest time that passed in the pause")
+	cmd.Flags().BoolVar(&catchUp, "catch-up", false, "also run the latest occurrence that was due during the pause")
 	return cmd
 }
 
@@ -149,12 +151,12 @@ func (p *program) scheduleDeleteCommand() *cobra.Command {
 	var yes bool
 	cmd := p.withSchedule(&cobra.Command{
 		Use:        "delete NAME",
-		Short:      "remove one with the record of its times",
-		Long:       "Removes a schedule and the record of its times. Runs that have started continue.",
+		Short:      "delete a schedule and its history",
+		Long:       "Deletes a schedule and its history of occurrences. Runs that have started continue.",
 		Example:    "heddle schedule delete close-books --yes",
 		SuggestFor: []string{"rm", "remove", "del"},
 	}, func(ctx context.Context, e *dial.Engine, name string) error {
-		if err := p.confirm(yes, "%sDelete the schedule %s and the record of its times?", p.enginePrefix(), name); err != nil {
+		if err := p.confirm(yes, "%sDelete the schedule %s and its history?", p.enginePrefix(), name); err != nil {
 			return err
 		}
 		res, err := e.Schedules.Delete(ctx, connect.NewRequest(&heddlev1.ScheduleServiceDeleteRequest{Name: name}))
@@ -163,6 +165,6 @@ func (p *program) scheduleDeleteCommand() *cobra.Command {
 		}
 		return p.printResult(res.Msg, name, "%s is deleted", name)
 	})
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }

@@ -17,7 +17,7 @@ func (p *program) scheduleNextCommand() *cobra.Command {
 	var times int32
 	cmd := &cobra.Command{
 		Use:   "next CRON",
-		Short: "when an expression fires; needs no engine",
+		Short: "show the next occurrences of a cron expression, without an engine",
 		Example: `heddle schedule next '30 2 * * 1-5' --zone Europe/Berlin
 heddle schedule next @daily -n 3`,
 		Annotations: allowsCSV,

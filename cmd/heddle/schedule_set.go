@@ -28,9 +28,10 @@ func (p *program) scheduleSetCommand() *cobra.Command {
 	var s scheduleFlags
 	cmd := &cobra.Command{
 		Use:   "set NAME [KIND [KEY=VALUE]...]",
-		Short: "create or change one",
-		Long: `Creates a schedule, or changes those of its settings that you name. Each run is one job of the kind with these
-arguments, or the workflow in a file. KEY=VALUE is a text, KEY:=VALUE is JSON.`,
+		Short: "create or update a schedule",
+		Long: `Creates a schedule, or updates only the settings that you pass. Each occurrence runs either one job
+of KIND with the given arguments, or the workflow in --file. KEY=VALUE sets a string argument, and
+KEY:=VALUE sets a JSON argument.`,
 		Example: `heddle schedule set ping --cron '*/5 * * * *' http url=https://example.com timeout:=10
 heddle schedule set close-books --cron '30 2 * * 1-5' --zone Europe/Berlin --file books.json
 heddle schedule set ping --cron @hourly`,
@@ -49,16 +50,17 @@ heddle schedule set ping --cron @hourly`,
 	}
 	f := cmd.Flags()
 	f.SortFlags = false
-	f.StringVar(&s.cron, "cron", "", "when it runs: five `fields` such as '30 2 * * 1-5', @daily, or '@every 90s'")
+	f.StringVar(&s.cron, "cron", "", "cron `expression`, such as '30 2 * * 1-5' (five fields), @daily or '@every 90s'")
 	f.StringVar(&s.zone, "zone", "", "time `zone` such as Europe/Berlin; if empty, UTC")
 	f.StringVar(&s.file, "file", "", "`file` with the workflow to run, as JSON; - reads it from stdin")
-	f.StringVar(&s.overlap, "overlap", "", "`what` happens while an earlier run goes on: skip (as in new schedules), queue, allow or cancel")
-	f.Int32Var(&s.queueMax, "queue-max", 0, "with --overlap queue: `how many` times may wait; if 0, one, and with --missed all also all missed times")
-	f.StringVar(&s.missed, "missed", "", "`what` happens to times at which no engine ran: once (as in new schedules) starts the newest, skip none, all each")
-	f.StringVar(&s.jitter, "jitter", "", "start each run up to this `duration` later")
-	f.StringVar(&s.within, "start-within", "", "drop a time whose first job can only start later than this `duration`; if empty, none")
-	f.StringVar(&s.start, "start", "", "no run before this `time`: 2026-12-18, 2026-12-18T14:00, or 3d for in three days")
-	f.StringVar(&s.end, "end", "", "no run from this `time` on; if empty, it has no end")
+	f.StringVar(&s.overlap, "overlap", "", "`policy` for when an earlier run is still in progress: skip (the default for new schedules), queue, allow or cancel")
+	f.Int32Var(&s.queueMax, "queue-max", 0, "with --overlap queue, the maximum `number` of waiting occurrences; 0 allows one, plus all missed occurrences with --missed all")
+	f.StringVar(&s.missed, "missed", "", "`policy` for occurrences missed while no engine was running: "+
+		"\"once\" runs the latest (the default for new schedules), \"skip\" runs none, and \"all\" runs every one")
+	f.StringVar(&s.jitter, "jitter", "", "delay each run by up to this `duration`")
+	f.StringVar(&s.within, "start-within", "", "drop an occurrence if its first job cannot start within this `duration`; if empty, there is no limit")
+	f.StringVar(&s.start, "start", "", "`time` at which the schedule starts, such as 2026-12-18, 2026-12-18T14:00, or 3d (in three days)")
+	f.StringVar(&s.end, "end", "", "start no runs at or after this `time`; if empty, the schedule never ends")
 	f.BoolVar(&s.onCreate, "run-on-create", false, "if the schedule is new, also start a run now")
 	completeFlag(cmd, "overlap", fixedCompletions("skip", "queue", "allow", "cancel"))
 	completeFlag(cmd, "missed", fixedCompletions("once", "skip", "all"))
@@ -78,7 +80,7 @@ func (p *program) setSchedule(cmd *cobra.Command, e *dial.Engine, s *scheduleFla
 
 	res, err := p.editSchedule(cmd.Context(), e, name, func(schedule *heddlev1.Schedule) error {
 		if schedule.GetCron()+change.GetCron() == "" || schedule.GetWork() == nil && work == nil {
-			return usageErrorf("there is no schedule %q yet; a new one needs --cron and work, as in: heddle schedule set %s --cron @daily http url=https://example.com", name, name)
+			return usageErrorf("there is no schedule %q yet; a new one needs --cron and a job or workflow, as in: heddle schedule set %s --cron @daily http url=https://example.com", name, name)
 		}
 		if work != nil {
 			schedule.Work = work
@@ -104,7 +106,7 @@ func (p *program) setSchedule(cmd *cobra.Command, e *dial.Engine, s *scheduleFla
 	case v.GetPausedAt() != nil:
 		line += "; it is paused"
 	case at == nil:
-		line += "; it does not run any more, because of its end"
+		line += "; it has no more occurrences before its end time"
 	default:
 		line += "; next " + when.Show(at.AsTime(), now)
 	}

@@ -20,7 +20,7 @@ import (
 func (p *program) scheduleShowCommand() *cobra.Command {
 	return p.withSchedule(&cobra.Command{
 		Use:        "show NAME",
-		Short:      "settings, how the last run went, next times",
+		Short:      "show a schedule's settings, last outcome and next occurrences",
 		Example:    "heddle schedule show close-books",
 		SuggestFor: []string{"describe", "inspect"},
 	}, func(ctx context.Context, e *dial.Engine, name string) error {
@@ -61,7 +61,7 @@ func (p *program) showSchedule(v *heddlev1.ScheduleView) error {
 	if s.GetOverlap() == heddlev1.Overlap_OVERLAP_QUEUE {
 		overlap += fmt.Sprintf(", at most %d", max(s.GetQueueMax(), 1))
 		if s.GetQueueMax() == 0 && s.GetMissed() == heddlev1.Missed_MISSED_ALL {
-			overlap += " besides missed times"
+			overlap += " plus missed occurrences"
 		}
 	}
 	fields := [][2]string{
@@ -130,7 +130,7 @@ func (p *program) showNext(next []*heddlev1.NextTime, zoneName string, below boo
 	for _, n := range next {
 		note := when.Ago(n.GetAt().AsTime(), now)
 		if n.GetMoved() {
-			note += "; moved, since the clocks leave out the usual time"
+			note += "; moved, because a clock change skips the usual time"
 		}
 		g.Rows = append(g.Rows, []string{when.Show(n.GetAt().AsTime(), now), note})
 	}
@@ -178,7 +178,7 @@ func (p *program) scheduleRunsCommand() *cobra.Command {
 	)
 	cmd := p.withSchedule(&cobra.Command{
 		Use:         "runs NAME",
-		Short:       "every past time, and what became of it",
+		Short:       "list a schedule's past occurrences and their status",
 		Example:     "heddle schedule runs close-books -n 10\nheddle schedule runs close-books --state failed,missed --from 7d",
 		SuggestFor:  []string{"history", "log", "logs"},
 		Annotations: allowsCSV,
@@ -222,9 +222,9 @@ func (p *program) scheduleRunsCommand() *cobra.Command {
 		p.sayIfMoreRows(len(all), nextPageToken)
 		return p.printFires(all, nextPageToken, zone)
 	})
-	cmd.Flags().StringSliceVarP(&fates, "state", "s", nil, "only these `fates`: started, waiting, skipped, joined, missed, failed")
-	cmd.Flags().StringVar(&from, "from", "", "only from this `time` on: 2026-12-18, 14:00 or 3d")
-	cmd.Flags().StringVar(&to, "to", "", "only before this `time`")
+	cmd.Flags().StringSliceVarP(&fates, "state", "s", nil, "show only these `statuses`: started, waiting, skipped, joined, missed, failed")
+	cmd.Flags().StringVar(&from, "from", "", "show only occurrences since this `time`, such as 2026-12-18, 14:00 or 3d")
+	cmd.Flags().StringVar(&to, "to", "", "show only occurrences before this `time`")
 	addRowsFlag(cmd, &maxRows, 50)
 	completeFlag(cmd, "state", cobra.FixedCompletions([]cobra.Completion{"started", "waiting", "skipped", "joined", "missed", "failed"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd

@@ -26,7 +26,7 @@ name,owner,cron,zone,paused,last,fate,next,outcome
 close-books,billing,30 2 * * 1-5,Europe/Berlin,,2026-12-18T01:30:00Z,skipped,2026-12-21T01:30:00Z,
 ping,,*/5 * * * *,UTC,,,,2026-12-18T12:05:00Z,
 `, ""},
-		{"schedule list -q -n 1", "\nclose-books\n", "there are more than these 1; -n 10 shows more\n"},
+		{"schedule list -q -n 1", "\nclose-books\n", "showing only the first 1; -n 10 shows more\n"},
 		{"schedule list nothing", "\nNAME  OUTCOME  LAST  NEXT  FIRES\n", ""},
 		{"schedule list nothing -o json", "\n{\n  \"schedules\": [],\n  \"nextPageToken\": \"\"\n}\n", ""},
 		{"schedule show close-books", `
@@ -57,7 +57,7 @@ Tue 8 Dec 02:30   started           01a2819e-d8ec-7000-8000-000000000002, by a b
 at,fate,run,decided,times,since,reason,outcome
 2026-12-16T01:30:00Z,missed,,2026-12-16T02:30:00Z,10079,2026-12-09T01:30:00Z,no engine was running,
 `, ""},
-		{"schedule runs close-books -q -n 2", "\n01a2819e-d8ec-7000-8000-000000000001\n", "there are more than these 2; -n 20 shows more\n"},
+		{"schedule runs close-books -q -n 2", "\n01a2819e-d8ec-7000-8000-000000000001\n", "showing only the first 2; -n 20 shows more\n"},
 		{"schedule next @monthly -n 2 --zone Europe/Berlin", `
 at 00:00 on the 1st of the month
 
@@ -80,9 +80,9 @@ changed   Fri 18 Dec 12:00, 0 s ago
 `, ""},
 		{"schedule resume ping", "\nping is active again\n", ""},
 		{"schedule resume ping -o json", "\n{}\n", ""},
-		{"schedule backfill ping --from 1d --dry-run", "\nping: 1,204 past times would start\n", ""},
-		{"schedule backfill ping --from 1d -y", "\nping: 1,204 past times start\n", ""},
-		{"schedule stop-backfill ping", "\nping: the backfill is stopped, and runs that have started continue; times removed: 1,200\n", ""},
+		{"schedule backfill ping --from 1d --dry-run", "\nping: 1,204 past occurrences would start\n", ""},
+		{"schedule backfill ping --from 1d -y", "\nping: 1,204 past occurrences will start\n", ""},
+		{"schedule stop-backfill ping", "\nping: the backfill is stopped, and runs that have started continue; occurrences removed: 1,200\n", ""},
 		{"schedule delete ping -y", "\nping is deleted\n", ""},
 	} {
 		got := call(engine, strings.Fields(c.args)...)
@@ -119,7 +119,7 @@ func TestNextMoved(t *testing.T) {
 	want := `every day at 02:30
 
 NEXT IN EUROPE/BERLIN
-Sun 28 Mar 03:00       in 13 h; moved, since the clocks leave out the usual time
+Sun 28 Mar 03:00       in 13 h; moved, because a clock change skips the usual time
 Mon 29 Mar 02:30       in 1 d 12 h
 `
 	if got.out != want {
@@ -205,7 +205,7 @@ func TestApply(t *testing.T) {
 	}{
 		{`{"schedules": [{"name": "a", "cron": "@daily", "work": {"job": {"kind": "k", "args": "MQ==", "argsJson": "1"}}}]}`, exitDone, "a created\nclose-books deleted\n"},
 		{`{"schedules": []}`, exitDone, "close-books deleted\n"},
-		{`{}`, exitUsage, `- has no field "schedules"; it looks like {"schedules": [...]}`},
+		{`{}`, exitUsage, `- has no field "schedules"; the expected format is {"schedules": [...]}`},
 		{`[]`, exitUsage, "- is not a JSON object"},
 		{`{"schedules": [{"crn": "@daily"}]}`, exitUsage, `unknown field "crn"`},
 		{`{"schedules": [], "owner": "shop"}`, exitUsage, `- is for the owner "shop", not "billing"`},
@@ -226,7 +226,7 @@ func TestConfirm(t *testing.T) {
 	for answer, want := range map[string]string{"y\n": "ping is deleted\n", "Yes\n": "ping is deleted\n", "\n": "", "no\n": "", "": "", "yep": ""} {
 		s := newSchedules()
 		got := callWith([]string{"HEDDLE_ENGINE=" + s.start(t)}, func(p *program) { p.in, p.canAsk = strings.NewReader(answer), true }, "schedule", "delete", "ping")
-		if got.out != want || !strings.HasPrefix(got.err, "Delete the schedule ping and the record of its times? [y/N] ") || (got.code == exitDone) != (want != "") {
+		if got.out != want || !strings.HasPrefix(got.err, "Delete the schedule ping and its history? [y/N] ") || (got.code == exitDone) != (want != "") {
 			t.Errorf("%q: exit code %d, %s%s", answer, got.code, got.out, got.err)
 		}
 	}

@@ -18,23 +18,34 @@ import (
 )
 
 // wordsHelp is part of the help of each command that takes search words.
-const wordsHelp = `Search words are those of the admin page: kind: queue: name: tag: unique: uses: key: tenant: id: workflow: batch:
-within: card:, args: with a text in the arguments, error: with words of the error, like: with the error of a group, and created: or
-ended: with 2h, ..2h or 3d..2d. For flows, undo: with failed, skipped, unsure or done finds a mark, problem:mark
-work that is not undone, problem:stuck stuck flows, and problem:mailbox filling mailboxes. at:, for:, since:, undo:running and
-undo:no say where open flows wait; "heddle flows KIND" shows them. attempt:cutoff finds jobs with an attempt that was
-lost or timed out, and open: with a time those that had not ended then. resolved:no omits the jobs that somebody
-has given up, cancelled individually or resolved. A job must match all of them.`
+const wordsHelp = `Search terms (WORDS) are the same as on the admin page. A job must match all of them.
+  kind: queue: name: tag: unique: uses: key: tenant: id:
+                    jobs with this value, such as kind:smtp
+  workflow: batch: within: card:
+                    jobs in this workflow, or in one part of it
+  args: error:      jobs with this text in their arguments, or these words in their error
+  like:             jobs in this error group, as shown by "heddle list --by error"
+  created: ended:   a time range: 2h (the last two hours), ..2h (before that) or 3d..2d
+  open:TIME         jobs that were unfinished at that time
+  attempt:cutoff    jobs with an attempt that was lost or timed out
+  resolved:no       omits jobs that someone gave up, resolved or cancelled individually
+  undo:             flows with this compensation status: failed, skipped, unsure or done
+  problem:mark      flows whose compensation is incomplete
+  problem:stuck     stuck flows
+  problem:mailbox   flows whose mailbox is filling up
+  at: for: since: undo:running undo:no
+                    open flows, by where they are waiting; see "heddle flows KIND"`
 
 // idsOrWordsHelp ends the help of each command that changes work by its id or by search words.
-const idsOrWordsHelp = `A unique key can take the place of an id.
-With search words, it counts the jobs and asks first. "-" reads ids from standard input, one per line.
+const idsOrWordsHelp = `You can pass a unique key instead of an ID, or "-" to read IDs from standard input, one per line.
+With search terms, the command first counts the matching jobs and asks for confirmation.
+
 ` + wordsHelp
 
 var stateNames = []string{"blocked", "scheduled", "available", "running", "retryable", "succeeded", "failed", "cancelled", "skipped"}
 
 func addStateFlag(cmd *cobra.Command, states *[]heddlev1.State) {
-	cmd.Flags().FuncP("state", "s", "only jobs in these `states`, such as failed,cancelled", func(list string) error {
+	cmd.Flags().FuncP("state", "s", "select only jobs in these `states`, such as failed,cancelled", func(list string) error {
 		for name := range strings.SplitSeq(list, ",") {
 			name = strings.ToLower(strings.TrimSpace(name))
 			if !slices.Contains(stateNames, name) {
@@ -72,7 +83,7 @@ func (p *program) parseFilter(ctx context.Context, e *dial.Engine, words []strin
 	_, batch, err := getJobOrBatch(ctx, e, n)
 	if batch != nil {
 		if f.WorkflowId != nil {
-			return nil, usageErrorf("%s is a batch; name it or a workflow, not both", n)
+			return nil, usageErrorf("%s is a batch; name a batch or a workflow, not both", n)
 		}
 		f.Id = nil
 		f.WorkflowId = &n.workflow
@@ -85,7 +96,7 @@ func (p *program) parseFilter(ctx context.Context, e *dial.Engine, words []strin
 func (p *program) sayIfTakenForKind(words []string) {
 	for _, word := range words {
 		if !search.IsID(word) && !strings.Contains(word, ":") && word != "-" {
-			p.say(fmt.Sprintf("a word without a colon is a kind; to find an address, write tag:%s or args:%[1]s; for the id of a workflow, see %s", word, p.commandLine("show", word)))
+			p.say(fmt.Sprintf("a search term without a colon is treated as a job kind; to find an address, write tag:%s or args:%[1]s; for the ID of a workflow, see %s", word, p.commandLine("show", word)))
 		}
 	}
 }

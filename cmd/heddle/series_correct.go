@@ -25,7 +25,7 @@ import (
 
 func (p *program) pauseSeries(ctx context.Context, e *dial.Engine, name string) (proto.Message, string, error) {
 	if old := outdatedWorker(ctx, e); old != "" {
-		return nil, "", fmt.Errorf("the worker %s is of an earlier release, and creates jobs that the pause would not hold back; upgrade or stop it", old)
+		return nil, "", fmt.Errorf("the worker %s runs an earlier release, and creates jobs that the pause would not hold back; upgrade or stop it", old)
 	}
 	req := &heddlev1.LimitServiceCloseRequest{Resource: resource.OfSeries(name), For: durationpb.New(bounds.Duration)}
 	res, err := e.Limits.Close(ctx, connect.NewRequest(req))
@@ -35,7 +35,7 @@ func (p *program) pauseSeries(ctx context.Context, e *dial.Engine, name string) 
 	if err == nil {
 		err = p.pauseEarlierRows(ctx, e, name, true)
 	}
-	return describeResponse(res, err)("paused; running jobs finish, and no others start, also for rows that are added meanwhile")
+	return describeResponse(res, err)("paused; running jobs finish, and no others start, even for rows added during the pause")
 }
 
 func (p *program) resumeSeries(ctx context.Context, e *dial.Engine, name string) (proto.Message, string, error) {
@@ -99,7 +99,7 @@ func (r *fileRun) correctSeries(ctx context.Context) error {
 		file, name := entry.Run.Ahead, output.ShellWord(entry.Run.Ahead.Name)
 		isPaused, err := isSeriesPaused(ctx, r.e, file.Name)
 		if isDenied(err) {
-			r.sayf("warning: this token cannot correct the emails of %s that are already due; use one without a scope, and with the role operator", file.Name)
+			r.sayf("warning: this token cannot correct the emails of %s that are already due; use an unscoped token with the role operator", file.Name)
 			continue
 		}
 		if err != nil {
@@ -117,7 +117,7 @@ func (r *fileRun) correctSeries(ctx context.Context) error {
 			return err
 		}
 		r.sayf("%s%s: %s the template of %s", r.enginePrefix(), file.Name, r.replacedWord(), workfile.Count(len(corrections), "unsent job"))
-		r.sayf("the series is still paused; to let it continue: %s", r.commandLine("resume", name))
+		r.sayf("the series is still paused; to resume it: %s", r.commandLine("resume", name))
 	}
 	return nil
 }

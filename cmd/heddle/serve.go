@@ -35,7 +35,7 @@ func (p *program) engineProgram(name string, companion enginecmd.Companion) engi
 func (p *program) engineCommand() *cobra.Command {
 	noun := &cobra.Command{
 		Use:     "engine COMMAND",
-		Short:   "run an engine on your own Postgres, or update its tables",
+		Short:   "run an engine on your own Postgres, or migrate its schema",
 		Example: "heddle engine serve --postgres postgres://localhost/shop --discover",
 	}
 	verb := func(name string, cmd *cobra.Command) *cobra.Command {
@@ -52,7 +52,7 @@ heddle engine serve --postgres postgres://localhost/shop --data-dir /var/lib/hed
 		SuggestFor: []string{"run", "start"},
 	}), verb("migrate", &cobra.Command{
 		Use:   "migrate up|down|status",
-		Short: "update the tables, roll them back, or show their version",
+		Short: "apply, roll back or list schema migrations",
 		Example: `heddle engine migrate status --postgres postgres://localhost/shop
 heddle engine migrate up --postgres postgres://localhost/shop`,
 		ValidArgs: []cobra.Completion{"up", "down", "status"},
@@ -63,7 +63,7 @@ heddle engine migrate up --postgres postgres://localhost/shop`,
 func (p *program) workerRunCommand() *cobra.Command {
 	return withOwnFlags(&cobra.Command{
 		Use:   "run",
-		Short: "run the ready-made worker, which calls URLs, sends mails and runs programs",
+		Short: "run the built-in worker, which calls URLs, sends emails and runs programs",
 		Example: `heddle worker run
 heddle worker run -e prod --smtp-addr smtp.example.com:587 --smtp-user shop --smtp-from news@example.com`,
 		SuggestFor: []string{"start", "serve"},

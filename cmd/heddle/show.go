@@ -24,10 +24,11 @@ func (p *program) showCommand() *cobra.Command {
 	var runs bool
 	cmd := &cobra.Command{
 		Use:   "show ID",
-		Short: "all about a workflow, batch or job",
-		Long: `Shows a workflow, batch or job. The beginning of an id is enough, as long as only one begins so. A job or
-batch in a workflow is named by its path or its number. A flow is shown with its calls, its state and its mailbox.
-In the place of an id, it also takes its last eight digits, a unique key, the name of a workflow, or a tag.`,
+		Short: "show the details of a workflow, batch or job",
+		Long: `Shows a workflow, batch or job. For a flow, it also shows the calls, published state and mailbox.
+
+ID can be a full ID, an unambiguous prefix, the last eight digits of an ID, a unique key, a workflow
+name or a tag. For a job or batch inside a workflow, append a slash and its path or number.`,
 		Example: `heddle show 01a28863-1f0e
 heddle show 01a28863-1f0e/emails/letter
 heddle show 01a28863-1f0e/412 -o json`,
@@ -62,7 +63,7 @@ heddle show 01a28863-1f0e/412 -o json`,
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&runs, "runs", false, "list the runs of a flow that has begun anew")
+	cmd.Flags().BoolVar(&runs, "runs", false, "list all runs of a flow that has continued as new")
 	return cmd
 }
 
@@ -130,7 +131,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		return err
 	}
 	if w.GetJobs().GetFailed() > maxRows {
-		defer fmt.Fprintf(p.stderr, "and more failed jobs; these are %d of %d\n", maxRows, w.GetJobs().GetFailed())
+		defer fmt.Fprintf(p.stderr, "showing only %d of %d failed jobs\n", maxRows, w.GetJobs().GetFailed())
 	}
 	flows = slices.DeleteFunc(flows, func(j *heddlev1.Job) bool { return j.GetState() == heddlev1.State_STATE_FAILED })
 	return p.printJobs(append(flows, failed.Msg.GetJobs()...))
@@ -270,7 +271,7 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 	subtractRecords(cmd.Context(), e, n.workflow, &heddlev1.Counts{}, append([]*heddlev1.Batch{b}, res.Msg.GetNested()...))
 	left := timeLeftText(forecast)
 	if forecast == nil && res.Msg.GetLeft() != nil {
-		left = when.Span(res.Msg.GetLeft().AsDuration()) + " at the present rate"
+		left = when.Span(res.Msg.GetLeft().AsDuration()) + " at the current rate"
 	}
 	if err := p.out.Fields([][2]string{
 		{"batch", n.String()},

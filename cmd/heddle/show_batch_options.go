@@ -38,7 +38,7 @@ func concurrencyText(b *heddlev1.Batch) string {
 	case b.GetWaitingForPlace() == 0:
 		return fmt.Sprintf("%d at a time", b.GetConcurrency())
 	}
-	return fmt.Sprintf("%d at a time; %d waiting for a place", b.GetConcurrency(), b.GetWaitingForPlace())
+	return fmt.Sprintf("%d at a time; %d waiting to start", b.GetConcurrency(), b.GetWaitingForPlace())
 }
 
 func failFastText(b *heddlev1.Batch) string {

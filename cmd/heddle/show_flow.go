@@ -98,9 +98,9 @@ func lockAnswer(c *heddlev1.FlowCall) string {
 	case err != nil:
 		return ""
 	case answer.Busy:
-		return builtin.LockOfKeeper(answer.KeeperKey) + " was not free in time"
+		return builtin.LockOfKeeper(answer.KeeperKey) + " was not acquired in time"
 	}
-	return "got " + builtin.LockOfKeeper(answer.KeeperKey)
+	return "acquired " + builtin.LockOfKeeper(answer.KeeperKey)
 }
 
 func callType(c *heddlev1.FlowCall) string {

@@ -17,9 +17,9 @@ import (
 func (p *program) signalCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "signal ID [VALUE]",
-		Short: "send what a job waits for",
-		Long: `Ends a node that waits for a signal. The value is JSON, or pairs such as cents:=500 and by=ada. If the node has not
-been reached yet, the signal is kept for it.`,
+		Short: "send a signal to a waiting node of a workflow",
+		Long: `Completes a workflow node that is waiting for a signal. VALUE is JSON, or pairs such as cents:=500
+and by=ada. If the workflow has not reached the node yet, the signal is stored until it does.`,
 		Example: `heddle signal 01a28863-1f0e/paid cents:=500 currency=EUR
 heddle signal 01a28863-1f0e/approved true`,
 		SuggestFor:        []string{"send"},
@@ -38,13 +38,13 @@ heddle signal 01a28863-1f0e/approved true`,
 func (p *program) rejectCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "reject ID REASON",
-		Short:             "say no to a question, or make a node fail that waits for a signal",
+		Short:             "reject an approval, or fail a node that is waiting for a signal",
 		Example:           `heddle reject 01a28863-1f0e/delivered 'returned to sender'`,
 		Args:              namedArgs("ID", "REASON"),
 		ValidArgsFunction: p.completeIDs(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(args[1]) == "" {
-				return usageErrorf("the reason is empty; say why the node fails")
+				return usageErrorf("the reason is empty; give a reason for the rejection")
 			}
 			return p.sendSignal(cmd, args[0], &heddlev1.SignalRequest{Reject: args[1]}, heddlev1.State_STATE_FAILED)
 		},
@@ -88,7 +88,7 @@ func findWait(ctx context.Context, e *dial.Engine, id string) (node, error) {
 		if w, getErr := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: n.workflow})); getErr == nil && w.Msg.GetWorkflow().GetFlow() {
 			return n, usageErrorf(`%s is a flow; send it a message with "heddle post", or add the path of one of its approvals%s`, id, exampleOfApproval(ctx, e, n, id))
 		}
-		err = usageErrorf("%s is a workflow; add the path of the node that waits, as in %s/paid", id, id)
+		err = usageErrorf("%s is a workflow; add the path of the waiting node, as in %s/paid", id, id)
 	}
 	return n, err
 }
@@ -117,16 +117,16 @@ func (p *program) printWaitOutcome(res waitOutcome, n node, id string, want hedd
 	state := stateName(res.GetState())
 	switch got := res.GetState(); {
 	case res.GetNotTaken() && got == heddlev1.State_STATE_BLOCKED:
-		return p.printResult(res, n.String(), "this was not taken: %s has not been reached yet, and keeps what came first", id)
+		return p.printResult(res, n.String(), "this had no effect: %s has not been reached yet, and already has an earlier signal or decision stored", id)
 	case res.GetNotTaken() && got == want:
-		return p.printResult(res, n.String(), "this was not taken: %s has already %s", id, state)
+		return p.printResult(res, n.String(), "this had no effect: %s has already %s", id, state)
 	case got == heddlev1.State_STATE_BLOCKED:
-		return p.printResult(res, n.String(), "%s has not been reached yet; this is kept for it", id)
+		return p.printResult(res, n.String(), "%s has not been reached yet; your input is stored until then", id)
 	case got == want:
 		return p.printResult(res, n.String(), "%s has %s", id, state)
 	}
 	if why := res.GetError(); why != "" {
 		state += ": " + why
 	}
-	return fmt.Errorf("%s had already ended: %s", id, state)
+	return fmt.Errorf("%s had already finished: %s", id, state)
 }

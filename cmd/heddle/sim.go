@@ -17,10 +17,11 @@ func (p *program) simCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sim",
 		Short: "run a simulated engine, for tests in languages other than Go",
-		Long: `Runs an engine in memory, with a clock that only moves when a test says so. It needs no Postgres. It listens on a
-free port of 127.0.0.1, prints its address, and ends when its standard input is closed.
+		Long: `Runs an in-memory engine whose clock moves only when a test advances it. It does not need Postgres.
+It listens on a free port of 127.0.0.1, prints its address, and exits when its standard input is
+closed.
 
-The TypeScript package starts it for you, in testEngine.`,
+In the TypeScript SDK, testEngine starts this command for you.`,
 		Example: `heddle sim
 heddle sim --now 2030-01-01T09:00:00Z`,
 		Args: namedArgs(),
@@ -31,7 +32,7 @@ heddle sim --now 2030-01-01T09:00:00Z`,
 		now, err := time.Parse(time.RFC3339, *nowText)
 		switch {
 		case *timeout <= 0:
-			return usageErrorf("--handler-timeout: %v leaves a handler no time; use a duration such as 1m", *timeout)
+			return usageErrorf("--handler-timeout: %v is not positive; use a duration such as 1m", *timeout)
 		case *nowText == "":
 			now = p.now.Truncate(time.Millisecond) // the dates of JavaScript are not finer
 		case err != nil || now.Unix() <= 0:

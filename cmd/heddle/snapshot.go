@@ -95,7 +95,7 @@ func readWorkflowSnapshot(ctx context.Context, e *dial.Engine, id string, wait t
 		return snapshot{}, err
 	}
 	if end.Msg.GetRefused() {
-		return snapshot{}, errors.New("the engine has refused the workflow: " + end.Msg.GetError())
+		return snapshot{}, errors.New("the engine refused the workflow: " + end.Msg.GetError())
 	}
 	id = cmp.Or(end.Msg.GetContinuedBy(), id)
 	res, err := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id}))

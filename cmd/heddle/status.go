@@ -21,7 +21,7 @@ import (
 func (p *program) statusCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:        "status",
-		Short:      "what runs, waits and fails; who you are",
+		Short:      "show job counts, current problems and your identity",
 		Example:    "heddle status\nheddle -e prod status -o json",
 		SuggestFor: []string{"whoami", "info", "top", "overview"},
 		Args: func(_ *cobra.Command, args []string) error {
@@ -60,7 +60,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 	}
 	heldLimits := ""
 	if t.GetLimitsHeld() {
-		heldLimits = "held until any queue is resumed; repeat lost messages, signals and approvals first"
+		heldLimits = "held until any queue is resumed; resend lost messages, signals and approvals first"
 	}
 	waiting := &heddlev1.Count{N: t.GetScheduled().GetN() + t.GetBlocked().GetN(), More: t.GetScheduled().GetMore() || t.GetBlocked().GetMore()}
 	if err := p.out.Fields([][2]string{

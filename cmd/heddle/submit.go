@@ -27,9 +27,14 @@ func (p *program) submitCommand() *cobra.Command {
 	cmd := p.withEngine(&cobra.Command{
 		Use:   "submit KIND [KEY=VALUE]",
 		Short: "submit one job; --wait prints its result",
-		Long: `Submits one job. KEY=VALUE makes an argument that is text, and KEY:=VALUE one that is JSON. In their place, "-" reads
-the arguments as JSON from standard input. With --like, leave out KIND: the new job has the kind, arguments and options of that
-job, except for what you name. With --after, the job starts once another run has succeeded, and is skipped if that does not.`,
+		Long: `Submits one job. KEY=VALUE sets a string argument, and KEY:=VALUE sets a JSON argument. To read all
+arguments as JSON from standard input, pass "-" instead.
+
+With --like, omit KIND. The new job copies the kind, arguments and options of an existing job,
+except for those that you override.
+
+With --after, the job starts when another run succeeds. If that run does not succeed, the job is
+skipped.`,
 		Example: `heddle submit http url=https://example.com --wait
 heddle submit smtp to=ada@example.com subject=Hello text=Hello --at 2h
 heddle submit resize width:=800 --queue images --unique photo-7 -q`,
@@ -57,7 +62,7 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 		if err := makeWaitForRuns(ctx, e, sub, after); err != nil {
 			return err
 		}
-		p.warnOfTime("at", atText, "the job may start at once")
+		p.warnOfTime("at", atText, "the job may start immediately")
 		res, err := submitOne(ctx, e, sub)
 		if err != nil {
 			return err
@@ -68,7 +73,7 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 		return p.printSubmitted(ctx, e, res)
 	})
 	flags := cmd.Flags()
-	flags.BoolVar(&wait, "wait", false, "wait for the job to end, and print its result")
+	flags.BoolVar(&wait, "wait", false, "wait for the job to finish, and print its result")
 	addTimeoutFlag(cmd, &options.timeout)
 	flags.Func("at", "earliest `time` to start, such as 14:00, 2026-12-18 or 2h", func(text string) error {
 		at, err := when.Future(text, p.now)
@@ -77,12 +82,12 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 		return err
 	})
 	flags.StringArrayVar(&after, "after", nil, "start once the run or job with this `id` or unique key has succeeded; can be repeated")
-	flags.StringVar(&like, "like", "", "run the job with this `id` again, as a new job of its own")
-	flags.StringVar(&job.Queue, "queue", "", "`name` of the queue; default: the kind's, or default")
-	flags.Int32Var(&job.Priority, "priority", 0, "1 (first) to 4; default: the kind's, or 2")
-	flags.Int32Var(&job.Options.Retry.Attempts, "attempts", 0, "how often the job is tried; default: the kind's, or 10")
-	flags.StringVar(&sub.Unique, "unique", "", "while a job with this `key` has not ended, it stands for this one")
-	flags.StringVar(&job.Key, "key", "", "the `customer` that the job is for")
+	flags.StringVar(&like, "like", "", "submit a copy of the job with this `id`")
+	flags.StringVar(&job.Queue, "queue", "", "`name` of the queue; default: the job kind's queue, or \"default\"")
+	flags.Int32Var(&job.Priority, "priority", 0, "priority from 1 (highest) to 4; default: the job kind's priority, or 2")
+	flags.Int32Var(&job.Options.Retry.Attempts, "attempts", 0, "maximum number of attempts; default: the job kind's setting, or 10")
+	flags.StringVar(&sub.Unique, "unique", "", "unique `key`; if an unfinished job has the same key, that job is used and no new job is submitted")
+	flags.StringVar(&job.Key, "key", "", "the `customer` that the job is for; customers share the workers fairly")
 	flags.StringVar(&job.Tenant, "tenant", "", "the `tenant` that the customer belongs to")
 	flags.StringSliceVar(&job.Uses, "uses", nil, "`resources` that the job uses, such as smtp/gmail.com")
 	flags.StringSliceVar(&job.Options.Tags, "tag", nil, "`tags` by which you can find the job")
@@ -130,7 +135,7 @@ func submitOne(ctx context.Context, e *dial.Engine, sub *heddlev1.Submission) (*
 	}
 	results := res.Msg.GetResults()
 	if len(results) != 1 {
-		return nil, fmt.Errorf("the engine has answered with %d results for one job", len(results))
+		return nil, fmt.Errorf("the engine returned %d results for one job", len(results))
 	} else if results[0].GetCode() != "" {
 		return nil, fmt.Errorf("the job was refused: %s", results[0].GetMessage())
 	}

@@ -43,7 +43,7 @@ func runOfKey(ctx context.Context, e *dial.Engine, word string) (string, error) 
 }
 
 func addUniqueFlag(cmd *cobra.Command, unique *bool) {
-	cmd.Flags().BoolVar(unique, "unique", false, "name runs by their unique keys, even if those look like ids, kinds or search words")
+	cmd.Flags().BoolVar(unique, "unique", false, "treat the arguments as unique keys, even if they look like IDs, job kinds or search terms")
 }
 
 // resolveUniqueKeys returns the arguments of a change, with whole ids instead of unique keys. A word that is the kind of a
@@ -67,13 +67,13 @@ func (p *program) resolveUniqueKeys(ctx context.Context, e *dial.Engine, args []
 		}
 		if isKind {
 			if _, err := runOfKey(ctx, e, word); err == nil {
-				p.say(fmt.Sprintf("%s is taken as a kind; if you mean the run with that unique key, add --unique", word))
+				p.say(fmt.Sprintf("%s is treated as a job kind; if you mean the run with that unique key, add --unique", word))
 			}
 			continue
 		}
 		targets[i], err = withWholeID(ctx, e, word)
 		if isUnknownRun(err) {
-			return nil, fmt.Errorf("found no id, unique key or kind %q; nothing was changed; to find an address, write tag:%[1]s or args:%[1]s", word)
+			return nil, fmt.Errorf("found no ID, unique key or kind %q; nothing was changed; to find an address, write tag:%[1]s or args:%[1]s", word)
 		} else if err != nil {
 			return nil, err
 		}

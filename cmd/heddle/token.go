@@ -18,7 +18,7 @@ import (
 )
 
 func (p *program) tokenCommand() *cobra.Command {
-	noun := &cobra.Command{Use: "token COMMAND", Short: "tokens for people, programs and workers", Example: "heddle token create grace viewer"}
+	noun := &cobra.Command{Use: "token COMMAND", Short: "manage access tokens for people, programs and workers", Example: "heddle token create grace viewer"}
 	addSubcommands(noun, p.tokenCreateCommand(), p.tokenListCommand(), p.tokenRotateCommand())
 	return noun
 }
@@ -30,9 +30,9 @@ type tokenFlags struct {
 }
 
 func (f *tokenFlags) addTo(cmd *cobra.Command) {
-	cmd.Flags().StringSliceVar(&f.queues, "queues", nil, "limit it to these `queues`, such as shop,shop-*")
-	cmd.Flags().StringVar(&f.tenant, "tenant", "", "limit it to the jobs of this `tenant`")
-	cmd.Flags().StringVar(&f.expires, "expires", "", "`when` it stops working: 90d, 2030-01-31 or never")
+	cmd.Flags().StringSliceVar(&f.queues, "queues", nil, "limit the token to these `queues`, such as shop,shop-*")
+	cmd.Flags().StringVar(&f.tenant, "tenant", "", "limit the token to the jobs of this `tenant`")
+	cmd.Flags().StringVar(&f.expires, "expires", "", "`when` the token expires, such as 90d, 2030-01-31 or never")
 }
 
 // applyTo changes what the command line has a flag for. An empty flag is an error, because a script with an unset
@@ -40,7 +40,7 @@ func (f *tokenFlags) addTo(cmd *cobra.Command) {
 func (f *tokenFlags) applyTo(token *access.Token, cmd *cobra.Command, now time.Time) (err error) {
 	for name, isEmpty := range map[string]bool{"queues": len(f.queues) == 0, "tenant": f.tenant == "", "expires": f.expires == ""} {
 		if isEmpty && cmd.Flags().Changed(name) {
-			return usageErrorf("--%s is empty; give it a value, or leave it out", name)
+			return usageErrorf("--%s is empty; give it a value, or omit it", name)
 		}
 	}
 	queues := token.Scope.Queues()
@@ -72,9 +72,9 @@ func (p *program) tokenCreateCommand() *cobra.Command {
 	var flags tokenFlags
 	cmd := &cobra.Command{
 		Use:   "create NAME ROLE",
-		Short: "print a new token; needs no engine",
+		Short: "create and print a new token, without an engine",
 		Long: "Creates a token with one of these roles:\n\n" + enginecmd.RolesHelp +
-			"\n\nThe token is printed once. The file that the engine reads with --tokens gets only its hash.",
+			"\n\nThe token is printed only once. Only its hash is stored in the engine's --tokens file.",
 		Example: "heddle token create ada operator --file tokens\nheddle token create mailer worker --file tokens -q\n" +
 			"heddle token create web submitter --queues shop --expires 90d --file tokens",
 		SuggestFor: []string{"new", "add"},
@@ -136,8 +136,8 @@ func (p *program) tokenRotateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate NAME",
 		Short: "replace a token, and keep its name",
-		Long: `Prints a new token with the same name, role and scope. The old one keeps working for the
-time of --overlap, so that you can restart its programs with the new one.`,
+		Long: `Prints a new token with the same name, role and scope. The old token stays valid for the --overlap
+period, so that you have time to restart your programs with the new token.`,
 		Example:    "heddle token rotate web --file tokens --expires 90d\nheddle token rotate ada --file tokens --overlap 0s",
 		SuggestFor: []string{"renew"},
 		Args:       namedArgs("NAME"),
@@ -155,7 +155,7 @@ time of --overlap, so that you can restart its programs with the new one.`,
 			case !found:
 				return fmt.Errorf(`%s has no token with the name %q; "heddle token list" shows the names`, path, args[0])
 			case !token.Expires.IsZero() && flags.expires == "":
-				return usageErrorf("the token of %s has an expiry; set that of the new one, such as --expires 90d or --expires never", token.Name)
+				return usageErrorf("the token of %s has an expiry time, so the new token needs --expires, such as --expires 90d or --expires never", token.Name)
 			}
 			if err := flags.applyTo(&token, cmd, p.now); err != nil {
 				return err
@@ -178,7 +178,7 @@ func (p *program) tokenListCommand() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
 		Use:         "list",
-		Short:       "the names, roles, scopes and expiries in a token file",
+		Short:       "list the names, roles, scopes and expiry times in a token file",
 		Example:     "heddle token list --file tokens",
 		SuggestFor:  []string{"ls", "show"},
 		Annotations: allowsCSV,

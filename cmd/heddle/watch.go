@@ -18,10 +18,13 @@ func (p *program) watchCommand() *cobra.Command {
 	var options followOptions
 	cmd := &cobra.Command{
 		Use:   "watch ID",
-		Short: "its progress until it ends",
-		Long: `Shows the progress of a workflow, batch or job until it ends, and says what it waits for. If the engine restarts, it
-connects again. Ctrl+C ends the watching, not the work. The exit code is 0 if the work has succeeded, 3 if it
-has not, and 5 after --timeout. With --output json, it prints one line for each change.`,
+		Short: "show the progress of a workflow, batch or job until it finishes",
+		Long: `Shows the progress of a workflow, batch or job until it finishes, including what it is waiting for.
+The command reconnects if the engine restarts. Ctrl+C stops watching; the work keeps running. With
+--output json, one line is printed for each change.
+
+The exit code is 0 if the work succeeded, 3 if it finished without success, and 5 if --timeout
+expired.`,
 		Example: `heddle watch 01a28975-d9e4
 heddle watch 01a28975-d9e4 --timeout 10m -o json`,
 		SuggestFor:        []string{"wait", "follow", "attach"},

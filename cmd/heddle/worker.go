@@ -16,7 +16,7 @@ import (
 )
 
 func (p *program) workerCommand() *cobra.Command {
-	noun := &cobra.Command{Use: "worker COMMAND", Short: "the programs that run jobs", Example: "heddle worker list"}
+	noun := &cobra.Command{Use: "worker COMMAND", Short: "run, list and drain workers", Example: "heddle worker list"}
 	addSubcommands(noun, p.workerRunCommand(), p.workerListCommand(), p.workerDrainCommand())
 	return noun
 }
@@ -44,7 +44,7 @@ func sessionState(s *heddlev1.Session) string {
 func (p *program) workerListCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:         "list",
-		Short:       "workers and what they run",
+		Short:       "list workers and what they run",
 		Example:     "heddle worker list -o csv",
 		SuggestFor:  []string{"ls", "get", "show"},
 		Annotations: allowsCSV,
@@ -55,7 +55,7 @@ func (p *program) workerListCommand() *cobra.Command {
 			return err
 		}
 		return listing[*heddlev1.Session]{
-			id: sessionID, emptyText: "no worker is connected; to start the ready-made one: " + p.commandLine("worker", "run"),
+			id: sessionID, emptyText: "no worker is connected; to start the built-in worker: " + p.commandLine("worker", "run"),
 			columns: []output.Column{{Title: "id"}, {Title: "worker", Cut: true}, {Title: "state"}, {Title: "running"}, {Title: "kinds", Cut: true}, {Title: "queues", Spare: true}},
 			tableRow: func(s *heddlev1.Session) []string {
 				running := decimal(s.GetRunning())
@@ -77,9 +77,10 @@ func (p *program) workerListCommand() *cobra.Command {
 
 func (p *program) workerDrainCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
-		Use:        "drain ID",
-		Short:      "let a worker finish its jobs and stop",
-		Long:       `Tells a worker to take no more jobs, and to stop when its jobs have ended. ID is its id or its name in "heddle worker list".`,
+		Use:   "drain ID",
+		Short: "let a worker finish its jobs and stop",
+		Long: `Tells a worker to stop accepting jobs, and to stop when its running jobs have finished. ID is the
+worker's ID or name, as shown by "heddle worker list".`,
 		Example:    "heddle worker drain mailer-2",
 		SuggestFor: []string{"stop", "kill"},
 		Args:       namedArgs("ID"),
@@ -97,7 +98,7 @@ func (p *program) workerDrainCommand() *cobra.Command {
 		all = slices.DeleteFunc(all, func(s *heddlev1.Session) bool { return sessionID(s) != args[0] && s.GetWorker() != args[0] })
 		switch {
 		case len(all) == 0:
-			return fmt.Errorf("no worker has the id or name %q; see: %s", args[0], p.commandLine("worker", "list"))
+			return fmt.Errorf("no worker has the ID or name %q; see: %s", args[0], p.commandLine("worker", "list"))
 		case len(all) > 1:
 			return fmt.Errorf("several workers have the name %q; use one of their ids:\n%s", args[0], strings.Join(mapped(all, sessionID), "\n"))
 		}
@@ -105,6 +106,6 @@ func (p *program) workerDrainCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return p.printResult(res.Msg, sessionID(all[0]), "%s takes no more jobs, and stops when its jobs have ended", all[0].GetWorker())
+		return p.printResult(res.Msg, sessionID(all[0]), "%s accepts no more jobs, and stops when its running jobs have finished", all[0].GetWorker())
 	})
 }

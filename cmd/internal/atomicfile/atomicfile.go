@@ -18,7 +18,7 @@ func Replace(path string, oldText, newText []byte) (err error) {
 	}
 	draft, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("another command is changing it; if none is, delete %s.lock", path)
+		return fmt.Errorf("another command is changing the file; if no other command is running, delete %s.lock", path)
 	} else if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func Replace(path string, oldText, newText []byte) (err error) {
 		return err
 	}
 	if !bytes.Equal(current, oldText) {
-		return errors.New("somebody else has just written it; try again")
+		return errors.New("another process just changed the file; try again")
 	}
 	return os.Rename(draft.Name(), path)
 }

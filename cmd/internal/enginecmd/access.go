@@ -12,12 +12,12 @@ import (
 
 // accessFlags say who may do what.
 func accessFlags(fs *flag.FlagSet, c *engine.Config) {
-	fs.StringVar(&c.Tokens, "tokens", "", "`file` of accepted tokens, which callers on this machine then need too; \"engine token\" creates its lines")
-	fs.Func("allow-anonymous", "`role` of callers without a token: viewer, operator or admin; without this flag and --tokens, only this machine may call", func(word string) (err error) {
+	fs.StringVar(&c.Tokens, "tokens", "", "`file` of accepted tokens, created with \"engine token\"; if set, local callers also need a token")
+	fs.Func("allow-anonymous", "`role` of callers without a token: viewer, operator or admin; if neither this flag nor --tokens is set, only local callers are accepted", func(word string) (err error) {
 		c.Anonymous, err = access.ParseRole(word)
 		return err
 	})
-	fs.StringVar(&c.PublicURL, "public-url", "", "`address` at which people reach the admin page, such as https://heddle.example.com; links to approvals begin with it")
+	fs.StringVar(&c.PublicURL, "public-url", "", "`address` at which people reach the admin page, such as https://heddle.example.com; used as the base of approval links")
 	fs.BoolVar(&c.ReadOnly, "read-only", false, "refuse every change; jobs that were already submitted keep running")
 	fs.BoolVar(&c.HidePayloads, "hide-payloads", false, "hide the arguments, headers, results and log lines of jobs from viewers")
 	fs.Func("allow-origins", "comma-separated `sites` whose pages may show progress with a read token, such as https://shop.example.com", func(list string) error {
@@ -37,8 +37,8 @@ const RolesHelp = `  viewer            sees everything
   operator          also submits and manages jobs, workflows, queues and workers
   admin             also changes the cluster
   worker            runs jobs
-  submitter         submits runs, and posts to and waits for its own
-  worker+submitter  does what both of these do`
+  submitter         submits runs, and can post to and wait for its own runs
+  worker+submitter  combines the worker and submitter roles`
 
 const tokenSynopsis = `token NAME ROLE [flags]
 

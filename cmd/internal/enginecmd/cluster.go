@@ -22,11 +22,11 @@ import (
 
 const clusterSynopsis = `cluster status|remove|transfer|adopt [flags]
 
-  status           shows the nodes; exit code 1 if no leader hands out jobs
-  remove ID        removes a node for good; stop its engine afterwards
+  status           shows the nodes; exit code 1 if no leader is dispatching jobs
+  remove ID        removes a node permanently; stop its engine afterwards
   transfer [ID]    makes another node the leader: ID, or the most up-to-date one
-  adopt            takes over the database of the cluster --owner, which is gone
-                   for good; jobs that were running there run again`
+  adopt            takes over the database of the permanently lost cluster
+                   named by --owner; jobs that were running there run again`
 
 // clusterTime bounds one command.
 const clusterTime = 20 * time.Second
@@ -97,11 +97,11 @@ func (p program) clusterArgs(fs *flag.FlagSet, args []string) (action, name stri
 	case action != "status" && action != "remove" && action != "transfer" && action != "adopt":
 		return "", "", usage("%q is not one of status, remove, transfer, adopt", action)
 	case action == "remove" && name == "":
-		return "", "", usage("remove needs the id of a node; \"engine cluster status\" lists them")
+		return "", "", usage(`remove needs the ID of a node; "engine cluster status" lists them`)
 	case len(words) > 4, name != "" && (action == "status" || action == "adopt"):
 		return "", "", usage("unexpected argument %q", words[len(words)-3])
 	case action == "adopt" && fs.Lookup("owner").Value.String() == "":
-		return "", "", usage("adopt needs --owner, the id of the cluster that owns the database; \"engine cluster status\" and the engine's log show it")
+		return "", "", usage(`adopt needs --owner, the ID of the cluster that owns the database; "engine cluster status" and the engine's log show it`)
 	}
 	return action, name, nil
 }
@@ -123,7 +123,8 @@ func (p program) clusterDo(ctx context.Context, client heddlev1connect.ClusterSe
 		if _, err := client.Adopt(ctx, connect.NewRequest(&heddlev1.ClusterServiceAdoptRequest{Owner: f.owner})); err != nil {
 			return err
 		}
-		fmt.Fprintln(p.out, "this cluster now owns the database; its leader takes over within seconds, and jobs that were running run again, even those with a single attempt")
+		fmt.Fprintln(p.out, "this cluster now owns the database; its leader takes over within seconds, "+
+			"and jobs that were running will run again, even if they allow only one attempt")
 	default:
 		res, err := client.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{}))
 		if err != nil {
@@ -180,9 +181,9 @@ func noLeader(s *heddlev1.ClusterServiceStatusResponse) error {
 	case voters == 0:
 		return errors.New("no cluster yet: " + cmp.Or(s.GetTrouble(), "this node is waiting for the others"))
 	case up < int(s.GetQuorum()):
-		return fmt.Errorf("no quorum: %d of %d voters answer, but %d are needed; start the others (new jobs and reads still work)", up, voters, s.GetQuorum())
+		return fmt.Errorf("no quorum: %d of %d voters are reachable, but %d are needed; start the others (new jobs and reads still work)", up, voters, s.GetQuorum())
 	}
-	return errors.New("no leader is handing out jobs: " + cmp.Or(why, "no engine reports a cause; an election or a takeover normally ends within seconds"))
+	return errors.New("no leader is dispatching jobs: " + cmp.Or(why, "no engine reports a cause; an election or a takeover normally ends within seconds"))
 }
 
 // showCluster prints the cluster for people.

@@ -107,15 +107,15 @@ func TestClusterStatus(t *testing.T) {
 		}, 0, []string{"c     away      10.0.0.1:7400  ?    1m30s", "c: no answer within 1s"}},
 		{"no quorum", func(s *heddlev1.ClusterServiceStatusResponse) {
 			s.Leader, s.Dispatching, s.Members[0].Leader, s.Members[0].State = "", false, false, ""
-		}, 1, []string{"leader unknown", "no quorum: 1 of 2 voters answer, but 2 are needed; start the others (new jobs and reads still work)"}},
+		}, 1, []string{"leader unknown", "no quorum: 1 of 2 voters are reachable, but 2 are needed; start the others (new jobs and reads still work)"}},
 		{"an election", func(s *heddlev1.ClusterServiceStatusResponse) { s.Leader, s.Dispatching = "", false }, 1,
-			[]string{"no leader is handing out jobs: no engine reports a cause; an election or a takeover normally ends within seconds"}},
+			[]string{"no leader is dispatching jobs: no engine reports a cause; an election or a takeover normally ends within seconds"}},
 		{"a foreign database", func(s *heddlev1.ClusterServiceStatusResponse) {
 			s.Dispatching, s.Trouble = false, "the database belongs to another cluster"
-		}, 1, []string{"no leader is handing out jobs: the database belongs to another cluster"}},
+		}, 1, []string{"no leader is dispatching jobs: the database belongs to another cluster"}},
 		{"the leader knows why", func(s *heddlev1.ClusterServiceStatusResponse) {
 			s.Dispatching, s.Members[0].Trouble = false, "the database belongs to another cluster"
-		}, 1, []string{"no leader is handing out jobs: the database belongs to another cluster"}},
+		}, 1, []string{"no leader is dispatching jobs: the database belongs to another cluster"}},
 		{"no cluster yet", func(s *heddlev1.ClusterServiceStatusResponse) {
 			s.ClusterId, s.Leader, s.Dispatching, s.Members, s.State, s.Trouble = "", "", false, nil, "waiting", "met 1 of the 3 nodes"
 		}, 1, []string{"node b does not belong to a cluster yet", "no cluster yet: met 1 of the 3 nodes"}},
@@ -189,7 +189,7 @@ func TestClusterCommands(t *testing.T) {
 		{args: []string{"transfer", "b"}, asks: "transfer b", says: "b leads"},
 		{args: []string{"adopt", "--owner", "c1"}, asks: "adopt c1", says: "this cluster now owns the database"},
 		{args: []string{"adopt"}, env: []string{"HEDDLE_OWNER=c2"}, asks: "adopt c2"},
-		{args: []string{"remove"}, code: 2, says: `remove needs the id of a node; "engine cluster status" lists them`},
+		{args: []string{"remove"}, code: 2, says: `remove needs the ID of a node; "engine cluster status" lists them`},
 		{args: []string{"adopt"}, code: 2, says: "adopt needs --owner"},
 		{args: []string{"status", "b"}, code: 2, says: `unexpected argument "b"`},
 		{args: []string{"remove", "b", "c"}, code: 2, says: `unexpected argument "c"`},

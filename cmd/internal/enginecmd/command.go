@@ -28,11 +28,11 @@ commands:
   ready     ask the engine on this machine whether it is ready
   cluster   show or change a cluster of engines
   token     create a token for a person, a program or a worker
-  migrate   update the tables, roll them back, or show their version
+  migrate   apply, roll back or list schema migrations
   version   print the version
 
 "engine <command> --help" lists the flags. Each flag can also be set in the
-environment: --data-dir is HEDDLE_DATA_DIR. The command line wins.
+environment: --data-dir is HEDDLE_DATA_DIR. Flags take precedence.
 `
 
 // collectAt is the growth of the heap, in percent, at which the collector runs.

@@ -27,10 +27,10 @@ func (p program) explain(err error) {
 		what string
 	}{
 		{syscall.EADDRINUSE, "another program, perhaps another engine, is already using this address; stop it, or choose another address with --listen"},
-		{syscall.EADDRNOTAVAIL, "this machine does not have this address; set --listen to one that it has, and --advertise to the one that others call"},
+		{syscall.EADDRNOTAVAIL, "this machine does not have this address; set --listen to a local address, and --advertise to the address that other machines connect to"},
 		{engine.ErrDataDirInUse, "stop the other engine, or give this one a directory of its own with --data-dir"},
 		{pgembed.ErrInUse, fmt.Sprintf(`"%s dev" is probably running already, in another terminal; use that one, or start this one with its own --data-dir and --listen`, p.name)},
-		{engine.ErrForeign, "if you use --data-dir, start with the data directory that belongs to this database; if it is lost for good, start once with --adopt"},
+		{engine.ErrForeign, "if you use --data-dir, start with the data directory that belongs to this database; if that directory is permanently lost, start once with --adopt"},
 		{schema.ErrOlder, `run "` + p.name + ` migrate up", or start without --migrate=false`},
 		{schema.ErrInUse, "stop all engines first, then try again"},
 	} {

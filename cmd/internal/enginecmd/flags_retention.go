@@ -10,8 +10,8 @@ import (
 
 // retentionFlags say how long runs and the audit are kept, and where the audit goes.
 func retentionFlags(fs *flag.FlagSet, c *engine.Config) {
-	fs.Var((*days)(&c.Retention), "retention", "how long to keep ended workflows: a `duration` of at least 48h, such as 90d, or 0 to keep them forever")
-	fs.Func("retention-rules", "`rules` that keep some runs for another time, by outcome and queue, such as failed=90d,any@billing=365d,succeeded@mail-*=2d; can be repeated", func(text string) error {
+	fs.Var((*days)(&c.Retention), "retention", "how long to keep finished workflows: a `duration` of at least 48h, such as 90d, or 0 to keep them forever")
+	fs.Func("retention-rules", "`rules` that override --retention by outcome and queue, such as failed=90d,any@billing=365d,succeeded@mail-*=2d; can be repeated", func(text string) error {
 		var rules list
 		if err := rules.Set(text); err != nil {
 			return err
@@ -25,8 +25,8 @@ func retentionFlags(fs *flag.FlagSet, c *engine.Config) {
 		}
 		return nil
 	})
-	fs.Var((*days)(&c.AuditRetention), "audit-retention", "how long to keep the audit: a `duration` of at least 48h, such as 365d, or 0 to keep it forever")
-	fs.BoolVar(&c.AuditLog, "audit-log", false, "also write the audit to the log, whatever --log-level is")
+	fs.Var((*days)(&c.AuditRetention), "audit-retention", "how long to keep the audit log: a `duration` of at least 48h, such as 365d, or 0 to keep it forever")
+	fs.BoolVar(&c.AuditLog, "audit-log", false, "also write audit entries to the engine's log, regardless of --log-level")
 }
 
 // parseRetentionRule reads OUTCOME=DURATION or OUTCOME@QUEUE=DURATION. Config.Validate checks the values.

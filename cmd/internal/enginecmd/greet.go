@@ -34,7 +34,7 @@ func (p program) greet(c engine.Config, at, embedded string) {
 	if needsToken(c, at) {
 		curl += ` -H "Authorization: Bearer $HEDDLE_TOKEN"`
 		file := cmp.Or(c.Tokens, "tokens")
-		fmt.Fprintf(p.out, "\nfor what follows you need a token; this creates one:\n\n  %s me operator --file %s\n  export HEDDLE_TOKEN=...\n", token, quote(file))
+		fmt.Fprintf(p.out, "\nthe commands below need a token; to create one:\n\n  %s me operator --file %s\n  export HEDDLE_TOKEN=...\n", token, quote(file))
 		if c.Tokens == "" {
 			fmt.Fprintf(p.out, "\nthen start the engine again with --tokens %s\n", file)
 		}

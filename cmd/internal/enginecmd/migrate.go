@@ -15,10 +15,11 @@ import (
 const migrateSynopsis = `migrate up|down|status --postgres URL [flags]
 
   up      applies the missing migrations
-  down    rolls back to the version --to, or else the newest migration, or --steps
-          of them; stop all engines first. If that drops data, it says which, and
-          needs --yes. Rolling back the first one deletes all tables. --dry-run only
-          says what would be dropped and what forbids it; engines may be running then
+  down    rolls back the newest migration, or more with --to or --steps. Stop all
+          engines first. If the rollback would drop data, the command lists that
+          data and needs --yes. Rolling back the first migration deletes all tables.
+          --dry-run shows what would be dropped and what blocks the rollback, and
+          is safe while engines are running.
   status  lists the migrations`
 
 // migrate changes or shows the version of the tables.
@@ -26,10 +27,10 @@ func (p program) migrate(ctx context.Context, args []string) error {
 	fs := p.flags("migrate", migrateSynopsis)
 	dsn := fs.String("postgres", "", "`URL` of the database")
 	name := fs.String("schema", schema.Default, "Postgres schema that holds Heddle's tables")
-	steps := fs.Int("steps", 1, "how many migrations down rolls back")
-	to := fs.Int("to", 0, "the `version` that down goes back to, instead of --steps")
-	dryRun := fs.Bool("dry-run", false, "only say what down would drop, and what forbids it")
-	yes := fs.Bool("yes", false, "let down drop data")
+	steps := fs.Int("steps", 1, `with "down", the number of migrations to roll back`)
+	to := fs.Int("to", 0, "with \"down\", the `version` to roll back to, instead of --steps")
+	dryRun := fs.Bool("dry-run", false, `with "down", only show which data would be dropped and what blocks the rollback`)
+	yes := fs.Bool("yes", false, `allow "down" to drop data`)
 	action := ""
 	if len(args) > 0 && len(args[0]) > 0 && args[0][0] != '-' {
 		action, args = args[0], args[1:]
@@ -51,12 +52,12 @@ func (p program) migrate(ctx context.Context, args []string) error {
 		return fmt.Errorf("--postgres (or %s) is required", envflag.Variable("postgres"))
 	}
 	if *dryRun && action == "up" {
-		return fmt.Errorf(`--dry-run is for down; "%s status" lists the migrations that up applies`, fs.Name())
+		return fmt.Errorf(`--dry-run applies only to migrate down; "%s status" lists the pending migrations`, fs.Name())
 	}
 	given := map[string]bool{}
 	fs.Visit(func(f *flag.Flag) { given[f.Name] = true })
 	if given["to"] && action == "up" {
-		return errors.New("--to is for down; up applies all missing migrations")
+		return errors.New("--to applies only to migrate down; migrate up applies all missing migrations")
 	}
 	switch action {
 	case "up":

@@ -34,8 +34,8 @@ func oidcFlags(fs *flag.FlagSet, c *engine.Config) {
 	}
 	define("oidc-issuer", "`URL` of the OpenID Connect provider through which people log in", text(&o.Issuer))
 	define("oidc-client-id", "`id` under which Heddle is registered at the provider", text(&o.ClientID))
-	define("oidc-client-secret", "`secret` of that client; better set as HEDDLE_OIDC_CLIENT_SECRET", text(&o.ClientSecret))
-	define("oidc-login-secret", "`secret` that signs logins, the same on all engines; better set as HEDDLE_OIDC_LOGIN_SECRET", text(&o.LoginSecret))
+	define("oidc-client-secret", "OpenID Connect client `secret`; prefer setting HEDDLE_OIDC_CLIENT_SECRET", text(&o.ClientSecret))
+	define("oidc-login-secret", "`secret` that signs logins, the same on all engines; prefer setting HEDDLE_OIDC_LOGIN_SECRET", text(&o.LoginSecret))
 	define("oidc-name-claim", "`claim` that names a person (default email)", text(&o.NameClaim))
 	define("oidc-groups-claim", "`claim` with a person's groups (default groups)", text(&o.GroupsClaim))
 	o.Roles = map[string]engine.Role{}

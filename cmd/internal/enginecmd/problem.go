@@ -16,7 +16,7 @@ import (
 )
 
 func onProblemFlag(fs *flag.FlagSet, c *engine.Config) {
-	const usage = "`job` to run when a problem begins and ends, as JSON with kind, queue and args, or a file that has it"
+	const usage = "`job` to run when a problem appears and when it clears: JSON with kind, queue and args, or the path of a file with that JSON"
 	fs.Func("on-problem", usage, func(value string) (err error) {
 		c.OnProblem, err = readProblemJob(value)
 		return err

@@ -77,7 +77,7 @@ func TestClusterOfProcesses(t *testing.T) {
 			servers[id].interrupt()
 		}
 	}
-	awaitText(t, 1, "no quorum: 1 of 3 voters answer", status(left)...)
+	awaitText(t, 1, "no quorum: 1 of 3 voters are reachable", status(left)...)
 	id := c.Put(Lone("k", "", nil))[0] // facts need no quorum
 	if job := c.JobOf(id, 1); job.GetKind() != "k" {
 		t.Errorf("read back: %v", job)
@@ -139,7 +139,7 @@ func TestWhatToDo(t *testing.T) {
 		}
 	}
 	serve("choose another address with --listen", "--listen", l.Addr().String())
-	serve("set --listen to one that it has", "--listen", "192.0.2.1:0", "--allow-plaintext")
+	serve("set --listen to a local address", "--listen", "192.0.2.1:0", "--allow-plaintext")
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)

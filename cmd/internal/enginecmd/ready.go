@@ -13,9 +13,9 @@ import (
 
 const readySynopsis = `ready [flags]
 
-Asks the engine on this machine for /readyz, and exits with 1 unless it is ready.
-It is the health check for containers that have no shell and no curl. It needs no
-token, and reads the same variables as serve.`
+Requests /readyz from the engine on this machine, and exits with code 1 if the engine
+is not ready. Use it as the health check in containers that have no shell or curl.
+It needs no token, and reads the same environment variables as "serve".`
 
 // readyTime bounds the question.
 const readyTime = 8 * time.Second
@@ -50,7 +50,7 @@ func (p program) ready(ctx context.Context, args []string) error {
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	res, err := (&http.Client{Transport: transport, Timeout: readyTime}).Do(req)
 	if err != nil {
-		return fmt.Errorf("the engine does not answer: %w", err)
+		return fmt.Errorf("the engine is not responding: %w", err)
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {

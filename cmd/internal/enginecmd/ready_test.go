@@ -28,7 +28,7 @@ func TestReady(t *testing.T) {
 		"all of IPv6":    {listen: strings.Replace(well, "127.0.0.1", "[::]", 1), says: "ready\n"},
 		"TLS":            {listen: at(httptest.NewTLSServer, 200, "ready"), cert: "engine.pem", says: "ready\n"},
 		"not ready":      {listen: at(httptest.NewServer, 503, "no leader dispatches"), code: 1, says: "no leader dispatches"},
-		"not there":      {listen: porttest.Addrs(t, 1)[0], code: 1, says: "does not answer"},
+		"not there":      {listen: porttest.Addrs(t, 1)[0], code: 1, says: "is not responding"},
 		"no port":        {listen: "7400", code: 1, says: `"7400" is not an address`},
 	} {
 		var out strings.Builder

@@ -11,7 +11,7 @@ import (
 
 // showReplicas prints engines that find each other.
 func (p program) showReplicas(s *heddlev1.ClusterServiceStatusResponse) error {
-	fmt.Fprintf(p.out, "%d engines find each other in the database, leader %s\n%d sessions, %d leases\n\n",
+	fmt.Fprintf(p.out, "%d engines in discovery mode, leader %s\n%d sessions, %d leases\n\n",
 		len(s.GetMembers()), cmp.Or(s.GetLeader(), "unknown"), s.GetSessions(), s.GetLeases())
 	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "ENGINE\tADDRESS\tVERSION\tAGE\t")

@@ -22,7 +22,7 @@ func TestReplicasStatus(t *testing.T) {
 	url := serveShown(t, &shown{status: s})
 	code, out, _ := call(nil, "cluster", "status", "--engine", url)
 	for _, says := range []string{
-		"4 engines find each other in the database, leader web-a",
+		"4 engines in discovery mode, leader web-a",
 		"web-a   10.0.0.1:4000  1.0      2d   leads",
 		"web-b   10.0.0.1:4000  1.0      3h",
 		"web-c   10.0.0.1:4000  1.0      1m   does not reach the leader",
@@ -33,7 +33,7 @@ func TestReplicasStatus(t *testing.T) {
 		}
 	}
 	s.Dispatching, s.Leader = false, ""
-	if code, _, err := call(nil, "cluster", "status", "--engine", url); code != 1 || !strings.Contains(err, "no leader is handing out jobs") {
+	if code, _, err := call(nil, "cluster", "status", "--engine", url); code != 1 || !strings.Contains(err, "no leader is dispatching jobs") {
 		t.Errorf("without a leader: exit code %d, %s", code, err)
 	}
 }

@@ -21,9 +21,10 @@ const stopGrace = 3 * time.Second
 
 const serveSynopsis = `serve --postgres URL --discover [flags]
 
-Start as many as you like: they find each other in the database, and one of them
-leads. To keep the log of running jobs outside the database, start one engine with
---data-dir DIR instead, or three that are configured:
+In discovery mode (--discover), you can start any number of engines. They register
+in the database, and one becomes the leader. To keep the log of running jobs outside
+the database, use --data-dir DIR instead, on a single engine or on each node of a
+three-node Raft cluster:
 
   engine serve --postgres URL --data-dir DIR --node-id a --listen 10.0.0.1:7400 \
     --peers 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 --cluster-expect 3 \
@@ -36,14 +37,15 @@ func (p program) serve(ctx context.Context, args []string) error {
 	engineFlags(fs, &c, &log)
 	fs.StringVar(&c.Postgres, "postgres", "", "`URL` of the database, such as postgres://user:password@host:5432/database")
 	fs.StringVar(&c.Schema, "schema", c.Schema, "Postgres schema that holds Heddle's tables")
-	fs.BoolVar(&c.Discover, "discover", false, "find the other engines in the database; needs no --data-dir and no --peers")
-	fs.StringVar(&c.DiscoverListen, "discover-listen", "", "`address` at which engines that find each other call this one; default: a free port on all interfaces")
+	fs.BoolVar(&c.Discover, "discover", false, "use discovery mode, in which engines locate each other through the database; needs neither --data-dir nor --peers")
+	fs.StringVar(&c.DiscoverListen, "discover-listen", "", "in discovery mode, the `address` on which to listen for other engines; default: a free port on all interfaces")
 	fs.StringVar(&c.DiscoverAdvertise, "discover-advertise", "", "`host:port` at which other engines reach --discover-listen, if that is not an address of this machine, such as behind NAT")
 	fs.StringVar(&c.DataDir, "data-dir", "", "`directory` for the scheduler's log; every engine needs its own")
-	conns := fs.Int("max-conns", int(c.MaxConns), "largest number of connections to Postgres")
+	conns := fs.Int("max-conns", int(c.MaxConns), "maximum number of connections to Postgres")
 	clusterMember(fs, &c)
-	fs.BoolVar(&c.Adopt, "adopt", false, "take over a database after the data directory of its engine was lost for good, or, with --discover, from a cluster that was stopped for good; jobs that were running then run again")
-	migrate := fs.Bool("migrate", true, "update the tables at startup")
+	fs.BoolVar(&c.Adopt, "adopt", false, "take over a database whose engine permanently lost its data directory or, with --discover, "+
+		"whose cluster was permanently stopped; jobs that were running at the time run again")
+	migrate := fs.Bool("migrate", true, "apply schema migrations at startup")
 	if err := p.parse(fs, args); err != nil {
 		return err
 	}
@@ -130,6 +132,6 @@ func stopWithin(ctx context.Context, within time.Duration, stop func(context.Con
 	case err := <-done:
 		return err
 	case <-late.C:
-		return fmt.Errorf("the engine did not stop within %v and was abandoned; workers will report again what it had not written yet", within+stopGrace)
+		return fmt.Errorf("the engine did not shut down within %v, so the process is exiting anyway; workers will resend any results that were not yet stored", within+stopGrace)
 	}
 }

@@ -20,7 +20,7 @@ func TestStopIsBounded(t *testing.T) {
 			<-frozen // a COMMIT that nobody answers
 			return nil
 		})
-		if err == nil || !strings.Contains(err.Error(), "was abandoned") {
+		if err == nil || !strings.Contains(err.Error(), "is exiting anyway") {
 			t.Errorf("a stop that does not end: %v", err)
 		}
 		if d := time.Since(begin); d != stopTime+stopGrace {

@@ -85,9 +85,9 @@ func TestCaughtMailIsShownAsText(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	list := wantPage(t, s, "/", "1 mail caught", "caught, not sent", "ada@example.com, blind@example.com", "Grüße &lt;script&gt;")
+	list := wantPage(t, s, "/", "1 email caught", "caught, not sent", "ada@example.com, blind@example.com", "Grüße &lt;script&gt;")
 	mail := wantPage(t, s, "/mail/1", "Schön &lt;b&gt;", `<iframe sandbox src="/mail/1/html"`, `<a href="/mail/1/file/1">bill.html</a>`)
-	if strings.Contains(list+mail+wantPage(t, s, "/?q=%22%3E%3Cscript%3E", "No mail matches"), "<script>") {
+	if strings.Contains(list+mail+wantPage(t, s, "/?q=%22%3E%3Cscript%3E", "No email matches"), "<script>") {
 		t.Error("a text has become part of the page")
 	}
 	wantPage(t, s, "/mail/1/html", `<img src="data:image/png;base64,UE5H"><img src="cid:logo2">`)
@@ -137,7 +137,7 @@ func TestOldMailsGoAndTheCountStays(t *testing.T) {
 	if files, _ := os.ReadDir(dir); len(files) != 60 {
 		t.Errorf("%d files are kept", len(files))
 	}
-	first := wantPage(t, s, "/", "70 mails caught", "The newest 60 are kept", `"/mail/70"`, `"/?from=20&amp;q="`)
+	first := wantPage(t, s, "/", "70 emails caught", "The newest 60 are kept", `"/mail/70"`, `"/?from=20&amp;q="`)
 	second := wantPage(t, s, "/?from=20", `"/mail/20"`, `"/mail/11"`)
 	if strings.Count(first, `"/mail/`) != 50 || strings.Count(second, `"/mail/`) != 10 || strings.Contains(second, "Older") {
 		t.Errorf("pages:\n%s%s", first, second)
@@ -147,7 +147,7 @@ func TestOldMailsGoAndTheCountStays(t *testing.T) {
 	if err := s.add(strings.NewReader("Subject: Large\r\n\r\n" + strings.Repeat("x", 100))); err != nil {
 		t.Fatal(err)
 	}
-	if found := wantPage(t, s, "/?q=large", "71 mails caught", "The newest 2 are kept", `"/mail/71"`); strings.Count(found, `"/mail/`) != 1 {
+	if found := wantPage(t, s, "/?q=large", "71 emails caught", "The newest 2 are kept", `"/mail/71"`); strings.Count(found, `"/mail/`) != 1 {
 		t.Errorf("found:\n%s", found)
 	}
 }

@@ -53,7 +53,7 @@ func (s *Store) read(n int64, whole bool) (*message, error) {
 		err = m.add(m.header, r, 0)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		m.Text += "\n(The mail is damaged here; its source shows all of it: " + err.Error() + ")"
+		m.Text += "\n(The email is malformed from here on; see its source for the full content: " + err.Error() + ")"
 	}
 	return m, nil
 }

@@ -91,7 +91,7 @@ func (s *Store) withMail(show func(http.ResponseWriter, *http.Request, *message)
 		n, _ := strconv.ParseInt(r.PathValue("n"), 10, 64) // no mail has the number 0
 		m, err := s.read(n, true)
 		if err != nil {
-			http.Error(w, "there is no such mail, or it is no longer kept", http.StatusNotFound)
+			http.Error(w, "this email does not exist, or is no longer stored", http.StatusNotFound)
 			return
 		}
 		show(w, r, m)

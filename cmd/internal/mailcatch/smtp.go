@@ -45,7 +45,7 @@ func (s *session) Data(mail io.Reader) error {
 	if refusal := (*smtp.SMTPError)(nil); err == nil || errors.As(err, &refusal) {
 		return err
 	}
-	return &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "heddle dev cannot store the mail: " + err.Error()}
+	return &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "heddle dev cannot store the email: " + err.Error()}
 }
 
 func (s *session) Reset()        { s.envelope = "" }

@@ -34,7 +34,7 @@ func withoutBrowsers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, _ := net.SplitHostPort(r.Host)
 		if !loopback.IsHost(host) || r.Header.Get("Origin") != "" {
-			http.Error(w, "heddle sim takes calls only from programs on this machine; use the address that it has printed", http.StatusForbidden)
+			http.Error(w, "heddle sim accepts calls only from programs on this machine; use the address that it printed", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -69,11 +69,11 @@ func (t Target) explain(err error, e *connect.Error) string {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("%s: connection refused; check that the engine is running there, or name another one with --engine", at)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("%s: no answer in time", at)
+		return fmt.Sprintf("%s: the request timed out", at)
 	case UnknownField(err) != "":
-		return fmt.Sprintf("an engine is older than this program, and does not know %q; upgrade all engines", UnknownField(err))
+		return fmt.Sprintf("an engine is older than this program, and does not support %q; upgrade all engines", UnknownField(err))
 	case e.Code() == connect.CodeUnimplemented && errtext.IsUnknownMethod(message):
-		return "an engine is older than this program, and cannot do that; upgrade all engines"
+		return "an engine is older than this program, and does not support this request; upgrade all engines"
 	case e.Code() == connect.CodeUnauthenticated && t.TokenIsLogin:
 		return message + `; log in again with "heddle login"`
 	case e.Code() == connect.CodePermissionDenied && t.Token != "":

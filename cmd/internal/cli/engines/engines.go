@@ -147,7 +147,7 @@ func unknown(given, path string, all map[string]entry) error {
 		return fmt.Errorf("engine %q: write an address as a URL, such as http://%s", given, strings.TrimLeft(given, ":/"))
 	}
 	if len(all) == 0 {
-		return fmt.Errorf("engine %q is neither a URL such as %s nor a name in %s, which has none", given, Default, path)
+		return fmt.Errorf("engine %q is neither a URL such as %s nor a name in %s, which defines no engines", given, Default, path)
 	}
 	return fmt.Errorf("engine %q is not in %s, which has %s", given, path, strings.Join(slices.Sorted(maps.Keys(all)), ", "))
 }

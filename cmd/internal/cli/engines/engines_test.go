@@ -62,7 +62,7 @@ func TestFind(t *testing.T) {
 func TestFaults(t *testing.T) {
 	for _, c := range []struct{ file, engine, says string }{
 		{two, "stage", "engines.yaml, which has prod, test"},
-		{"", "stage", "which has none"},
+		{"", "stage", "which defines no engines"},
 		{two, "test:7400", `engine "test:7400": write an address as a URL, such as http://test:7400`},
 		{two, "ftp://test", `"ftp://test" is not a URL such as http://localhost:7400`},
 		{"prod: {adress: x}", "prod", "field adress not found"},
