@@ -182,7 +182,7 @@ func TestMistakesInBatchOptionsAreRefused(t *testing.T) {
 		"concurrency -1: must be": func(wf *Workflow) { wf.Batch("b", BatchOptions{Concurrency: -1}) },
 		"but this is a flow":      func(wf *Workflow) { wf.AddFrom(NewFlowKind[None, None]("flow").Job(None{})) },
 		"but this is a wait":      func(wf *Workflow) { wf.AddFrom(NewSignal[int]("go").Wait(0)) },
-		"let that inner batch wait": func(wf *Workflow) {
+		"put the dependency on that inner batch": func(wf *Workflow) {
 			wf.Batch("b", BatchOptions{Concurrency: 1}).Batch("inner").Add(noop.Job(None{})).After(wf.Add(noop.Job(None{})))
 		},
 	} {

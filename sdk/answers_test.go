@@ -60,7 +60,7 @@ func TestAnErrorNamesTheAddress(t *testing.T) {
 		"submit":      func() error { _, err := c.Submit(t.Context(), noop.Job(None{})); return err }(),
 		"pause queue": c.PauseQueue(t.Context(), "q"),
 	} {
-		if err == nil || !strings.Contains(err.Error(), "/elsewhere: no Heddle API at this address; check the path (the server answered 405 Method Not Allowed: no)") || strings.Contains(err.Error(), "secret") {
+		if err == nil || !strings.Contains(err.Error(), "/elsewhere: no Heddle API at this address; check the path (the server returned 405 Method Not Allowed: no)") || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// Approval is a question to people, such as whether to send a campaign. The admin page
-// shows it under "Approvals".
+// Approval is a request for a human decision, such as whether to send a campaign. The admin page shows it under
+// "Approvals".
 //
 //	ask := heddle.Approval{Title: "Send to 50,000 people?"}
 //	ok := wf.Add(ask.Wait(24*time.Hour, heddle.JobOptions{Name: "ok"})).After(preview)
@@ -25,34 +25,34 @@ import (
 type Approval struct {
 	// Title is the question, in at most 200 bytes.
 	Title string
-	// Text is what people should know, as plain text.
+	// Text gives the approver background information, as plain text.
 	Text string
-	// Form is what they fill in if they say yes.
+	// Form lists the fields that the approver fills in when approving.
 	Form []Field
 }
 
-// Field is a place in the form of an [Approval].
+// Field is an input field in the form of an [Approval].
 type Field struct {
 	// Name is the key in [Decision.Values].
 	Name string
-	// Label is what people read. Default: Name.
+	// Label is the text shown beside the field. If empty, Name is used.
 	Label string
 	Type  FieldType
-	// Choices, if set, are the texts to choose from.
+	// Choices, if set, are the values that the approver can choose from.
 	Choices []string
-	// Required fields must be filled in; to one with a yes or no, the answer must be yes.
+	// Required makes the field mandatory. A required yes/no field must be answered with yes.
 	Required bool
-	// Value is filled in at first.
+	// Value is the initial value of the field.
 	Value string
 }
 
-// FieldType is the type of what people fill in.
+// FieldType is the input type of a [Field].
 type FieldType int
 
 const (
-	// FieldText is a line of text, a string.
+	// FieldText is a single line of text. Its value is a string.
 	FieldText FieldType = iota
-	// FieldLines is a longer text, a string.
+	// FieldLines is multi-line text. Its value is a string.
 	FieldLines
 	// FieldNumber is a float64.
 	FieldNumber
@@ -60,7 +60,7 @@ const (
 	FieldYesNo
 )
 
-// Decision is the result of an approval: who said yes, and what they filled in.
+// Decision is the result of an approval: who approved, and the values that they entered.
 type Decision struct {
 	By     string         `json:"by"`
 	At     time.Time      `json:"at"`
@@ -68,9 +68,9 @@ type Decision struct {
 	Values map[string]any `json:"values,omitempty"`
 }
 
-// Wait returns a node that waits for somebody's decision and needs no worker. A yes makes
-// it succeed, and its result is the [Decision]. A no makes it fail, and so does the end of
-// the limit; 0 waits for ever. Of the options, only a Name is allowed.
+// Wait returns a node that waits for a decision without occupying a worker. If the request is approved, the node
+// succeeds with the [Decision] as its result. If it is rejected, or nobody decides within limit, the node fails. A
+// limit of 0 means no timeout. Name is the only option allowed.
 func (a Approval) Wait(limit time.Duration, opts ...JobOptions) Job {
 	q := &heddlev1.Question{Title: a.Title, Text: a.Text}
 	for _, f := range a.Form {
@@ -92,24 +92,24 @@ func (a Approval) Wait(limit time.Duration, opts ...JobOptions) Job {
 	return waitJob("approval", w, err, opts)
 }
 
-// DecisionOf returns what was decided at a node of the same workflow. It works only inside
-// a handler; path and errors are those of [Kind.Result].
+// DecisionOf returns the decision of an approval node in the running job's workflow. It works only inside a handler.
+// See [Kind.Result] for how path is resolved and which errors are returned.
 func DecisionOf(ctx context.Context, path string) (Decision, error) {
 	var d Decision
 	err := readResult(ctx, handlerSource(ctx), path, nil, &d)
 	return d, err
 }
 
-// Decision returns what was decided at a node. It works anywhere.
+// Decision returns the decision of the approval node at path. Unlike [DecisionOf], it also works outside a handler.
 func (r *Run) Decision(ctx context.Context, path string) (Decision, error) {
 	var d Decision
 	err := readResult(ctx, r, path, nil, &d)
 	return d, err
 }
 
-// Approve says yes to the question at the path, with a Note and Values if you like. Set By
-// if your program passes on what somebody has decided elsewhere. [Run.Reject] says no.
-// Approve can be repeated, as [Signal.Send].
+// Approve approves the request at path. The Note and Values of d are optional. Set d.By if your program relays a
+// decision that a person made in another system. Like [Signal.Send], Approve is safe to repeat. To reject the request,
+// use [Run.Reject].
 func (r *Run) Approve(ctx context.Context, path string, d Decision) error {
 	m := &heddlev1.Decision{By: d.By, Note: d.Note}
 	if len(d.Values) > 0 {
@@ -128,13 +128,15 @@ func (r *Run) Approve(ctx context.Context, path string, d Decision) error {
 	})
 }
 
-// ApprovalLink returns a link by which somebody without an account can decide about the
-// approval at the path, once. The record then names by, and the token that made the link.
-// Send it to one person: whoever has the link can use it. It needs the engines' setting
-// PublicURL. A token with the role worker can make links only for the workflows of its jobs.
+// ApprovalLink returns a single-use link that lets a person without an account answer the approval at path. The by
+// argument names that person, and is recorded with the decision, as is the token that created the link. Anyone who has
+// the link can use it, so send it to only one person.
+//
+// The engines must have PublicURL set. A token with the worker role can create links only for the workflows of its own
+// jobs.
 func (r *Run) ApprovalLink(ctx context.Context, path, by string) (string, error) {
 	if by == "" {
-		return "", invalid(errors.New("by: empty; say for whom the link is"))
+		return "", invalid(errors.New("by: empty; name the person who will receive the link"))
 	}
 	var link string
 	err := r.callForPaths(ctx, "link to", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, _ string) error {

@@ -11,9 +11,11 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// Live returns the run in which a flow goes on after [FlowKind.Again], or in which it has ended. For any other run, it
-// returns that run. Wait and the commands without a path find the live run by themselves. Use Live for [Run.Get] and
-// [Run.Watch], and for a path in the live run.
+// Live returns the latest run of a flow that continued as new with [FlowKind.Again]. For any other run, it returns the
+// run itself.
+//
+// Wait, and commands that are called without a path, find the latest run automatically. Call Live before [Run.Get] or
+// [Run.Watch], or to address a path in the latest run.
 func (r *Run) Live(ctx context.Context) (*Run, error) {
 	if _, err := r.client(); err != nil {
 		return nil, err
@@ -21,9 +23,9 @@ func (r *Run) Live(ctx context.Context) (*Run, error) {
 	return r.liveRun(ctx)
 }
 
-// Runs iterates over the runs of a flow that was submitted on its own, newest first: its live run, and those that
-// [FlowKind.Again] has ended. Retention may have removed the older ones. An error ends the iteration; it is
-// ErrNotFound if the run is not such a flow.
+// Runs iterates over the runs of a flow, newest first: the latest run, then the earlier runs that ended with
+// [FlowKind.Again]. Retention may have deleted older runs. The flow must have been submitted on its own, outside a
+// workflow; otherwise Runs yields ErrNotFound. An error ends the iteration.
 func (r *Run) Runs(ctx context.Context) iter.Seq2[*Status, error] {
 	return func(yield func(*Status, error) bool) {
 		c, err := r.client()
@@ -53,11 +55,11 @@ func (r *Run) Runs(ctx context.Context) iter.Seq2[*Status, error] {
 	}
 }
 
-// DeleteFlow removes all runs of a flow with their messages, and returns how many runs they were. It also erases the
-// flow's unique key in the records of finished operations. For a run that is not part of a chain, it removes that run.
-// It returns ErrRefused if the flow has not ended.
+// DeleteFlow deletes all runs of a flow that continued as new, including their messages, and returns the number of runs
+// deleted. It also erases the flow's unique key from the records of finished bulk operations. If r is not part of such
+// a chain of runs, only r is deleted. DeleteFlow returns ErrRefused if the flow has not finished.
 //
-// A long chain is removed in parts. If the call fails, repeat it with the same run.
+// A long chain of runs is deleted in chunks. If DeleteFlow fails, call it again on the same run.
 func (r *Run) DeleteFlow(ctx context.Context) (runs int, err error) {
 	c, err := r.client()
 	if err != nil {

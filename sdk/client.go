@@ -20,15 +20,14 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// ClientConfig says how to reach the engines. Only Addrs is required.
+// ClientConfig configures a [Client]. Only Addrs is required.
 type ClientConfig struct {
-	// Addrs are the base URLs of the engines, such as "http://10.0.0.1:7400",
-	// with the path prefix if an engine is mounted under one. A reverse proxy or a
-	// load balancer may stand before them: the client speaks HTTP/2 where it can,
-	// and HTTP/1.1 elsewhere. The client calls one engine until it stops
-	// answering, then moves on to the next. For a
-	// worker one address is enough, as long as that engine is up when the worker
-	// starts: it tells the worker about the other engines of its cluster.
+	// Addrs are the base URLs of the engines, such as "http://10.0.0.1:7400". Include the path prefix if an engine is
+	// mounted under one. The engines may be behind a reverse proxy or load balancer: the client uses HTTP/2 if
+	// available, and HTTP/1.1 otherwise.
+	//
+	// The client uses one engine until it stops responding, then fails over to the next. A worker discovers the rest of
+	// the cluster, so one address is enough if that engine is up when the worker starts.
 	Addrs []string
 	// Token is sent as a bearer token. Leave it empty if the engines need none.
 	// It must not contain line breaks, such as the one at the end of a file. A
@@ -39,28 +38,29 @@ type ClientConfig struct {
 	// TLS configures https addresses. If nil, the system's root certificates are
 	// used.
 	TLS *tls.Config
-	// CAFile names a file with CA certificates in PEM, which replace TLS.RootCAs.
-	// The client follows changes of the file, so a new CA needs no restart.
+	// CAFile is a PEM file with CA certificates, which replace TLS.RootCAs. The client reloads the file when it
+	// changes, so a new CA needs no restart.
 	CAFile string
 	// HTTPClient replaces the built-in HTTP client; TLS and CAFile are then ignored. It must
 	// not set a timeout for requests.
 	HTTPClient connect.HTTPClient
-	// Interceptors see every call.
+	// Interceptors wrap every RPC to an engine.
 	Interceptors []connect.Interceptor
 	// Propagators carry context values from Submit to the handlers. They also write the headers of messages.
 	Propagators []Propagator
-	// Middleware wraps every submission, the first one outermost. That includes the flow of [Signal.PostOrStart].
+	// Middleware wraps every submission, including the flow passed to [Signal.PostOrStart]. The first element is the
+	// outermost.
 	Middleware []func(next SubmitFunc) SubmitFunc
-	// MessageMiddleware wraps every message and signal that the client or a flow of its workers sends, the first one outermost.
+	// MessageMiddleware wraps every message and signal sent by the client, or by a flow that runs on one of its
+	// workers. The first element is the outermost.
 	MessageMiddleware []func(next MessageFunc) MessageFunc
-	// RetryFor is how long a call is retried while no engine answers. Default
-	// 30 s; a negative value turns retries off. The context of the call may end
-	// it earlier.
+	// RetryFor is how long a request is retried while no engine responds, unless its context is done earlier. The
+	// default is 30 seconds. A negative value disables retries.
 	RetryFor time.Duration
-	// Logger of the client and its workers. Default [slog.Default].
+	// Logger is used by the client and its workers. If nil, [slog.Default] is used.
 	Logger *slog.Logger
-	// Codecs encode the payloads of the client and its workers, in this order. Plain payloads stay readable.
-	// Middleware sees plain values, and interceptors see encoded ones.
+	// Codecs encode the payloads of the client and its workers, and are applied in order. Payloads that were stored
+	// unencoded can still be read. Middleware sees unencoded values, and interceptors see encoded ones.
 	Codecs []Codec
 }
 
@@ -187,8 +187,7 @@ func (c *Client) Close() {
 	}
 }
 
-// Run returns the handle of the workflow with this id. It does not call an
-// engine.
+// Run returns the handle of the workflow with this ID. It does not call an engine.
 func (c *Client) Run(id string) *Run { return &Run{c: c, id: id} }
 
 // bearerInterceptor adds the token to every call.

@@ -12,35 +12,39 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// Codec changes payloads on their way to the engine, and changes them back: arguments, results, the results of steps,
-// the values of signals and messages, replies and published state. Package sdkcodec has one that encrypts, and one that
-// keeps large values in a store of yours. docs/codecs.md says what stays in clear.
+// Codec encodes payloads before they are sent to the engine, and decodes them when they are read. Payloads are
+// arguments, results, step results, signal and message values, replies and published state. Package sdkcodec provides a
+// codec for encryption, and one that offloads large values to your own storage. See docs/codecs.md for the data that is
+// never encoded.
 //
-// A codec must be safe for concurrent use. Its methods must not change their argument, and must return when their context
-// ends. Their errors are stored and logged in clear.
+// A codec must be safe for concurrent use. Its methods must not modify their argument, and must return when their
+// context is done. Their errors are stored and logged in plaintext.
 type Codec interface {
-	// Name is stored with each payload that the codec has changed, and selects it for decoding. It has 1 to 64 letters,
-	// digits or characters of "._/-", and must never change.
+	// Name identifies the codec. It is stored with each encoded payload to select the decoder, so it must never change.
+	// It consists of 1 to 64 letters, digits or characters from "._/-".
 	Name() string
-	// Encode returns the encoded value, which may be any bytes, or nil to leave this value as it is. It should return the same bytes for
-	// the same value, because engines recognize repeats by them. After an error, a worker calls it again until it succeeds.
+	// Encode returns the encoded value, which may be any bytes, or nil to leave the value unencoded. It should be
+	// deterministic, because engines compare the encoded bytes to detect duplicates. If Encode fails, a worker retries
+	// it until it succeeds.
 	Encode(ctx context.Context, value []byte) ([]byte, error)
-	// Decode returns the value for bytes that Encode has returned.
+	// Decode reverses Encode.
 	Decode(ctx context.Context, encoded []byte) ([]byte, error)
 }
 
-// UniqueKeyHasher is a [Codec] that also protects the keys of JobOptions.UniqueByArgs. Their usual hash
-// lets anybody check a guess of the arguments.
+// UniqueKeyHasher is a [Codec] that also protects the unique keys derived by JobOptions.UniqueByArgs. By default, those
+// keys contain a plain hash of the arguments, so anyone who sees a key can test guesses against it.
 type UniqueKeyHasher interface {
 	Codec
-	// HashUniqueKey returns a keyed hash of [Job.UniqueKey], which is stored in place of the usual hash. It must be the same in all
-	// programs, also after a rotation of keys. If ok is false, the next codec is asked.
+	// HashUniqueKey returns a keyed hash of [Job.UniqueKey], which is stored instead of the default hash. The hash must
+	// be the same in all programs, even after key rotation. If ok is false, the next codec is tried.
 	HashUniqueKey(key string) (hash [16]byte, ok bool)
 }
 
-// ErrCodec means that a payload cannot be encoded or decoded: a codec or a key is missing, or a codec has failed.
-// The error has the text of the codec's own error, but does not wrap it. A handler or a step that returns it is
-// snoozed, and keeps its attempts, unless it wraps the error in [NoRetry] or [RetryAfter].
+// ErrCodec means that a payload cannot be encoded or decoded, because a codec or key is missing or a codec failed. The
+// error includes the message of the codec's error, but does not wrap that error.
+//
+// If a handler or step returns ErrCodec, it is snoozed without using up an attempt. To override this, wrap the error in
+// [NoRetry] or [RetryAfter].
 var ErrCodec = payload.ErrCodec
 
 // codecInterceptor passes the payloads of a client's calls through its codecs.

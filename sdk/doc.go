@@ -1,9 +1,8 @@
-// Package heddle is the Go SDK of Heddle, a workflow engine on PostgreSQL.
+// Package heddle is the Go SDK for Heddle, a durable workflow engine backed by PostgreSQL.
 //
-// A [Kind] ties the name of a type of job to the Go types of its arguments and
-// its result. Producers build a [Workflow] from jobs of these kinds, a graph of
-// nodes, batches and edges, and submit it with a [Client]. Workers register a
-// handler for each kind and run the jobs that the engine hands them.
+// A [Kind] gives a type of job a name, and defines the Go types of its arguments and result. Your application uses a
+// [Client] to submit (enqueue) single jobs, or a [Workflow] that arranges many jobs in a graph. The engine stores the
+// jobs and dispatches them to workers. A [Worker] runs the handler that you registered for each job kind.
 //
 //	var Greet = heddle.NewKind[string, string]("greet")
 //
@@ -17,117 +16,112 @@
 //
 // # Graphs
 //
-// [Group.Add] and [Group.Batch] create nodes. After, AfterAny and AfterAtLeast
-// make them wait for other nodes: for their success, or for any set of outcomes
-// ([Node.On]). Building a graph needs no error handling: Submit collects all
-// mistakes and returns them together, before it sends anything. A handler adds
-// to its own graph with [Then] and [AddNow]; other code uses [Run.Append].
+// A workflow is a directed acyclic graph (DAG) whose nodes are jobs, batches and waits. Create nodes with [Group.Add]
+// and [Group.Batch]. After, AfterAny and AfterAtLeast make a node depend on other nodes, called its parents. By
+// default, a node waits for its parents to succeed; use [Node.On] to wait for other outcomes. The methods that build a
+// graph return no errors. Instead, Submit validates the graph before sending it, and returns all errors together.
 //
-// A [Batch] ends with its last member, and succeeds if its [Tolerance] covers the
-// failures. An open batch ([BatchOptions]) accepts members until [Run.Seal].
-// [Node.Cleanup] lets a node run even after a cancel, and [Node.HoldOnFailure] keeps
-// what follows a failure waiting for a repair. [Group.AddAll] and [Group.AddSeq] add
-// jobs from a sequence, and [Client.SubmitAll] submits many workflows at once.
+// A [Batch] groups nodes, called its members. It finishes when all members have finished, and succeeds if the number of
+// failures is within its [Tolerance]. An open batch (see [BatchOptions]) accepts new members until you call [Run.Seal].
+// [Group.AddAll] and [Group.AddSeq] add jobs from an iterator, and [Client.SubmitAll] submits many workflows at once.
 //
-// # Options of jobs
+// A handler can extend its own graph with [Then] and [AddNow]; other code uses [Run.Append]. [Node.Cleanup] lets a node
+// run even after a cancellation. With [Node.HoldOnFailure], the nodes that depend on a failed node wait for it to be
+// retried instead of being skipped.
 //
-// [JobOptions] set a job's queue, priority, tags and headers, a later start, four time
-// limits and the [Retry] policy. A unique key makes a job or workflow exist only once
-// ([WorkflowOptions], [Conflict]), and [Client.Find] looks it up.
+// # Job options
+//
+// [JobOptions] set a job's queue, priority, tags, headers, start time, timeouts and [Retry] policy. A unique key
+// deduplicates jobs or workflows (see [WorkflowOptions] and [Conflict]), and [Client.Find] looks up a run by its unique
+// key.
 //
 // # Handlers
 //
-// A handler that returns nil has completed its job, whatever happened in the
-// meantime. Any error ends the attempt; [NoRetry], [RetryAfter], [Snooze], [Skip] and
-// [CancelSelf] say what happens next. Jobs run at least once: see
-// [Kind.Handle]. To read what other jobs returned, use [Kind.Result] and
-// [Kind.AllResults]. [Kind.HandleMany] processes several jobs in one call.
+// If a handler returns nil, its job succeeds, even if the job was cancelled or timed out in the meantime. If it returns
+// an error, the attempt fails and the retry policy applies, unless the error comes from [NoRetry], [RetryAfter],
+// [Snooze], [Skip] or [CancelSelf]. Jobs run at least once, so handlers should be idempotent; see [Kind.Handle]. To
+// read the results of other jobs, use [Kind.Result] and [Kind.AllResults]. [Kind.HandleMany] processes several jobs in
+// one call.
 //
-// [Step] stores the result of a part of a handler, so that the next attempt does not
-// repeat that part. [Progress] and [Logger] show how far a job has come, and [JobInfo]
-// describes the running job.
+// [Step] checkpoints part of a handler, so that the next attempt does not repeat that part. [Progress] and [Logger]
+// report a job's progress and logs, and [JobInfo] describes the running job.
 //
 // # Workers
 //
-// [WorkerConfig] sets a worker's queues and slots, how it stops, and a hook for
-// failures. Middleware wraps handlers ([HandlerFunc]) and submissions ([SubmitFunc]).
-// A [Propagator] carries values such as a trace from the submitter to the handler.
+// [WorkerConfig] sets a worker's queues, concurrency (slots), shutdown timeouts and failure hook. Middleware wraps
+// handlers ([HandlerFunc]) and submissions ([SubmitFunc]). A [Propagator] carries values such as a trace context from
+// the submitter to the handler.
 //
 // # Schedules
 //
-// A [Schedule] starts a job or a workflow by a cron expression, in any time zone.
-// [Client.PutSchedule] stores one, and [Client.ApplySchedules] all those of a program.
-// [Overlap] and [Missed] decide about runs that overlap and times that were missed.
-// [Client.TriggerSchedule] and [Client.Backfill] start runs on demand, and [Client.StopBackfill]
-// stops the latter. [FireTime] tells a handler which time its run stands for.
+// A [Schedule] starts a job or workflow according to a cron expression, in any time zone. [Client.PutSchedule] stores
+// one schedule, and [Client.ApplySchedules] synchronizes all of a program's schedules. [Overlap] and [Missed] are the
+// policies for overlapping runs and missed occurrences. [Client.TriggerSchedule] and [Client.Backfill] start runs on
+// demand, and [Client.StopBackfill] stops a backfill. In a handler, [FireTime] returns the scheduled time of the run.
 //
 // # Limits and fairness
 //
-// A [Limit] says how many jobs that use something may run at once, or how fast they may
-// start, over all workers. [Client.PutLimit] sets it. Within a queue, keys and tenants
-// share the workers by weight. [Throttled] and [Client.CloseResource] hold back the jobs
-// of a provider that turns requests away, and [Client.PauseQueue] those of a queue.
+// A [Limit] is a concurrency limit or rate limit on the jobs that use a resource, enforced across all workers. Set it
+// with [Client.PutLimit]. Within a queue, customers (JobOptions.Key and Tenant) share the workers by weight. When a
+// provider throttles your requests, [Throttled] and [Client.CloseResource] postpone all jobs that use it.
+// [Client.PauseQueue] pauses a whole queue.
 //
 // # Waiting
 //
-// A node can wait without a worker: for a time ([Group.Sleep], [Group.SleepUntil]), for
-// a [Signal] from another program, or for a person's [Approval]. People decide on the
-// admin page or through a [Run.ApprovalLink]; programs call [Run.Approve] or
-// [Run.Reject].
+// A node can wait, without occupying a worker, for a timer ([Group.Sleep], [Group.SleepUntil]), a [Signal] from another
+// program, or a person's [Approval]. People approve or reject on the admin page or through a [Run.ApprovalLink];
+// programs call [Run.Approve] or [Run.Reject].
 //
 // # Flows
 //
-// A [FlowKind] is a workflow that is written as one function, which can loop, decide and
-// wait without holding a worker. The function runs again from its first line each time it
-// wakes, so everything that changes the world or reads it belongs in a call: [Kind.Run],
-// [Kind.Start], [Kind.Map] and [Flow.Batch] for jobs, [RunStep] for work in the same worker,
-// and [Flow.Sleep], [Flow.First], [Signal.Receive] and [Approval.Ask] to wait. [Flow.Undo]
-// takes work back after a failure or a cancel, and [FlowKind.Again] begins anew.
+// A flow ([FlowKind]) is a durable function, like a workflow in Temporal. It can loop, branch, and wait without
+// occupying a worker. Each time the flow wakes, Heddle replays the function from its first line, so the function must
+// be deterministic. Put all side effects and all reads of external state in calls, whose results Heddle stores:
+//   - [Kind.Run], [Kind.Start], [Kind.Map] and [Flow.Batch] run child jobs.
+//   - [RunStep] runs a function in the same worker.
+//   - [Flow.Sleep], [Flow.First], [Signal.Receive] and [Approval.Ask] wait.
 //
-// Other code talks to a flow with [Signal.Post] and [Signal.PostOrStart], and reads its
-// state with [Run.Published].
+// [Flow.Undo] registers compensation that runs if the flow fails or is cancelled. [FlowKind.Again] restarts the flow
+// with an empty history (continue as new).
+//
+// Other code sends messages to a flow with [Signal.Post] and [Signal.PostOrStart], and reads its state with
+// [Run.Published].
 //
 // # Changing your code
 //
-// During a deploy, old and new workers take turns. With [Kind.Versioned], [FlowKind.Versioned]
-// and [Signal.Versioned], a worker leaves work alone that has a field or a change which its
-// code does not know. Wrap each change of a flow in [Flow.Since], and run [Worker.Preview]
-// before you deploy or roll back.
+// During a rolling deploy, old and new workers run side by side. With [Kind.Versioned], [FlowKind.Versioned] and
+// [Signal.Versioned], an old worker declines work that depends on a field or code change that it does not know, and the
+// work waits for a newer worker. Guard each change to a flow with [Flow.Since], and run [Worker.Preview] before you
+// deploy or roll back.
 //
-// # Following and repairing runs
+// # Monitoring and repairing runs
 //
-// Submit returns a [Run], and [Client.Run] and [Client.List] find earlier ones.
-// [Run.Wait], [Run.Watch] and [Run.Get] follow a run; [Kind.ResultOf] and
-// [Kind.AllResultsOf] read its results. [Kind.Call] submits one job and waits for its
-// result. [Run.Progress] and [Run.Logs] return what handlers have reported, and
-// [Run.ReadToken] lets a web page show the progress.
+// Submit returns a [Run], the handle of the submitted work. [Client.Run] and [Client.List] find earlier runs.
+// [Run.Wait], [Run.Watch] and [Run.Get] monitor a run; [Kind.ResultOf] and [Kind.AllResultsOf] read its results.
+// [Kind.Call] submits one job and waits for its result. [Run.Progress] and [Run.Logs] return the progress and logs of
+// handlers, and [Run.ReadToken] lets a web page show the progress.
 //
-// [Run.Failures] lists what has failed, and [Run.Explain] says why a job is waiting.
-// [Run.Retry], [Run.Dismiss] and [Run.GiveUp] deal with failures. [Run.Pause],
-// [Run.Resume], [Run.Cancel] and [Run.Delete] control the run.
+// [Run.Failures] lists failed jobs, and [Run.Explain] reports why a job is waiting. [Run.Retry], [Run.Dismiss] and
+// [Run.GiveUp] resolve failures. [Run.Pause], [Run.Resume], [Run.Cancel] and [Run.Delete] control the run.
 //
-// [Client.Jobs] lists the jobs of all runs that match a [JobFilter], and [Client.RetryJobs]
-// and [Client.CancelJobs] change them.
+// [Client.Jobs] searches all runs for jobs that match a [JobFilter]. [Client.RetryJobs] and [Client.CancelJobs] retry
+// or cancel the matching jobs in bulk.
 //
-// # Several engines
+// # Clusters and failover
 //
-// Every engine in a cluster accepts every call. When one does not answer, a
-// client moves on to the next address and retries what is safe to retry. A
-// worker learns about the other engines from the one it was given, connects to
-// the leader, and follows the leadership when it moves. Its jobs keep running
-// meanwhile, and no attempt is counted. [ClientConfig] has the addresses, the token
-// and the TLS settings.
+// Any engine in a cluster can serve any request. If an engine does not respond, the client fails over to the next
+// address and retries the requests that are safe to retry. A worker discovers the other engines through the one that
+// you configured, connects to the leader, and reconnects when the leader changes. Its jobs keep running during the
+// failover and do not use up an attempt. Set the addresses, token and TLS options in [ClientConfig].
 //
-// # Elsewhere
+// # Related packages
 //
-// Package sdktest runs graphs, flows and handlers in unit tests, without an engine.
-// Packages sdkpgx and sdksql submit work, and finish jobs, inside your own transaction
-// of pgx or database/sql. Package sdkotel records traces and metrics with OpenTelemetry.
-// Package table reads CSV files, JSON Lines and Excel workbooks.
+// Package sdktest runs graphs, flows and handlers in unit tests, without an engine. Packages sdkpgx and sdksql submit
+// work and complete jobs inside your own pgx or database/sql transaction. Package sdkmail sends emails. Package sdkotel
+// records traces and metrics with OpenTelemetry. Package table reads CSV files, JSON Lines and Excel workbooks.
 //
 // # Concurrency
 //
-// Everything here is safe for concurrent use unless it says otherwise; a
-// Workflow, its batches and its nodes belong to one goroutine until they have
-// been submitted.
+// Everything in this package is safe for concurrent use unless documented otherwise. A Workflow, its batches and its
+// nodes must be used by only one goroutine until the workflow is submitted.
 package heddle

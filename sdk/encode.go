@@ -34,11 +34,11 @@ const (
 	parentRefBytes = 8
 )
 
-// Encode returns w in the form in which engines store it, the message
-// heddle.v1.Submission, with a new id or the one from its WorkflowOptions. Use
-// it to bring work to an engine without calling Submit, as sdkpgx does. The
-// propagators of c add headers, and its codecs encode the arguments. c may be nil:
-// inside a handler, the codecs of the worker then apply.
+// Encode serializes w as a heddle.v1.Submission message, the format in which engines store it. The ID comes from
+// WorkflowOptions.ID, or is generated. Use Encode to deliver work to an engine without calling Submit, as sdkpgx does.
+//
+// The propagators of c add headers, and its codecs encode the arguments. The client may be nil; inside a handler, the
+// worker's codecs are then used.
 func Encode(ctx context.Context, c *Client, w Work) (id string, body []byte, err error) {
 	codecs := codecsFor(ctx, c)
 	s, err := newSubmissionWithGraph(ctx, c, w, codecs)

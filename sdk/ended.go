@@ -15,30 +15,31 @@ import (
 	"github.com/heddle-io/heddle/internal/target"
 )
 
-// EndedOptions are the settings of a wait for another run.
+// EndedOptions configure a node that waits for another run. See [Ended].
 type EndedOptions struct {
-	// Name is the name of the wait in its own workflow. Later jobs read the result by it, with [Kind.Result].
+	// Name is the name of the wait node in its own workflow. Later jobs pass it to [Kind.Result] to read the result.
 	Name string
-	// Path names a job, flow or batch of the other run, such as "load/orders". It may be added to that run later.
-	// The wait fails if the run ends without it. Default: the run as a whole.
+	// Path selects a job, flow or batch in the other run, such as "load/orders". The node need not exist yet, but the
+	// wait fails if the run finishes without it. If empty, the wait is for the whole run.
 	Path string
-	// Within is how long the wait may last once it is reached. After that it fails. Default: no limit.
+	// Within is the timeout, measured from the start of the wait. When it expires, the wait fails. Zero means no
+	// timeout.
 	Within time.Duration
 }
 
-// Ended returns a node that waits for the end of another run, and needs no worker. It ends with
-// the outcome, the result and the error of that run, so you can use it like any other parent.
+// Ended returns a node that waits for another run to finish, without occupying a worker. The node takes on the outcome,
+// result and error of that run, so other nodes can depend on it like on any other parent.
 //
 //	orders := wf.Add(heddle.Ended(ordersID, heddle.EndedOptions{Name: "orders"}))
 //	wf.Add(Report.Job(day)).After(orders) // its handler calls Import.Result(ctx, "orders")
 //
-// The id is that of a run, or that of one of its jobs or flows, from [Info.ID]. A workflow or batch
-// has no result of its own; to get one, name a job with Path. Without a Path, the wait follows
-// a flow through [FlowKind.Again].
+// The id argument is a run ID, or the ID of a job or flow in a run (see [Info.ID]). Workflows and batches have no
+// result; to get a result, select a job with Path. If Path is empty and the target is a flow that continues as new
+// ([FlowKind.Again]), the node waits for its final run.
 //
-// The other run may have ended already, or be submitted within [EndedOptions.Within], or else a minute, after the wait is reached.
-// After that the wait fails. Cancelling the wait does not cancel the other run. If there are
-// several options, the last one counts.
+// The other run may already have finished. If it does not exist when the wait starts, it must be submitted within
+// [EndedOptions.Within] (one minute if unset), or the wait fails. Cancelling the wait does not cancel the other run. If
+// several options are passed, only the last is used.
 func Ended(id string, opts ...EndedOptions) Job {
 	var err error
 	if _, ok := target.ParseID(id); !ok {
@@ -47,12 +48,12 @@ func Ended(id string, opts ...EndedOptions) Job {
 	return endedJob(&heddlev1.Target{Id: id}, err, opts)
 }
 
-// EndedKey is [Ended] for the run that holds a unique key, or else the newest one that had it,
-// as in [Client.Find]. The key is looked up once, when the wait is reached. The wait then stays
-// with that run, also after a retry.
+// EndedKey is like [Ended], but finds the run by its unique key, as [Client.Find] does: the run that holds the key, or
+// else the newest run that held it. The key is resolved once, when the wait starts. A retry waits for the same run.
 //
-// For UniqueByArgs, pass [Job.UniqueKey]. A [UniqueKeyHasher] hashes every key that ends like those, in a colon and
-// 32 hexadecimal digits. If a key of your own does, get its run with Find, and wait for the id.
+// For a job with UniqueByArgs, pass [Job.UniqueKey]. If you use a [UniqueKeyHasher], any key that ends in a colon and
+// 32 hexadecimal digits is treated as a UniqueByArgs key and hashed. If one of your own keys has that form, look up its
+// run with Find and pass the ID to Ended.
 func EndedKey(key string, opts ...EndedOptions) Job {
 	err := checkText("unique key", key)
 	if key == "" {
@@ -82,22 +83,22 @@ func (o EndedOptions) check(id string) error {
 	case o.Path == "":
 		return nil
 	case strings.Contains(id, "/"):
-		return fmt.Errorf("path %q: the id %s names a node already; pass the id of its run", o.Path, id)
+		return fmt.Errorf("path %q: the ID %s already refers to a node; pass the ID of its run instead", o.Path, id)
 	case strings.Contains("/"+o.Path+"/", "//"), !utf8.ValidString(o.Path), strings.ContainsRune(o.Path, 0):
-		return fmt.Errorf(`path %q: must be names with "/" between them, such as "load/orders"`, o.Path)
+		return fmt.Errorf(`path %q: must be node names separated by "/", such as "load/orders"`, o.Path)
 	}
 	return nil
 }
 
-// SubmitAfter submits a job or flow that starts once the run with this id has succeeded. Its
-// handler can read the result of that run under the name "after":
+// SubmitAfter submits a job or flow that starts once the run with this ID has succeeded. Its handler can read the
+// result of that run under the name "after":
 //
 //	run, err := client.SubmitAfter(ctx, Thank.Job(user), signupID)
 //	account, err := SignUp.Result(ctx, "after") // in the handler of Thank
 //
-// If the other run does not succeed, the job is skipped. The new run has the job's result, unique
-// key and tags, so it can be continued in turn. It is a workflow of the job and [Ended], and
-// middleware sees it as one. Build such a workflow yourself to wait for several runs, or for a failure.
+// If the other run does not succeed, the job is skipped. The new run has the job's result, unique key and tags, so you
+// can chain another SubmitAfter to it. The run is a workflow that contains an [Ended] node and the job, so middleware
+// sees a workflow. To wait for several runs, or for a failure, build such a workflow yourself.
 func (c *Client) SubmitAfter(ctx context.Context, job Job, id string) (*Run, error) {
 	if err := job.check(); err != nil {
 		return nil, invalid(err)

@@ -196,7 +196,7 @@ func TestEndingsOfHandlers(t *testing.T) {
 		"end in a sequence": {func(ctx context.Context) error {
 			Then(ctx).AddAll(func(func(Job) bool) { runtime.Goexit() })
 			return nil
-		}, heddlev1.Ending_ENDING_FAILED, 0, "ended its goroutine"},
+		}, heddlev1.Ending_ENDING_FAILED, 0, "exited its goroutine"},
 		"bad text":  {func(context.Context) error { return errors.New("a\xffb\x00c") }, heddlev1.Ending_ENDING_FAILED, 0, "a\uFFFDb\uFFFDc"},
 		"long text": {func(context.Context) error { return errors.New(strings.Repeat("x", 1<<20)) }, heddlev1.Ending_ENDING_FAILED, 0, "(cut)"},
 	} {

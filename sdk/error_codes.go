@@ -8,13 +8,14 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// NewError returns an error that [errors.Is] still finds after it was stored, or sent to another program:
+// NewError returns a sentinel error that [errors.Is] still matches after it is stored or sent to another program:
 //
 //	var ErrDeclined = heddle.NewError("declined")
 //
-// Return it from a handler, a step or a flow, or reply with it, as it is or wrapped. Its code then travels beside the
-// text. The code is also its text, and errors with the same code are equal, so keep it across releases. Like any
-// error it is retried, unless you wrap it with [NoRetry]. Codecs do not encode it.
+// Return it, wrapped or not, from a handler, step or flow, or use it in a reply. Heddle stores the code along with the
+// error message; codecs do not encode the code. Errors with the same code are equal, so keep the code stable across
+// releases. The code is also the sentinel's message. Like any other error, it causes a retry unless you wrap it with
+// [NoRetry].
 //
 // The code has 1 to 200 bytes without control characters, and does not begin with "heddle.". Otherwise NewError panics.
 func NewError(code string) error {
@@ -27,7 +28,7 @@ func NewError(code string) error {
 	return attempt.CodedError{Code: code}
 }
 
-// Unwrap lets [errors.Is] find [ErrTimeout], and the errors from [NewError] that the original error has wrapped.
+// Unwrap lets [errors.Is] match [ErrTimeout] and any [NewError] sentinels that the original error wrapped.
 func (e *OutcomeError) Unwrap() error {
 	if e == nil || e.codes == "" {
 		return nil
@@ -35,8 +36,8 @@ func (e *OutcomeError) Unwrap() error {
 	return attempt.CodesError{Codes: e.codes}
 }
 
-// Err returns nil if the member has succeeded. Otherwise it returns an error in which [errors.Is] finds
-// [ErrTimeout], and the errors from [NewError] that the member's last error has wrapped.
+// Err returns nil if the member succeeded, and an error otherwise. Use [errors.Is] to test the error for [ErrTimeout]
+// or for any [NewError] sentinel that the member's last error wrapped.
 //
 //go:noinline
 func (m Member[R]) Err() error {

@@ -14,51 +14,42 @@ import (
 
 // Errors that callers can test for with [errors.Is].
 var (
-	// ErrNotFound: what the call names, such as a workflow, a node or a limit,
-	// does not exist, or no longer does.
+	// ErrNotFound means that the requested object, such as a workflow, node or limit, does not exist or was deleted.
 	ErrNotFound = callerr.ErrNotFound
-	// ErrAlreadyExists: the id is taken by another workflow.
+	// ErrAlreadyExists means that the ID is taken by another workflow.
 	ErrAlreadyExists = callerr.ErrAlreadyExists
-	// ErrInvalid: the input itself is wrong, so the same call will always fail.
-	// The message names the field and the value.
+	// ErrInvalid means that the input is invalid, so retrying the call cannot help. The message names the field and its
+	// value.
 	ErrInvalid = dag.ErrInvalid
-	// ErrRefused: the current state of the workflow does not allow the call.
+	// ErrRefused means that the current state of the workflow does not allow the call.
 	ErrRefused = dag.ErrRefused
-	// ErrUnavailable: no engine answered, or none could serve the call, for as
-	// long as the client retries (ClientConfig.RetryFor). If the context of the
-	// call ended first, the error also wraps the context's error.
+	// ErrUnavailable means that no engine responded or could serve the request within ClientConfig.RetryFor. If the
+	// context was done first, the error also wraps the context's error.
 	ErrUnavailable = callerr.ErrUnavailable
-	// ErrOverloaded: the engine was too busy to accept the call for as long as
-	// the client retried.
+	// ErrOverloaded means that the engine was too busy to accept the call for as long as the client retried.
 	ErrOverloaded = callerr.ErrOverloaded
-	// ErrDenied: the token is missing, unknown or expired, or it does not allow
-	// the call.
+	// ErrDenied means that the token is missing, unknown or expired, or it does not allow the call.
 	ErrDenied = callerr.ErrDenied
-	// ErrNoResult: the job has not ended yet, it did not succeed, or its result
-	// was too large to be kept. It also means that a flow has not replied to a
-	// message or has published nothing, or that LastResult was called in a run
-	// that no schedule has started.
+	// ErrNoResult means that the job has not finished, did not succeed, or had a result too large to store. It is also
+	// returned if a flow did not reply to a message or has not published any state, and by LastResult in a run that was
+	// not started by a schedule.
 	ErrNoResult = errors.New("no result")
-	// ErrNotInHandler: the call needs the context of a running handler.
+	// ErrNotInHandler means that the call needs the context of a running handler.
 	ErrNotInHandler = errors.New("not in a handler")
 )
 
-// The reasons why the context of a handler ends, as returned by
-// [context.Cause].
+// The reasons why a handler's context is cancelled, as returned by [context.Cause].
 var (
-	// ErrCancelled: someone cancelled the job, or a batch or workflow that
-	// contains it.
+	// ErrCancelled means that someone cancelled the job, or a batch or workflow that contains it.
 	ErrCancelled = attempt.ErrCancelled
-	// ErrTimeout: the attempt ran longer than its Timeout or Deadline allows, or
-	// was silent for longer than its HeartbeatTimeout. [errors.Is] also finds it
-	// in the error of a job, step, flow or wait that any time limit has ended.
+	// ErrTimeout means that the attempt exceeded its Timeout or Deadline, or did not call Progress within its
+	// HeartbeatTimeout. With [errors.Is], it also matches the error of any job, step, flow or wait that timed out.
 	ErrTimeout = attempt.ErrTimeout
-	// ErrLeaseLost: the engine has taken the job away from this worker. Whatever
-	// the handler returns is discarded.
+	// ErrLeaseLost means that the engine has taken the job away from this worker. Whatever the handler returns is
+	// discarded.
 	ErrLeaseLost = attempt.ErrLeaseLost
-	// ErrShutdown: the worker is stopping. If the handler now returns an error,
-	// the job goes back to the front of its queue, and the attempt is not
-	// counted.
+	// ErrShutdown means that the worker is shutting down. If the handler then returns an error, the job returns to the
+	// front of its queue without using up an attempt.
 	ErrShutdown = attempt.ErrShutdown
 )
 
@@ -69,23 +60,22 @@ var ErrPanic = attempt.ErrPanic
 // returns it wrapped; get it with [errors.As].
 type CycleError = dag.CycleError
 
-// OutcomeError is what [Kind.Call] returns for a job that ended without
-// succeeding. The error of a flow's call that has not succeeded wraps one too.
-// WorkflowID is then that of the calling flow.
+// OutcomeError is returned by [Kind.Call] for a job that finished without succeeding. In a flow, the error of an
+// unsuccessful call also wraps an OutcomeError, whose WorkflowID identifies the calling flow's run.
 type OutcomeError struct {
 	WorkflowID string
 	Outcome    Outcome
 	// Message is the last error of the handler, if there was one.
 	Message string
-	// MayHaveRun is true if the work may have been done all the same, because an attempt was lost, has timed out, or
-	// was interrupted by a cancel or a worker's stop. Of a Map or a Batch, it says that some of its jobs may have run.
-	// [Kind.Call] does not set it for a cancel, which Outcome shows.
+	// MayHaveRun is true if the work may have taken effect despite the error, because an attempt was lost, timed out,
+	// or was interrupted by a cancellation or worker shutdown. For a Map or Batch, it means that some of the jobs may
+	// have run. [Kind.Call] does not set it for a cancelled job; check Outcome instead.
 	MayHaveRun bool
 
 	codes errcode.Set
 }
 
-// Error says how the job ended and why.
+// Error returns the job's outcome and last error.
 func (e *OutcomeError) Error() string {
 	if e.Message == "" {
 		return fmt.Sprintf("job %s %s", e.WorkflowID, e.Outcome)
@@ -93,8 +83,7 @@ func (e *OutcomeError) Error() string {
 	return fmt.Sprintf("job %s %s: %s", e.WorkflowID, e.Outcome, e.Message)
 }
 
-// NoRetry wraps err so that the job fails for good, whatever its retry policy
-// says. A nil err stays nil.
+// NoRetry wraps err so that the job fails permanently, regardless of its retry policy. If err is nil, it returns nil.
 func NoRetry(err error) error {
 	if err == nil {
 		return nil
@@ -112,22 +101,21 @@ func RetryAfter(err error, d time.Duration) error {
 	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_FAILED, Delay: max(d, time.Microsecond), Err: err}
 }
 
-// Snooze returns an error that ends the attempt and lets the job run again
-// after d. The attempt is not counted, but the deadline over all attempts keeps
-// running. A negative d is treated as zero.
+// Snooze returns an error that postpones the job by d without using up an attempt. The time still counts towards the
+// job's Deadline. A negative d is treated as zero.
 func Snooze(d time.Duration) error {
 	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: max(d, 0), Err: fmt.Errorf("snoozed for %v", max(d, 0))}
 }
 
-// Throttled returns an error for a provider that turns requests away, as with "429 Too
-// Many Requests". The attempt is not counted. If the job uses the name, for instance by
-// [JobOptions.Uses], no job that uses it starts before d has passed. Then they start one by
-// one, and faster with each that ends. If it does not, only the job itself waits. A d of
-// zero or less is a minute. A job that is turned away for 24 hours, and at least five
-// times in a row, fails.
+// Throttled returns an error that postpones the job by d without using up an attempt. Return it when a provider
+// throttles your requests, for example with "429 Too Many Requests". If d is zero or negative, one minute is used.
 //
-// If the worker's token has a scope, other jobs are held back only if the name is that
-// of a queue in the scope.
+// The name identifies the provider's resource. If the job uses that resource, for example through [JobOptions.Uses],
+// all jobs that use it wait for d. They then resume one at a time, and ramp up as jobs finish. If the job does not use
+// the resource, only this job waits. A job fails once it has been throttled for 24 hours and at least five times in a
+// row.
+//
+// If the worker has a scoped token, Throttled postpones other jobs only if name refers to a queue in the token's scope.
 func Throttled(name string, d time.Duration) error {
 	if d <= 0 {
 		d = time.Minute
@@ -143,14 +131,15 @@ func CancelSelf(reason string) error {
 	return &attempt.ControlError{Ending: heddlev1.Ending_ENDING_CANCELLED, Err: errors.New(reason)}
 }
 
-// Skip returns an error that ends the job as skipped, with this reason. Use it when there
-// is nothing to do, as for a recipient who has unsubscribed. Nodes that wait for the job's
-// success are skipped too, and what it has added with [Then] is dropped. Its batch does not
-// count it as a failure, and a retry of the batch does not run it again. [Kind.Call],
-// [Kind.Run] and [Kind.Map] return an [OutcomeError] whose Outcome is Skipped.
+// Skip returns an error that finishes the job as skipped, with the given reason. Use it when there is nothing to do,
+// for example because the recipient has unsubscribed.
 //
-// A flow cannot be skipped: in its function or in one of its steps, Skip is a final error,
-// like one from [NoRetry]. If an engine of the cluster is too old to know Skip, the attempt fails.
+// Nodes that depend on the job's success are also skipped, and nodes that it added with [Then] are discarded. Its batch
+// does not count it as a failure, and retrying the batch does not run it again. [Kind.Call], [Kind.Run] and [Kind.Map]
+// return an [OutcomeError] whose Outcome is Skipped.
+//
+// A flow cannot be skipped: in a flow function or its steps, Skip is a permanent error, like [NoRetry]. If any engine
+// in the cluster is too old to support Skip, the attempt fails.
 func Skip(reason string) error {
 	if reason == "" {
 		reason = "skipped by its handler"

@@ -8,15 +8,15 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// IsNoRetry reports whether err was made with [NoRetry], so that the job fails
-// for good. Use it in middleware and in tests of handlers.
+// IsNoRetry reports whether err was made with [NoRetry], so that the job fails permanently. Use it in middleware and in
+// tests of handlers.
 func IsNoRetry(err error) bool {
 	c := controlOf(err)
 	return c != nil && c.Ending == heddlev1.Ending_ENDING_FAILED_NO_RETRY
 }
 
-// RetryDelay returns the delay that err asks for with [RetryAfter], or false if
-// err leaves the delay to the retry policy.
+// RetryDelay returns the delay that was attached to err with [RetryAfter]. It returns false if there is none, in which
+// case the retry policy sets the delay.
 func RetryDelay(err error) (time.Duration, bool) {
 	c := controlOf(err)
 	if c == nil || c.Ending != heddlev1.Ending_ENDING_FAILED {

@@ -15,7 +15,7 @@ import (
 
 var welcome = heddle.NewKind[string, heddle.None]("mail.welcome")
 
-// Which jobs of a run have failed, and why.
+// This example lists the failed jobs of a run with their errors.
 func ExampleRun_Failures() {
 	run := connect().Run("01890a5d-ac96-774b-bcce-b302099a8057")
 	for f, err := range run.Failures(context.Background()) {
@@ -29,7 +29,7 @@ func ExampleRun_Failures() {
 	}
 }
 
-// Why a job is not running: because no worker handles its kind, for example.
+// This example finds out why a job is not running, such as that no worker handles its kind.
 func ExampleRun_Explain() {
 	run := connect().Run("01890a5d-ac96-774b-bcce-b302099a8057")
 	reasons, err := run.Explain(context.Background(), "emails")
@@ -41,9 +41,9 @@ func ExampleRun_Explain() {
 	}
 }
 
-// Failures go to an error tracker. The worker logs them in any case.
+// This example reports failures to an error tracker. The worker also logs them.
 func ExampleWorkerConfig_onFailure() {
-	report := func(err error, tags ...string) {} // the tracker's
+	report := func(err error, tags ...string) {} // stands in for your error tracker
 	worker := heddle.NewWorker(connect(), heddle.WorkerConfig{
 		OnFailure: func(ctx context.Context, f heddle.Failure) {
 			if f.Final || errors.Is(f.Err, heddle.ErrPanic) {
@@ -55,7 +55,7 @@ func ExampleWorkerConfig_onFailure() {
 	welcome.Do(worker, func(context.Context, string) error { return nil })
 }
 
-// The workflows of a name that failed in the last day, newest first.
+// This example lists the workflows with a given name that failed in the last day, newest first.
 func ExampleClient_List() {
 	failed := heddle.Filter{Name: "order", State: heddle.StateFailed, From: time.Now().AddDate(0, 0, -1)}
 	for status, err := range connect().List(context.Background(), failed) {
@@ -66,8 +66,8 @@ func ExampleClient_List() {
 	}
 }
 
-// A batch with a job for each row of a file. If the file cannot be read to its
-// end, Submit returns the error and stores nothing.
+// This example builds a batch with one job per row of a file. If reading the file fails, Submit returns the error and
+// stores nothing.
 func ExampleGroup_AddSeq() {
 	wf := heddle.NewWorkflow("welcome")
 	wf.Batch("emails").AddSeq(func(yield func(heddle.Job, error) bool) {
@@ -86,7 +86,7 @@ func ExampleGroup_AddSeq() {
 	// Output: [zoe@example.org kwame@example.org]
 }
 
-// A report names the people whose emails failed, by the arguments of their jobs.
+// This example uses the arguments of failed jobs to report whose emails were not sent.
 func ExampleKind_ArgsOf() {
 	e := sdktest.New(t)
 	welcome.Do(e, func(_ context.Context, to string) error {
@@ -121,7 +121,7 @@ func ExampleKind_ArgsOf() {
 	// Output: bob@example.org no such address
 }
 
-// A whole graph that starts at night.
+// This example delays a whole workflow until night.
 func ExampleWorkflowOptions_runAt() {
 	e := sdktest.New(t)
 	sdktest.Stub(e, welcome, heddle.None{})

@@ -9,8 +9,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
-// A batch of jobs, and a continuation that adds up their results. The example runs in
-// memory. A program registers the same handlers on a Worker and submits with a Client.
+// This example runs a batch of jobs, followed by a job that adds up their results. It runs in memory. A real program
+// registers the same handlers on a Worker and submits with a Client.
 func Example() {
 	square := heddle.NewKind[int, int]("square")
 	sum := heddle.NewKind[heddle.None, int]("sum")
@@ -40,7 +40,7 @@ func Example() {
 	// Output: 14
 }
 
-// A report starts every night at 2:30, by the clock in Tokyo.
+// This example starts a report every night at 2:30, Tokyo time.
 func ExampleSchedule() {
 	report := heddle.NewKind[heddle.None, heddle.None]("report")
 
@@ -57,7 +57,7 @@ func ExampleSchedule() {
 	// report at 17:30 UTC
 }
 
-// The provider accepts two mails a minute, however many workers there are.
+// This example limits sending to two emails per minute across all workers.
 func ExampleLimit() {
 	send := heddle.NewKind[int, heddle.None]("send", heddle.JobOptions{Uses: []string{"smtp/example.com"}})
 
@@ -80,7 +80,7 @@ func ExampleLimit() {
 	// mail 5 in minute 2
 }
 
-// The campaign is sent once somebody has said yes. No worker is busy in the meantime.
+// This example sends a campaign after a person approves it. Waiting does not occupy a worker.
 func ExampleApproval() {
 	send := heddle.NewKind[string, heddle.None]("send")
 

@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
-// A flow sends a mail, waits up to three days for a click, and sends one of two follow-ups.
+// This flow sends an email, waits up to three days for a click, and sends one of two follow-ups.
 func ExampleFlowKind() {
 	welcome := heddle.NewFlowKind[string, heddle.None]("welcome").Versioned()
 	send := heddle.NewKind[string, heddle.None]("send").Versioned()
@@ -66,7 +66,7 @@ func ExampleFlow_Undo() {
 	})
 	trip.Do(e, func(f *heddle.Flow, _ string) error {
 		for _, what := range []string{"room", "flight"} {
-			f.Undo(func() error { // first, since a call that fails may have done its work
+			f.Undo(func() error { // register first, because a failed call may still have taken effect
 				_, err := release.Run(f, what)
 				return err
 			})

@@ -26,8 +26,7 @@ func (example) Fatalf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
 
 var t example
 
-// A handler grows the graph it runs in: what it adds exists if and only if it
-// succeeds.
+// This handler adds nodes to its own workflow. The nodes are stored if and only if the handler succeeds.
 func ExampleThen() {
 	type page struct {
 		URL   string
@@ -68,7 +67,7 @@ func ExampleThen() {
 	// /b/
 }
 
-// The card is charged once, though the job needs three attempts until its mail is sent.
+// The card is charged only once, although the job needs three attempts to send its email.
 func ExampleStep() {
 	type receipt struct{ Number string }
 	order := heddle.NewKind[string, string]("order")
@@ -97,8 +96,8 @@ func ExampleStep() {
 	// mail sent for R-7
 }
 
-// AddNow adds at once, whatever becomes of the attempt; its key makes the second
-// attempt add nothing.
+// AddNow adds the jobs immediately, even if the attempt later fails. The key prevents the second attempt from adding
+// them again.
 func ExampleAddNow() {
 	split := heddle.NewKind[string, heddle.None]("file.split")
 	part := heddle.NewKind[int, heddle.None]("file.part")
@@ -114,7 +113,7 @@ func ExampleAddNow() {
 			return err
 		}
 		if heddle.JobInfo(ctx).Attempt == 1 {
-			return errors.New("connection lost") // the parts go on meanwhile
+			return errors.New("connection lost") // the added jobs keep running
 		}
 		return nil
 	})
@@ -167,7 +166,7 @@ func ExampleKind_AllResults() {
 	// Output: 13
 }
 
-// Go on with the first two of three answers.
+// This example continues as soon as two of three jobs have succeeded.
 func ExampleNode_AfterAtLeast() {
 	ask := heddle.NewKind[string, int]("quote.ask")
 	pick := heddle.NewKind[[]string, string]("quote.pick")
@@ -183,7 +182,7 @@ func ExampleNode_AfterAtLeast() {
 		least := 0
 		for _, name := range carriers {
 			switch cents, err := ask.Result(ctx, name); {
-			case errors.Is(err, heddle.ErrNoResult): // not ended, or not well
+			case errors.Is(err, heddle.ErrNoResult): // unfinished or unsuccessful
 			case err != nil:
 				return "", err
 			case best == "" || cents < least:
@@ -206,8 +205,8 @@ func ExampleNode_AfterAtLeast() {
 	// Output: gls succeeded
 }
 
-// A compensation that runs if and only if its step was done and what followed
-// did not go well, also when the order is cancelled.
+// The compensation job runs only if the job that it reverts succeeded and the following work did not. Cleanup lets it
+// run even if the order is cancelled.
 func ExampleNode_Cleanup() {
 	reserve := heddle.NewKind[string, heddle.None]("stock.reserve")
 	release := heddle.NewKind[string, heddle.None]("stock.release")
@@ -232,8 +231,7 @@ func ExampleNode_Cleanup() {
 	// release succeeded
 }
 
-// A job that looks whether something is ready and, if not, comes back later:
-// that is no failure and counts no attempt.
+// This job polls until something is ready. Snoozing is not a failure and does not use up an attempt.
 func ExampleSnooze() {
 	export := heddle.NewKind[string, string]("export.fetch")
 	looks := 0
@@ -253,7 +251,7 @@ func ExampleSnooze() {
 	// Output: export 42 after 3 looks
 }
 
-// A policy of the kind, and a server that says itself when to come again.
+// The job kind has a retry policy, but the handler overrides the delay when the server specifies one.
 func ExampleRetryAfter() {
 	call := heddle.NewKind[string, heddle.None]("api.call", heddle.JobOptions{
 		Timeout: 30 * time.Second,
@@ -273,8 +271,8 @@ func ExampleRetryAfter() {
 	// Output: called again after 20s
 }
 
-// A long handler says that it is alive, and stops when its context ends. The
-// cause tells why; an error after ErrShutdown gives the job back, uncounted.
+// This long-running handler sends heartbeats, and stops when its context is cancelled. If the cause is ErrShutdown,
+// returning an error requeues the job without using up an attempt.
 func ExampleProgress() {
 	load := heddle.NewKind[[]string, int]("rows.load", heddle.JobOptions{HeartbeatTimeout: time.Minute})
 	handler := func(ctx context.Context, rows []string) (int, error) {
@@ -310,7 +308,7 @@ func (tenants) Extract(ctx context.Context, headers map[string]string) context.C
 	return context.WithValue(ctx, tenantKey{}, headers["tenant"])
 }
 
-// A propagator is given to the clients on both sides.
+// Configure the propagator on both the submitting client and the worker's client.
 func ExamplePropagator() {
 	var p heddle.Propagator = tenants{} // ClientConfig.Propagators
 	headers := make(map[string]string)
@@ -322,7 +320,7 @@ func ExamplePropagator() {
 	// acme
 }
 
-// Middleware of a worker sees every job; here it measures them.
+// Worker middleware wraps every job. This middleware measures how long jobs take.
 func ExampleHandlerFunc() {
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	timed := func(next heddle.HandlerFunc) heddle.HandlerFunc {

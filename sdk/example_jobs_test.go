@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
-// Which mails of one customer have failed since yesterday, and why?
+// This example lists one customer's emails that have failed since yesterday, with their errors.
 func ExampleClient_Jobs() {
 	failed := heddle.JobFilter{Kind: "mail", Tenant: "acme", States: []heddle.State{heddle.StateFailed}, EndedFrom: time.Now().Add(-24 * time.Hour)}
 	for job, err := range connect().Jobs(context.Background(), failed) {
@@ -21,7 +21,7 @@ func ExampleClient_Jobs() {
 	}
 }
 
-// The mail server is back. Ten mails go first, and the others only if those succeed.
+// After a mail server outage, this example retries ten emails first, and retries the rest only if those ten succeed.
 func ExampleClient_RetryJobs() {
 	ctx := context.Background()
 	op, err := connect().RetryJobs(ctx, heddle.JobFilter{Kind: "mail", Error: "connection refused"}, heddle.RetryJobsOptions{TryFirst: 10})
@@ -35,7 +35,8 @@ func ExampleClient_RetryJobs() {
 	fmt.Println(status.Changed, "of", status.Total, "jobs were retried", status.Error)
 }
 
-// A customer has left. The engine cancels their jobs, whether or not the program waits for that.
+// This example cancels all jobs of a customer. The engine completes the operation even if the program does not wait for
+// it.
 func ExampleClient_CancelJobs() {
 	_, err := connect().CancelJobs(context.Background(), heddle.JobFilter{Tenant: "acme"}, heddle.CancelJobsOptions{Note: "account closed"})
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// Middleware of a client sees what is submitted. This one prints it, and submits nothing.
+// Client middleware wraps every submission. This middleware prints the work instead of submitting it.
 func ExampleSubmitFunc() {
 	dryRun := func(heddle.SubmitFunc) heddle.SubmitFunc {
 		return func(_ context.Context, w heddle.Work) (*heddle.Run, error) {

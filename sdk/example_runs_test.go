@@ -29,14 +29,14 @@ func ExampleKind_Call() {
 	case errors.As(err, &ended):
 		fmt.Println(ended.Outcome, ended.Message)
 	case err != nil:
-		log.Fatal(err) // no answer: the job may run nevertheless
+		log.Fatal(err) // no response, but the job may still run
 	default:
 		fmt.Println(answer)
 	}
 }
 
-// What has failed is retried by hand once its reason is gone; what was skipped
-// because of it waits again.
+// This example retries failed jobs after the cause is fixed. Jobs that were skipped because of the failure wait for
+// their parents again.
 func ExampleRun_Retry() {
 	ctx := context.Background()
 	run := connect().Run("01890a5d-ac96-774b-bcce-b302099a8057")
@@ -52,7 +52,7 @@ func ExampleRun_Retry() {
 	fmt.Println(jobs, "jobs ran again:", outcome, err)
 }
 
-// How far a workflow has come. [heddle.Run.Failures] says what went wrong in it.
+// This example shows the progress of a workflow. To list its errors, use [heddle.Run.Failures].
 func ExampleRun_Get() {
 	run := connect().Run("01890a5d-ac96-774b-bcce-b302099a8057")
 	status, err := run.Get(context.Background())
@@ -62,7 +62,7 @@ func ExampleRun_Get() {
 	fmt.Printf("%s: %d of %d jobs have ended, %d failed\n", status.State, status.Jobs.Ended(), status.Jobs.Total, status.Jobs.Failed)
 }
 
-// An open batch takes jobs from outside until it is sealed.
+// An open batch accepts new jobs until it is sealed.
 func ExampleRun_Append() {
 	ctx := context.Background()
 	wf := heddle.NewWorkflow("uploads")
@@ -82,8 +82,7 @@ func ExampleRun_Append() {
 	}
 }
 
-// A Submit that may have to be repeated after a crash of the caller carries an
-// id of the caller's, kept where the caller finds it again.
+// To make Submit safe to repeat after a crash, generate the workflow ID yourself and save it before you submit.
 func ExampleWorkflowOptions() {
 	id := uuid.Must(uuid.NewV7()).String() // kept in the order's row
 	wf := heddle.NewWorkflow("order", heddle.WorkflowOptions{ID: id})
@@ -98,7 +97,7 @@ func ExampleWorkflowOptions() {
 	fmt.Println(run.ID())
 }
 
-// Results are read from outside, too.
+// This example reads results outside a handler.
 func ExampleKind_AllResultsOf() {
 	run := connect().Run("01890a5d-ac96-774b-bcce-b302099a8057")
 	for m, err := range greet.AllResultsOf(context.Background(), run, "greetings") {
@@ -109,8 +108,7 @@ func ExampleKind_AllResultsOf() {
 	}
 }
 
-// Two clicks on "Order" make one workflow: the second Submit returns the run of the
-// first.
+// The unique key deduplicates a double click on "Order": the second Submit returns the run that the first one created.
 func ExampleWorkflowOptions_unique() {
 	wf := heddle.NewWorkflow("order", heddle.WorkflowOptions{Unique: "order-7"})
 	wf.Add(greet.Job("customer"))
@@ -121,7 +119,7 @@ func ExampleWorkflowOptions_unique() {
 	fmt.Println(run.ID(), run.Submitted()) // "created", or "joined"
 }
 
-// Whoever knows the key finds the run.
+// This example looks up a run by its unique key.
 func ExampleClient_Find() {
 	ctx := context.Background()
 	run, err := connect().Find(ctx, "order-7")
@@ -145,7 +143,7 @@ var (
 	paid    = heddle.NewSignal[payment]("order.paid")
 )
 
-// An order waits two days for its payment. While it waits, no worker is busy with it.
+// An order waits up to two days for its payment, without occupying a worker.
 func ExampleSignal() {
 	wf := heddle.NewWorkflow("order", heddle.WorkflowOptions{Unique: "order-7"})
 	sent := wf.Add(invoice.Job("order-7"))

@@ -16,8 +16,7 @@ import (
 
 var greet = heddle.NewKind[string, string]("greet")
 
-// Mistakes of a graph are collected while it is built. Submit returns all of them
-// before it sends anything.
+// Errors are collected while the graph is built. Submit returns all of them before it sends anything.
 func ExampleClient_Submit_mistakes() {
 	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://localhost:7400"}})
 	if err != nil {
@@ -35,7 +34,7 @@ func ExampleClient_Submit_mistakes() {
 	// load: priority 9: must be 1 to 4
 }
 
-// A cycle is named by the starts and ends of the nodes in it.
+// The error describes a dependency cycle by listing the node starts and ends that wait for each other.
 func ExampleCycleError() {
 	wf := heddle.NewWorkflow("knot")
 	batch := wf.Batch("batch")
@@ -46,7 +45,7 @@ func ExampleCycleError() {
 	// Output: true
 }
 
-// A handler's error says what is to become of its job.
+// The error that a handler returns determines what happens to its job.
 func ExampleNoRetry() {
 	errBounced := errors.New("no such address")
 	err := heddle.NoRetry(errBounced)
@@ -54,7 +53,7 @@ func ExampleNoRetry() {
 	// Output: no such address true
 }
 
-// A set of outcomes is the condition of an edge.
+// A dependency can be conditional on any set of outcomes.
 func ExampleNode_On() {
 	fmt.Println(heddle.Failed | heddle.Cancelled)
 	fmt.Println(heddle.Finished)
@@ -63,7 +62,7 @@ func ExampleNode_On() {
 	// succeeded|failed|cancelled
 }
 
-// A lone job needs no workflow.
+// A single job can be submitted without a workflow.
 func ExampleClient_Submit() {
 	ctx := context.Background()
 	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://localhost:7400"}})
@@ -81,7 +80,7 @@ func ExampleClient_Submit() {
 	fmt.Println(run.ID(), outcome)
 }
 
-// A graph: one job, then a batch of many, then one of two ends.
+// This workflow runs one job, then a batch, then one of two final jobs depending on the outcome.
 func ExampleNewWorkflow() {
 	addresses := []string{"a@example.org", "b@example.org"}
 	wf := heddle.NewWorkflow("campaign")
@@ -120,7 +119,7 @@ func ExampleWorker() {
 	}
 }
 
-// Watch follows a workflow to its end.
+// This example watches a workflow until it finishes.
 func ExampleRun_Watch() {
 	ctx := context.Background()
 	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://localhost:7400"}})

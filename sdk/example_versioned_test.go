@@ -9,7 +9,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdktest"
 )
 
-// A release adds partial refunds. An old worker would refund the whole order, so it leaves the job to a new one.
+// A release adds partial refunds. An old worker would refund the whole order, so it declines the job and a new worker
+// runs it.
 func ExampleKind_Versioned() {
 	type oldClaim struct{ Order string }
 	type newClaim struct {
@@ -39,7 +40,8 @@ func ExampleKind_Versioned() {
 	// refunded 250 cents of order-7
 }
 
-// A release adds postage and is rolled back. An order that has paid the postage waits until that release returns.
+// A release adds postage and is rolled back. An order that has already paid postage waits until that release is
+// deployed again.
 func ExampleFlowKind_Versioned() {
 	sell := heddle.NewFlowKind[int, int]("sell")
 	oldCode := func(f *heddle.Flow, cents int) (int, error) {

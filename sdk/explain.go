@@ -15,31 +15,45 @@ import (
 
 // Reason is one reason why a job is not running.
 type Reason struct {
-	// Code is a fixed text to branch on: "ended", "running", "parents", "batch",
-	// "time", "workflow paused", "queue paused", "no worker for this queue", "no
-	// worker for this kind", "limit", "no free slot", "no leader", "dispatching", "ahead" (other
-	// jobs of the same kind, key and resources come first), "overdue" (a handler has overrun
-	// its time limit and keeps its place), "deadlock" (the jobs that fill a limit are waiting,
-	// one of them for this job), "runs alone" (the job has lost its worker twice or more), "worker held back"
-	// (a worker is kept free for such a job), "flow" (a flow waits for calls, messages or a time; the reasons
-	// of those calls follow, each after its name), "stuck" (the rounds of a flow fail through its code; the ways out follow),
-	// "run" (it waits for another run), "circle" (runs wait for each other), "concurrency" (it waits for a place in its batch),
-	// "failed fast" (its batch has stopped it), "incoming" (jobs are still being added), "declined" (the job waits for newer code),
-	// "cancel waits" (for a stuck flow), "mark" (what became of the work of a flow) or, of a batch or workflow that waits for [Run.Seal], "open".
+	// Code is a stable identifier that programs can branch on:
+	//   - "ended", "running": the job has finished, or is already running.
+	//   - "parents", "batch", "time": the job is waiting for its parents, its batch or its start time.
+	//   - "workflow paused", "queue paused": the job's workflow or queue is paused.
+	//   - "no worker for this queue", "no worker for this kind", "no free slot": no worker can run the job now.
+	//   - "no leader", "dispatching": the cluster has no leader, or the job is due and waiting for its turn.
+	//   - "limit": a limit prevents the job from starting.
+	//   - "ahead": other jobs with the same kind, key and resources are ahead of it.
+	//   - "overdue": a handler has exceeded its timeout and still counts as running.
+	//   - "deadlock": the jobs that exhaust a limit are themselves waiting, one of them for this job.
+	//   - "runs alone": the job must run in isolation, because it has lost its worker at least twice.
+	//   - "worker held back": a worker is reserved for a job that must run in isolation.
+	//   - "flow": the flow is waiting for calls, messages or a timer. The reasons for those calls follow, each prefixed
+	//     with the call's name.
+	//   - "stuck": the flow's code fails on replay. The possible remedies follow.
+	//   - "run": the job is waiting for another run.
+	//   - "circle": runs are waiting for each other.
+	//   - "concurrency": the job's batch is at its concurrency limit.
+	//   - "failed fast": the job's batch failed fast and stopped it.
+	//   - "incoming": jobs are still being added.
+	//   - "declined": the job is waiting for a worker with newer code.
+	//   - "cancel waits": a cancellation is waiting for a stuck flow.
+	//   - "mark": the flow's compensation status.
+	//   - "open": the batch or workflow is waiting for [Run.Seal].
 	Code string
-	// Text is the same in a sentence, with names.
+	// Text is a human-readable explanation.
 	Text string
 	// Nodes are the numbers of the nodes that the job is waiting for, at most 100.
 	Nodes []int
 }
 
-// String returns the sentence.
+// String returns r.Text.
 func (r Reason) String() string { return r.Text }
 
-// Explain says why the job at the path is not running. For a batch or, with the
-// empty path, a workflow, it explains some of the jobs in it: those that are due
-// if there are any, one of each queue and kind. It also names every full or closed
-// resource that holds due jobs back, the one that will do so longest first.
+// Explain reports why the job at path is not running.
+//
+// For a batch, or for the whole workflow if path is empty, it explains a sample of the jobs: one per queue and kind,
+// preferring jobs that are due. It also lists every resource that blocks due jobs because it is closed or at its limit,
+// longest delay first.
 func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 	c, err := r.client()
 	if err != nil {
@@ -96,7 +110,7 @@ func explainFailedFast(w *heddlev1.Workflow, path string) (reasons []Reason) {
 	}
 	for _, b := range batches {
 		if b.GetFailedFast() && b.GetStopped() > 0 && len(reasons) < maxExplainedJobs {
-			text := fmt.Sprintf("the batch %q has failed fast, and has stopped %d of its members; to let them continue, retry or dismiss its failed jobs", b.GetPath(), b.GetStopped())
+			text := fmt.Sprintf("the batch %q has failed fast and stopped %d of its members; to resume them, retry or dismiss its failed jobs", b.GetPath(), b.GetStopped())
 			reasons = append(reasons, Reason{Code: "failed fast", Text: text, Nodes: []int{int(b.GetNode())}})
 		}
 	}
@@ -163,11 +177,11 @@ func explainWithoutJobs(w *heddlev1.Workflow, path string) []Reason {
 			all = append(all, Reason{Code: "incoming", Text: fmt.Sprintf("jobs are still being added to the batch %q", b.GetPath()), Nodes: []int{int(b.GetNode())}})
 		}
 		if b.GetOpen() && stateOf(b.GetState()).Outcome() == 0 {
-			all = append(all, Reason{Code: "open", Text: fmt.Sprintf("the batch %q is open; to let it end, call Run.Seal", b.GetPath()), Nodes: []int{int(b.GetNode())}})
+			all = append(all, Reason{Code: "open", Text: fmt.Sprintf("the batch %q is open; to let it finish, call Run.Seal", b.GetPath()), Nodes: []int{int(b.GetNode())}})
 		}
 	}
 	if path == "" && w.GetOpen() {
-		all = append(all, Reason{Code: "open", Text: "the workflow is open; to let it end, call Run.Seal"})
+		all = append(all, Reason{Code: "open", Text: "the workflow is open; to let it finish, call Run.Seal"})
 	}
 	return all
 }

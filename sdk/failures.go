@@ -11,26 +11,27 @@ import (
 // JobFailure is a job that has failed, or that failed an attempt and is waiting
 // for the next one.
 type JobFailure struct {
-	// Node is the number of the job in the workflow, Path where it is found. A job
-	// without a name, or in a batch without one, has no path.
+	// Node is the job's number in the workflow, and Path is its path. Path is empty if the job or an enclosing batch
+	// has no name.
 	Node int
 	Path string
 	Kind string
 	// Attempt is the number of attempts so far.
 	Attempt int
-	// Error is that of the last attempt.
+	// Error is the error of the last attempt.
 	Error string
-	// NextAt is when the job runs again, or zero if it has failed for good.
+	// NextAt is when the job runs again, or zero if it has failed permanently.
 	NextAt time.Time
-	// Mark and MarkReason are those of a flow, as in [JobStatus]. Stuck is true if the flow is stuck.
+	// Mark and MarkReason give the compensation status of a flow, as in [JobStatus]. Stuck is true if the flow is
+	// stuck.
 	Mark       Mark
 	MarkReason string
 	Stuck      bool
 }
 
-// Failures iterates over the jobs of the run that have failed and those that
-// failed an attempt and will run again. It also yields the cancelled flows whose mark is a
-// problem, such as a refund that has failed. An error ends the iteration.
+// Failures iterates over the run's failed jobs, including jobs that are waiting for a retry. It also yields cancelled
+// flows whose compensation needs attention (see [Mark]), for example because a refund failed. An error ends the
+// iteration.
 func (r *Run) Failures(ctx context.Context) iter.Seq2[JobFailure, error] {
 	return func(yield func(JobFailure, error) bool) {
 		c, err := r.client()

@@ -25,9 +25,9 @@ func TestStoredStepWithARenamedField(t *testing.T) {
 		`{"ID":"added fields"}`: "<nil>",
 		`{"Removed":1,"number":"4","id":"a","Items":null,` + rest + `}`: "<nil>",
 		`{"ChargeID":"","Old":{"N":0},"Number":"4"}`:                    "<nil>",
-		`{"ChargeID":"ch_1","Number":"4","Items":[],` + rest + `}`:      `the value of "ChargeID" has no field, and the field "id" has no value`,
-		`{"Card":{"Number":"4"},"id":"a","Items":[],` + rest + `}`:      `the value of "Card" has no field, and the field "Number" has no value`,
-		`{"Number":"4","id":"a","Items":[{"k":{"No":5}}],` + rest + `}`: `the value of "Items.No" has no field, and the field "Items.Number" has no value`,
+		`{"ChargeID":"ch_1","Number":"4","Items":[],` + rest + `}`:      `the stored field "ChargeID" is not in the type, and the type's field "id" has no stored value`,
+		`{"Card":{"Number":"4"},"id":"a","Items":[],` + rest + `}`:      `the stored field "Card" is not in the type, and the type's field "Number" has no stored value`,
+		`{"Number":"4","id":"a","Items":[{"k":{"No":5}}],` + rest + `}`: `the stored field "Items.No" is not in the type, and the type's field "Items.Number" has no stored value`,
 	} {
 		if got := fmt.Sprint(checkNotRenamed([]byte(stored), reflect.TypeFor[*receipt]())); got != want {
 			t.Errorf("%s: %s, want %s", stored, got, want)

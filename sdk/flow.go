@@ -14,25 +14,25 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Errors of flows, to test for with [errors.Is].
+// Errors returned by flows. Test for them with [errors.Is].
 var (
-	// ErrRejected: somebody said no to an approval, or a flow replied with an error.
+	// ErrRejected means that an approval was rejected, or that a flow replied to a message with an error.
 	ErrRejected = errors.New("rejected")
-	// ErrUndecided: the limit of an approval is over.
+	// ErrUndecided means that an approval timed out.
 	ErrUndecided = errors.New(errtext.Undecided)
 )
 
-// FlowKind is a type of flow: a workflow that is written as one function, which holds no
-// worker while it waits. Create it with [NewFlowKind]. A flow goes wherever a job goes, and
-// a FlowKind has the methods of a [Kind].
+// FlowKind defines a type of flow. A flow is a workflow written as a single durable function, which does not occupy a
+// worker while it waits. Create a FlowKind with [NewFlowKind]. You can use a flow anywhere that you can use a job, and
+// FlowKind has the same methods as [Kind].
 //
-// There is one rule. The function runs again from its first line each time the flow wakes,
-// so everything that changes the world or reads it belongs in a call: [Kind.Start], [RunStep],
-// [Flow.Sleep], [Signal.Receive] and the like. A call finds its stored answer by its name.
-// Repeated names are numbered, as in "charge#2", so calls of the same name must keep their order.
+// The function must be deterministic, because Heddle replays it from its first line each time the flow wakes. (One
+// replay is also called a round.) Put all side effects and all reads of external state in calls such as [Kind.Start],
+// [RunStep], [Flow.Sleep] and [Signal.Receive]. On replay, a call looks up its stored result by name. Repeated names
+// are numbered, as in "charge#2", so calls with the same name must always be made in the same order.
 //
-// Make every kind [FlowKind.Versioned]. Wrap each change of its calls in [Flow.Since], and run
-// [Worker.Preview] before you deploy it.
+// Use [FlowKind.Versioned] for every flow kind. Guard each change to a flow's calls with [Flow.Since], and run
+// [Worker.Preview] before you deploy the change.
 type FlowKind[A, R any] struct {
 	_     [0]*A // these two prevent conversions between kinds with different types
 	_     [0]*R
@@ -46,9 +46,10 @@ func (k untypedKind) asFlow() untypedKind {
 	return k
 }
 
-// NewFlowKind returns a kind of flow. The name has 1 to 195 bytes. Of the options, Retry,
-// Timeout and HeartbeatTimeout apply to each step, and Deadline to the whole flow. Uses is
-// refused: give it to the jobs that the flow starts. Those inherit its priority, key, tenant
+// NewFlowKind returns a flow kind. The name must be 1 to 195 bytes long.
+//
+// The Retry, Timeout and HeartbeatTimeout options apply to each step, and Deadline applies to the whole flow. The Uses
+// option is not allowed; set it on the flow's child jobs instead. Child jobs inherit the flow's priority, key, tenant
 // and headers, but not its queue.
 //
 //go:noinline
@@ -56,46 +57,52 @@ func NewFlowKind[A, R any](name string, defaults ...JobOptions) FlowKind[A, R] {
 	return FlowKind[A, R]{kind: newUntypedKind(name, defaults)}
 }
 
-// Strict returns the kind with a rule that protects open flows from releases. A flow that is
-// past a line makes no new call there, and does not succeed. If it has an undo function, it does not fail above stored work either. It is stuck
-// until the code is restored, or the change is wrapped in [Flow.Since]. So a renamed step does not run twice.
-// The rule holds where the function is registered with the kind that Strict returns.
+// Strict returns a copy of the kind that protects unfinished flows from incompatible code changes. For example, it
+// prevents a renamed step from running twice. Register the function with the returned kind.
 //
-// Prefer [FlowKind.Versioned], which includes this rule and also keeps old workers from acting on what newer code has written.
+// Until a replay reaches the point where the flow previously stopped, a strict flow may not make a new call or return
+// success. If it has an undo function, it also may not fail before it reaches its stored work. A flow that breaks these
+// rules is stuck until you restore the code or guard the change with [Flow.Since].
+//
+// Prefer [FlowKind.Versioned], which implies Strict and also prevents old workers from acting on data written by newer
+// code.
 func (k FlowKind[A, R]) Strict() FlowKind[A, R] {
 	k.rules.Strict = true
 	return k
 }
 
-// Resident returns the kind with an option for flows that make hundreds of calls or more. The worker may keep the function
-// in memory where it waits, so that the next round continues there and costs no more than an early one. It holds no slot meanwhile.
+// Resident returns a copy of the kind that lets the worker keep a waiting flow's function in memory, and resume it
+// without a replay. Use it for flows that make hundreds of calls or more, so that waking does not get slower as the
+// history grows. A waiting flow still occupies no worker slot. Register the function with the returned kind.
 //
-// The one rule still applies. The function runs again from its first line whenever its calls have doubled, after a
-// cancel, a retry or a failed attempt, on another worker, and if it was idle for long or memory was short. Deferred functions run
-// when the worker lets go of it, and not at every wait. So do not hold a mutex or a span across a call, and do not expect the function
-// to read a global variable again. The option holds where the function is registered with the kind that Resident returns.
+// The function must still be deterministic. It is replayed from its first line each time its number of calls doubles;
+// after a cancellation, retry or failed attempt; when it moves to another worker; and after the worker evicts it
+// because it was idle for a long time or memory was low.
+//
+// Deferred functions run when the worker evicts the function, rather than at every wait. Do not hold a mutex or a
+// tracing span across a call, and do not rely on a replay to reread a global variable.
 func (k FlowKind[A, R]) Resident() FlowKind[A, R] {
 	k.rules.Resident = true
 	return k
 }
 
-// Name returns the name of the kind. The flow's job has the kind "flow:" and this name.
+// Name returns the name of the flow kind. The corresponding job kind is "flow:<name>".
 func (k FlowKind[A, R]) Name() string { return k.kind.name }
 
-// Job returns the flow as work: to submit, to schedule, or to add to a graph.
+// Job returns a job that runs the flow. You can submit it, schedule it, or add it to a workflow.
 //
 //go:noinline
 func (k FlowKind[A, R]) Job(args A, opts ...JobOptions) Job {
 	return k.kind.asFlow().job(args, opts)
 }
 
-// Handle registers the function. Unlike the error of a job's handler, an error that it returns
-// is final: steps and children have had their attempts by then. The flow then cancels its
-// children and runs its [Flow.Undo] functions. After a success, it waits for its children.
+// Handle registers the flow function. If the function returns an error, the flow cancels its children, runs its
+// [Flow.Undo] functions and fails. Unlike a job, it is not retried, because its steps and children have their own
+// retries. If the function succeeds, the flow finishes once its children have finished.
 //
-// A panic or a lost worker never ends a flow. Its round is tried again, with the delays of its retry
-// policy. A flow whose code fails is stuck until the code is corrected. A cancel ends it too, if the
-// function has registered all the undo functions that the flow owes by the time it fails.
+// A panic or a lost worker never fails a flow. Instead, the flow is replayed with the backoff of its retry policy. If a
+// bug makes the replay fail, the flow is stuck until you fix the code. You can also cancel a stuck flow, provided that
+// the replay registers all required undo functions before it fails.
 //
 //go:noinline
 func (k FlowKind[A, R]) Handle(w Registry, fn func(f *Flow, args A) (R, error)) {
@@ -153,13 +160,15 @@ func (k untypedKind) decodeFlowArgs(f *Flow, raw []byte, into any) {
 	f.round.CheckArgs(gapsUnlessListed(k.known, raw, pointeeType(into)))
 }
 
-// Again returns an error that lets the flow begin anew with these arguments, once its children
-// have ended. No Undo runs. A loop has to return Again before the flow has made 10,000 calls. Unless the kind is
-// [FlowKind.Resident], each round repeats all earlier calls in memory, so a busy flow should do so after about a thousand.
+// Again returns an error that makes the flow continue as new. When the flow function returns it, the flow waits for its
+// children and then restarts with args and an empty history. Undo functions do not run.
 //
-// A flow that was submitted alone continues as a new run. That has its unique key, unread messages,
-// published state, deadline and schedule. Calls on the old [Run] follow to the new one for as long as the
-// engine keeps the old one; after that, use [Client.Find]. In a graph, a flow begins anew in its place.
+// A looping flow must return Again before it has made 10,000 calls. A busy flow should do so after about 1,000 calls,
+// because each replay repeats all earlier calls in memory, unless the kind is [FlowKind.Resident].
+//
+// A flow that was submitted on its own continues in a new run, which inherits the unique key, unread messages,
+// published state, deadline and schedule. Calls on the old [Run] are forwarded to the new run until retention deletes
+// the old one; after that, use [Client.Find]. A flow inside a workflow restarts in place.
 //
 //go:noinline
 func (k FlowKind[A, R]) Again(args A) error {
@@ -172,11 +181,13 @@ func (k untypedKind) again(args any) error {
 	return &round.AgainError{Kind: k.name, Args: body, ArgsErr: err}
 }
 
-// AgainWith is [FlowKind.Again] with other options. Again keeps those of the flow. AgainWith replaces them by the
-// defaults that the kind has today, and by opts. What neither sets stays, headers are replaced one by one, and tags are added.
+// AgainWith is like [FlowKind.Again], but also updates the flow's options, which Again leaves unchanged. It applies the
+// kind's current defaults and then opts. Options that neither of them sets keep their values. Headers are replaced key
+// by key, and tags are added.
 //
-// It can change Queue, Priority, Key, Tenant, Timeout, HeartbeatTimeout, Retry, Tags and Headers. The name, the times and the
-// unique key belong to the whole flow, so the flow is stuck if opts set one of them.
+// AgainWith can change Queue, Priority, Key, Tenant, Timeout, HeartbeatTimeout, Retry, Tags and Headers. If opts set
+// Name, RunAt, Delay, WaitTimeout, Deadline or a unique key, the flow becomes stuck, because these options apply to all
+// of its runs.
 //
 //go:noinline
 func (k FlowKind[A, R]) AgainWith(args A, opts ...JobOptions) error {
@@ -188,7 +199,7 @@ func (k untypedKind) againWith(args any, opts []JobOptions) error {
 	again := &round.AgainError{Kind: k.name, Args: job.args, OptionsErr: errors.Join(job.err, job.opts.check())}
 	for _, o := range opts {
 		if o.Name != "" || !o.RunAt.IsZero() || o.Delay != 0 || o.WaitTimeout != 0 || o.Deadline != 0 || o.uniqueOptions() != (uniqueOptions{}) {
-			again.OptionsErr = errors.New("Name, RunAt, Delay, WaitTimeout, Deadline and the unique key stay as they were submitted; leave them out")
+			again.OptionsErr = errors.New("Name, RunAt, Delay, WaitTimeout, Deadline and the unique key cannot be changed after submission; remove them from the options")
 		}
 	}
 	again.Options = job.spec(job.opts.proto())
@@ -272,14 +283,14 @@ func (k FlowKind[A, R]) ArgsOf(m Member[R]) (A, error) {
 	return args, err
 }
 
-// Start is [Kind.Start] for a flow inside another.
+// Start starts a child flow without waiting for it. See [Kind.Start].
 //
 //go:noinline
 func (k FlowKind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
 	return &Future[R]{future: k.kind.asFlow().start(f, args, pointeeType((*A)(nil)), opts)}
 }
 
-// Run is Start and Get. Outside a flow, use Call.
+// Run starts a child flow and waits for its result. Outside a flow, use [FlowKind.Call].
 //
 //go:noinline
 func (k FlowKind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
@@ -288,7 +299,7 @@ func (k FlowKind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
 	return result, err
 }
 
-// Map is [Kind.Map] for flows inside another.
+// Map runs one child flow per argument and waits for all of them. See [Kind.Map].
 //
 //go:noinline
 func (k FlowKind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) {
@@ -297,7 +308,8 @@ func (k FlowKind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) 
 	return results, err
 }
 
-// MapN is [Kind.MapN] for flows: at most concurrency of them are under way at once, including those that are waiting.
+// MapN is like Map, but limits the number of child flows in progress to concurrency. A waiting flow counts as in
+// progress. See [Kind.MapN].
 //
 //go:noinline
 func (k FlowKind[A, R]) MapN(f *Flow, concurrency int, args []A, opts ...JobOptions) ([]R, error) {
@@ -306,13 +318,14 @@ func (k FlowKind[A, R]) MapN(f *Flow, concurrency int, args []A, opts ...JobOpti
 	return results, err
 }
 
-// Flow is what the function of a flow makes its calls with. Only the function's own goroutine
-// may use it, and not inside a step. It is not a context: what needs one belongs in a step, and so
-// do the clock and random numbers.
+// Flow is the handle through which a flow function makes durable calls. Use it only from the function's own goroutine,
+// and never inside a step. Flow is not a context.Context. Code that needs a context, the system clock or random numbers
+// belongs in a step.
 //
-// A call that has to wait ends the goroutine with [runtime.Goexit]. So deferred functions run
-// at every wait and at a cancel, but calls in them count only after the function has returned. To clean up
-// after a cancel, use [Flow.Undo]. With [FlowKind.Resident], the goroutine may block instead.
+// When a call has to wait, it exits the goroutine with [runtime.Goexit]. As a result, deferred functions run at every
+// wait and on cancellation. Flow calls inside a deferred function take effect only if the flow function actually
+// returned, so use [Flow.Undo] to clean up after a cancellation. With [FlowKind.Resident], the goroutine may block
+// instead of exiting.
 type Flow struct {
 	round *round.Round
 	log   *slog.Logger
@@ -320,62 +333,71 @@ type Flow struct {
 
 func init() { round.Of = func(f any) *round.Round { return f.(*Flow).round } }
 
-// Undo registers a function that runs if the flow fails or is cancelled: the last one first, until
-// one returns an error. All children have ended by then, so Get tells it what they have done.
-// Register it before the call that it undoes, which may do its work although it fails.
-// Undo functions make calls as the flow's function does, and a cancel without force spares those unless it names them.
+// Undo registers a compensation function that runs if the flow fails or is cancelled. Undo functions run in reverse
+// order of registration, and stop at the first error. Register an undo function before the call that it reverts,
+// because a failed call may still have taken effect.
 //
-// A flow owes the undo functions that it has registered. If a release makes it stop or fail before it has
-// registered as many again, or before it gets back to its stored work, it is stuck instead.
+// All children have finished when the undo functions run, so an undo function can use Get to check their results. It
+// can also make new calls. Cancelling the flow does not cancel these calls, unless the cancellation is forced or
+// targets them directly.
+//
+// Heddle records how many undo functions a flow has registered. If changed code stops or fails before it has registered
+// that many, or before the replay reaches the flow's stored work, the flow becomes stuck rather than skipping
+// compensation.
 func (f *Flow) Undo(fn func() error) { f.round.Undo(fn) }
 
-// Since reports whether the flow takes the new branch of a change that has this name. It is false in flows
-// that an earlier release has brought past this line, and true in all others, and it stays so in later
-// rounds. In a loop, it is false for past turns and true for new ones. List the name in [FlowKind.Versioned]; otherwise
-// a versioned flow is stuck here.
+// Since guards a code change, and reports whether this flow should run the new code. It returns false for flows that
+// had already passed this line under an earlier release, and true for all others. The result is the same on every
+// replay. In a loop, it is false for past iterations and true for new ones. List name in [FlowKind.Versioned];
+// otherwise a versioned flow becomes stuck at this line.
 //
-// Call it once for a change, and keep the answer in a variable. In a later line, the same name has an answer of its own.
-// Once no flow needs the old branch, remove it. Remove the call of Since in a later release, and leave its name in the list.
+// Call Since once per change and keep the result in a variable, because a second call with the same name may return a
+// different result. When no flow needs the old branch any longer, remove that branch. Remove the Since call in a later
+// release, but keep its name in the Versioned list.
 //
-// If the kind is not versioned, the answer turns false if a worker whose code lacks this line has made a call of the old branch.
-// Give the steps in which the branches differ names of their own then, because a stored step does not show which body it has run.
-// A flow in which Since has been true is strict from then on: see [FlowKind.Strict].
+// If the kind is not versioned, the result changes to false when an old worker, whose code lacks this line, makes a
+// call in the old branch. For such kinds, use different names for steps that differ between the branches, because a
+// stored step does not record which code it ran.
+//
+// Once Since has returned true, the flow is strict; see [FlowKind.Strict].
 func (f *Flow) Since(name string) bool { return f.round.Since(name) }
 
-// Publish sets what [Run.Published] reads. The value is encoded whenever the flow stores
-// something, so pass a pointer once.
+// Publish exposes state to callers of [Run.Published]. The value is encoded again whenever the flow saves its progress,
+// so if you pass a pointer, you only need to call Publish once.
 func (f *Flow) Publish(state any) { f.round.Publish(state) }
 
-// Tag gives the flow the tag "name=value", in place of an earlier value of that name. An empty value removes the
-// tag. [JobFilter.Tag] and the search find the flow by it. It is stored before the next step, or when the flow waits
-// or ends, and it stays through Again. Tag is not a call, so a release may add it anywhere.
+// Tag sets the tag "name=value" on the flow, replacing any earlier value for name. An empty value removes the tag. You
+// can search for flows by tag, for example with [JobFilter.Tag].
 //
-// The name must not contain "=", and the bounds of [JobOptions.Tags] apply; otherwise the flow is stuck. Codecs do
-// not encode tags, and every viewer sees them.
+// The tag is stored before the next step, or when the flow waits or finishes, and is preserved by Again. Tag is not
+// recorded as a call, so you can add it to existing code without [Flow.Since].
+//
+// The name must not contain "=", and the limits of [JobOptions.Tags] apply. An invalid tag makes the flow stuck. Codecs
+// do not encode tags, and anyone with the viewer role can see them.
 func (f *Flow) Tag(name, value string) { f.round.Tag(name, value) }
 
-// Reply answers the message that was received last: with v, or with err if that is not nil. Only the
-// first reply counts. It is sent before the next step, or when the flow waits or ends.
-// A flow whose code later accepts a message that it has rejected, or rejects one that it has accepted, is stuck.
-// To keep several messages open, use [Signal.Take].
+// Reply replies to the most recently received message with v, or with err if it is not nil. Further replies to the same
+// message are ignored. The reply is sent before the next step, or when the flow waits or finishes. To reply after
+// receiving other messages, use [Signal.Take].
+//
+// The flow becomes stuck if a replay accepts a message that it originally rejected with an error, or vice versa.
 func (f *Flow) Reply(v any, err error) {
 	f.round.Reply(func() ([]byte, error) { return encode(v) }, err)
 }
 
-// Now returns the time of the newest answer that the function has read or, before the first
-// one, the start of the flow. It is the same in every round, so it may lag behind the clock.
-// A step or child that a release has added above the flow's place does not move it.
+// Now returns a deterministic current time: the time of the newest call result that the function has read, or the
+// flow's start time if it has read none. The value is the same on every replay, so it may lag behind the system clock.
+// If a release inserts a step or child at a point that the flow has already passed, that call does not affect Now.
 func (f *Flow) Now() time.Time { return time.UnixMicro(f.round.NowUs()).UTC() }
 
-// ID returns that of the flow's run.
+// ID returns the ID of the flow's run.
 func (f *Flow) ID() string { return attempt.From(f.round.Context()).WorkflowID() }
 
-// Path returns where the flow is in its run. It is empty for a flow that was submitted alone.
-// If the flow or a batch around it has no name, Path fails the attempt.
+// Path returns the flow's path within its run, or "" if the flow was submitted on its own. If the flow or an enclosing
+// batch has no name, calling Path fails the attempt.
 func (f *Flow) Path() string { return f.round.Path() }
 
-// Logger returns the logger of the flow's job. It is silent while the function repeats what an earlier
-// round has done.
+// Logger returns the flow's logger. It suppresses output while the function replays code that has already run.
 func (f *Flow) Logger() *slog.Logger {
 	if f.log == nil {
 		f.log = slog.New(&flowLogHandler{round: f.round, derive: func(base slog.Handler) slog.Handler { return base }})

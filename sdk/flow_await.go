@@ -13,19 +13,19 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Await lets a flow wait for a job of this kind that somebody else has submitted. It is short for the
-// function [Await] with [Ended], and names the call after the kind, as in "await import".
+// Await lets a flow wait for a job of this kind that was submitted elsewhere. It is shorthand for calling [Await] with
+// [Ended]. The call is named after the kind, as in "await import".
 //
 //	rows, err := Import.Await(f, id).Get()
 //
-// The kind gives the result its type. Heddle does not check that the other run is of this kind.
+// The kind only determines the result type. Heddle does not check that the other run is of this kind.
 //
 //go:noinline
 func (k Kind[A, R]) Await(f *Flow, id string, opts ...EndedOptions) *Future[R] {
 	return &Future[R]{future: k.kind.await(f, id, opts)}
 }
 
-// Await is [Kind.Await] for a flow. It follows that flow through Again.
+// Await is like [Kind.Await], but waits for a flow. If that flow continues as new, Await waits for its final run.
 //
 //go:noinline
 func (k FlowKind[A, R]) Await(f *Flow, id string, opts ...EndedOptions) *Future[R] {
@@ -36,19 +36,21 @@ func (k untypedKind) await(f *Flow, id string, opts []EndedOptions) untypedFutur
 	return startAwait(f, "await "+strings.ReplaceAll(k.name, "/", "-"), Ended(id, opts...), k.known)
 }
 
-// Await lets a flow wait for the end of another run, which [Ended] or [EndedKey] names. R is the type of
-// that run's result. Use [None] if it has none, or to ignore it. To apply [Kind.Versioned] to the result, use [Kind.Await].
+// Await lets a flow wait for another run to finish. Identify the run with [Ended] or [EndedKey]. R is the run's result
+// type; use [None] if there is no result or you do not need it. To apply the checks of [Kind.Versioned] to the result,
+// use [Kind.Await] instead.
 //
 //	_, err := heddle.Await[heddle.None](f, heddle.EndedKey("close-day")).Get()
 //
-// If the other run does not succeed, Get returns an [*OutcomeError] with its outcome and its error. If the wait
-// itself was cancelled, the Message there is empty. The error wraps [ErrDenied] if the worker's token may not
-// read that run.
+// If the other run does not succeed, Get returns an [*OutcomeError] with that run's outcome and error. If the wait
+// itself was cancelled, OutcomeError.Message is empty. The error wraps [ErrDenied] if the worker's token is not allowed
+// to read the run.
 //
-// The other run is not a child. [Future.Cancel] only withdraws the wait, and so do Again and the end of the flow.
+// The other run is not a child of the flow. Calling [Future.Cancel], continuing as new or finishing the flow cancels
+// only the wait.
 //
-// The call is named "await", and numbered if it is repeated, unless the wait has a Name. If a numbered call
-// names another run than in an earlier round, or if the id is malformed, the flow is stuck.
+// Unless you set EndedOptions.Name, the call is named "await" and numbered if repeated. The flow becomes stuck if such
+// a call refers to a different run on replay, or if the ID is malformed.
 //
 //go:noinline
 func Await[R any](f *Flow, ended Job) *Future[R] {
@@ -63,7 +65,7 @@ func startAwait(f *Flow, defaultName string, ended Job, known *attempt.Known) un
 	key := round.CallKey{Name: cmp.Or(ended.opts.Name, defaultName), IsExact: ended.hasOwnName, Type: heddlev1.CallType_CALL_TYPE_AWAIT}
 	if _, isID := target.ParseID(awaited.GetId()); awaited.GetId() != "" && !isID {
 		// The error of Ended quotes the text, which may come from a payload.
-		f.round.ExitStuck("the call %q was given a text that is not the id of a run or a job; for a unique key, use EndedKey", key.Name)
+		f.round.ExitStuck("the call %q was given a string that is not the id of a run or a job; for a unique key, use EndedKey", key.Name)
 	}
 	c := f.round.StartAwait(round.ChildSpec{
 		CallKey: key,
@@ -105,7 +107,7 @@ func readAnswerOfAwait(f *Flow, c *round.Call, known *attempt.Known, into any) e
 		return nil // a result that the other run has lost must not hold up a flow that ignores it
 	}
 	if len(c.GetResult()) == 0 && !c.Guessed() && !pointsToNone(into) {
-		f.round.Warn("the awaited run has no result, so the flow reads zero; await it with its own kind, or with heddle.None", "call", c.GetName())
+		f.round.Warn("the awaited run has no result, so the flow gets the zero value; await it with the kind that it was submitted as, or with heddle.None", "call", c.GetName())
 	}
 	decodeOrExitStuck(c, known, c.GetResult(), into)
 	return nil

@@ -14,12 +14,13 @@ import (
 // jobsPerBatchPart is how many jobs of a sequence a flow sends at once. Do not change it: the idempotency keys of those jobs depend on it.
 const jobsPerBatchPart = 2000
 
-// Batch starts a graph of up to 10,000 nodes, and sequences ([Group.AddSeq]) of any length. Nothing in it
-// starts before all of it is stored. Until then, fill may be called again, and need not add the same
-// jobs.
+// Batch starts a child batch, whose nodes are added by fill. The batch can have up to 10,000 nodes, plus any number of
+// jobs from sequences ([Group.AddSeq]). No job starts until the whole batch is stored. Until then, fill may be called
+// again, and does not have to add the same jobs each time.
 //
-// Do anything that can fail, such as a query, inside a sequence, and yield its error. The flow's retry policy then
-// applies as for a step. If fill just returned after an error, the batch would start with the jobs that it has so far.
+// Do anything that can fail, such as a query, inside a sequence, and yield the error. The flow then retries, as it does
+// for a failed step. Do not simply return from fill after an error, because the batch would start with only the jobs
+// added so far.
 //
 //	f.Batch("emails", func(ctx context.Context, g *heddle.Group) {
 //		g.AddSeq(func(yield func(heddle.Job, error) bool) {
@@ -36,8 +37,8 @@ const jobsPerBatchPart = 2000
 //		})
 //	})
 //
-// Get returns the counts of the direct members, also with an error. To sum up their results, read
-// [Kind.AllResults] at the future's Path inside a step.
+// The future's Get returns the number of direct members in each state, even when it also returns an error. To aggregate
+// their results, call [Kind.AllResults] with the future's Path inside a step.
 func (f *Flow) Batch(name string, fill func(ctx context.Context, g *Group), opts ...BatchOptions) *Future[Counts] {
 	if fill == nil {
 		f.round.ExitStuck("batch %q: the function is nil", name)
@@ -73,7 +74,7 @@ func fillerOf(f *Flow, fill func(context.Context, *Group), opts []BatchOptions) 
 		checked := func(graph *heddlev1.Graph, into *int32) error {
 			for _, n := range graph.GetNodes() {
 				if spec := flow.Spec(n); f.round.StoredBytes(spec.GetArgs()) > f.round.MaxBodyBytes() {
-					return invalid(fmt.Errorf("a job of kind %q has %d bytes of arguments, but at most %d are allowed; keep them elsewhere and pass a key", spec.GetKind(), f.round.StoredBytes(spec.GetArgs()), f.round.MaxBodyBytes()))
+					return invalid(fmt.Errorf("a job of kind %q has %d bytes of arguments, but at most %d are allowed; store the data elsewhere and pass a reference to it", spec.GetKind(), f.round.StoredBytes(spec.GetArgs()), f.round.MaxBodyBytes()))
 				}
 			}
 			return add(graph, into)
@@ -155,11 +156,14 @@ func encodeSequences(g *Group, into int32, codecs payload.Chain, add func(graph 
 	return add(e.chunk, &into)
 }
 
-// Map runs a job for each argument from a flow, as one batch, and waits for all of them. It returns the
-// results in order, or the error of the first that did not succeed. A skipped job counts only if no other
-// has failed or was cancelled. The call is named as in [Kind.Start].
-// With a Name, the same arguments may come in another order in a later round, and the results follow them.
-// If each job needs an Undo, use Start in a loop. For more than 10,000, use [Flow.Batch].
+// Map fans out from a flow: it runs one job per argument, as a single batch, and waits for all of them. It returns the
+// results in argument order, or the error of the first unsuccessful job. Failed and cancelled jobs are reported in
+// preference to skipped ones.
+//
+// The call is named as described in [Kind.Start]. If you set a Name, a replay may pass the same arguments in a
+// different order, and the results are reordered to match.
+//
+// If each job needs its own undo function, call Start in a loop. For more than 10,000 jobs, use [Flow.Batch].
 //
 //go:noinline
 func (k Kind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) {
@@ -168,8 +172,9 @@ func (k Kind[A, R]) Map(f *Flow, args []A, opts ...JobOptions) ([]R, error) {
 	return results, err
 }
 
-// MapN is [Kind.Map] with at most concurrency jobs under way at once, as with [BatchOptions.Concurrency].
-// They begin in the order of the arguments. Zero means no limit. A call that has started keeps its concurrency.
+// MapN is like [Kind.Map], but limits the number of jobs in progress to concurrency; see [BatchOptions.Concurrency].
+// Zero means no limit. Jobs start in argument order. Changing concurrency does not affect a call that has already
+// started.
 //
 //go:noinline
 func (k Kind[A, R]) MapN(f *Flow, concurrency int, args []A, opts ...JobOptions) ([]R, error) {
@@ -217,9 +222,9 @@ func (k untypedKind) mapAll(f *Flow, concurrency int, argsSlice any, opts []JobO
 	case c.GetCounts() == nil || cancelledWhileFilling:
 		return newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
 	case total != args.Len():
-		c.ExitOtherArgs("the call %q was started with %d arguments, but now has %d; take what changes from a step", c.GetName(), total, args.Len())
+		c.ExitOtherArgs("the call %q was started with %d arguments, but now has %d; compute the arguments in a step, so that they are the same on every replay", c.GetName(), total, args.Len())
 	case len(members) < total:
-		f.round.ExitTooLarge("the arguments and results of the call %q have more than %d MiB; use Flow.Batch, and read the results inside a step", c.GetName(), flow.Bytes>>20)
+		f.round.ExitTooLarge("the arguments and results of the call %q exceed %d MiB; use Flow.Batch, and read the results inside a step", c.GetName(), flow.Bytes>>20)
 	}
 	encoded := make([][]byte, args.Len())
 	for i := range encoded {

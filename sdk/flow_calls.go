@@ -19,8 +19,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Future is a job or a batch that a flow has started, a question that it has asked, a message that it has sent, or an [Await]. It is
-// valid in the round that made it: keep it in a local variable of the function.
+// Future is the pending result of an asynchronous call in a flow: a child job or batch, an approval, a sent message, or
+// an [Await]. It is valid only during the replay that created it, so keep it in a local variable of the flow function.
 type Future[R any] struct {
 	_      [0]*R // prevents conversions between futures with different types
 	future untypedFuture
@@ -33,8 +33,9 @@ type untypedFuture struct {
 	readAnswer func(c *round.Call, into any) error
 }
 
-// Get waits for the end. As with a step, the error is an [*OutcomeError] that has the text of
-// the handler's error. [errors.Is] finds [ErrTimeout] and errors from [NewError] in it, but no others.
+// Get waits for the call to finish and returns its result. As with a step, a failure is returned as an [*OutcomeError]
+// that contains the handler's error message. The original error value is not preserved: [errors.Is] matches only
+// [ErrTimeout] and [NewError] sentinels.
 //
 //go:noinline
 func (x *Future[R]) Get() (R, error) {
@@ -48,12 +49,13 @@ func (x untypedFuture) get(into any) error {
 	return x.readAnswer(x.call, into)
 }
 
-// Cancel asks the job, batch, question or wait to stop. It may still succeed: Get has the outcome.
+// Cancel requests cancellation of the job, batch, approval or wait. The call may still succeed; use Get to find out.
 //
 //go:noinline
 func (x *Future[R]) Cancel() { x.future.call.Cancel() }
 
-// Path returns where its node is in the run, for [Run.ApprovalLink], [Kind.AllResults] and [PostOptions].
+// Path returns the path of the call's node in the run, for use with [Run.ApprovalLink], [Kind.AllResults] and
+// [PostOptions].
 //
 //go:noinline
 func (x *Future[R]) Path() string {
@@ -142,7 +144,7 @@ func decodeOrExitStuck(c *round.Call, known *attempt.Known, stored []byte, into 
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP {
 			what = "step"
 		}
-		c.ExitUnreadable("the answer of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a result that fits, if no later call depends on it",
+		c.ExitUnreadable("the result of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a compatible result if no later call depends on it",
 			c.GetName(), pointeeType(into), withoutValues(err), what)
 	}
 }
@@ -180,11 +182,11 @@ func nodeBuilder(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
 	}
 }
 
-// Start starts a job from a flow, and does not wait. The call has the name of the kind, numbered
-// if it is repeated, or the Name in the options, which may be used once. The flow ends only after the job has.
+// Start starts a child job from a flow without waiting for it. The flow does not finish until the job has finished.
 //
-// If a numbered call has other arguments than in an earlier round, the flow is stuck. So in a loop over a
-// map, sort the keys.
+// By default, the call is named after the job kind and numbered if repeated. To name it yourself, set JobOptions.Name,
+// which must be unique in the flow. The flow becomes stuck if an automatically named call has different arguments on
+// replay, so sort the keys when you loop over a map.
 //
 //go:noinline
 func (k Kind[A, R]) Start(f *Flow, args A, opts ...JobOptions) *Future[R] {
@@ -210,7 +212,8 @@ func (k untypedKind) start(f *Flow, args any, argsType reflect.Type, opts []JobO
 	return untypedFuture{call: c, readAnswer: func(c *round.Call, into any) error { return readAnswer(c, k.known, into) }}
 }
 
-// Run is [Kind.Start] and [Future.Get]. Outside a flow, use [Kind.Call].
+// Run starts a child job from a flow and waits for its result. It is shorthand for [Kind.Start] followed by
+// [Future.Get]. Outside a flow, use [Kind.Call].
 //
 //go:noinline
 func (k Kind[A, R]) Run(f *Flow, args A, opts ...JobOptions) (R, error) {
@@ -223,8 +226,9 @@ func (k untypedKind) run(f *Flow, args any, argsType reflect.Type, opts []JobOpt
 	return k.start(f, args, argsType, opts).get(into)
 }
 
-// Ask puts the question to people. As in [Approval.Wait], a limit of 0 waits for ever. The error
-// of Get wraps [ErrRejected] or [ErrUndecided]. A question that is open when the flow ends is withdrawn.
+// Ask requests the approval from within a flow. The future's Get returns an error that wraps [ErrRejected] if the
+// request is rejected, or [ErrUndecided] if nobody decides within limit. A limit of 0 means no timeout. A request that
+// is still pending when the flow finishes is withdrawn.
 func (a Approval) Ask(f *Flow, name string, limit time.Duration) *Future[Decision] {
 	c := f.round.Start(round.ChildSpec{CallKey: round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_APPROVAL}, BuildNode: nodeBuilder(f, a.Wait(limit))})
 	return &Future[Decision]{future: untypedFuture{call: c, readAnswer: readDecision}}
@@ -242,12 +246,14 @@ func readDecision(c *round.Call, into any) error {
 	return err
 }
 
-// RunStep runs do in this worker, and stores its result before it returns. If do fails, the flow's retry policy
-// repeats it, and RunStep returns only the last error, as an [*OutcomeError]. In do, [IdempotencyKey], [NoRetry],
-// [RetryAfter], [Snooze] and [Progress] work as in a handler. [Step], [Then], [AddNow] and sdkpgx.Done are refused.
+// RunStep runs the function do on the current worker, and stores the result before returning it. If the function fails,
+// it is retried according to the flow's retry policy. RunStep returns only the final error, as an [*OutcomeError].
 //
-// If the worker dies before the result is stored, the step runs again, so pass that key on. The next step may run
-// on another machine. A cancel of the flow lets a running step finish.
+// Inside the step, [IdempotencyKey], [NoRetry], [RetryAfter], [Snooze] and [Progress] work as they do in a handler.
+// [Step], [Then], [AddNow] and sdkpgx.Done are not allowed.
+//
+// If the worker dies before the result is stored, the step runs again, so pass the idempotency key to external systems.
+// Consecutive steps may run on different machines. Cancelling the flow does not interrupt a running step.
 //
 //go:noinline
 func RunStep[T any](f *Flow, name string, do func(ctx context.Context) (T, error)) (T, error) {
@@ -284,8 +290,8 @@ func DoStep(f *Flow, name string, do func(ctx context.Context) error) error {
 	return err
 }
 
-// Event is what [Flow.First] waits for: the end of a [*Future], a message of a [Signal], or a
-// time from [For] or [Until].
+// Event is something that [Flow.First] can wait for: the completion of a [*Future], a message for a [Signal], or a
+// timer from [For] or [Until].
 type Event interface{ event() round.Event }
 
 type timeEvent struct {
@@ -321,15 +327,15 @@ func (s untypedSignal) event(valueType reflect.Type) round.Event {
 
 func (m timeEvent) event() round.Event { return round.Event{After: m.after, At: m.at, IsAt: m.isAt} }
 
-// For happens when the wait has lasted for d. With zero or less, that is at once.
+// For returns a timer event that fires after d, or immediately if d is zero or negative.
 func For(d time.Duration) Event { return timeEvent{after: d} }
 
-// Until happens at t, by the engine's clock, or at once if t has passed.
+// Until returns a timer event that fires at t on the engine's clock, or immediately if t is in the past.
 func Until(t time.Time) Event { return timeEvent{at: t, isAt: true} }
 
-// First waits for one of up to 100 events and returns it. If several have happened already, the
-// first in the list wins. It cancels nothing, and it leaves a message in the mailbox: call
-// [Signal.Receive] or [Signal.Take] next.
+// First waits for any of up to 100 events, like a select statement, and returns the event that occurred. If several
+// have already occurred, it returns the one listed first. It does not cancel the other events. If the event is a
+// signal, the message stays in the mailbox; call [Signal.Receive] or [Signal.Take] to read it.
 func (f *Flow) First(name string, of ...Event) Event {
 	events := make([]round.Event, len(of))
 	for i, e := range of {
@@ -342,19 +348,19 @@ func (f *Flow) First(name string, of ...Event) Event {
 	return of[winner]
 }
 
-// Sleep waits for a while, counted from when the flow first gets here.
+// Sleep suspends the flow for d, measured from when the flow first reaches this call.
 func (f *Flow) Sleep(name string, d time.Duration) { f.sleep(name, For(d)) }
 
-// SleepUntil waits until a time, by the engine's clock.
+// SleepUntil suspends the flow until t on the engine's clock.
 func (f *Flow) SleepUntil(name string, t time.Time) { f.sleep(name, Until(t)) }
 
 func (f *Flow) sleep(name string, e Event) {
 	f.round.Wait(round.CallKey{Name: name, Type: heddlev1.CallType_CALL_TYPE_SLEEP}, []round.Event{e.event()})
 }
 
-// Receive takes the oldest message of this signal from the flow's mailbox, and waits for as long as there
-// is none. [Signal.Post] puts messages there. A message that does not fit the type T is rejected, unless the
-// signal is [Signal.Versioned].
+// Receive removes and returns the oldest message for this signal from the flow's mailbox. If there is none, it waits.
+// Send messages with [Signal.Post]. A message that cannot be decoded as T is rejected, unless the signal is versioned
+// (see [Signal.Versioned]).
 //
 //go:noinline
 func (s Signal[T]) Receive(f *Flow) T {
@@ -363,8 +369,8 @@ func (s Signal[T]) Receive(f *Flow) T {
 	return value
 }
 
-// ReceiveWithin is Receive, but returns false if no message comes within d. With zero or less,
-// it takes only what is there.
+// ReceiveWithin is like Receive, but returns false if no message arrives within d. If d is zero or negative, it checks
+// the mailbox without waiting.
 //
 //go:noinline
 func (s Signal[T]) ReceiveWithin(f *Flow, d time.Duration) (T, bool) {

@@ -13,19 +13,24 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Detach starts a job from a flow as a run of its own, and returns the id of that run once it exists. The flow does
-// not wait for its end, and a cancel of the flow does not reach it. It is started once, whatever crashes.
+// Detach starts a job from a flow as an independent run, and returns the run's ID once it is stored. The job is
+// submitted exactly once, even after a crash. The flow does not wait for the job, and cancelling the flow does not
+// cancel it.
 //
-// The call is named "detach" and the kind, or has the Name in the options. The job passes ClientConfig.Middleware and gets the headers of
-// the propagators, but inherits no options. If a run holds its unique key, Detach returns the id of that run, or [ErrAlreadyExists] with
-// ConflictRefuse. The flow is stuck with any other OnConflict, and if its worker's token may not submit.
+// The call is named "detach <kind>", unless you set JobOptions.Name. The job goes through ClientConfig.Middleware and
+// gets headers from the propagators, but inherits no options from the flow.
+//
+// If another run holds the job's unique key, Detach returns that run's ID with ConflictJoin, or [ErrAlreadyExists] with
+// ConflictRefuse. The flow becomes stuck if OnConflict has any other value, or if the worker's token is not allowed to
+// submit work.
 //
 //go:noinline
 func (k Kind[A, R]) Detach(f *Flow, args A, opts ...JobOptions) (runID string, err error) {
 	return k.kind.detach(f, args, pointeeType((*A)(nil)), opts)
 }
 
-// Detach is [Kind.Detach] for a flow. [Signal.TellAt] takes the id that it returns.
+// Detach starts a flow as an independent run; see [Kind.Detach]. To send it messages, pass the returned ID to
+// [Signal.TellAt].
 //
 //go:noinline
 func (k FlowKind[A, R]) Detach(f *Flow, args A, opts ...JobOptions) (runID string, err error) {
@@ -46,7 +51,7 @@ func (k untypedKind) detach(f *Flow, args any, argsType reflect.Type, opts []Job
 		f.round.ExitStuck("the call %q: %v", key.Name, err)
 	}
 	if nameless.OnConflict != ConflictJoin && nameless.OnConflict != ConflictRefuse {
-		f.round.ExitStuck("the call %q: OnConflict must be ConflictJoin or ConflictRefuse; for the others, submit the job in a step", key.Name)
+		f.round.ExitStuck("the call %q: OnConflict must be ConflictJoin or ConflictRefuse; to use another policy, submit the job in a step", key.Name)
 	}
 	c := f.round.Send(round.DeliverySpec{
 		ChildSpec: childArgs{goType: argsType, known: k.known}.spec(key, job.args),
@@ -77,7 +82,7 @@ func deferredSubmission(ctx context.Context, c *Client, job Job) (*heddlev1.Subm
 	}
 	_, err := c.submit(ctx, deferred)
 	if err == nil && passed.Load() == nil {
-		err = fmt.Errorf("%w: the client's middleware has returned no error, but has not passed the job of kind %q on", ErrRefused, job.kind)
+		err = fmt.Errorf("%w: the client's middleware returned nil without submitting the job of kind %q", ErrRefused, job.kind)
 	}
 	return passed.Load(), err
 }

@@ -17,24 +17,26 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// PostOptions are the settings of a message. If there are several, the last one counts.
+// PostOptions are the settings of a message. If several options are passed, only the last is used.
 type PostOptions struct {
-	// ID, of at most 200 bytes, makes a message of a signal count once, however often you post it, and in all runs of
-	// a unique key that the engine still has. In a webhook, use the id of the event. Without it, each call of Post
-	// is another message, unlike with Send.
+	// ID is a deduplication ID of at most 200 bytes. Messages with the same signal and ID are delivered only once,
+	// across all retained runs with the same unique key. In a webhook handler, use the event ID. If ID is empty, every
+	// Post delivers a new message (unlike Send, which is always safe to repeat).
 	ID string
-	// Path of the flow in its run. Default: the run itself.
+	// Path is the path of the flow within its run. Leave it empty if the run itself is the flow.
 	Path string
-	// Reply, if set, is a pointer. The call then waits for the flow's reply, and decodes it into that. If the
-	// flow replies with an error, the call returns ErrRejected with its text, and with its errors from NewError. If the flow
-	// ends first, or goes on from a Receive to another message, the call returns ErrNoResult.
+	// Reply, if set, makes the call wait for the flow's reply, and must be a pointer to decode the reply into. If the
+	// flow replies with an error, the call returns ErrRejected with that error's message and NewError sentinels. The
+	// call returns ErrNoResult if the flow finishes without replying, or if it reads the message with Receive and then
+	// moves on to another message.
 	Reply any
 }
 
-// Post puts a message into the mailbox of a flow, where it waits until the flow receives it. Post returns
-// ErrRefused if the flow has ended, and ErrOverloaded if it has 10,000 unread messages of this signal, or 16 MiB of them.
-// A child flow has a mailbox only once its parent has started it. Until then, Post returns ErrNotFound.
-// For a node of a graph that waits for the signal, use [Signal.Send].
+// Post adds a message to a flow's mailbox, where it stays until the flow receives it. To signal a wait node in a
+// workflow graph, use [Signal.Send] instead.
+//
+// Post returns ErrRefused if the flow has finished, and ErrOverloaded if the mailbox already holds 10,000 unread
+// messages or 16 MiB for this signal. It returns ErrNotFound for a child flow that its parent has not started yet.
 //
 //go:noinline
 func (s Signal[T]) Post(ctx context.Context, run *Run, value T, opts ...PostOptions) error {
@@ -52,8 +54,9 @@ func (s untypedSignal) postToRun(ctx context.Context, run *Run, value any, opts 
 	})
 }
 
-// PostTo is Post for the run that holds a unique key. It returns ErrNotFound if no run does. If that run is stopping
-// and does not receive the message, the run that is waiting for the key gets it.
+// PostTo is like Post, but addresses the run by its unique key. It returns ErrNotFound if no run holds the key. If the
+// run is stopping (cancelled or past its deadline) and does not receive the message, the message goes to the next run
+// that is waiting for the key.
 //
 //go:noinline
 func (s Signal[T]) PostTo(ctx context.Context, c *Client, key string, value T, opts ...PostOptions) error {
@@ -72,13 +75,21 @@ func (s untypedSignal) postToKey(ctx context.Context, c *Client, key string, val
 	})
 }
 
-// PostOrStart posts to the run that holds the unique key of a flow, and starts the flow if no run does. If the
-// flow ends without having received the message, the message starts another run, with the options of this flow. It stays unread
-// instead if a cancel or the flow's Deadline has come after it, if it has started a run before, or if UniqueFor still holds
-// the key. Posting its ID again then changes nothing; set PostOptions.Reply to learn whether a flow has received it.
-// Without Reply, a message that a failed run has left unread goes to the next run that PostOrStart starts, ahead of later ones.
+// PostOrStart posts a message to the run that holds the flow's unique key, and starts the flow first if there is no
+// such run.
 //
-// ClientConfig.Middleware sees the flow as a submission, also if a run holds the key. The run is also returned with an error about the reply.
+// If the run finishes without receiving the message, a new run is started for the message, with the options of the flow
+// argument. No new run is started, and the message stays unread, if:
+//   - the flow was cancelled or reached its Deadline after the message arrived,
+//   - the message has already started a run, or
+//   - the key is still reserved by UniqueFor.
+//
+// Posting an unread message again with the same ID has no effect. To find out whether a flow received the message, set
+// PostOptions.Reply. If Reply is not set and a failed run leaves the message unread, the next run that PostOrStart
+// starts receives it ahead of newer messages.
+//
+// ClientConfig.Middleware sees the flow as a submission, even if a run already holds the key. If the error concerns
+// only the reply, PostOrStart returns the run along with the error.
 //
 //go:noinline
 func (s Signal[T]) PostOrStart(ctx context.Context, c *Client, flow Job, value T, opts ...PostOptions) (*Run, error) {
@@ -92,7 +103,7 @@ func (s untypedSignal) postOrStart(ctx context.Context, c *Client, flow Job, val
 	case !flow.isFlow:
 		return nil, invalid(fmt.Errorf("post %s: the job of kind %q is not a flow, so it has no mailbox; create it with FlowKind.Job", s.name, flow.kind))
 	case flow.opts.Unique == "" && flow.opts.keyFromArgsOption() == "":
-		return nil, invalid(fmt.Errorf("post %s: the flow %q has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", s.name, flow.kind))
+		return nil, invalid(fmt.Errorf("post %s: the flow %q has no unique key, which is needed to route the message to its run; set JobOptions.Unique or UniqueByArgs", s.name, flow.kind))
 	}
 	var run *Run
 	err := s.prepare(ctx, c, OutgoingMessage{Method: "PostOrStart", Key: flow.opts.Unique}, value, opts, func(ctx context.Context, p preparedPost) (err error) {
@@ -157,7 +168,7 @@ func (s untypedSignal) postThroughMiddleware(ctx context.Context, c *Client, flo
 	case err != nil:
 		return run, err
 	case !posted.Load():
-		return run, fmt.Errorf("post %s: %w: the client's middleware has returned no error, but the message was not posted; let it pass the flow %q on, and return the error that it gets",
+		return run, fmt.Errorf("post %s: %w: the client's middleware returned nil, but the message was not posted; the middleware must call next with the flow %q and return its error",
 			s.name, ErrRefused, flow.kind)
 	case p.Reply == nil:
 		return run, nil
@@ -244,9 +255,9 @@ func readReply(res *heddlev1.PostResponse, into any) (done bool, err error) {
 	case heddlev1.MessageState_MESSAGE_STATE_REJECTED:
 		return true, attempt.WithCodes(fmt.Errorf("%w: %s", ErrRejected, res.GetError()), res.GetErrorCodes())
 	case heddlev1.MessageState_MESSAGE_STATE_NO_REPLY:
-		return true, fmt.Errorf("%w: the flow has received the message, and has gone on without a reply", ErrNoResult)
+		return true, fmt.Errorf("%w: the flow received the message but continued without a reply", ErrNoResult)
 	case heddlev1.MessageState_MESSAGE_STATE_UNREAD:
-		return true, fmt.Errorf("%w: the flow has ended without receiving the message", ErrNoResult)
+		return true, fmt.Errorf("%w: the flow finished without receiving the message", ErrNoResult)
 	}
 	return false, nil
 }
@@ -258,8 +269,9 @@ func checkPointer(what string, v any) error {
 	return nil
 }
 
-// Published decodes what the flow at the path has published with [Flow.Publish]. The empty path is a flow that
-// was submitted alone. It needs no worker, and returns ErrNoResult if there is nothing yet.
+// Published reads the state that the flow at path published with [Flow.Publish], and decodes it into the given pointer.
+// Use an empty path for a flow that was submitted on its own. No worker needs to be running. Published returns
+// ErrNoResult if the flow has not published anything yet.
 func (r *Run) Published(ctx context.Context, path string, into any) error {
 	c, err := r.client()
 	err = errors.Join(err, checkPointer("into", into))

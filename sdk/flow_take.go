@@ -7,8 +7,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Message is a message that a flow has taken, and can reply to later. Like a [Future], it is valid in the
-// round that took it: keep it in a local variable of the function.
+// Message is a message returned by [Signal.Take], which the flow can reply to later. Like a [Future], it is valid only
+// during the current replay, so keep it in a local variable of the flow function.
 type Message[T any] struct {
 	Value T
 	// Sent is when the message reached the mailbox, by the engine's clock.
@@ -19,8 +19,9 @@ type Message[T any] struct {
 	call *round.Call
 }
 
-// Take is [Signal.Receive], but the message stays open while the flow receives others. A sender who has asked for
-// a reply waits for [Message.Reply]. If the flow ends or returns Again before that, the sender gets [ErrNoResult].
+// Take is like [Signal.Receive], but lets the flow receive other messages before it replies to this one. A sender that
+// requested a reply waits until the flow calls [Message.Reply]. If the flow finishes or continues as new without
+// replying, the sender gets [ErrNoResult].
 //
 //go:noinline
 func (s Signal[T]) Take(f *Flow) *Message[T] {
@@ -28,8 +29,8 @@ func (s Signal[T]) Take(f *Flow) *Message[T] {
 	return m
 }
 
-// TakeWithin is Take, but returns nil and false if no message comes within d. With zero or less, it
-// takes only what is there.
+// TakeWithin is like Take, but returns nil and false if no message arrives within d. If d is zero or negative, it
+// checks the mailbox without waiting.
 //
 //go:noinline
 func (s Signal[T]) TakeWithin(f *Flow, d time.Duration) (*Message[T], bool) {
@@ -57,11 +58,11 @@ func (s untypedSignal) takeMessage(f *Flow, timeout *time.Duration, into any) (c
 	return c, time.UnixMicro(c.SentUs()).UTC(), maps.Clone(c.GetNotes().GetMessageHeaders())
 }
 
-// Reply answers the message: with v, or with err if that is not nil. Only the first reply counts. It is sent before the
-// next step, or when the flow waits or ends. Undo functions can reply too. A message that was passed to Again is
-// no longer open, so its Reply does nothing.
+// Reply replies to the message with v, or with err if it is not nil. Further replies are ignored. The reply is sent
+// before the next step, or when the flow waits or finishes. Undo functions can also reply. Reply has no effect on a
+// message that was carried over in the arguments of Again.
 //
-// A flow whose code later accepts a message that it has rejected, or rejects one that it has accepted, is stuck.
+// The flow becomes stuck if a replay accepts a message that it originally rejected with an error, or vice versa.
 //
 //go:noinline
 func (m *Message[T]) Reply(v any, err error) {

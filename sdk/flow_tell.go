@@ -17,53 +17,59 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// TellOptions are the settings of a Tell. If there are several, the last one counts.
+// TellOptions are the settings of a Tell. If several options are passed, only the last is used.
 type TellOptions struct {
-	// Name is the name of the call, and may be used once. Default: "tell" and the name of the signal, numbered if it is repeated.
+	// Name is the name of the call, and must be unique in the flow. The default is "tell <signal>", numbered if
+	// repeated.
 	Name string
 }
 
-// Address returns where other flows reach this one with [Signal.TellAt]. It is the id of the flow's job, so every
-// flow has one, also without a key or a path. It keeps working after Again.
+// Address returns the address that other flows pass to [Signal.TellAt] to send messages to this flow. It is the flow's
+// job ID, so even a flow without a unique key or path has one. It remains valid after the flow continues as new.
 func (f *Flow) Address() string { return f.round.Address() }
 
-// Address returns the address of a child, for [Signal.TellAt]. The child has a mailbox from then on, even if it has not begun.
-// The address is empty for a Tell, and for a child that a cancel has kept from being started.
+// Address returns the address of a child flow, for use with [Signal.TellAt]. The child can be sent messages
+// immediately, even if it has not started running. The address is empty if the future came from Tell, or if a
+// cancellation prevented the child from being created.
 //
 //go:noinline
 func (x *Future[R]) Address() string { return x.future.call.NodeAddress() }
 
-// Tell sends a message from a flow to the flow that holds a unique key, and does not wait. The message arrives once, and
-// after the earlier ones of this signal that the flow has sent to that key. A full mailbox delays it.
-// The flow ends only after its messages were delivered or refused.
+// Tell sends a message from a flow to the flow that holds a unique key, without waiting for delivery. The message is
+// delivered exactly once. Messages with the same sender, signal and key arrive in order. If the mailbox is full,
+// delivery is delayed. The sending flow does not finish until all its messages are delivered or rejected.
 //
-// Get waits until the message is in the mailbox, and returns the address of the flow that has it. After an error, the
-// message was not delivered. The error wraps [ErrNotFound] if there is no such flow, or if it has ended.
+// The future's Get waits until the message is in the mailbox, and returns the recipient's address. If Get returns an
+// error, the message was not delivered. The error wraps [ErrNotFound] if the recipient does not exist or has finished.
 //
-// If a numbered call names another recipient than in an earlier round, the flow is stuck. It is also stuck if its worker's token may not submit.
+// The flow becomes stuck if a call without a Name has a different recipient on replay, or if the worker's token is not
+// allowed to submit work.
 //
 //go:noinline
 func (s Signal[T]) Tell(f *Flow, key string, value T, opts ...TellOptions) *Future[string] {
 	return untypedSignal(s).tell(f, &recipient{key: key}, value, opts)
 }
 
-// TellAt is [Signal.Tell] for the flow at an address: the id of its run, or what [Flow.Address] or [Future.Address] has returned.
-// Within the flow's own run, the worker's token needs no right to submit.
+// TellAt is like [Signal.Tell], but identifies the recipient by address: a run ID, or a value from [Flow.Address] or
+// [Future.Address]. If the recipient is in the sender's own run, the worker's token does not need permission to submit
+// work.
 //
 //go:noinline
 func (s Signal[T]) TellAt(f *Flow, address string, value T, opts ...TellOptions) *Future[string] {
 	return untypedSignal(s).tell(f, &recipient{address: address}, value, opts)
 }
 
-// TellParent is [Signal.TellAt] for the flow that has started this one with Start, Run, Map or Batch. A detached child has no parent.
+// TellParent is like [Signal.TellAt], but sends to the parent flow, which started this flow with Start, Run, Map or
+// Batch. A detached flow has no parent.
 //
 //go:noinline
 func (s Signal[T]) TellParent(f *Flow, value T, opts ...TellOptions) *Future[string] {
 	return untypedSignal(s).tell(f, &recipient{isParent: true}, value, opts)
 }
 
-// TellOrStart is [Signal.Tell] for the run that holds the unique key of a flow, and starts the flow if no run does. As with
-// [Signal.PostOrStart], a message that the run leaves unread starts another run.
+// TellOrStart is like [Signal.Tell], but sends to the run that holds the given flow's unique key, and starts that flow
+// if there is no such run. As with [Signal.PostOrStart], a new run is started if the run finishes without reading the
+// message.
 //
 //go:noinline
 func (s Signal[T]) TellOrStart(f *Flow, flow Job, value T, opts ...TellOptions) *Future[string] {
@@ -210,9 +216,9 @@ func (j *Job) checkStartedByMessage() error {
 	case !j.isFlow:
 		return fmt.Errorf("the job of kind %q is not a flow, so it has no mailbox; create it with FlowKind.Job", j.kind)
 	case j.opts.Unique == "" && j.opts.keyFromArgsOption() == "":
-		return fmt.Errorf("the flow %q has no unique key, by which the message finds its run; set JobOptions.Unique or UniqueByArgs", j.kind)
+		return fmt.Errorf("the flow %q has no unique key, which is needed to route the message to its run; set JobOptions.Unique or UniqueByArgs", j.kind)
 	case j.opts.OnConflict != ConflictJoin:
-		return fmt.Errorf("the flow %q sets OnConflict, but the message goes to the run that holds the key; leave it out", j.kind)
+		return fmt.Errorf("the flow %q sets OnConflict, but the message always goes to the run that holds the unique key; remove OnConflict", j.kind)
 	}
 	return cmp.Or(j.check(), j.opts.check(), j.checkLone())
 }

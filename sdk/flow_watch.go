@@ -16,16 +16,17 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-var errCannotWatchPublished = errors.New("the engine does not support following a published state; upgrade it")
+var errCannotWatchPublished = errors.New("the engine does not support watching published state; upgrade it")
 
-// WatchPublished follows what the flow at the path publishes, also across Again. It decodes the current state, and then each
-// new one, into the variable that into points to, and yields nil. If the flow has not published anything yet, it waits.
+// WatchPublished watches the published state of the flow at path, even after the flow continues as new. For the current
+// state and each update, it decodes the state into the given pointer and yields nil. If the flow has not published
+// anything yet, it waits.
 //
 //	var state Research
 //	for err := range run.WatchPublished(ctx, "", &state) {
 //
-// It skips states that follow each other quickly, but never the last one. The loop ends after an error, and when the flow has
-// ended, whatever its outcome.
+// If the state changes rapidly, intermediate states are skipped, but the latest one is always yielded. The iteration
+// ends after an error, or when the flow finishes with any outcome.
 func (r *Run) WatchPublished(ctx context.Context, path string, into any) iter.Seq[error] {
 	return func(yield func(error) bool) {
 		c, err := r.client()
@@ -71,11 +72,12 @@ func (c *Client) nextPublished(ctx context.Context, req *heddlev1.ProgressServic
 	})
 }
 
-// PublishedToken is [Run.ReadToken] for a page that also shows what the flow at the path publishes. The page sends the token to
-// heddle.v1.ProgressService/Published. It sees the whole state, even if the engine hides payloads from viewers.
+// PublishedToken is like [Run.ReadToken], but the token also lets your web page read the published state of the flow at
+// path. Send the token to heddle.v1.ProgressService/Published. It grants access to the whole state, even if the engine
+// hides payloads from viewers.
 //
-// The token follows Again. With a validFor of 0, it works until an hour after the end of the flow. In any case, it
-// ends when retention drops the run that was the live one when the token was made.
+// The token remains valid when the flow continues as new. If validFor is 0, it expires one hour after the flow
+// finishes. It always expires when retention deletes the run that was current when the token was created.
 func (r *Run) PublishedToken(ctx context.Context, path string, validFor time.Duration) (string, error) {
 	return r.createToken(ctx, &heddlev1.ProgressServiceCreateTokenRequest{Published: true, PublishedPath: path}, validFor)
 }

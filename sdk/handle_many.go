@@ -7,15 +7,14 @@ import (
 	"time"
 )
 
-// ManyOptions says how [Kind.HandleMany] collects jobs for a call.
+// ManyOptions specifies how [Kind.HandleMany] collects jobs for a call.
 type ManyOptions struct {
 	// MaxCount is the largest number of jobs in one call. Each job takes a slot,
 	// so it must not exceed the worker's Slots. Default 100, or Slots if that is less.
 	MaxCount int
-	// MaxDelay is how long the first job of a call waits for more. Default 100 ms.
-	// The wait counts towards a job's Timeout, Deadline and HeartbeatTimeout, so
-	// the call begins early if a job has used half of its time. It also begins
-	// when the worker is told to stop.
+	// MaxDelay is how long the worker waits for more jobs after the first one arrives. The default is 100 ms. The delay
+	// counts towards each job's Timeout, Deadline and HeartbeatTimeout, so the handler is called early if a job has
+	// used half of its time. It is also called early when the worker shuts down.
 	MaxDelay time.Duration
 }
 
@@ -26,8 +25,8 @@ const (
 
 // Item is one job in a call of a [Kind.HandleMany] handler.
 type Item[A, R any] struct {
-	// Context is the job's own context. Pass it to [IdempotencyKey], [JobInfo],
-	// [Logger], [Progress], [Then] and the like. It ends when the job is cancelled.
+	// Context is the job's own context. Pass it to [IdempotencyKey], [JobInfo], [Logger], [Progress], [Then] and the
+	// like. It is done when the job is cancelled.
 	Context context.Context
 	// Args are the job's arguments.
 	Args A
@@ -44,23 +43,19 @@ type Item[A, R any] struct {
 // MaxDelay after the first has arrived. They may belong to different runs,
 // queues and tenants. Several calls may run at once.
 //
-// Each job keeps its own result, error, attempts and idempotency key. If the
-// handler returns nil, every item whose Err is nil has succeeded. If it returns
-// an error or panics, that is the error of every item. A job whose arguments
-// cannot be decoded fails or is declined alone, before the call. Middleware
-// wraps each job, and not the call.
+// Each job has its own result, error, attempts and idempotency key. If the handler returns nil, every item whose Err is
+// nil succeeds. If the handler returns an error or panics, every item gets that error. A job whose arguments cannot be
+// decoded fails or is declined before the call, without affecting the others. Middleware wraps each job individually.
 //
-// The context of the call belongs to no job: it has only the values of the
-// context that was passed to [Worker.Run]. Use [Item.Context] for whatever
-// concerns one job. The call's context ends with [ErrTimeout] at the earliest
-// time limit of its jobs. It also ends once the contexts of all its jobs have
-// ended, for example with [ErrShutdown]. A job that is cancelled before the
-// call begins is left out. After that it waits for the call, because a success
-// still counts.
+// The handler's ctx is not tied to a job, and carries only the values of the context passed to [Worker.Run]. Use
+// [Item.Context] for anything job-specific. The handler's ctx is cancelled with [ErrTimeout] when any of the jobs times
+// out. It is also cancelled once the contexts of all jobs are done, for example with [ErrShutdown].
 //
-// [Worker.Run] returns an error if opts is invalid. With any other Registry,
-// HandleMany panics then. In package sdktest, a call gets the jobs of the kind
-// that are due one directly after another, and MaxDelay has no effect.
+// A job that is cancelled before the handler is called is omitted from the items. A job that is cancelled later waits
+// for the handler to return, because it can still succeed.
+//
+// If opts is invalid, [Worker.Run] returns an error; if w is not a Worker, HandleMany panics instead. In package
+// sdktest, MaxDelay has no effect, and consecutive due jobs of the kind are passed to the handler together.
 //
 //go:noinline
 func (k Kind[A, R]) HandleMany(w Registry, opts ManyOptions, fn func(ctx context.Context, items []*Item[A, R]) error) {

@@ -133,7 +133,7 @@ func TestHandleManyFailsEveryItem(t *testing.T) {
 	for want, end := range map[string]func() error{
 		"database is down":        func() error { return errors.New("database is down") },
 		"panic: out of range":     func() error { panic("out of range") },
-		"ended its goroutine":     func() error { runtime.Goexit(); return nil },
+		"exited its goroutine":    func() error { runtime.Goexit(); return nil },
 		"applies to a single job": func() error { return attempt.ErrDone },
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -160,7 +160,7 @@ func TestHandleManyHasTheEarliestTimeLimit(t *testing.T) {
 				m.addRow(1)
 				m.addRow(2, func(l *heddlev1.Lease) { l.Options = options })
 				reports := m.want("5s [1 2]", "FAILED", "TIMEOUT")
-				if !strings.Contains(reports[0].GetError(), "earliest time limit") {
+				if !strings.Contains(reports[0].GetError(), "HandleMany call reached its time limit") {
 					t.Errorf("the job without a limit failed with: %s", reports[0].GetError())
 				}
 			})

@@ -16,39 +16,36 @@ import (
 
 // Info describes the job that a handler runs.
 type Info struct {
-	// WorkflowID is the id of the workflow, Node the job's number in it.
+	// WorkflowID is the ID of the workflow, and Node is the job's number in it.
 	WorkflowID string
 	Node       int
 	// Name of the node, or empty if it has none.
 	Name        string
 	Kind, Queue string
-	// Attempt is the number of this attempt, starting at 1. If an attempt was
-	// snoozed or given back, the next one has the same number. MaxAttempts rises
-	// when an attempt gets further with its steps: see [Step].
+	// Attempt is the number of this attempt, starting at 1. It does not increase when a job is snoozed or requeued by a
+	// stopping worker. MaxAttempts increases when an attempt completes a new step; see [Step].
 	Attempt, MaxAttempts int
-	// MaxDelay is the longest delay between two attempts that the retry policy
-	// allows. Keep to it when you pass on to [RetryAfter] what another system asks
-	// for.
+	// MaxDelay is the longest retry delay that the retry policy allows. Use it to cap a delay requested by another
+	// system before you pass that delay to [RetryAfter].
 	MaxDelay time.Duration
-	// Retry is the job's retry policy, to hand on to a job that continues its work. A
-	// field that is zero has its default.
+	// Retry is the job's retry policy, which you can reuse for a follow-up job. Zero fields mean the default.
 	Retry    Retry
 	Priority int
 	// Batch is the number of the containing batch; 0 is the root.
 	Batch int
 	// Lone is true for a job that was submitted on its own.
 	Lone bool
-	// Headers given at Submit.
+	// Headers are the headers that were set when the job was submitted.
 	Headers map[string]string
 	Tags    []string
-	// Uses are the names of JobOptions.Uses.
+	// Uses lists the resources from JobOptions.Uses.
 	Uses             []string
 	CreatedAt, RunAt time.Time
 }
 
-// ID is the id of the job: the workflow's and the number of the node, as in
-// "01890a5d-ac96-774b-bcce-b302099a8057/1". It is the same for every attempt.
-// After the restore of a backup, it may belong to another job; give other systems [IdempotencyKey].
+// ID returns the job ID, which consists of the workflow ID and the node number, as in
+// "01890a5d-ac96-774b-bcce-b302099a8057/1". It is the same for every attempt. After a database restore, the ID may be
+// reused for a different job, so use [IdempotencyKey] to deduplicate requests to other systems.
 func (i Info) ID() string { return fmt.Sprintf("%s/%d", i.WorkflowID, i.Node) }
 
 // JobInfo returns the job that a handler runs. Outside a handler it returns the
@@ -69,11 +66,11 @@ func JobInfo(ctx context.Context) Info {
 	}
 }
 
-// Logger returns the worker's logger with the job's attributes: workflow, node,
-// kind, attempt and name. What it prints is also shown with the job, on the
-// admin page and by "heddle logs": at least the first 100 and the last 900 lines
-// of each attempt, up to 4 KiB of each line. [WorkerConfig] can turn that off.
-// Outside a handler Logger returns [slog.Default].
+// Logger returns the worker's logger with the job's attributes: workflow, node, kind, attempt and name. Outside a
+// handler, it returns [slog.Default].
+//
+// The output is also stored with the job, and shown on the admin page and by "heddle logs". Heddle keeps at least the
+// first 100 and last 900 lines of each attempt, up to 4 KiB per line. To disable this, set [WorkerConfig.NoJobLogs].
 func Logger(ctx context.Context) *slog.Logger {
 	a := attempt.From(ctx)
 	if a == nil || a.BaseLogger == nil {
@@ -82,15 +79,12 @@ func Logger(ctx context.Context) *slog.Logger {
 	return a.Logger()
 }
 
-// Progress reports that the handler is alive and how far it has got: done out
-// of total, which is 0 if unknown, and a note of up to 1,000 bytes. Whoever
-// follows it, on the admin page or with [Run.Progress], sees it within a second,
-// and a batch shows the sum of its jobs. Call Progress as often as you like: only
-// the newest state is sent.
+// Progress sends a heartbeat and reports the job's progress as done out of total, with a note of up to 1,000 bytes.
+// Pass 0 if the total is unknown. Updates reach the admin page and [Run.Progress] within a second, and a batch shows
+// the sum over its jobs. You can call Progress as often as you like, because only the latest value is sent.
 //
-// If the job has a HeartbeatTimeout and its handler is silent for longer, the
-// attempt ends with ErrTimeout, and the error includes the last progress.
-// Outside a handler Progress does nothing.
+// If the handler does not call Progress within the job's HeartbeatTimeout, the attempt fails with ErrTimeout, and the
+// error includes the last reported progress. Outside a handler, Progress does nothing.
 func Progress(ctx context.Context, done, total int64, note string) {
 	a := attempt.From(ctx)
 	if a == nil {
@@ -107,28 +101,27 @@ func Progress(ctx context.Context, done, total int64, note string) {
 	}
 }
 
-// Then returns a group for the nodes that continue the job. They are added to
-// the batch of the job in the same transaction that records its success, so
-// they exist if and only if this attempt succeeds. The nodes may wait for each
-// other and, with [Existing], for other nodes in that batch. Their jobs get the
-// headers of the workflow, and what propagators find in the ctx of the first call.
+// Then returns a group to which a handler can add follow-up nodes. The nodes are added to the job's batch in the
+// transaction that records the job's success, so they exist if and only if this attempt succeeds. They can depend on
+// each other and, with [Existing], on other nodes in that batch. The new jobs get the workflow's headers, plus the
+// headers that propagators derive from the ctx of the first call to Then.
 //
-// What a Cleanup job adds cleans up too. If the workflow or batch was cancelled
-// while the job ran, other nodes are added as cancelled, and a retry runs them.
+// Nodes added by a Cleanup job are also Cleanup nodes. If the workflow or batch was cancelled while the job ran, nodes
+// without Cleanup are added in the cancelled state, and run if you retry.
 //
-// Then takes as many jobs without edges as [Client.Submit], and adds all of them or
-// none. Sequences ([Group.AddSeq]) need little memory. They are read after the handler has
-// returned, so open and close files and queries inside the sequence. If the nodes have
-// more than about 3 MiB, the jobs without edges join their batches in the background, after
-// the other nodes. No batch ends before it has all of them. The other nodes and the edges
-// must fit into one request, 4 MiB by default.
+// The group can hold as many jobs without dependencies as [Client.Submit] accepts, and they are added atomically. To
+// save memory, use sequences ([Group.AddSeq]). A sequence is read after the handler returns, so open and close files
+// and queries inside the sequence.
 //
-// An error from a sequence fails only the attempt. A mistake in the graph fails the job
-// permanently, because another attempt would make the same one. So does Then inside
-// a [Step], which a later attempt would skip.
+// If the nodes exceed about 3 MiB, the jobs without dependency edges are added to their batches last, in the
+// background. A batch does not finish until it has all its jobs. All other nodes and their edges must fit in one
+// request, which is 4 MiB by default.
 //
-// Only the handler's own goroutine may fill the group. Outside a handler
-// Then panics.
+// An error from a sequence fails only the attempt. An invalid graph fails the job permanently, because a retry would
+// build the same graph. Calling Then inside a [Step] also fails the job permanently, because a later attempt would skip
+// the step.
+//
+// Only the handler's own goroutine may add to the group. Calling Then outside a handler panics.
 func Then(ctx context.Context) *Group {
 	a := attempt.From(ctx)
 	if a == nil {
@@ -138,7 +131,7 @@ func Then(ctx context.Context) *Group {
 		panic("heddle.Then: " + attempt.ErrInFlow.Error())
 	}
 	if a.TriedToFinishInTx() {
-		panic("heddle.Then: the handler has finished the job with Done; submit what follows with Submit of sdkpgx or sdksql, in the same transaction")
+		panic("heddle.Then: the handler already completed the job with Done; enqueue follow-up work with sdkpgx.Submit or sdksql.Submit in the same transaction")
 	}
 	if a.ThenGroup == nil {
 		g := newAddedGroup(headersForAddedJobs(ctx))
@@ -165,16 +158,15 @@ func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Gr
 	return graph, nil
 }
 
-// AddNow adds nodes to the batch of the running job at once, whether or not the
-// job succeeds. The key makes sure that this happens only once: if a later
-// attempt adds nodes under the same key, nothing changes. The key has 1 to
-// 200 bytes. It belongs to the job, until that runs again because of a retry with
-// Downstream. The nodes inherit as those of [Then] do, and there may be as many.
-// If a sequence yields an error, AddNow returns it and adds nothing.
+// AddNow immediately adds nodes to the running job's batch. Unlike with [Then], the nodes remain even if the job fails.
+// Inheritance and size limits are the same as for Then. If a sequence yields an error, AddNow returns it and adds
+// nothing.
 //
-// AddNow returns ErrLeaseLost if the engine has taken the job away from this
-// worker, and ErrRefused after a cancel or after the batch has failed fast,
-// unless the nodes clean up.
+// The key, of 1 to 200 bytes, makes the call idempotent: if a later attempt uses the same key, nothing is added. Keys
+// are scoped to the job, and are reset when a retry with Downstream reruns the job.
+//
+// AddNow returns ErrLeaseLost if the engine has taken the job away from this worker. Unless the nodes are Cleanup
+// nodes, it returns ErrRefused after a cancellation or after the batch has failed fast.
 func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	a := attempt.From(ctx)
 	if a == nil || a.Backend == nil {

@@ -48,7 +48,7 @@ func runContext(handlerCtx context.Context) context.Context {
 }
 
 var (
-	errCallTimedOut = fmt.Errorf("%w: the earliest time limit of the jobs in the call has expired", ErrTimeout)
+	errCallTimedOut = fmt.Errorf("%w: one of the jobs in this HandleMany call reached its time limit", ErrTimeout)
 	errCallIsDone   = errors.New("the handler of HandleMany returned ErrDone, which applies to a single job; set it as the Err of that item")
 )
 

@@ -15,70 +15,77 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// JobFilter selects jobs, as the search line of the admin page does. A job must match every field
-// that is set. A field that is zero is no condition, so check a value that comes from outside, such as a
-// tenant, before you retry or cancel by it.
+// JobFilter selects jobs, like the search box on the admin page. A job must match every field that is set. Zero fields
+// are ignored, so validate external input before you retry or cancel jobs: an empty Tenant, for example, matches all
+// tenants.
 type JobFilter struct {
-	// States of which the job has one.
+	// States selects jobs that are in any of these states.
 	States []State
-	// Kind of the job. That of a flow is "flow:" and its name.
+	// Kind is the job kind. For a flow, use "flow:<name>".
 	Kind string
-	// Queue, Name, Key and Tenant are those of the job's options.
+	// Queue, Name, Key and Tenant match the corresponding fields of [JobOptions].
 	Queue, Name, Key, Tenant string
-	// Tag is one of the job's tags, and Uses one of the things that it uses.
+	// Tag selects jobs that have this tag, and Uses selects jobs that use this resource.
 	Tag, Uses string
 	// Unique is the unique key of a job or a flow that was submitted on its own.
 	Unique string
-	// ID is that of one job, as in [JobStatus] and [Info.ID].
+	// ID selects one job by its ID; see [JobStatus] and [Info.ID].
 	ID string
-	// WorkflowID is the id of the job's run.
+	// WorkflowID is the ID of the job's run.
 	WorkflowID string
-	// Batch is the number of the batch or flow that the job is directly in, as in
-	// BatchStatus.Node. It needs WorkflowID.
+	// Batch selects the direct members of the batch or flow with this node number (BatchStatus.Node). It needs
+	// WorkflowID.
 	Batch int
-	// Error has words that are all in the job's last error, in upper or lower case.
+	// Error selects jobs whose last error contains all of these words, ignoring case.
 	Error string
-	// ErrorLike is a cause of failures as the admin page writes it after "like:", with "…" for
-	// what differs between jobs.
+	// ErrorLike is an error pattern, as the admin page shows it after "like:". In the pattern, "…" matches the parts
+	// that vary between jobs.
 	ErrorLike string
-	// Args is a text in the first 64 KiB of the encoded arguments, in upper or lower case. It
-	// returns ErrDenied for a caller from whom the engine hides payloads. It cannot see into what a [Codec] has changed.
+	// Args selects jobs that contain this text in the first 64 KiB of their serialized arguments, ignoring case.
+	// Arguments encoded by a [Codec] cannot be searched. The search returns ErrDenied if the engine hides payloads from
+	// the caller.
 	Args string
-	// From and To bound the time at which the job's run was submitted: From is included, To is not.
+	// From (inclusive) and To (exclusive) filter by the submission time of the job's run.
 	From, To time.Time
-	// EndedFrom and EndedTo bound the time at which the job ended. Jobs that have not ended do not match.
+	// EndedFrom and EndedTo filter by the time at which the job finished. Unfinished jobs do not match.
 	EndedFrom, EndedTo time.Time
-	// Mark selects the flows with this mark, MarkOpen those whose mark is a problem, and Stuck those that are stuck.
+	// Mark selects flows with this compensation status. MarkOpen selects flows whose compensation status needs
+	// attention. Stuck selects stuck flows.
 	Mark            Mark
 	MarkOpen, Stuck bool
-	// At selects the open flows that stand at the call of this name, and WaitingFor those that wait for this. See [Standing].
+	// At selects unfinished flows by the name of their current call, and WaitingFor by what they are waiting for. See
+	// [Standing].
 	At         string
 	WaitingFor WaitingFor
-	// StandingFrom and StandingTo select open flows by the time at which they came to their call: From is included, To is not.
+	// StandingFrom (inclusive) and StandingTo (exclusive) select unfinished flows by when they reached their current
+	// call.
 	StandingFrom, StandingTo time.Time
-	// Undoing, unless it is nil, selects the open flows that are undoing their work, or those that are not.
+	// Undoing, if not nil, selects unfinished flows by whether they are running their undo functions.
 	Undoing *bool
-	// MailboxFilling selects the open flows in whose mailbox a signal takes at least half of its room.
+	// MailboxFilling selects unfinished flows whose mailbox is at least half full for any signal.
 	MailboxFilling bool
-	// CutOff selects the jobs and flows of which an attempt was lost, timed out or was interrupted, also if they have
-	// succeeded since. They may have done work twice.
+	// CutOff selects jobs and flows that had a lost, timed-out or interrupted attempt, even if they later succeeded.
+	// They may have done some work twice.
 	CutOff bool
-	// Resolved selects only the failed and cancelled jobs that a person has resolved or, if it is false, only other jobs. A job is
-	// resolved if somebody has given it up, cancelled it individually or dismissed its mark, or has done so to a batch or flow around it.
-	// A retry clears that. Set it to false in a script that retries failures, so that it does not repeat what was done by hand.
+	// Resolved, if true, selects the failed and cancelled jobs that a person has resolved. If false, it selects all
+	// other jobs. Set it to false in a script that retries failures, so that the script skips jobs that were handled
+	// manually.
+	//
+	// A job is resolved when someone gives up on it, cancels it individually, or dismisses its compensation status
+	// (mark). The same actions on an enclosing batch or flow also resolve it. A retry makes it unresolved again.
 	Resolved *bool
-	// OpenAt selects the jobs and flows whose run had been submitted at this time, and that had not ended.
+	// OpenAt selects the jobs and flows that were unfinished at this time, in runs that had already been submitted.
 	OpenAt time.Time
-	// All lets [Client.RetryJobs], [Client.CancelJobs] and the other changes of many jobs take a filter in which no other field is
-	// set, and which therefore selects every job.
+	// All allows bulk operations such as [Client.RetryJobs] and [Client.CancelJobs] to use an otherwise empty filter,
+	// which selects every job.
 	All bool
 }
 
 // JobStatus is a snapshot of a job.
 type JobStatus struct {
-	// ID is the id of the job, as in [Info.ID]. Pass WorkflowID to [Client.Run] to reach its run.
+	// ID is the ID of the job, as in [Info.ID]. Pass WorkflowID to [Client.Run] to reach its run.
 	ID, WorkflowID string
-	// Node is the job's number in its workflow, and Batch that of the batch around it; 0 is the root.
+	// Node is the job's number in its workflow. Batch is the number of the enclosing batch, or 0 for the root.
 	Node, Batch int
 	// Workflow is the name of the workflow. A job that was submitted on its own has none.
 	Workflow          string
@@ -89,42 +96,44 @@ type JobStatus struct {
 	Tags, Uses        []string
 	// Unique is the unique key of a job or a flow that was submitted on its own.
 	Unique string
-	// LiveRun is set for a flow that has begun anew, as in [Status].
+	// LiveRun is the ID of the latest run if the job is a flow that continued as new; see [Status].
 	LiveRun string
-	// Args are the encoded arguments. They are nil if the job has none, if the engine hides payloads from the
-	// caller, or if it is of a release that lists no arguments. If the client's codecs cannot decode them, they
-	// are a JSON array that begins with "heddle_codec".
+	// Args are the arguments as JSON. They are nil if the job has none, if the engine hides payloads from the caller,
+	// or if the engine is too old to list arguments. If the client's codecs cannot decode them, Args is a JSON array
+	// that starts with "heddle_codec".
 	Args json.RawMessage
-	// Attempt is the number of attempts that have counted so far. MaxAttempts does not limit the rounds of a flow.
+	// Attempt is the number of attempts used so far. MaxAttempts does not limit how often a flow is replayed.
 	Attempt, MaxAttempts int
-	// Error is that of the last attempt, if the job is retryable or has ended without succeeding. That of a job
-	// that is held back may say why.
+	// Error is the error of the last attempt, if the job is waiting for a retry or finished without succeeding. For a
+	// job that is held back (throttled), it may give the reason.
 	Error string
-	// RunAt is when the job is due, or its next attempt. StartedAt and FinishedAt are zero until then.
+	// RunAt is when the job or its next attempt is due. StartedAt is zero until the job starts, and FinishedAt until it
+	// finishes.
 	CreatedAt, RunAt, StartedAt, FinishedAt time.Time
-	// Mark says what became of the work of a flow that has ended without success, and MarkReason says why.
-	// MarkOpen is true while the mark is a problem that nobody has dismissed.
+	// Mark is the compensation status of a failed or cancelled flow, and MarkReason explains it. MarkOpen is true if
+	// the status needs attention and has not been dismissed.
 	Mark       Mark
 	MarkReason string
 	MarkOpen   bool
-	// Handled is true for a call that has not succeeded, if its flow has gone on after it. It cannot be retried alone.
+	// Handled is true if the job is an unsuccessful call of a flow, and the flow continued past it. Such a job cannot
+	// be retried individually.
 	Handled bool
 	// Stuck is nil unless the job is a flow that is stuck.
 	Stuck *Stuck
-	// Standing is nil unless the job is a flow that has not ended.
+	// Standing is nil unless the job is a flow that has not finished.
 	Standing *Standing
 }
 
 // jobsPage is how many jobs are asked for at once. The engine sends fewer if their arguments are large.
 const jobsPage = 200
 
-// Jobs iterates over the jobs that match the filter, whether they are part of a workflow or were submitted on
-// their own. Those of the newest run come first. If the filter asks only for failed, cancelled or skipped
-// jobs, and names no run, those that ended last come first.
+// Jobs iterates over the jobs that match the filter, both standalone jobs and jobs in workflows. They are ordered by
+// run, newest first. If the filter selects only failed, cancelled or skipped jobs and does not specify a run, the most
+// recently finished jobs come first instead.
 //
-// The engine is asked for one page after the other, as far as you iterate. The pages are not one snapshot, so a
-// job that changes meanwhile may be left out. A search by Error or Args may read the whole
-// history: bound it with From. An error ends the iteration.
+// Results are fetched page by page as you iterate. The pages are not a consistent snapshot, so a job that changes
+// during the iteration may be missed. A search by Error or Args may scan the whole history; set From to limit it. An
+// error ends the iteration.
 func (c *Client) Jobs(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, error] {
 	return func(yield func(*JobStatus, error) bool) {
 		filter, err := f.proto()

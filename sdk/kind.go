@@ -20,10 +20,9 @@ import (
 // None is the type to use for a kind that has no arguments or no result.
 type None struct{}
 
-// Kind is a type of job: the name that selects its handler, and the Go types of
-// its arguments A and its result R. Both are sent as JSON ([encoding/json]).
-// Create a Kind with [NewKind] and share it between producers and workers. Make it
-// [Kind.Versioned], so that its types can change while jobs are waiting.
+// Kind defines a type of job. Its name selects the handler, A is the argument type, and R is the result type. Arguments
+// and results are encoded with [encoding/json]. Create a Kind with [NewKind], and share it between the code that
+// submits jobs and the workers. Use [Kind.Versioned] so that you can safely change its types while jobs are queued.
 type Kind[A, R any] struct {
 	kind untypedKind
 }
@@ -36,10 +35,9 @@ type untypedKind struct {
 	isFlow   bool           // set by asFlow
 }
 
-// NewKind returns a kind with this name, which has 1 to 200 bytes. The name is
-// stored with every job, so do not change it while jobs of the kind are
-// unfinished. The defaults apply to every job that is made with this value. To have
-// them apply to jobs from other programs too, call [Client.PutKind].
+// NewKind returns a job kind. The name must be 1 to 200 bytes long. It is stored with every job, so do not change it
+// while jobs of the kind are unfinished. The defaults apply to every job created from the returned Kind. To also apply
+// them to jobs that other programs submit, call [Client.PutKind].
 //
 //go:noinline
 func NewKind[A, R any](name string, defaults ...JobOptions) Kind[A, R] {
@@ -114,13 +112,12 @@ func (k untypedKind) job(args any, opts []JobOptions) Job {
 		j.err = fmt.Errorf("defaults of kind %q: %w", k.name, errKeyOfKind)
 	}
 	if k.isFlow && j.err == nil && len(j.opts.Uses) > 0 {
-		j.err = fmt.Errorf("flow %q: uses %q: a flow holds nothing while it waits; give Uses to the jobs that it starts", k.name, j.opts.Uses)
+		j.err = fmt.Errorf("flow %q: uses %q: a flow cannot hold resources; set Uses on the jobs that it starts", k.name, j.opts.Uses)
 	}
 	return j
 }
 
-// Kind returns the name of the job's kind, as its handler finds it in [Info]. For a
-// flow, that is "flow:" and the name.
+// Kind returns the name of the job's kind, as it appears in [Info]. For a flow, it is "flow:<name>".
 func (j Job) Kind() string {
 	if j.isFlow {
 		return flow.Prefix + j.kind
@@ -128,8 +125,7 @@ func (j Job) Kind() string {
 	return j.kind
 }
 
-// Options returns a copy of the job's options, merged with the defaults of its kind.
-// Fields that neither has set are zero.
+// Options returns a copy of the job's options, merged with its kind's defaults. Unset fields are zero.
 func (j Job) Options() JobOptions {
 	if j.opts == nil {
 		return JobOptions{}
@@ -146,25 +142,20 @@ func (j Job) Options() JobOptions {
 	return o
 }
 
-// Handle registers the handler of the kind. When the handler returns nil, the
-// job has succeeded and whatever waits for its success starts, even if the job
-// was cancelled, ran out of time or saw its worker stop in the meantime. So a
-// handler whose context has ended must return an error unless its work is
-// complete.
+// Handle registers the handler for this job kind. If the handler returns nil, the job succeeds and the nodes that
+// depend on it start. This applies even if the job was cancelled, timed out, or its worker began to shut down. A
+// handler whose context is done must therefore return an error unless it completed its work.
 //
-// Any error fails the attempt, and the retry policy decides whether there is
-// another one; [NoRetry], [RetryAfter], [Snooze] and [CancelSelf] override it.
-// A panic counts as an error, with its stack. Once the context has ended,
-// [context.Cause] returns the reason: [ErrCancelled], [ErrTimeout],
-// [ErrShutdown] or [ErrLeaseLost].
+// Any error fails the attempt, and the retry policy determines whether the job is retried. [NoRetry], [RetryAfter],
+// [Snooze] and [CancelSelf] override the policy. A panic is treated as an error and recorded with its stack trace. When
+// the context is done, [context.Cause] returns the reason: [ErrCancelled], [ErrTimeout], [ErrShutdown] or
+// [ErrLeaseLost].
 //
-// If JSON cannot hold the result, or if it is larger than the engine's limit,
-// 1 MiB by default, the job has still succeeded: the work is not done again.
-// Whoever asks for the result gets [ErrNoResult] with the reason.
+// If the result cannot be encoded as JSON or exceeds the engine's size limit (1 MiB by default), the job still succeeds
+// and is not retried. Reading its result then returns [ErrNoResult] with the reason.
 //
-// A job may run more than once, for example when its worker dies, so handlers
-// should be safe to repeat. The goroutine of a handler runs other handlers
-// afterwards: a handler that locks its OS thread has to unlock it.
+// A job may run more than once, for example if its worker dies, so handlers should be idempotent. Workers reuse
+// goroutines, so a handler that locks its OS thread must unlock it before returning.
 //
 //go:noinline
 func (k Kind[A, R]) Handle(w Registry, fn func(ctx context.Context, args A) (R, error)) {
@@ -222,13 +213,13 @@ func (k untypedKind) decodeArgs(ctx context.Context, raw []byte, into any) error
 // argsError returns the error for arguments that the handler cannot decode. It is not final,
 // because during an upgrade another worker may understand them.
 func (k untypedKind) argsError(err error) error {
-	return fmt.Errorf("arguments of kind %q: %w; use the same type for them where the jobs are submitted and where they run", k.name, err)
+	return fmt.Errorf("arguments of kind %q: %w; use the same argument type in the submitting program and in the worker", k.name, err)
 }
 
-// Call submits one job and waits for its result. If the job ends without
-// succeeding, Call returns an [*OutcomeError]. If ctx ends first, the job keeps
-// running. If the job adds nodes, with [Then] for example, Call waits for them too,
-// and they have to succeed. Before you use Call inside a handler, read [Run.Wait].
+// Call submits one job and waits for its result. If the job finishes without succeeding, Call returns an
+// [*OutcomeError]. If ctx is done first, the job keeps running. If the job adds nodes, for example with [Then], Call
+// also waits for those nodes, and returns an error unless they succeed. Calling it from a handler can deadlock; see
+// [Run.Wait].
 //
 //go:noinline
 func (k Kind[A, R]) Call(ctx context.Context, c *Client, args A, opts ...JobOptions) (R, error) {
@@ -259,11 +250,9 @@ func (k untypedKind) call(ctx context.Context, c *Client, args any, opts []JobOp
 	return nil
 }
 
-// Result returns the result of another job of the same workflow, by its name or
-// path. It works only inside a handler. The path is looked up in the batch of
-// the running job first, then in the batches around it. Result returns
-// ErrNoResult if the job has not ended or did not succeed, and ErrNotFound if
-// there is no such node.
+// Result returns the result of another job in the same workflow, given its name or path. It works only inside a
+// handler. The path is resolved in the running job's batch first, then in the enclosing batches. Result returns
+// ErrNoResult if the job has not finished or did not succeed, and ErrNotFound if there is no such node.
 //
 //go:noinline
 func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
@@ -272,24 +261,21 @@ func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
 	return result, err
 }
 
-// Results iterates over the jobs directly inside a batch, in the order of their
-// nodes, as they were when the iteration started. It works only inside a
-// handler. Jobs that failed, were skipped or were cancelled are included, with
-// their outcome; jobs that have not ended are left out. The path is looked up
-// as in [Kind.Result]. An error ends the iteration.
+// Results iterates over a snapshot of the finished jobs directly inside a batch, in node order. Failed, skipped and
+// cancelled jobs are included with their outcome. Results works only inside a handler, and resolves path as
+// [Kind.Result] does. An error ends the iteration.
 //
-// Prefer [Kind.AllResults]. Results yields the jobs of every kind except
-// producers, and omits those of inner batches. If it meets another kind or an
-// inner batch, it logs a warning once, unless R is [encoding/json.RawMessage].
+// Prefer [Kind.AllResults], because Results does not filter by job kind and does not descend into nested batches. If it
+// encounters another kind or a nested batch, it logs one warning, unless R is [encoding/json.RawMessage]. Producers
+// ([Group.AddFrom]) are always omitted.
 //
 //go:noinline
 func (k Kind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R], error] {
 	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind})
 }
 
-// ResultOf returns the result of a job of a run, by its path. Unlike
-// [Kind.Result] it works anywhere; the errors are the same. The empty path is
-// the job of a run that was submitted as a single job.
+// ResultOf returns the result of the job at path in run. If the run is a single job, use an empty path. It returns the
+// same errors as [Kind.Result], but also works outside a handler.
 //
 //go:noinline
 func (k Kind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, error) {
@@ -298,18 +284,17 @@ func (k Kind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, err
 	return result, err
 }
 
-// ResultsOf iterates over the jobs directly inside a batch of a run; the empty
-// path is the workflow itself. Unlike [Kind.Results] it works anywhere. If the
-// jobs are of several kinds, use a Kind whose result is a [json.RawMessage]: it
-// accepts them all.
+// ResultsOf iterates over the jobs directly inside the batch at path in run. An empty path means the workflow itself.
+// Unlike [Kind.Results], it also works outside a handler. To read jobs of several kinds, use a Kind whose result type
+// is [json.RawMessage].
 //
 //go:noinline
 func (k Kind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
 	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind})
 }
 
-// ArgsOf returns the arguments of a member of a batch, as [Kind.AllResults] or
-// a similar method yielded it. So a report can name the jobs that failed.
+// ArgsOf returns the arguments of a batch member yielded by [Kind.AllResults] or a similar method. Use it, for example,
+// to identify the failed jobs in a report.
 //
 //go:noinline
 func (k Kind[A, R]) ArgsOf(m Member[R]) (A, error) {
@@ -320,7 +305,7 @@ func (k Kind[A, R]) ArgsOf(m Member[R]) (A, error) {
 
 func (k untypedKind) decodeMemberArgs(reader *attempt.Attempt, node int, args string, into any) error {
 	if err := decodeOrDecline(context.Background(), reader, k.known, decode, []byte(args), into, inArguments(k.name)); err != nil {
-		return fmt.Errorf("arguments of node %d as those of kind %q: %w", node, k.name, err)
+		return fmt.Errorf("decode the arguments of node %d for kind %q: %w", node, k.name, err)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// AnyKind is a [Kind] or a [FlowKind], whatever its types.
+// AnyKind is a [Kind] or [FlowKind] with any type parameters.
 type AnyKind interface {
 	// Name returns the name of the kind.
 	Name() string
@@ -42,14 +42,17 @@ func (k untypedKind) storedName() string {
 	return k.name
 }
 
-const kindsFeature = "stored defaults of kinds"
+const kindsFeature = "stored kind defaults"
 
-// PutKind stores the defaults of a kind in the engine, in place of those that were stored before. From then on they fill in what
-// a new job of the kind leaves unset, whoever submits it: a program in another language, SQL, a workflow file or the terminal.
-// Call it at each start of the program that declares the kind. It needs the role operator. With a scope, the kind must name one of its queues.
+// PutKind stores a kind's default options in the engine, replacing any stored earlier. The engine applies them to the
+// unset options of every new job of that kind, including jobs submitted from other languages, SQL, workflow files or
+// the CLI. Call PutKind at startup in the program that declares the kind.
 //
-// A default Name is not stored. RunAt is refused, and so is UniqueByArgs: use UniqueByValues, whose keys other languages can make too.
-// Those keys ignore fields that are empty, 0 or false. If such a field tells two jobs apart, give each its own Unique.
+// PutKind needs the operator role. If the token is scoped, the kind's default queue must be in the token's scope.
+//
+// A default Name is not stored. RunAt and UniqueByArgs are not allowed. Instead of UniqueByArgs, use UniqueByValues,
+// whose keys are the same in all languages. UniqueByValues ignores fields that are empty, 0 or false; if such a field
+// distinguishes two jobs, set Unique on each job.
 func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 	if kind == nil || kind.Name() == "" {
 		return invalid(errors.New("kind: empty; create it with NewKind or NewFlowKind, and give it a name"))
@@ -77,18 +80,18 @@ func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 func (o *JobOptions) checkStorable() error {
 	switch {
 	case !o.uniqueOptions().canBeDefaults():
-		return errors.New("a unique key or its options are set, but all jobs of a kind cannot share one key; set UniqueByValues instead, or give each job its Unique")
+		return errors.New("a unique key or its options are set, but all jobs of a kind cannot share one key; set UniqueByValues instead, or set Unique on each job")
 	case o.UniqueByArgs && !o.UniqueByValues:
-		return errors.New("UniqueByArgs is set, but only Go can make its keys, so jobs from elsewhere could run a second time; set UniqueByValues instead")
+		return errors.New("UniqueByArgs is set, but only the Go SDK can compute its keys, so jobs from other clients would not be deduplicated; set UniqueByValues instead")
 	case !o.RunAt.IsZero():
-		return errors.New("RunAt is set, but a time cannot be a stored default; use Delay, or give each job its RunAt")
+		return errors.New("RunAt is set, but a time cannot be a stored default; use Delay, or set RunAt on each job")
 	}
 	return nil
 }
 
-// StoredKind is what [Client.PutKind] has stored.
+// StoredKind holds the defaults that [Client.PutKind] stored for a job kind.
 type StoredKind struct {
-	// Kind is the name of the kind. For a flow, it is "flow:" and the name.
+	// Kind is the name of the kind. For a flow, it is "flow:<name>".
 	Kind     string
 	Defaults JobOptions
 	// ChangedAt and ChangedBy say when the defaults were last changed, and by whom.
@@ -111,8 +114,8 @@ func (c *Client) Kinds(ctx context.Context) ([]StoredKind, error) {
 	return all, err
 }
 
-// DeleteKind removes the stored defaults of a kind, which is named as in [StoredKind]. Jobs that exist keep their options.
-// It returns nil if there are none.
+// DeleteKind deletes the stored defaults of a kind, given its name as in [StoredKind]. Existing jobs keep their
+// options. It is not an error if the kind has no stored defaults.
 func (c *Client) DeleteKind(ctx context.Context, kind string) error {
 	_, err := callFeature(ctx, c, kindsFeature, "delete kind "+kind, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.KindServiceDeleteResponse], error) {
 		return rpc.API(e).Kinds.Delete(ctx, connect.NewRequest(&heddlev1.KindServiceDeleteRequest{Kind: kind}))

@@ -7,14 +7,17 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// LastResult returns the result with which a job of this kind has last ended, in a run of the schedule that has succeeded. So a
-// nightly job can go on where it has stopped. It passes over a job without a result, such as a dismissed one, and returns the zero
-// value until there is one. It works only inside a handler or a step, and returns ErrNoResult if no schedule has started the run.
+// LastResult returns the most recent result of a job of this kind in a successful run of the current schedule. Use it
+// to let a nightly job continue where the previous run stopped. Jobs without a result, such as dismissed jobs, are
+// skipped. If there is no result yet, LastResult returns the zero value.
 //
-// A job that asks for its own kind and has a name gets the result of the job of that name. If several jobs fit, the error is ErrInvalid.
+// LastResult works only inside a handler or step. It returns ErrNoResult if the run was not started by a schedule.
 //
-// Once a job has asked, retention keeps the run that has the last result. Each call reads anew, so if runs may overlap,
-// call it in a step to get the same value in every attempt.
+// If the calling job is of this kind and has a name, it gets the result of the earlier job with the same name. If
+// several jobs match, LastResult returns ErrInvalid.
+//
+// Once LastResult has been called, the run with the latest result is exempt from retention. The value is not cached, so
+// if runs can overlap, call LastResult in a step to get the same value in every attempt.
 //
 //go:noinline
 func (k Kind[A, R]) LastResult(ctx context.Context) (R, error) {
@@ -23,7 +26,8 @@ func (k Kind[A, R]) LastResult(ctx context.Context) (R, error) {
 	return result, err
 }
 
-// LastResult is [Kind.LastResult] for a flow. After Again, it is the result with which the chain has ended. Make it a step:
+// LastResult is [Kind.LastResult] for a flow. If the earlier flow continued as new, it returns the result of the final
+// run. Call it as a step:
 //
 //	last, err := heddle.RunStep(f, "last result", Sync.LastResult)
 //
@@ -50,9 +54,9 @@ func (k untypedKind) lastResult(ctx context.Context, into any) error {
 	case err != nil:
 		return fmt.Errorf("%s: %w", op, err)
 	case !res.GetScheduled():
-		return NoRetry(fmt.Errorf("%s: %w: this run belongs to no schedule; to start a run by hand, trigger its schedule", op, ErrNoResult))
+		return NoRetry(fmt.Errorf("%s: %w: this run was not started by a schedule; to start a run manually, trigger its schedule", op, ErrNoResult))
 	case res.GetAmbiguous():
-		return NoRetry(fmt.Errorf("%s: %w: run %s has several such jobs; give each its own Name, and let it ask for its own result", op, ErrInvalid, res.GetWorkflowId()))
+		return NoRetry(fmt.Errorf("%s: %w: run %s has several matching jobs; give each job a distinct Name, and call LastResult from that job", op, ErrInvalid, res.GetWorkflowId()))
 	case res.GetWorkflowId() == "":
 		return nil
 	}
@@ -65,7 +69,7 @@ func (k untypedKind) lastResult(ctx context.Context, into any) error {
 	}
 	if err != nil {
 		setZero(into)
-		return fmt.Errorf("%s, as a %v: %w; correct the type, or delete run %s to pass over its result", op, pointeeType(into), withoutValues(err), res.GetWorkflowId())
+		return fmt.Errorf("%s, as a %v: %w; correct the type, or delete run %s to skip its result", op, pointeeType(into), withoutValues(err), res.GetWorkflowId())
 	}
 	return nil
 }

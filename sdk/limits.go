@@ -13,47 +13,42 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// Unlimited, as Limit.Running, lets any number of jobs run at once, whatever a wider
-// limit says.
+// Unlimited, as the value of Limit.Running, allows any number of concurrent jobs, overriding less specific limits.
 const Unlimited = resource.Unlimited
 
-// Limit is a rule about what jobs use: how many of them run at once, and how large the
-// share of a customer is. A job uses the names in its JobOptions.Uses and, without saying
-// so, queue/<Queue>, kind/<Kind>, key/<Key> and tenant/<Tenant>.
+// Limit sets a concurrency limit or rate limit for a resource, or a customer's share of the workers. A job uses the
+// resources listed in JobOptions.Uses. It also implicitly uses queue/<Queue>, kind/<Kind>, key/<Key> and
+// tenant/<Tenant>.
 //
-// If several limits match a name, the most specific one that sets a field decides about
-// that field.
+// If several limits match a resource, each field is taken from the most specific limit that sets it.
 type Limit struct {
-	// Match is a name, such as "smtp/gmail.com", or the beginning of names and a star,
-	// such as "smtp/*". Each name that matches is counted by itself.
+	// Match is a resource name, such as "smtp/gmail.com", or a prefix followed by an asterisk, such as "smtp/*". The
+	// limit applies to each matching resource separately.
 	Match string
-	// Running is how many jobs that use the name may run at once, or Unlimited. Zero does
-	// not set it. A lower number stops no running job.
+	// Running is the maximum number of jobs that can use the resource concurrently, or Unlimited. Zero means unset.
+	// Lowering it does not stop running jobs.
 	Running int
-	// Rate is how many jobs that use the name may start in any time of the length Per, a
-	// second to 31 days, or Unlimited. Zero does not set it.
+	// Rate is the maximum number of jobs that can start using the resource in any window of length Per, or Unlimited.
+	// Zero means unset. Per must be between one second and 31 days.
 	Rate int
 	Per  time.Duration
-	// Smooth spreads the starts evenly over Per. Otherwise each job starts as soon as
-	// there is room.
+	// Smooth spreads job starts evenly over Per. Otherwise, jobs start as soon as the rate limit allows.
 	Smooth bool
-	// Weight is the share of the slots that a key or tenant gets, from 0.01 to 100, for a
-	// Match that begins with "key/" or "tenant/". Zero does not set it; without any limit
-	// it is 1.
+	// Weight is the relative share of worker slots for a key or tenant, from 0.01 to 100. Match must start with "key/"
+	// or "tenant/". Zero means unset, and the default weight is 1.
 	Weight float64
-	// Overwrite makes PutLimit count as an operator's change: it takes effect even if
-	// somebody has changed the limit by hand. Leave it unset in what a program puts at its
-	// start.
+	// Overwrite makes PutLimit act like a manual change, so it takes effect even if an operator has edited the limit.
+	// Do not set it for limits that your program declares at startup.
 	Overwrite bool
 }
 
-// PutLimit creates a limit, or replaces the whole limit with this Match. It counts at
-// once. A program may call it at every start: as long as the limit is what the program put
-// last, a change that an operator has made since stays, and the client logs that. To undo
-// such a change, set Overwrite.
+// PutLimit creates a limit, or replaces the limit that has the same Match. The limit takes effect immediately.
 //
-// The client also logs the engine's warnings. For example, a limit on the kind of a flow does
-// not bound how many flows are under way; use BatchOptions.Concurrency or [FlowKind.MapN].
+// It is safe to call PutLimit at every startup. If l is unchanged since the program's previous call, any manual change
+// by an operator is preserved, and the client logs a warning. To revert the manual change, set Overwrite.
+//
+// The client also logs warnings from the engine. For example, a limit on a flow kind does not restrict how many flows
+// are in progress; use BatchOptions.Concurrency or [FlowKind.MapN] for that.
 func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 	rule := resource.Limit{Match: l.Match, Running: int64(l.Running), Rate: int64(l.Rate), Per: l.Per, Smooth: l.Smooth, Weight: l.Weight}
 	if err := rule.Check(); err != nil {
@@ -68,7 +63,7 @@ func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 	})
 	if res.GetKept() {
 		stored := limitOf(res.GetLimit())
-		c.cfg.Logger.Warn("somebody has changed a limit by hand, and their change stays; set Overwrite to undo it",
+		c.cfg.Logger.Warn("the limit was not updated because an operator changed it manually; set Overwrite to replace their change",
 			"match", l.Match, "running", stored.Running, "rate", stored.Rate, "per", stored.Per, "weight", stored.Weight)
 	}
 	for _, warning := range res.GetWarnings() {
@@ -77,7 +72,7 @@ func (c *Client) PutLimit(ctx context.Context, l Limit) error {
 	return err
 }
 
-// Limits lists all limits by their Match.
+// Limits returns all limits, sorted by Match.
 func (c *Client) Limits(ctx context.Context) ([]Limit, error) {
 	res, err := callLimitService(ctx, c, "list limits", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceListResponse], error) {
 		return rpc.API(e).Limits.List(ctx, connect.NewRequest(&heddlev1.LimitServiceListRequest{}))
@@ -101,8 +96,9 @@ func (c *Client) DeleteLimit(ctx context.Context, match string) error {
 	return err
 }
 
-// CloseResource lets no job start that uses a name for a while, as for maintenance. When it
-// opens, one job may run, and one more for each that ends.
+// CloseResource prevents jobs that use the named resource from starting for the duration d, for example during
+// maintenance. When the resource reopens, concurrency ramps up: it starts at one job, and grows by one for each job
+// that finishes.
 func (c *Client) CloseResource(ctx context.Context, name string, d time.Duration) error {
 	_, err := callLimitService(ctx, c, "close "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceCloseResponse], error) {
 		return rpc.API(e).Limits.Close(ctx, connect.NewRequest(&heddlev1.LimitServiceCloseRequest{Resource: name, For: durationpb.New(d)}))
@@ -110,7 +106,7 @@ func (c *Client) CloseResource(ctx context.Context, name string, d time.Duration
 	return err
 }
 
-// OpenResource opens a name at once. It returns ErrNotFound if it is not closed.
+// OpenResource reopens a closed resource immediately. It returns ErrNotFound if the resource is not closed.
 func (c *Client) OpenResource(ctx context.Context, name string) error {
 	_, err := callLimitService(ctx, c, "open "+name, repeatableRemoval(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.LimitServiceOpenResponse], error) {
 		return rpc.API(e).Limits.Open(ctx, connect.NewRequest(&heddlev1.LimitServiceOpenRequest{Resource: name}))

@@ -23,21 +23,21 @@ type Filter struct {
 	Name string
 	// State is StateRunning, StateSucceeded, StateFailed or StateCancelled.
 	State State
-	// From and To bound the time at which the workflow was submitted, by the time
-	// in its id: From is included, To is not.
+	// From (inclusive) and To (exclusive) filter by submission time, which is taken from the timestamp in the workflow
+	// ID.
 	From, To time.Time
-	// WholeFlows lists each flow that was submitted on its own once, by its live run. Without it, the list has those runs
-	// of flows that have started a child.
+	// WholeFlows lists each standalone flow once, represented by its latest run. If false, a flow's runs are listed
+	// individually, and only if they started a child.
 	WholeFlows bool
 	// Tag is one of the tags of the workflow or flow, such as "status=paid" from [Flow.Tag]. It implies WholeFlows.
 	Tag string
 }
 
-// List iterates over the workflows that match the filter, newest first. Jobs
-// that were submitted on their own are not among them: use [Client.Jobs]. The
-// engine is asked for one page after the other, as far as you iterate. The counts
-// of a running workflow may leave out jobs that have not started, and there are no
-// Batches: use [Run.Get] for them. An error ends the iteration.
+// List iterates over the workflows that match the filter, newest first. To list standalone jobs, use [Client.Jobs].
+// Results are fetched page by page as you iterate. An error ends the iteration.
+//
+// In the listed statuses, Batches is empty, and the counts of a running workflow may omit jobs that have not started.
+// Use [Run.Get] for the full status.
 func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*Status, error] {
 	return func(yield func(*Status, error) bool) {
 		req, err := f.request()

@@ -1,19 +1,24 @@
 package heddle
 
-// Mark says what became of the work of a flow that has ended without success. It is empty if the flow had
-// nothing to undo.
+// Mark is the compensation status of a failed or cancelled flow: it records whether the undo functions reverted the
+// flow's work. It is empty if the flow had nothing to undo.
 type Mark string
 
-// The marks. All but MarkUndone are a problem on the admin page, until a retry has finished the undoing or
-// somebody dismisses the mark. Of a flow without undo functions, MarkUnsure is one only if the doubt is about its last work.
-// A retry that makes the flow forget calls leaves them a problem, even if it succeeds.
+// The compensation statuses. The admin page lists every status except MarkUndone as a problem, until a retry completes
+// the compensation or someone dismisses the mark. A retry that discards the flow's stored calls does not clear the
+// problem, even if the flow then succeeds.
+//
+// For a flow without undo functions, MarkUnsure is listed as a problem only if the uncertainty concerns the last work
+// that the flow did.
 const (
-	// MarkUndone: every undo function has returned nil.
+	// MarkUndone means that every undo function has returned nil.
 	MarkUndone Mark = "undone"
-	// MarkUndoFailed: an undo function has returned an error.
+	// MarkUndoFailed means that an undo function has returned an error.
 	MarkUndoFailed Mark = "undo failed"
-	// MarkUndoSkipped: the flow was forced while it had undo functions, or somebody has waived some of them.
+	// MarkUndoSkipped means that undo functions did not run, because the flow was force-cancelled or someone chose to
+	// skip them.
 	MarkUndoSkipped Mark = "undo skipped"
-	// MarkUnsure: the flow has run the undo functions that it has, but Heddle cannot know that they cover its work.
+	// MarkUnsure means that the flow ran its undo functions, but Heddle cannot confirm that they reverted all of its
+	// work.
 	MarkUnsure Mark = "unsure"
 )

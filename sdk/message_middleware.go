@@ -13,25 +13,25 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 )
 
-// OutgoingMessage is what ClientConfig.MessageMiddleware sees of a message or a signal that is being sent.
-// Middleware may change its Headers. Other changes have no effect.
+// OutgoingMessage describes an outgoing message or signal to ClientConfig.MessageMiddleware. Middleware may modify
+// Headers. Changes to other fields have no effect.
 type OutgoingMessage struct {
-	// Method says how it is sent: "Post", "PostTo", "PostOrStart", "PostToAll", "Send" (also for Offer), "Tell" (also for TellAt and TellOrStart),
-	// "TellParent", or "PostTx" for a post in a transaction.
+	// Method is the method that sends the message: "Post", "PostTo", "PostOrStart", "PostToAll", "Send" (also for
+	// Offer), "Tell" (also for TellAt and TellOrStart), "TellParent", or "PostTx" for a post in a transaction.
 	Method string
 	// Signal is the name of the signal.
 	Signal string
-	// RunID, the unique Key and Path say whom it is for, as far as the sender has named them.
+	// RunID, Key (a unique key) and Path identify the recipient. Only the fields that the sender specified are set.
 	RunID, Key, Path string
 	// Value is the JSON that is sent, before any codec.
 	Value []byte
-	// Headers are stored with the message, and the flow finds them in [Message.Headers]. The map is never nil.
-	// The client's propagators add theirs after the middleware, unless it has set the same names.
-	// Send stores no headers, since a wait has no code that could read them.
+	// Headers are stored with the message, and the flow reads them from [Message.Headers]. The map is never nil. The
+	// client's propagators run after the middleware, and do not overwrite its headers. [Signal.Send] does not store
+	// headers, because a wait node runs no code that could read them.
 	Headers map[string]string
 }
 
-// MessageFunc sends a message. If the sender waits for a reply, it returns only after that.
+// MessageFunc sends a message. If the sender requested a reply, it blocks until the reply arrives.
 type MessageFunc func(ctx context.Context, m OutgoingMessage) error
 
 // messageHeaders are the headers with which a message is sent.
@@ -81,7 +81,7 @@ func (c *Client) sendMessage(ctx context.Context, m OutgoingMessage, deliver fun
 	m.Value = slices.Clone(m.Value)
 	err := c.passMessage(context.WithValue(ctx, deliveryKey{}, last), m)
 	if err == nil && !delivered.Load() {
-		return fmt.Errorf("signal %q: %w: the client's message middleware has returned no error, but has not passed the message on; let it call next, or return an error", m.Signal, ErrRefused)
+		return fmt.Errorf("signal %q: %w: the client's message middleware returned nil without sending the message; it must call next or return an error", m.Signal, ErrRefused)
 	}
 	return err
 }

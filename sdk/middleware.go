@@ -14,8 +14,8 @@ import (
 // which job it is.
 type HandlerFunc func(ctx context.Context, args []byte) (result []byte, err error)
 
-// Parked reports whether a round of a flow has ended because the flow has to wait. Such a round returns no error, as a
-// flow that has succeeded does. Call it in the middleware of a worker, after the handler has returned.
+// Parked reports whether a flow was suspended because it has to wait. Call it in worker middleware, after the handler
+// returns, to distinguish a suspended flow from a successful one: both return a nil error.
 func Parked(ctx context.Context) bool {
 	a := attempt.From(ctx)
 	return a != nil && a.RoundResult != nil && a.RoundResult.Parked
@@ -27,11 +27,11 @@ type Registry interface {
 	Register(kind string, h HandlerFunc)
 }
 
-// SubmitFunc submits w, which is a [Job] or a [*Workflow]. [Job.Kind], [Job.Options] and
-// [Workflow.Name] tell middleware what it is.
+// SubmitFunc submits w, which is a [Job] or a [*Workflow]. Middleware can inspect w with [Job.Kind], [Job.Options] and
+// [Workflow.Name].
 type SubmitFunc func(ctx context.Context, w Work) (*Run, error)
 
-var errForeignContext = errors.New("middleware has called next with a new context; derive it from the one that the middleware was given")
+var errForeignContext = errors.New("middleware called next with an unrelated context; derive it from the context that the middleware received")
 
 // chainMiddleware returns next with middleware around it, the first one outermost. field names the list in errors.
 func chainMiddleware[F MessageFunc | StepFunc](field string, middleware []func(F) F, next F) (F, error) {
@@ -50,7 +50,7 @@ func chainMiddleware[F MessageFunc | StepFunc](field string, middleware []func(F
 // Propagator carries context values from the caller of Submit to the handler as
 // text, for example a trace context, a tenant or a locale.
 type Propagator interface {
-	// Inject writes what ctx carries into the headers of a submission.
+	// Inject copies values from ctx into the headers of a submission.
 	Inject(ctx context.Context, headers map[string]string)
 	// Extract returns ctx with the values that the headers carry.
 	Extract(ctx context.Context, headers map[string]string) context.Context

@@ -118,12 +118,12 @@ func TestWrongAddresses(t *testing.T) {
 		})
 	}
 	for want, h := range map[string]http.Handler{
-		"no Heddle API at this address; check the path (the server answered 200 OK)":                               page,
-		"no Heddle API at this address; check the path (the server answered 404 Not Found: 404 page not found)":    http.NotFoundHandler(),
-		"no Heddle API at this address; check the path (the server answered 404 Not Found)":                        answer(404, "application/json", `{"message":"no route"}`),
-		"no Heddle API at this address; check the path (the server answered 400 Bad Request; does it need https?)": answer(400, "text/html", "<html>"),
+		"no Heddle API at this address; check the path (the server returned 200 OK)":                               page,
+		"no Heddle API at this address; check the path (the server returned 404 Not Found: 404 page not found)":    http.NotFoundHandler(),
+		"no Heddle API at this address; check the path (the server returned 404 Not Found)":                        answer(404, "application/json", `{"message":"no route"}`),
+		"no Heddle API at this address; check the path (the server returned 400 Bad Request; does it need https?)": answer(400, "text/html", "<html>"),
 		"no Heddle API at this address; check the path; the server redirects to https://example.test":              answer(301, "text/html", ""),
-		"a proxy before the engine answered 403 Forbidden":                                                         answer(403, "text/html", ""),
+		"a proxy in front of the engine returned 403 Forbidden":                                                    answer(403, "text/html", ""),
 	} {
 		s := httptest.NewServer(h)
 		c, err := NewClient(ClientConfig{Addrs: []string{s.URL}, Logger: slog.New(slog.DiscardHandler)})

@@ -19,32 +19,33 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// RetryJobsOptions are the settings of [Client.RetryJobs]. If there are several, the last one counts.
+// RetryJobsOptions are the settings of [Client.RetryJobs]. If several options are passed, only the last is used.
 type RetryJobsOptions struct {
-	// Downstream also reruns what already ran after the jobs, as in [RetryOptions].
+	// Downstream also reruns dependent jobs that have already run; see [RetryOptions].
 	Downstream bool
-	// TryFirst retries so many jobs first, at most 100, and waits for their ends. If one of them does not
-	// succeed, the operation stops. Set TryFirst or Downstream, not both.
+	// TryFirst is the number of jobs, at most 100, to retry first as a trial. The operation waits for them to finish,
+	// and stops unless all of them succeed. Set TryFirst or Downstream, not both.
 	TryFirst int
-	// Note says why, for the record; at most 8 KiB.
+	// Note records the reason for the operation, in at most 8 KiB.
 	Note string
 }
 
-// CancelJobsOptions are the settings of [Client.CancelJobs]. If there are several, the last one counts.
+// CancelJobsOptions are the settings of [Client.CancelJobs]. If several options are passed, only the last is used.
 type CancelJobsOptions struct {
-	// Force ends flows without their undo functions, so a payment is not refunded. It also cancels nodes marked Cleanup,
-	// the calls of undo functions, and what is inside them, as [Run.ForceCancel] does. Without it, such jobs count as passed over.
+	// Force cancels flows without running their undo functions, so that a payment, for example, is not refunded. Like
+	// [Run.ForceCancel], it also cancels Cleanup nodes, calls made by undo functions, and everything inside them.
+	// Without Force, those jobs are skipped and counted in PassedOver.
 	Force bool
-	// Note says why, for the record; at most 8 KiB.
+	// Note records the reason for the operation, in at most 8 KiB.
 	Note string
 }
 
-// RetryJobs retries the jobs that match the filter and have failed or were cancelled, as [Run.Retry]
-// does. To leave cancelled jobs alone, set States to StateFailed. It passes over the calls that their flows have
-// gone on after, and flows that have undone their work. RetryJobs returns once the engine has
-// stored the operation; use [Operation.Wait] for its end and its counts.
+// RetryJobs retries the failed and cancelled jobs that match the filter, as [Run.Retry] does. To exclude cancelled
+// jobs, set States to StateFailed. It skips flows that have undone their work, and failed calls that their flow has
+// already continued past.
 //
-// It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
+// The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
+// operator role. An empty filter returns ErrInvalid, unless its All field is set.
 func (c *Client) RetryJobs(ctx context.Context, f JobFilter, opts ...RetryJobsOptions) (*Operation, error) {
 	const op = "retry jobs"
 	var o RetryJobsOptions
@@ -58,10 +59,10 @@ func (c *Client) RetryJobs(ctx context.Context, f JobFilter, opts ...RetryJobsOp
 	return c.startOperation(ctx, op, &f, req, StateFailed, StateCancelled)
 }
 
-// CancelJobs cancels the jobs that match the filter and have not ended, as [Run.Cancel] does. It returns
-// once the engine has stored the operation; use [Operation.Wait] for its end and its counts.
+// CancelJobs cancels the unfinished jobs that match the filter, as [Run.Cancel] does.
 //
-// It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
+// The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
+// operator role. An empty filter returns ErrInvalid, unless its All field is set.
 func (c *Client) CancelJobs(ctx context.Context, f JobFilter, opts ...CancelJobsOptions) (*Operation, error) {
 	var o CancelJobsOptions
 	if len(opts) > 0 {
@@ -78,7 +79,7 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 	switch {
 	case err != nil:
 	case len(f.States) > 0 && !slices.ContainsFunc(f.States, func(s State) bool { return slices.Contains(applicableStates, s) }):
-		err = fmt.Errorf("states %v: no job in them would change; name one of %v, or none", f.States, applicableStates)
+		err = fmt.Errorf("states %v: the operation does not apply to jobs in these states; use one of %v, or leave States empty", f.States, applicableStates)
 	case proto.Size(filter) > 0:
 		req.Selection = &heddlev1.Selection{Filter: filter}
 	case f.All:
@@ -107,34 +108,34 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 	return c.Operation(req.GetId()), nil
 }
 
-// Operation is the handle of a change of many jobs, such as a retry. It applies to the jobs that matched when it
-// started, and still match when their turn comes. The engine works through them in chunks, and continues
-// after a restart, whether or not your program is still there. The admin page lists all operations.
+// Operation is the handle of a bulk operation, such as retrying many jobs. It applies to the jobs that matched the
+// filter when it started, and that still match when they are processed. The engine processes them in chunks, and
+// continues even if it restarts or your program exits. The admin page lists all operations.
 type Operation struct {
 	c  *Client
 	id string
 }
 
-// Operation returns the handle of the operation with this id. It does not call an engine.
+// Operation returns the handle of the operation with this ID. It does not call an engine.
 func (c *Client) Operation(id string) *Operation { return &Operation{c: c, id: id} }
 
-// ID returns the id of the operation.
+// ID returns the ID of the operation.
 func (o *Operation) ID() string { return o.id }
 
 // OperationStatus is a snapshot of an operation.
 type OperationStatus struct {
-	// Total is the number of jobs that were found at the start. If More is true, there are at least so many.
+	// Total is the number of jobs that matched at the start. If More is true, Total is a lower bound.
 	Total int64
 	More  bool
-	// Changed counts the jobs that were changed so far, PassedOver those to which the
-	// operation no longer applied, and Failed those that it could not change.
+	// Changed counts the jobs changed so far. PassedOver counts the jobs that were skipped because the operation no
+	// longer applied to them. Failed counts the jobs that could not be changed.
 	Changed, PassedOver, Failed int64
-	// Error is the text of the first failure, or says why TryFirst has stopped the operation.
+	// Error is the message of the first failure, or the reason why the operation stopped after its TryFirst jobs.
 	Error string
-	// Stopped is true after [Operation.Stop], and if a job of TryFirst has not succeeded.
+	// Stopped is true if [Operation.Stop] was called, or if one of the TryFirst jobs did not succeed.
 	Stopped   bool
 	CreatedAt time.Time
-	// FinishedAt is zero until the operation has ended.
+	// FinishedAt is zero until the operation has finished.
 	FinishedAt time.Time
 }
 
@@ -153,9 +154,9 @@ func (o *Operation) Get(ctx context.Context) (*OperationStatus, error) {
 	}, nil
 }
 
-// Wait waits until the operation has ended, and returns its status. Look at Failed and Stopped: they are not errors
-// of Wait. Jobs that were retried may not have run by then, and cancelled handlers may not have returned.
-// If ctx ends first, the operation continues.
+// Wait waits for the operation to finish and returns its status. Check Failed and Stopped in the status, because Wait
+// does not report them as errors. When Wait returns, retried jobs may not have run yet, and cancelled handlers may
+// still be running. If ctx is done first, the operation continues.
 func (o *Operation) Wait(ctx context.Context) (*OperationStatus, error) {
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		s, err := o.Get(ctx)
@@ -168,7 +169,7 @@ func (o *Operation) Wait(ctx context.Context) (*OperationStatus, error) {
 	}
 }
 
-// Stop ends the operation after its current chunk. What it has changed stays changed.
+// Stop stops the operation after its current chunk of jobs. Changes already made are not reverted.
 func (o *Operation) Stop(ctx context.Context) error {
 	_, err := call(ctx, o.c, "stop operation", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceStopResponse, error) {
 		return messageOf(rpc.API(e).Operations.Stop(ctx, connect.NewRequest(&heddlev1.OperationServiceStopRequest{Id: o.id})))

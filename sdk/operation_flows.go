@@ -11,27 +11,31 @@ import (
 // openStates are the states of jobs that have not ended.
 var openStates = []State{StateBlocked, StateScheduled, StateAvailable, StateRunning, StateRetryable}
 
-// RetryFlowsOptions are the settings of [Client.RetryFlowsFrom]. If there are several, the last one counts.
+// RetryFlowsOptions are the settings of [Client.RetryFlowsFrom]. If several options are passed, only the last is used.
 type RetryFlowsOptions struct {
-	// Downstream also reruns what already ran after flows that are part of a graph.
+	// Downstream, for flows inside a workflow, also reruns dependent nodes that have already run.
 	Downstream bool
-	// Note says why, for the record; at most 8 KiB.
+	// Note records the reason for the operation, in at most 8 KiB.
 	Note string
 }
 
-// RetryFlowsFrom runs the flows that match the filter again from a call. Give its name without a number: each flow
-// forgets its last call of that name and all later ones, and makes them again. Nothing is undone first, so a payment
-// among them is made twice. It takes open flows and ended ones, also those that have succeeded, unless States says otherwise.
+// RetryFlowsFrom resets the matching flows to the named call, and runs them again from there. Pass the name without a
+// number ("charge", not "charge#2"). Each flow discards its last call with that name and all later calls, and makes
+// them again. Undo functions do not run first, so a payment among those calls is made twice.
 //
-// The open calls that a flow forgets are cancelled. A flow is passed over if one of them cannot end at once, if it is in
-// a round, if it is stopping or has begun to undo its work, or if it has no such call.
+// Unless you set States, this applies to both unfinished and finished flows, including successful ones. Discarded calls
+// that are still in progress are cancelled. A flow is skipped if:
+//   - it has no call with that name,
+//   - one of the discarded calls cannot be cancelled immediately,
+//   - its function is currently running, or
+//   - it is stopping or has started compensation.
 //
-// It returns once the engine has stored the operation; use [Operation.Wait] for its end and its counts.
-// It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
+// The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
+// operator role. An empty filter returns ErrInvalid, unless its All field is set.
 func (c *Client) RetryFlowsFrom(ctx context.Context, f JobFilter, call string, opts ...RetryFlowsOptions) (*Operation, error) {
 	const op = "retry flows"
 	if call == "" {
-		return nil, fmt.Errorf("%s: %w", op, invalid(errors.New("the call is empty; give its name, such as \"label\"")))
+		return nil, fmt.Errorf("%s: %w", op, invalid(errors.New("the call name is empty; pass the name of the call to retry from, such as \"label\"")))
 	}
 	var o RetryFlowsOptions
 	if len(opts) > 0 {
@@ -41,22 +45,22 @@ func (c *Client) RetryFlowsFrom(ctx context.Context, f JobFilter, call string, o
 	return c.startOperation(ctx, op, &f, req, append([]State{StateSucceeded, StateFailed, StateCancelled}, openStates...)...)
 }
 
-// RunJobsNow makes the jobs due that match the filter and are scheduled for later or waiting to retry. If the filter
-// is about flows, such as by their kind or their call, it also wakes them, and ends the retry delays of the jobs inside
-// them. It does not cut the sleep of a flow short.
+// RunJobsNow makes the matching jobs due immediately, if they are scheduled for later or waiting for a retry. If the
+// filter selects flows, for example by kind or current call, RunJobsNow also wakes those flows and skips the retry
+// delays of their jobs. It does not shorten a flow's sleep.
 //
-// It returns once the engine has stored the operation; use [Operation.Wait] for its end and its counts.
-// It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
+// The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
+// operator role. An empty filter returns ErrInvalid, unless its All field is set.
 func (c *Client) RunJobsNow(ctx context.Context, f JobFilter) (*Operation, error) {
 	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_RUN_NOW}
 	return c.startOperation(ctx, "run jobs now", &f, req, StateBlocked, StateScheduled, StateRetryable)
 }
 
-// PostToAll posts one message to each open flow that matches the filter. No flow gets it twice, even if the engines
-// restart. A flow whose mailbox is full counts as failed, and a job that is not a flow as passed over.
+// PostToAll posts one message to each unfinished flow that matches the filter. No flow gets the message twice, even if
+// the engines restart. Flows with a full mailbox are counted in Failed, and jobs that are not flows in PassedOver.
 //
-// It returns once the engine has stored the operation; use [Operation.Wait] for its end and its counts.
-// It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
+// The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
+// operator role. An empty filter returns ErrInvalid, unless its All field is set.
 //
 //go:noinline
 func (s Signal[T]) PostToAll(ctx context.Context, c *Client, f JobFilter, value T) (*Operation, error) {

@@ -19,42 +19,42 @@ import (
 	"github.com/heddle-io/heddle/internal/retry"
 )
 
-// JobOptions are the settings of a job. A field that is zero takes its value
-// from the options before it, then from the defaults of the kind, then from those that
-// [Client.PutKind] has stored, then from the engine's default. No duration may be longer than ten years.
+// JobOptions configure a job. A zero field falls back to, in order: earlier JobOptions in the same call, the kind's
+// defaults, the defaults stored by [Client.PutKind], and the engine's default. No duration may exceed ten years.
 type JobOptions struct {
-	// Name of the node: at most 200 bytes, without "/", and unique in its batch.
-	// Paths are made of these names. A job submitted on its own has no name; one
-	// that its kind has by default is then left out.
+	// Name is the node's name, which is used in paths. It must be unique in its batch, be at most 200 bytes long, and
+	// not contain "/". A job submitted on its own cannot have a name, and ignores its kind's default Name.
 	Name string
-	// Queue in which the job waits, at most 200 bytes. Default "default". You do
-	// not have to create queues.
+	// Queue in which the job waits, at most 200 bytes. The default queue is "default". You do not have to create
+	// queues.
 	Queue string
 	// Priority from 1 (first) to 4. Default: the priority of the nearest batch
 	// that has one, then the workflow's, then 2.
 	Priority int
-	// Key says who the job is for, such as a customer; at most 200 bytes. Within a
-	// queue and priority the keys share the workers, so that a million jobs of one
-	// customer do not hold up ten of another. Jobs without a key count as one key.
+	// Key is the fairness key, such as a customer ID, of at most 200 bytes. Within a queue and priority, workers are
+	// shared fairly among keys, so that one customer's million jobs do not block another customer's ten. All jobs
+	// without a key are treated as having the same key.
 	Key string
-	// Tenant stands above the key, if your customers have customers of their own:
-	// tenants share first, then the keys of each. At most 200 bytes.
+	// Tenant is a second level of fairness above Key, for when your customers have their own customers. Workers are
+	// shared among tenants first, then among each tenant's keys. It can be at most 200 bytes long.
 	Tenant string
-	// Uses names up to four things that the job uses and that are scarce, such as
-	// "smtp/gmail.com". You do not have to create them. How many jobs that use one
-	// may run at once, [Client.PutLimit] says. Merging options combines their names.
-	// Key, Tenant and Uses have at most 400 bytes together.
+	// Uses lists up to four resources that the job uses, such as "smtp/gmail.com". You do not have to create resources;
+	// set limits on them with [Client.PutLimit]. When options are merged, the lists are combined. Key, Tenant and Uses
+	// can total at most 400 bytes.
 	Uses []string
 	// RunAt is the earliest start, by the engine's clock. It must not be before
 	// 1970.
 	RunAt time.Time
-	// Delay is how long the job waits after its release, which is the Submit or
-	// the end of the last of its parents.
+	// Delay postpones the job. It is measured from submission or, if the job has parents, from when the last parent
+	// finishes.
 	Delay time.Duration
-	// Timeout limits one attempt, by the worker's clock: the handler's context ends. If the
-	// handler has not returned 10 seconds later, the attempt fails without it. But a job that
-	// counts for a limit, or whose run holds a unique key or may not overlap with the next one of
-	// its schedule, stays running until its handler returns or its worker is gone. Default: none.
+	// Timeout limits the duration of one attempt, measured on the worker. When it expires, the handler's context is
+	// cancelled. If the handler has not returned 10 seconds later, it is abandoned and the attempt fails. By default,
+	// there is no timeout.
+	//
+	// A handler is not abandoned if its job counts towards a [Limit], or if its run holds a unique key or belongs to a
+	// schedule that forbids overlap. Such a job stays in the running state until the handler returns or the worker is
+	// lost.
 	Timeout time.Duration
 	// HeartbeatTimeout is how long a running handler may go without calling
 	// Progress. Default: none.
@@ -62,11 +62,10 @@ type JobOptions struct {
 	// WaitTimeout is how long the job may wait in its queue once it is due. After
 	// that it fails. Default: none.
 	WaitTimeout time.Duration
-	// Deadline limits all attempts together. It counts from the moment the job is
-	// first due: its release plus Delay, or RunAt, whichever is later. Default:
-	// none.
+	// Deadline limits the total time for all attempts. It is measured from when the job first becomes due, that is,
+	// after its parents, Delay and RunAt allow it to start. By default, there is no deadline.
 	Deadline time.Duration
-	// Retry says how often and when a failed job runs again.
+	// Retry is the job's retry policy.
 	Retry *Retry
 	// Tags are labels to filter by, at most 50 of at most 200 bytes each. Merging
 	// options combines their tags.
@@ -75,33 +74,34 @@ type JobOptions struct {
 	// with keys of at most 200 bytes and values of at most 8 KiB. When options
 	// are merged, the last value of a key wins.
 	Headers map[string]string
-	// Unique, UniqueFor, OnConflict and FreeOnFailure make a job exist only once, as in
-	// WorkflowOptions. They are for a job that is submitted on its own, not for one in
-	// a graph. The defaults of a kind cannot have Unique, and the others only with UniqueByArgs.
+	// Unique, UniqueFor, OnConflict and FreeOnFailure deduplicate jobs; see [WorkflowOptions]. They are allowed only on
+	// a job that is submitted on its own, not on a job in a workflow. A kind's defaults cannot set Unique, and can set
+	// the other three only together with UniqueByArgs.
 	Unique        string
 	UniqueFor     time.Duration
 	OnConflict    Conflict
 	FreeOnFailure bool
-	// UniqueByArgs makes the unique key of the kind and the arguments; see [Job.UniqueKey]. Other
-	// options, such as the queue and the tenant, are not part of it. Set Unique or UniqueByArgs, not
-	// both; but if UniqueByArgs is a default of the kind, a job's own Unique takes its place. Like any
-	// job with a key, such a job is refused in a graph and as the child of a flow.
+	// UniqueByArgs derives the unique key from the job's kind and arguments; see [Job.UniqueKey]. Other options, such
+	// as the queue and tenant, do not affect the key. Set Unique or UniqueByArgs, not both. However, a job's Unique
+	// overrides UniqueByArgs in its kind's defaults. A job with a unique key cannot be added to a workflow or started
+	// as the child of a flow.
 	UniqueByArgs bool
-	// UniqueByValues is like UniqueByArgs, but makes the key that other languages get with uniqueByArgs. A field that is
-	// empty, 0 or false counts as left out, also in a map, and the zone of a time does not count. So {"apples": 0} joins
-	// {"pears": 0}; if those are different jobs, set Unique instead. If UniqueByArgs is set too, UniqueByValues applies.
-	// The members of a set, such as a map[string]struct{}, are empty fields too, so the client logs a warning about one.
+	// UniqueByValues is like UniqueByArgs, but derives the same key as uniqueByArgs in other languages. It takes
+	// precedence if both are set.
+	//
+	// The key ignores time zones, and ignores fields and map entries that are empty, 0 or false. For example,
+	// {"apples": 0} is a duplicate of {"pears": 0}; if these are different jobs, set Unique instead. The members of a
+	// set such as map[string]struct{} are also ignored, so the client logs a warning if the arguments contain a set.
 	UniqueByValues bool
 }
 
-// Retry is a retry policy. A field that is zero takes its value from the policy
-// of the kind, then from the default: 10 attempts, with delays of
-// attempt^4 + 15 seconds that vary by up to a fifth.
+// Retry is a retry policy. A zero field falls back to the kind's policy, and then to the default: 10 attempts, with
+// delays of attempt^4 + 15 seconds and 20% jitter.
 type Retry struct {
-	// Attempts is the total number of attempts, 1 to 1,000. With 1, a job that the
-	// stop of its worker interrupts fails, instead of beginning again.
+	// Attempts is the total number of attempts, from 1 to 1,000. If it is 1, a job that is interrupted by a worker
+	// shutdown fails instead of being requeued.
 	Attempts int
-	// Backoff says how the delay changes from attempt to attempt.
+	// Backoff specifies how the delay changes from attempt to attempt.
 	Backoff Backoff
 	// Initial is the first delay of Exponential, and every delay of Fixed.
 	// Default 1 s. Leave it zero for the other backoffs.
@@ -119,10 +119,10 @@ type Retry struct {
 	Jitter float64
 }
 
-// Backoff says how the delays between attempts grow.
+// Backoff specifies how the delays between attempts grow.
 type Backoff int
 
-// The backoffs. The zero value takes the backoff of the kind, or the default.
+// The backoff strategies. The zero value uses the kind's backoff, or the default.
 const (
 	// Exponential starts with Retry.Initial; each delay is Retry.Factor times the
 	// one before.
@@ -324,33 +324,32 @@ func duration(d time.Duration) *durationpb.Duration {
 	return durationpb.New(d)
 }
 
-// BatchOptions are the settings of a batch. Zero fields inherit.
+// BatchOptions configure a batch. Zero fields use the inherited or default value.
 type BatchOptions struct {
 	// Tolerance is how many direct members may fail or be cancelled without
 	// making the batch fail. Default: none.
 	Tolerance Tolerance
-	// Open keeps the batch from ending until it is sealed (Run.Seal) or
-	// cancelled.
+	// Open keeps the batch from finishing until it is sealed (Run.Seal) or cancelled.
 	Open bool
 	// Priority of members that do not set their own, 1 to 4.
 	Priority int
-	// FailFast stops the batch once its failures exceed the tolerance, or a producer
-	// fails (see [Group.AddFrom]). Waiting members are cancelled, including jobs that
-	// wait for their next attempt. A running job finishes its attempt and gets no other.
-	// Inner batches and flows that have begun run to their end, so set Concurrency too if
-	// the members are such. The batch fails when all of them have ended.
+	// FailFast stops the batch as soon as its failures exceed the tolerance, or a producer fails (see [Group.AddFrom]).
+	// Waiting members are cancelled, including jobs that are waiting for a retry. Running jobs finish their current
+	// attempt and are not retried. Nested batches and flows that have started run to completion, so also set
+	// Concurrency to limit how many of them start. The batch fails once all members have finished.
 	//
-	// A failure counts after its last attempt. A percentage counts once the batch is
-	// sealed and its producers have finished. When a retry or a dismissal brings the
-	// failures back within the tolerance, the stopped members continue.
+	// A job counts as a failure only after its last attempt. A percentage tolerance is checked only once the batch is
+	// sealed and its producers have finished. If retrying or dismissing jobs brings the failures back within the
+	// tolerance, the stopped members resume.
 	FailFast bool
-	// Concurrency is how many direct members may be under way at once, whether they are
-	// jobs, batches or flows. Zero means no limit. Of the members that are ready, the one
-	// that was added first begins. Producers and waits are not counted.
+	// Concurrency is the maximum number of direct members (jobs, batches or flows) in progress at once. Zero means no
+	// limit. Ready members start in the order in which they were added. Producers and wait nodes are not counted.
 	//
-	// A member keeps its place until it ends, also between its attempts. To keep to the
-	// limit of a provider, use a [Limit] instead. A node inside an inner batch cannot wait
-	// for a node outside that batch; let the inner batch itself wait.
+	// A member counts as in progress until it finishes, even while it waits for a retry. To stay within a provider's
+	// limit, use a [Limit] instead.
+	//
+	// If Concurrency is set, a node in a nested batch cannot depend on a node outside that nested batch. Put the
+	// dependency on the nested batch itself.
 	Concurrency int
 }
 
@@ -359,47 +358,42 @@ type WorkflowOptions struct {
 	// Tolerance is how many direct members may fail or be cancelled without
 	// making the workflow fail. Default: none.
 	Tolerance Tolerance
-	// Open keeps the workflow from ending until it is sealed (Run.Seal) or
-	// cancelled.
+	// Open keeps the workflow from finishing until it is sealed (Run.Seal) or cancelled.
 	Open bool
-	// Priority of jobs that get none from their own options or from a batch, 1 to
-	// 4. Default 2.
+	// Priority is the default priority, from 1 to 4, for jobs that do not set one or inherit one from a batch. The
+	// default is 2.
 	Priority int
-	// RunAt is the earliest start of all jobs, by the engine's clock, as if each of
-	// them had this RunAt or its own, whichever is later. Jobs that are appended
-	// later have only their own. It must not be before 1970. To start a batch at
-	// another time than the rest, set JobOptions.RunAt of its jobs.
+	// RunAt is the earliest start time for all jobs, on the engine's clock. It must not be before 1970. If a job has
+	// its own RunAt, the later time applies. Jobs that are appended later do not inherit it. To start one batch at a
+	// different time, set JobOptions.RunAt on its jobs.
 	RunAt time.Time
 	// Headers for all jobs; a job's own headers take precedence.
 	// JobOptions.Headers gives the limits.
 	Headers map[string]string
-	// Tags are labels by which people find the workflow, such as a customer's
-	// number. Its jobs do not get them. JobOptions.Tags gives the limits.
+	// Tags are searchable labels for the workflow, such as a customer number. Its jobs do not inherit them. See
+	// JobOptions.Tags for the limits.
 	Tags []string
-	// ID is the id of the workflow, a UUIDv7 as text. Its time must be within a
-	// day of the database's clock. By default every Submit gets a new id. Set ID
-	// to make Submit safe to repeat: submitting the same graph again with the
-	// same id changes nothing, and another graph with that id returns
-	// ErrAlreadyExists.
+	// ID is the workflow ID, a UUIDv7 string whose timestamp must be within one day of the database's clock. By
+	// default, each Submit generates a new ID. Set ID to make Submit idempotent: submitting the same graph again with
+	// the same ID has no effect, and submitting a different graph returns ErrAlreadyExists.
 	ID string
-	// Unique is a key of at most 200 bytes, such as "order-7". While a run holds it, no
-	// second workflow with that key starts. A run holds its key until its last job has
-	// stopped. Only workflows of the same name join it; for others the key is taken,
-	// and Submit returns ErrAlreadyExists.
+	// Unique is a deduplication key of at most 200 bytes, such as "order-7". While a run holds the key, no other
+	// workflow with that key starts. The run holds the key until its last job stops. A submission can join the existing
+	// run only if the workflow names match; otherwise Submit returns ErrAlreadyExists.
 	Unique string
-	// UniqueFor is how long the run holds the key at least, from its creation on; see
+	// UniqueFor is the minimum time that the run holds its unique key, measured from the run's creation. See also
 	// [Forever].
 	UniqueFor time.Duration
-	// OnConflict says what happens if another run holds the key. With ConflictReplace
-	// and ConflictRunAgain, the workflow may have at most 10,000 nodes.
+	// OnConflict specifies what happens if another run holds the key. With ConflictReplace and ConflictRunAgain, the
+	// workflow may have at most 10,000 nodes.
 	OnConflict Conflict
-	// FreeOnFailure frees the key at once if the run fails or is cancelled. Without it,
-	// UniqueFor holds the key however the run ends.
+	// FreeOnFailure releases the unique key immediately if the run fails or is cancelled. Otherwise, UniqueFor applies
+	// regardless of the outcome.
 	FreeOnFailure bool
 }
 
-// Tolerance is a number or a share of members; see [Percent] and [Count]. The
-// zero value tolerates no failures.
+// Tolerance is the number or percentage of members that may fail without failing their batch; see [Percent] and
+// [Count]. The zero value tolerates no failures.
 type Tolerance struct {
 	percent float64
 	count   int

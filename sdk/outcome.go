@@ -10,16 +10,16 @@ import (
 // Outcome is how a node ended. Outcomes combined with | form a set.
 type Outcome = dag.Outcome
 
-// The outcomes, and the sets of them that edges often use.
+// The outcomes, and common sets of outcomes for use with [Node.On].
 const (
 	Succeeded Outcome = dag.Succeeded
 	Failed    Outcome = dag.Failed
 	Cancelled Outcome = dag.Cancelled
-	// Skipped nodes never ran, because what they waited for can no longer happen, or
-	// they are jobs whose handlers returned [Skip].
+	// Skipped means that the node never ran because its dependencies can no longer be met, or that its handler returned
+	// [Skip].
 	Skipped Outcome = dag.Skipped
 
-	// Finished is every outcome of a node that was not skipped.
+	// Finished is every outcome except Skipped.
 	Finished Outcome = dag.Finished
 	// Always is every outcome.
 	Always Outcome = dag.Always
@@ -30,8 +30,7 @@ const (
 // State is the state of a workflow, batch or job as shown to people.
 type State string
 
-// The states. Workflows are never blocked or skipped, batches never scheduled,
-// available or retryable.
+// The states. A workflow is never blocked or skipped. A batch is never scheduled, available or retryable.
 const (
 	StateBlocked   State = "blocked"
 	StateScheduled State = "scheduled"
@@ -44,7 +43,7 @@ const (
 	StateSkipped   State = "skipped"
 )
 
-// Outcome is the outcome of a node in state s; zero while it has not ended.
+// Outcome returns the outcome of a node in state s, or zero if the node has not finished.
 func (s State) Outcome() Outcome {
 	switch s {
 	case StateSucceeded:

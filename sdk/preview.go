@@ -26,18 +26,21 @@ const previewLogEvery = 2 * time.Second
 
 // PreviewOptions are the settings of [Worker.Preview].
 type PreviewOptions struct {
-	// Progress is called after each flow, with the number of flows so far. If nil, the worker's logger
-	// gets that number every two seconds.
+	// Progress is called after each flow with the number of flows checked so far. If nil, the worker logs that number
+	// every two seconds.
 	Progress func(flows int)
 }
 
-// Preview tells what the functions of this worker would do to the flows that are open right now. Call it before you
-// deploy them, and stop if [PreviewReport.Err] is not nil. The worker need not run.
+// Preview is a dry run that reports how this worker's flow functions would affect the flows that are currently
+// unfinished. Call it before you deploy, and abort the deploy if [PreviewReport.Err] is not nil. The worker does not
+// have to be running.
 //
-// For each open flow that matches the filter, Preview plays the next round over the stored calls, and then the round
-// that a cancel would bring. Flows inside graphs and other flows match by their own kind, which may lack its "flow:".
-// It runs the functions of the flows and their undo functions, but no step, no middleware and no function that fills a
-// batch. It stores nothing. It cannot see what a function will do after the wait that a flow is in.
+// Preview replays each matching flow against its stored calls twice: once normally, and once as if the flow were
+// cancelled. A flow inside a workflow or another flow is matched by its own kind. The "flow:" prefix is optional in the
+// filter.
+//
+// Preview runs flow functions and undo functions, but not steps, middleware or functions that fill a batch. It stores
+// nothing. It cannot check the code that comes after a flow's current wait.
 //
 // The client needs the role viewer, or operator if the engine hides payloads.
 func (w *Worker) Preview(ctx context.Context, filter JobFilter, opts ...PreviewOptions) (*PreviewReport, error) {

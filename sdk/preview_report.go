@@ -15,55 +15,61 @@ import (
 // FindingType is a way in which new code would affect an open flow. Later releases may add more.
 type FindingType string
 
-// The types of findings. All but the last three make [PreviewReport.Err] fail.
+// The finding types. All except FindingChanged, FindingUnreached and FindingUnsureIfCancelled make [PreviewReport.Err]
+// return an error.
 const (
-	// FindingStuck means that the next round would fail through the code, or decline the flow: see [FlowKind.Versioned].
+	// FindingStuck means that the new code would fail on the next replay, or would decline the flow (see
+	// [FlowKind.Versioned]).
 	FindingStuck FindingType = "stuck"
-	// FindingStuckIfCancelled means that a cancel would have to wait for other code.
+	// FindingStuckIfCancelled means that the flow would be stuck if it were cancelled, until different code is
+	// deployed.
 	FindingStuckIfCancelled FindingType = "stuck if cancelled"
-	// FindingLateCall means that the flow would make a new call, although it is past that line.
+	// FindingLateCall means that the flow would make a new call at a point that it has already passed.
 	FindingLateCall FindingType = "late call"
-	// FindingEndsEarly means that the function would return before it gets to where the flow is.
+	// FindingEndsEarly means that the function would return before the replay reaches the flow's current position.
 	FindingEndsEarly FindingType = "ends early"
-	// FindingReadsZero means that a stored value seems to have a field that was renamed.
+	// FindingReadsZero means that a field of a stored value appears to have been renamed, so it would be read as zero.
 	FindingReadsZero FindingType = "reads zero"
 	// FindingNoFunction means that no function is registered for the kind of the flow.
 	FindingNoFunction FindingType = "no function"
-	// FindingNotPlayed means that the preview could not play the function to its end.
+	// FindingNotPlayed means that the preview could not complete the replay.
 	FindingNotPlayed FindingType = "not played"
-	// FindingSplitSince means that one name of [Flow.Since] would be false in one line and true in another.
+	// FindingSplitSince means that two [Flow.Since] calls with the same name would return different results.
 	FindingSplitSince FindingType = "split since"
-	// FindingDropsField means that the next Again would lose a field that an earlier Again has passed on.
+	// FindingDropsField means that the next [FlowKind.Again] would drop an argument field that an earlier Again passed
+	// on.
 	FindingDropsField FindingType = "drops field"
-	// FindingUndoesOtherWork means that a flow with undo functions has started a named child with other arguments than it has now.
+	// FindingUndoesOtherWork means that a flow has undo functions, and the new code passes different arguments to a
+	// named child that has already started.
 	FindingUndoesOtherWork FindingType = "undoes other work"
-	// FindingSkipsWork means that a strict flow would leave out a stored step or child, as after the rollback of a Since.
+	// FindingSkipsWork means that a strict flow would skip a stored step or child, for example after a change guarded
+	// by Since is rolled back.
 	FindingSkipsWork FindingType = "skips work"
-	// FindingChanged means that a wait or arguments differ from the stored ones, and that the flow would go on.
+	// FindingChanged means that a wait or a call's arguments differ from what is stored, but the flow would continue.
 	FindingChanged FindingType = "changed"
-	// FindingUnreached means that the function would leave out a stored call.
+	// FindingUnreached means that the function would skip a stored call.
 	FindingUnreached FindingType = "unreached"
-	// FindingUnsureIfCancelled means that an undo function is no longer where it was.
+	// FindingUnsureIfCancelled means that an undo function is no longer registered at the same point in the flow.
 	FindingUnsureIfCancelled FindingType = "unsure if cancelled"
 )
 
-// Finding is one thing that new code would do to some open flows of one kind.
+// Finding describes one effect that new code would have on unfinished flows of one kind.
 type Finding struct {
 	// Kind is the name of the flows' kind.
 	Kind string
 	Type FindingType
 	// Text is a sentence such as: would run the new step "audit", although they are past it
 	Text string
-	// Guess is true if the finding rests on an empty answer that the preview has made up for a new call.
+	// Guess is true if the finding depends on the empty placeholder result that the preview used for a new call.
 	Guess bool
 	// Accepted is set by [PreviewReport.Accept].
 	Accepted bool
-	// Flows are all that have the finding, those of the newest run first.
+	// Flows lists all affected flows, newest run first.
 	Flows []PreviewedFlow
 }
 
-// Fails reports whether the finding makes [PreviewReport.Err] fail. A guess does not, unless it
-// has kept the preview from playing the function.
+// Fails reports whether the finding makes [PreviewReport.Err] return an error. A finding with Guess set does so only if
+// it prevented the preview from completing the replay.
 func (f Finding) Fails() bool {
 	harmless := f.Type == FindingChanged || f.Type == FindingUnreached || f.Type == FindingUnsureIfCancelled || (f.Guess && f.Type != FindingNotPlayed)
 	return !harmless && !f.Accepted
@@ -71,15 +77,15 @@ func (f Finding) Fails() bool {
 
 // PreviewedFlow names a flow in a [Finding].
 type PreviewedFlow struct {
-	// ID is that of the flow's job, as in [JobStatus].
+	// ID is the flow's job ID, as in [JobStatus].
 	ID string
-	// Unique is the unique key of its run, if that has one.
+	// Unique is the unique key of the flow's run, if any.
 	Unique string
-	// Path is that of the flow in its run. It is empty if the flow was submitted alone, or has no name.
+	// Path is the flow's path within its run. It is empty if the flow was submitted on its own or has no name.
 	Path string
 }
 
-// String returns the unique key with the path, or else the id.
+// String returns the unique key and path if available, and otherwise the ID.
 func (f PreviewedFlow) String() string {
 	switch {
 	case f.Unique != "" && f.Path != "":
@@ -93,27 +99,28 @@ func (f PreviewedFlow) String() string {
 // PreviewedKind counts the flows of one kind in a [PreviewReport].
 type PreviewedKind struct {
 	Kind string
-	// Flows is how many are open, and Unchanged how many of them have no finding.
+	// Flows is the number of unfinished flows, and Unchanged is the number without findings.
 	Flows, Unchanged int
 }
 
-// PreviewReport is the result of [Worker.Preview]. Print it for people, and call Err in a pipeline.
+// PreviewReport is the result of [Worker.Preview]. Print it for a readable summary, and check Err in your deploy
+// pipeline.
 type PreviewReport struct {
-	// Kinds are those of which open flows have matched, by name.
+	// Kinds lists the kinds of the matching flows, sorted by name.
 	Kinds []PreviewedKind
-	// Findings are in the order of their kinds. Within a kind, those of the most flows come first.
+	// Findings are sorted by kind, and then by the number of affected flows, highest first.
 	Findings []Finding
 
 	askedKind string
 	acceptErr error // set if Accept was given an empty text
 }
 
-// Accept marks the findings that you intend, so that they no longer make Err fail. It takes those whose Text
-// contains one of these texts, such as `new step "audit"`. It returns the report.
+// Accept marks findings as intentional, so that Err ignores them. It accepts every finding whose Text contains one of
+// the given strings, such as `new step "audit"`. It returns the report.
 func (r *PreviewReport) Accept(texts ...string) *PreviewReport {
 	for _, text := range texts {
 		if strings.TrimSpace(text) == "" {
-			r.acceptErr = invalid(errors.New("preview: Accept has got an empty text, which is in every finding; pass a part of the one that you intend"))
+			r.acceptErr = invalid(errors.New("preview: Accept was given an empty string, which would match every finding; pass part of the text of the finding to accept"))
 			continue
 		}
 		for i := range r.Findings {
@@ -125,7 +132,8 @@ func (r *PreviewReport) Accept(texts ...string) *PreviewReport {
 	return r
 }
 
-// Of returns the findings about one flow, by the id of its job. For a flow that was submitted alone, that of its run will do.
+// Of returns the findings for the flow with the given job ID. For a flow that was submitted on its own, you can also
+// pass the run ID.
 func (r *PreviewReport) Of(id string) []Finding {
 	if !strings.Contains(id, "/") {
 		id += "/1"
@@ -155,7 +163,7 @@ func (r *PreviewReport) Err() error {
 	if len(failing) > 1 {
 		text += fmt.Sprintf(" (and %s)", counted(len(failing)-1, "other finding"))
 	}
-	return fmt.Errorf("preview: %s; change the code, or pass what you intend to Accept", text)
+	return fmt.Errorf("preview: %s; change the code, or call Accept if the finding is intentional", text)
 }
 
 const (
@@ -167,7 +175,7 @@ const (
 	alignedWidth = 80
 )
 
-// String returns the report for people: a line for each kind, and below it one for each finding.
+// String formats the report with one line per kind, followed by one line per finding.
 func (r *PreviewReport) String() string {
 	if len(r.Kinds) == 0 && r.askedKind != "" {
 		return fmt.Sprintf("%s: no open flows match, so nothing was checked", r.askedKind)

@@ -14,17 +14,17 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// JobProgress is what a handler has told with [Progress]. That of a batch or workflow is the
-// sum of its jobs, without a note if several jobs have told. Its Total includes an estimate
-// for jobs that have neither told nor ended.
+// JobProgress is the progress that a handler reported with [Progress]. For a batch or workflow, it is the sum over all
+// jobs: Total then includes an estimate for unfinished jobs that have not reported, and Note is empty if several jobs
+// have reported.
 type JobProgress struct {
-	// Done out of Total, which is 0 if unknown.
+	// Done is the amount of work completed, out of Total. Total is 0 if unknown.
 	Done, Total int64
 	Note        string
 }
 
-// Progress returns how far a job or batch is. The empty path is the whole workflow. It
-// returns the zero value if no handler has told.
+// Progress returns the progress of the job or batch at path. An empty path means the whole workflow. It returns the
+// zero value if no handler has reported progress.
 func (r *Run) Progress(ctx context.Context, path string) (JobProgress, error) {
 	c, err := r.client()
 	if err != nil {
@@ -50,21 +50,21 @@ type LogLine struct {
 	Level   slog.Level
 	// Text is the message with its attributes.
 	Text string
-	// Dropped is how many lines right before this one were not kept.
+	// Dropped is the number of lines that were discarded immediately before this one.
 	Dropped int
 }
 
 // followWait is how long one call waits for new lines.
 const followWait = 20 * time.Second
 
-// Logs yields what a job has logged or, with the path of a batch or an empty one, what its
-// jobs have, in the order in which it reached the engine. Lines arrive there within five
-// seconds. If the engine hides results from you, there are none.
+// Logs iterates over the log lines of the job at path, in the order in which the engine received them. For a batch, or
+// for the workflow if path is empty, it yields the lines of all jobs inside. Lines reach the engine within five
+// seconds. Logs yields nothing if the engine hides results from the caller.
 func (r *Run) Logs(ctx context.Context, path string) iter.Seq2[LogLine, error] {
 	return r.logs(ctx, path, false)
 }
 
-// FollowLogs is like [Run.Logs], but waits for new lines until all jobs have ended.
+// FollowLogs is like [Run.Logs], but waits for new lines until all jobs have finished.
 func (r *Run) FollowLogs(ctx context.Context, path string) iter.Seq2[LogLine, error] {
 	return r.logs(ctx, path, true)
 }
@@ -108,11 +108,11 @@ func (r *Run) logs(ctx context.Context, path string, follow bool) iter.Seq2[LogL
 	}
 }
 
-// ReadToken returns a token with which a web page of your own can show the progress of this
-// run, and nothing else. It works for as long as validFor says, at most 30 days; 0 stands for
-// an hour beyond the end of the run. The page sends it as "Authorization: Bearer <token>" to
-// heddle.v1.ProgressService/Get. If the page is from another site than the engine, the
-// engine's AllowOrigins must name that site.
+// ReadToken returns a token that lets your own web page read this run's progress, and nothing else. The token expires
+// after validFor, which can be at most 30 days. If validFor is 0, it expires one hour after the run finishes.
+//
+// Send it as "Authorization: Bearer <token>" to heddle.v1.ProgressService/Get. For cross-origin requests, add your
+// page's origin to the engine's AllowOrigins.
 func (r *Run) ReadToken(ctx context.Context, validFor time.Duration) (string, error) {
 	return r.createToken(ctx, &heddlev1.ProgressServiceCreateTokenRequest{}, validFor)
 }

@@ -14,8 +14,7 @@ import (
 type QueueStatus struct {
 	Name   string
 	Paused bool
-	// Available is how many jobs are due and waiting. They are counted up to a
-	// limit; if there are more, More is set.
+	// Available is the number of jobs that are due and waiting. The count is capped; More is true if there are more.
 	Available int64
 	More      bool
 	Running   int64

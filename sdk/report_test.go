@@ -168,7 +168,7 @@ func TestARefusedResultLeavesTheSuccess(t *testing.T) {
 					got = append(got, fmt.Sprintf("%v %s%s", rep.GetEnding(), rep.GetResult(), rep.GetError()))
 				}
 				slices.Sort(got)
-				advice := map[string]string{"by error": "; to add more jobs than fit into one request, upgrade all engines of the cluster"}
+				advice := map[string]string{"by error": "; to add more jobs than fit into one request, upgrade all engines in the cluster"}
 				want := []string{
 					"ENDING_FAILED_NO_RETRY " + why + advice[name],
 					`ENDING_SUCCEEDED "a"`,

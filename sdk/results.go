@@ -18,9 +18,9 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// Member is a member of a batch that has ended, with its outcome.
+// Member is a finished member of a batch, with its outcome.
 type Member[R any] struct {
-	// Node is its number in the workflow, Name its name if it has one.
+	// Node is the member's number in the workflow. Name is its name, if any.
 	Node int
 	Name string
 	// Path is its path from the root of the workflow, such as "files/a.csv/count". A node
@@ -29,9 +29,8 @@ type Member[R any] struct {
 	Outcome Outcome
 	// Value is the result if the member succeeded, otherwise the zero value.
 	Value R
-	// Error is the last error of a member that failed, or the reason of one that
-	// skipped itself. If Results yields a member that succeeded but whose result
-	// was lost, Error says why.
+	// Error is the last error of a failed member, or the reason that its handler passed to [Skip]. If Results yields a
+	// successful member whose result could not be stored, Error explains why.
 	Error string
 
 	args  string      // see Kind.ArgsOf

@@ -13,29 +13,24 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// AllResults iterates over the finished jobs of this kind in a batch, including
-// those in its inner batches at any depth. It yields them in the order of their
-// nodes, as they were when the iteration started, and each with its Path. It
-// works only inside a handler. The path of the batch is looked up as in
-// [Kind.Result].
+// AllResults iterates over a snapshot of the finished jobs of this kind in a batch, including nested batches at any
+// depth. Jobs are yielded in node order, with Path set. AllResults works only inside a handler, and resolves path as
+// [Kind.Result] does.
 //
-// Jobs that failed, were skipped or were cancelled are included, with their
-// outcome and error. These are omitted: jobs of other kinds, unfinished jobs,
-// producers ([Group.AddFrom]), jobs that a retry has replaced, and the calls of
-// flows that are in the batch.
+// Failed, skipped and cancelled jobs are included, with their outcome and error. AllResults omits jobs of other kinds,
+// unfinished jobs, producers ([Group.AddFrom]), jobs replaced by a retry, and calls made by flows in the batch.
 //
-// An error ends the iteration. If a job has succeeded but its result was lost,
-// for example because it was too large, the error wraps [ErrNoResult], so that
-// a total is never silently too small. An engine that is too old for AllResults
-// causes [ErrRefused].
+// An error ends the iteration. If a successful job's result was lost, for example because it was too large, AllResults
+// yields an error that wraps [ErrNoResult], so that you never aggregate incomplete results unknowingly. It yields
+// [ErrRefused] if the engine is too old to support AllResults.
 //
 //go:noinline
 func (k Kind[A, R]) AllResults(ctx context.Context, path string) iter.Seq2[Member[R], error] {
 	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind, allOfKind: true})
 }
 
-// AllResultsOf is [Kind.AllResults] for a batch of a run, and works anywhere.
-// The empty path is the workflow itself.
+// AllResultsOf is like [Kind.AllResults], but reads a batch of the given run and also works outside a handler. An empty
+// path means the workflow itself.
 //
 //go:noinline
 func (k Kind[A, R]) AllResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {

@@ -19,13 +19,11 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// Run is the handle of a submitted workflow. [Client.Run] returns it for a
-// known id. Nodes are addressed by their path from the root, such as
-// "emails/render". The empty path is the workflow itself or, if a single job
-// was submitted, that job. Nodes without a name have no path.
+// Run is the handle of a submitted workflow. [Client.Run] returns it for a known ID. Nodes are addressed by their path
+// from the root, such as "emails/render". The empty path is the workflow itself or, if a single job was submitted, that
+// job. Nodes without a name have no path.
 //
-// Every call returns ErrNotFound for something that does not exist, or that the
-// engine has removed because its retention time was over.
+// All methods return ErrNotFound if the run or node does not exist, or was deleted after its retention period.
 type Run struct {
 	c         *Client
 	id        string
@@ -34,13 +32,16 @@ type Run struct {
 	openSince time.Time
 }
 
-// ID is the id of the workflow: a UUIDv7 in text.
+// ID returns the workflow ID, a UUIDv7 string.
 func (r *Run) ID() string { return r.id }
 
-// Submitted says how Submit came to this run: "created" or, for work with a unique
-// key, "joined", "replaced", or "waits" for the end of the run that holds the key. It
-// is empty for a run that does not come from Submit. If Submit had to repeat its call,
-// it may say "waits" or "joined" instead of "replaced"; the run is the same.
+// Submitted reports what Submit did. Normally it returns "created". For work with a unique key, it can also return:
+//   - "joined": Submit returned the existing run that holds the key.
+//   - "replaced": the new run replaced the existing run.
+//   - "waits": the new run starts when the existing run finishes.
+//
+// If Submit retried its request, Submitted may return "waits" or "joined" instead of "replaced", but the run is the
+// same. It returns "" for a Run that was not returned by Submit.
 func (r *Run) Submitted() string { return r.submitted }
 
 // ErrNoClient is returned by the methods of a Run that has no client, such as
@@ -55,8 +56,8 @@ func (r *Run) client() (*Client, error) {
 	return r.c, nil
 }
 
-// NewRun returns the handle of a workflow that reached the engine without
-// Submit. If c is nil, only its ID is of use.
+// NewRun returns the handle of a workflow that was delivered to the engine without Submit. If c is nil, only the
+// handle's ID method works.
 func NewRun(c *Client, id string) *Run { return &Run{c: c, id: id} }
 
 // Status is a snapshot of a workflow.
@@ -69,36 +70,37 @@ type Status struct {
 	FinishedAt time.Time // zero until the run has ended
 	// Nodes is the total number of jobs and batches.
 	Nodes int
-	// Jobs counts all jobs of the workflow by state, Members only its direct
-	// members.
+	// Jobs counts all of the workflow's jobs by state. Members counts only its direct members.
 	Jobs, Members Counts
-	// Batches, depth first, at most 1,000.
+	// Batches lists up to 1,000 batches in depth-first order.
 	Batches []BatchStatus
-	// Mark, MarkReason, MarkOpen and Stuck are those of a flow that was submitted on its own, as in [JobStatus].
+	// Mark, MarkReason, MarkOpen and Stuck apply if the run is a flow that was submitted on its own. See [JobStatus].
 	Mark       Mark
 	MarkReason string
 	MarkOpen   bool
 	Stuck      *Stuck
-	// Standing says where such a flow stands. It is nil once the flow has ended.
+	// Standing is the current position of a flow that was submitted on its own. It is nil once the flow has finished.
 	Standing *Standing
-	// StuckFlows and OpenMarks count all flows of the run that are stuck, and all whose mark is a problem, up to 1,000 each.
+	// StuckFlows counts the run's stuck flows. OpenMarks counts its flows whose compensation status needs attention.
+	// Both counts are capped at 1,000.
 	StuckFlows, OpenMarks int
 	// Unique is the unique key with which the run was submitted.
 	Unique string
-	// Tags are those of the workflow, or of a job or flow that was submitted alone.
+	// Tags are the tags of the workflow, or of the standalone job or flow.
 	Tags []string
-	// LiveRun is set if the run is a flow that has begun anew with [FlowKind.Again]. The run has then succeeded, but the
-	// flow goes on, or has ended, in the run with this id. FirstRun is set in the runs that Again has started.
+	// LiveRun is set if this run is a flow that continued as new with [FlowKind.Again]. This run then counts as
+	// succeeded, and LiveRun is the ID of the flow's latest run. FirstRun is the ID of the flow's first run, and is set
+	// in runs started by Again.
 	FirstRun, LiveRun string
-	// Error is the beginning of the error at the cause of a failed run, and ErrorJob is the id of the job that had it.
-	// Lists have them only for flows.
+	// Error is the start of the error message that caused the run to fail, and ErrorJob is the ID of the job with that
+	// error. In listings, they are set only for flows.
 	Error, ErrorJob string
 }
 
-// Outcome is zero until the workflow has ended.
+// Outcome returns the workflow's outcome, or zero if it has not finished.
 func (s *Status) Outcome() Outcome { return s.State.Outcome() }
 
-// Batch finds a batch by its path; nil if it is not among [Status.Batches], which has at most 1,000.
+// Batch returns the batch at path. It returns nil if the batch is not in [Status.Batches], which holds at most 1,000.
 func (s *Status) Batch(path string) *BatchStatus {
 	for i := range s.Batches {
 		if s.Batches[i].Path == path {
@@ -118,7 +120,7 @@ type BatchStatus struct {
 	Open       bool
 	StartedAt  time.Time
 	FinishedAt time.Time
-	// FailedFast is true if the batch has stopped its members (see BatchOptions.FailFast), and no repair has let them continue.
+	// FailedFast is true if the batch stopped its members (see BatchOptions.FailFast) and they have not been resumed.
 	FailedFast bool
 }
 
@@ -128,7 +130,7 @@ type Counts struct {
 	Succeeded, Failed, Cancelled, Skipped                    int64
 }
 
-// Ended counts the nodes that have an outcome.
+// Ended returns the number of finished nodes.
 func (c Counts) Ended() int64 { return c.Succeeded + c.Failed + c.Cancelled + c.Skipped }
 
 func countsOf(c *heddlev1.Counts) Counts {
@@ -166,7 +168,7 @@ func statusOf(w *heddlev1.Workflow) *Status {
 	return s
 }
 
-// Get returns the current status of this run. If that is a flow which has begun anew, see [Status.LiveRun].
+// Get returns the current status of this run. For a flow that continued as new, see [Status.LiveRun].
 func (r *Run) Get(ctx context.Context) (*Status, error) {
 	c, err := r.client()
 	if err != nil {
@@ -183,19 +185,17 @@ func (r *Run) Get(ctx context.Context) (*Status, error) {
 	})
 }
 
-// Wait waits until the workflow has ended and returns its outcome. With paths,
-// it waits until all nodes at these paths have ended and returns the outcome of
-// the last path. It keeps waiting while engines restart, until ctx ends or no
-// engine has answered for ClientConfig.RetryFor.
+// Wait waits for the workflow to finish and returns its outcome. If paths are given, it waits for the nodes at all of
+// those paths, and returns the outcome of the last one listed. Wait survives engine restarts. It returns an error if
+// ctx is done, or if no engine responds within ClientConfig.RetryFor.
 //
-// A handler may wait for what it has submitted, but not for its own workflow or
-// batch: that returns ErrRefused. A waiting handler keeps its slot. If waiting
-// handlers take up all slots of the workers, the jobs they wait for never
-// start.
+// A handler can wait for work that it submitted, but waiting for its own workflow or batch returns ErrRefused. A
+// waiting handler keeps its worker slot. If waiting handlers occupy all slots, they deadlock, because the jobs that
+// they wait for cannot start.
 //
-// To find out why a job failed, look at the error of [Kind.ResultOf], or at the
-// members of [Kind.AllResultsOf]. For a workflow that was submitted with sdkpgx and
-// refused after the commit, Wait returns Failed together with the reason.
+// To find out why a job failed, check the error from [Kind.ResultOf] or the members from [Kind.AllResultsOf]. If a
+// workflow was submitted with sdkpgx and the engine rejected it after the commit, Wait returns Failed and an error with
+// the reason.
 func (r *Run) Wait(ctx context.Context, paths ...string) (Outcome, error) {
 	if len(paths) == 0 {
 		paths = []string{""}
@@ -267,9 +267,8 @@ func (r *Run) wait(ctx context.Context, path string, withResult bool) (*heddlev1
 	}
 }
 
-// Watch yields the status at once and again after changes, at most a few times
-// a second. The last status it yields has the outcome. If the connection
-// breaks, Watch opens another one. An error ends the iteration.
+// Watch yields the current status immediately, and again whenever it changes, at most a few times per second. The last
+// status contains the outcome. Watch reconnects if the connection breaks. An error ends the iteration.
 func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 	return func(yield func(*Status, error) bool) {
 		c, err := r.client()
@@ -349,19 +348,19 @@ func (r *Run) callForPaths(ctx context.Context, op string, safety rpc.Safety, pa
 	return nil
 }
 
-// Cancel cancels the nodes at the paths or, without paths, the whole workflow.
-// Jobs that are waiting end as cancelled; running jobs are told through their
-// context. Nodes marked Cleanup still run when their edges fire. Nodes that
-// have already ended stay as they are, and that is not an error.
+// Cancel cancels the nodes at the given paths, or the whole workflow if there are no paths. Waiting jobs are cancelled
+// directly, and running jobs have their context cancelled. Cleanup nodes still run when their dependencies are met.
+// Cancelling a finished node has no effect and is not an error.
 //
-// A flow ends only after it has undone its work. If it is stuck, the cancel may have to wait until its code is
-// corrected; [Run.Get] and [Run.Explain] then say so.
+// A cancelled flow runs its undo functions before it finishes. If the flow is stuck, the cancellation may not complete
+// until you fix its code; [Run.Get] and [Run.Explain] report this.
 func (r *Run) Cancel(ctx context.Context, paths ...string) error {
 	return r.cancel(ctx, false, paths)
 }
 
-// ForceCancel is like Cancel, but also cancels nodes marked Cleanup, and ends flows without their undo functions, so a
-// payment is not refunded. That includes the flows inside a workflow. They get [MarkUndoSkipped], and the audit records the force.
+// ForceCancel is like Cancel, but also cancels Cleanup nodes and skips the undo functions of flows, including flows
+// inside a workflow. A payment, for example, is not refunded. The flows get the compensation status [MarkUndoSkipped],
+// and the forced cancellation is recorded in the audit log.
 func (r *Run) ForceCancel(ctx context.Context, paths ...string) error {
 	return r.cancel(ctx, true, paths)
 }
@@ -373,20 +372,21 @@ func (r *Run) cancel(ctx context.Context, force bool, paths []string) error {
 	})
 }
 
-// Dismiss marks a failed or cancelled job as succeeded. The result is encoded
-// as JSON and becomes the job's result; nil or None means no result. The note,
-// at most 8 KiB, is kept. Dismiss returns ErrRefused if the job did not fail
-// and was not cancelled. A flow keeps its mark; see [Run.DismissMark]. A flow that
-// has ended after its undo functions were waived is refused.
+// Dismiss marks a failed or cancelled job as succeeded. The result is encoded as JSON and becomes the job's result; nil
+// or None means no result. The note, of at most 8 KiB, is stored. A dismissed flow keeps its compensation status; see
+// [Run.DismissMark].
 //
-// Dismiss also helps a flow that is stuck:
-//   - It replaces the result of a child, a step or a job of a Map that has succeeded, if the flow has not ended and has
-//     made no call that depends on that result. The path ends with the name of the call, as in "invoice", or with the
-//     number of the job from 1, as in "resize/3".
-//   - With the path of the flow itself and no result, it lets a flow that is stuck on its undo functions go on
-//     with those that it has. The flow then ends with [MarkUndoSkipped].
-//   - In the same way, it lets a flow whose code lacks a [Flow.Since] that it has stored go on without the calls of the new branch.
-//     That waives no undo function, and no later Since.
+// Dismiss returns ErrRefused if the job is neither failed nor cancelled, or if it is a flow that finished after someone
+// chose to skip its undo functions.
+//
+// Dismiss can also unblock a stuck flow:
+//   - To replace the result of a successful child, step or Map job, pass its path and the new result. The path ends
+//     with the call's name, as in "invoice", or with the job's 1-based index, as in "resize/3". The flow must be
+//     unfinished, and must not have made a call that depends on the old result.
+//   - If the flow is stuck because undo functions are missing, pass the flow's path and no result. The flow runs the
+//     undo functions that it has, and finishes with [MarkUndoSkipped].
+//   - If the flow has stored a [Flow.Since] that its code no longer contains, pass the flow's path and no result. The
+//     flow continues without the calls of the new branch. This does not skip any undo function or any later Since.
 func (r *Run) Dismiss(ctx context.Context, path string, result any, note string) error {
 	var body []byte
 	if result != nil {
@@ -402,9 +402,9 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 	})
 }
 
-// GiveUp ends the hold of a failed node (see [Node.HoldOnFailure]): the edges
-// that it kept open die. The failures in the node stay failed, but are no longer a problem on the overview; that
-// needs no hold. The empty path stands for the run. It returns ErrRefused if the node has neither a hold nor a failure.
+// GiveUp accepts the failures in the node at path, or in the whole run if path is empty. The jobs remain failed, but
+// the admin page no longer lists them as problems. If the node has [Node.HoldOnFailure], the hold is released and the
+// failure propagates to dependent nodes. GiveUp returns ErrRefused if the node has neither a hold nor a failure.
 func (r *Run) GiveUp(ctx context.Context, path string) error {
 	return r.callForPaths(ctx, "give up", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
 		_, err := rpc.API(e).Workflows.GiveUp(ctx, connect.NewRequest(&heddlev1.GiveUpRequest{WorkflowId: r.id, Path: path}))
@@ -412,9 +412,8 @@ func (r *Run) GiveUp(ctx context.Context, path string) error {
 	})
 }
 
-// Seal lets the open batches at the paths end once all their members have
-// ended. Without paths it seals the workflow. A sealed batch cannot be opened
-// again.
+// Seal closes the open batches at the given paths, so that they finish once all their members have finished. Without
+// paths, it seals the workflow. A sealed batch cannot be reopened.
 func (r *Run) Seal(ctx context.Context, paths ...string) error {
 	return r.callForPaths(ctx, "seal", rpc.Repeatable, paths, func(ctx context.Context, e *rpc.Engine, path string) error {
 		_, err := rpc.API(e).Workflows.Seal(ctx, connect.NewRequest(&heddlev1.SealRequest{WorkflowId: r.id, Path: path}))
@@ -422,8 +421,8 @@ func (r *Run) Seal(ctx context.Context, paths ...string) error {
 	})
 }
 
-// Pause keeps the jobs of the workflow from starting; running jobs finish. It
-// returns ErrRefused if the workflow has ended.
+// Pause keeps the jobs of the workflow from starting; running jobs finish. It returns ErrRefused if the workflow has
+// finished.
 func (r *Run) Pause(ctx context.Context) error {
 	return r.callForPaths(ctx, "pause", rpc.Repeatable, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
 		_, err := rpc.API(e).Workflows.Pause(ctx, connect.NewRequest(&heddlev1.PauseRequest{WorkflowId: r.id}))
@@ -431,7 +430,7 @@ func (r *Run) Pause(ctx context.Context) error {
 	})
 }
 
-// Resume ends a pause. It returns ErrRefused if the workflow has ended.
+// Resume resumes a paused workflow. It returns ErrRefused if the workflow has finished.
 func (r *Run) Resume(ctx context.Context) error {
 	return r.callForPaths(ctx, "resume", rpc.Repeatable, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
 		_, err := rpc.API(e).Workflows.Resume(ctx, connect.NewRequest(&heddlev1.ResumeRequest{WorkflowId: r.id}))
@@ -439,9 +438,8 @@ func (r *Run) Resume(ctx context.Context) error {
 	})
 }
 
-// Delete removes a workflow that has ended, with everything the engine has
-// stored about it. It returns ErrRefused if the workflow has not ended.
-// Of a flow that has begun anew, it removes only this run; [Run.DeleteFlow] removes all.
+// Delete deletes a finished workflow and all its data. It returns ErrRefused if the workflow has not finished. For a
+// flow that continued as new, it deletes only this run; use [Run.DeleteFlow] to delete all runs.
 func (r *Run) Delete(ctx context.Context) error {
 	return r.callForPaths(ctx, "delete", rpc.OnceOnly, nil, func(ctx context.Context, e *rpc.Engine, _ string) error {
 		_, err := rpc.API(e).Workflows.Delete(ctx, connect.NewRequest(&heddlev1.DeleteRequest{WorkflowId: r.id}))
@@ -449,14 +447,13 @@ func (r *Run) Delete(ctx context.Context) error {
 	})
 }
 
-// Append adds nodes to the batch at the path. The empty path is the workflow,
-// which runs again if it had ended. The new nodes may wait for each other and,
-// with [Existing], for nodes that are already in that batch. Nothing is added
-// twice, even if the call is retried after a lost answer. Append returns
-// ErrRefused if the batch has ended.
+// Append adds nodes to the batch at the given path, and returns ErrRefused if that batch has finished. An empty path
+// means the workflow itself, which is reopened if it has finished. The new nodes can depend on each other and, with
+// [Existing], on nodes already in the batch. If the client retries the request after a lost response, nothing is added
+// twice.
 //
-// Append takes as many jobs as [Then], and adds all of them or none. If they have more than
-// about 3 MiB, it returns when they are stored, and they join their batches in the background.
+// Append is atomic, and has the same size limits as [Then]. If the jobs exceed about 3 MiB, Append returns once they
+// are stored, and they are added to their batches in the background.
 func (r *Run) Append(ctx context.Context, batch string, fn func(g *Group)) error {
 	c, err := r.client()
 	if err != nil {

@@ -16,25 +16,27 @@ type RetryOptions struct {
 	// Path of the job or batch to retry. If empty, everything that failed or was
 	// cancelled is retried.
 	//
-	// It may name a [Flow.Batch] or a Map, or one of their members, also after the flow has gone on or ended. Only the failures
-	// there run again, and the flow keeps the answer that it had. That is refused once the flow has begun to undo its work.
+	// Path can also refer to a [Flow.Batch], a Map or one of their members, even after the flow has moved on or
+	// finished. Only the failed jobs run again, and the flow keeps the result that it already received. Such a retry is
+	// rejected once the flow has started compensation.
 	Path string
-	// Downstream also reruns what already ran after it. Otherwise a continuation
-	// that has already run does not run again. With it, Path may name a wait that
-	// has succeeded, which then waits again. It may also name any call of a flow that has ended:
-	// the flow forgets that call and all later ones, and runs again from there.
+	// Downstream also reruns the nodes that depend on the retried node. By default, a dependent node that has already
+	// run does not run again.
+	//
+	// With Downstream, Path can refer to a successful wait node, which then waits again. Path can also refer to any
+	// call in a finished flow: the flow discards that call and all later calls, and runs again from there.
 	Downstream bool
-	// Fresh makes the jobs forget the results of their steps (see [Step]), and repeat all
-	// of their work. Flows forget all their calls.
+	// Fresh discards the stored step results of the jobs (see [Step]), so that they repeat all their work. Flows
+	// discard all their stored calls.
 	Fresh bool
 }
 
-// Retry resets jobs that failed or were cancelled, and everything that ended
-// because of them. It returns the number of jobs that will run again, or
-// ErrRefused if nothing there failed or was cancelled. Retry is not repeated
-// after a lost answer: it then returns ErrUnavailable, and the jobs may or may
-// not run again. The client logs a warning if the retry takes back a cancel,
-// leaves a continuation out of date, or repeats no call of a flow.
+// Retry resets failed and cancelled jobs, along with the nodes that finished as a consequence. It returns the number of
+// jobs that will run again, or ErrRefused if there is nothing to retry. The client logs a warning if the retry reverts
+// a cancellation, leaves a dependent job with an outdated result, or retries a flow without repeating any of its calls.
+//
+// If the engine's response is lost, the client does not resend the request. Retry then returns ErrUnavailable, and the
+// retry may or may not have taken effect.
 //
 // The jobs keep their idempotency keys. To repeat work that has succeeded, use [Run.Rerun].
 func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
@@ -62,14 +64,16 @@ type RerunOptions struct {
 	Args any
 }
 
-// Rerun repeats the job or batch at the path, with everything inside and after it, whether it has succeeded or not. The empty
-// path stands for the whole run. It returns the number of jobs that will run again, without those that they will add.
+// Rerun runs the job or batch at path again, even if it succeeded, along with everything inside it and downstream of
+// it. An empty path means the whole run. Rerun returns the number of jobs that will run again, not counting jobs that
+// they will add.
 //
-// The jobs get new idempotency keys, so other systems take their work for new work. They forget their steps, flows forget their
-// calls, and what they had added with [Then] or [AddNow] is replaced. Jobs that were left out stay out.
+// The jobs get new idempotency keys, so other systems treat their requests as new. Stored steps and flow calls are
+// discarded, and nodes that were added with [Then] or [AddNow] are replaced. Excluded ("left out") jobs remain
+// excluded.
 //
-// Rerun returns ErrRefused if the node has not run or is inside a flow, and while one of the jobs, or one that they have added,
-// is under way. Like [Run.Retry], it is not repeated after a lost answer.
+// Rerun returns ErrRefused if the node has not run, if it is inside a flow, or if any affected job (or a job that it
+// added) is in progress. As with [Run.Retry], the client does not resend the request if the response is lost.
 func (r *Run) Rerun(ctx context.Context, path string, opts ...RerunOptions) (int, error) {
 	c, err := r.client()
 	if err != nil {

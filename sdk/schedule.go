@@ -16,7 +16,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// Schedule starts work at the times of a clock. Name, Cron and Work are required:
+// Schedule starts a job or workflow periodically. Each scheduled time is called an occurrence. Name, Cron and Work are
+// required:
 //
 //	heddle.Schedule{Name: "nightly", Cron: "30 2 * * *", Work: Report.Job(r)}
 type Schedule struct {
@@ -26,69 +27,62 @@ type Schedule struct {
 	// "@hourly", "@daily", "@weekly", "@monthly", "@yearly" or "@every 90s".
 	// docs/cron.md describes every form.
 	Cron string
-	// Zone is the time zone whose clock counts, such as "Europe/Berlin". Default
-	// UTC.
+	// Zone is the time zone in which Cron is evaluated, such as "Europe/Berlin". The default is UTC.
 	Zone string
-	// Overlap says what happens at a time at which an earlier run still goes on.
-	// Default OverlapSkip.
+	// Overlap is the policy for an occurrence that is due while an earlier run is still in progress. The default is
+	// OverlapSkip.
 	Overlap Overlap
-	// QueueMax is how many times may wait with OverlapQueue. Default 1; with
-	// MissedAll, all missed times then wait as well.
+	// QueueMax is the number of occurrences that can be queued with OverlapQueue. By default, one can be queued, plus
+	// all missed occurrences if Missed is MissedAll.
 	QueueMax int
-	// Missed says what happens to times at which no engine was running. Default
-	// MissedOnce.
+	// Missed is the policy for occurrences that were due while no engine was running. The default is MissedOnce.
 	Missed Missed
-	// Jitter delays each run by up to this much, so that many schedules do not
-	// start at once. A time is always delayed by the same amount, and by less than
-	// half of the time until the next one.
+	// Jitter delays each run by up to this duration, so that many schedules do not start at once. The delay is
+	// deterministic for each occurrence, and is less than half the interval to the next occurrence.
 	Jitter time.Duration
-	// StartWithin drops a time whose first job can only start later than this, such as
-	// while no worker runs: the run is cancelled, and the time is missed. Jitter and the
-	// job's own Delay do not count. Default: no limit.
+	// StartWithin is the maximum time by which a run's first job may start late, for example because no worker is
+	// running. After that, the run is cancelled and the occurrence counts as missed. Jitter and the job's own Delay do
+	// not count as lateness. Zero means no limit.
 	StartWithin time.Duration
-	// Start and End bound the times: none is before Start, and none at or after
-	// End. "@every" counts from Start, or else from when the schedule was created.
+	// Start (inclusive) and End (exclusive) limit the period in which the schedule runs. "@every" intervals are
+	// measured from Start or, if Start is zero, from the schedule's creation.
 	Start, End time.Time
-	// RunOnCreate also starts a run when the schedule is created, without Jitter, unless that
-	// is before Start or after End. There is one such run, however many programs put the
-	// schedule and however often. A change starts none, even if it sets RunOnCreate. In all other
-	// ways, that moment is a time of the schedule: Overlap, StartWithin and [LastRunTime] count it.
+	// RunOnCreate starts one extra run, without Jitter, when the schedule is first created, unless that is before Start
+	// or after End. Putting or updating an existing schedule never starts this run, even if the update sets
+	// RunOnCreate. Overlap, StartWithin and [LastRunTime] treat the run as a regular occurrence.
 	RunOnCreate bool
-	// Work is what each run does: a [Job] or a [*Workflow] of at most 10,000 nodes.
-	// It is stored as it is now, and must not have an ID or a RunAt. No propagators
-	// are asked: a run belongs to no caller.
+	// Work is the [Job] or [*Workflow] to run, with at most 10,000 nodes. It must not have an ID or RunAt. The schedule
+	// stores a snapshot of it. Propagators are not applied, because a scheduled run has no caller.
 	Work Work
 }
 
-// Overlap says what happens at a time at which an earlier run still goes on.
+// Overlap is the policy for an occurrence of a schedule that is due while an earlier run is still in progress.
 type Overlap int
 
-// The ways to deal with runs that would overlap.
+// The overlap policies.
 const (
-	// OverlapSkip skips the time.
+	// OverlapSkip skips the occurrence.
 	OverlapSkip Overlap = iota + 1
-	// OverlapQueue starts the run when the earlier ones have ended. If more than
-	// Schedule.QueueMax times wait, the others are skipped.
+	// OverlapQueue starts the run after the earlier runs finish. Occurrences beyond Schedule.QueueMax are skipped.
 	OverlapQueue
-	// OverlapAllow starts the run beside the others.
+	// OverlapAllow lets the runs execute concurrently.
 	OverlapAllow
-	// OverlapCancel cancels the earlier run, and starts the new one when that has
-	// ended.
+	// OverlapCancel cancels the earlier run, waits for it to finish, and then starts the new run.
 	OverlapCancel
 )
 
-// Missed says what happens to times at which no engine was running. A time that is
-// less than a minute old is late, not missed.
+// Missed is the policy for occurrences of a schedule that were due while no engine was running. An occurrence that is
+// less than a minute late does not count as missed.
 type Missed int
 
-// The ways to deal with missed times.
+// The policies for missed occurrences.
 const (
-	// MissedOnce starts one run for all of them, with the newest time.
+	// MissedOnce starts a single run, for the most recent missed occurrence.
 	MissedOnce Missed = iota + 1
-	// MissedSkip starts none.
+	// MissedSkip skips all missed occurrences.
 	MissedSkip
-	// MissedAll starts a run for each of them, the oldest first, at most 1,000. It
-	// needs OverlapAllow or OverlapQueue.
+	// MissedAll starts a run for each missed occurrence, oldest first, up to 1,000. It needs OverlapAllow or
+	// OverlapQueue.
 	MissedAll
 )
 
@@ -124,7 +118,7 @@ func (s *Schedule) encode(ctx context.Context, codecs payload.Chain) (*heddlev1.
 		return nil, err
 	}
 	if wf, ok := s.Work.(*Workflow); ok && wf != nil && wf.opts.ID != "" {
-		return nil, invalid(fmt.Errorf("schedule %q: work: ID %q: each run gets an id of its own; leave it empty", s.Name, wf.opts.ID))
+		return nil, invalid(fmt.Errorf("schedule %q: work: ID %q: each scheduled run gets its own ID; leave it empty", s.Name, wf.opts.ID))
 	}
 	msg.Work, err = newSubmissionWithGraph(ctx, nil, s.Work, codecs)
 	if err != nil {
@@ -137,8 +131,8 @@ func (s *Schedule) encode(ctx context.Context, codecs payload.Chain) (*heddlev1.
 	return msg, nil
 }
 
-// EncodeSchedule returns s in the form in which engines store it, the message
-// heddle.v1.Schedule. No codec is applied.
+// EncodeSchedule serializes s as a heddle.v1.Schedule message, the format in which engines store it. No codec is
+// applied.
 func EncodeSchedule(ctx context.Context, s Schedule) ([]byte, error) {
 	msg, err := s.encode(ctx, nil)
 	if err != nil {
@@ -147,16 +141,16 @@ func EncodeSchedule(ctx context.Context, s Schedule) ([]byte, error) {
 	return proto.MarshalOptions{Deterministic: true}.Marshal(msg)
 }
 
-// NextTime is a time to come, in the zone of its schedule.
+// NextTime is an upcoming occurrence, in the schedule's time zone.
 type NextTime struct {
 	time.Time
-	// Moved says that a change of clocks moved it: the expression names a time that
-	// the clock does not show on that day.
+	// Moved is true if the occurrence was shifted because its local time does not exist on that day, for example when
+	// daylight saving time starts.
 	Moved bool
 }
 
-// Next returns the next n times of the schedule, without Jitter and RunOnCreate. It
-// needs no engine. There may be fewer, because of End.
+// Next returns the next n occurrences, or fewer if the schedule reaches End. It ignores Jitter and RunOnCreate, and
+// does not contact an engine.
 func (s Schedule) Next(n int) ([]NextTime, error) {
 	_, rules, err := s.checkRules()
 	if err != nil {
@@ -169,8 +163,8 @@ func (s Schedule) Next(n int) ([]NextTime, error) {
 	return times, nil
 }
 
-// Warnings returns where the schedule does something else than it seems to say, because
-// one setting defeats another. It needs no engine. [Client.PutSchedule] logs the same.
+// Warnings returns warnings about conflicting settings that make the schedule behave unexpectedly. It does not contact
+// an engine. [Client.PutSchedule] logs the same warnings.
 func (s Schedule) Warnings() ([]string, error) {
 	msg, err := s.encode(context.Background(), nil)
 	if err != nil {
@@ -184,23 +178,24 @@ func (s Schedule) Warnings() ([]string, error) {
 	return rules.Warnings(msg.GetWork(), now), nil
 }
 
-// FireTime returns the time for which a schedule started the run of a handler, and
-// the schedule's time before that one, both in the schedule's zone. Use them to say
-// which period the run is for: it may start late. The time before may not have run;
-// see [LastRunTime]. In a run that somebody started by hand, the first is the time at
-// which that was. Both are zero if the job belongs to no schedule.
+// FireTime returns the scheduled time of the current run and the time of the previous occurrence, both in the
+// schedule's time zone. Because a run may start late, use these times rather than the clock to determine which period
+// it covers. The previous occurrence may not have run; see [LastRunTime].
+//
+// For a manually triggered run, the first value is the time of the trigger. Both values are zero if the job was not
+// started by a schedule.
 func FireTime(ctx context.Context) (at, previous time.Time) {
 	t := fireTimes(ctx)
 	return t.At, t.Previous
 }
 
-// LastRunTime returns the last time of the schedule that ran before the time of this
-// run, in the schedule's zone. A report from there to [FireTime] leaves no period out,
-// also if times in between were skipped, missed or paused.
+// LastRunTime returns the time of the latest earlier occurrence that actually ran, in the schedule's time zone. Reports
+// that cover LastRunTime to [FireTime] have no gaps, even if occurrences were skipped or missed, or the schedule was
+// paused.
 //
-// A time has run if its run was started and not cancelled. One whose run failed counts,
-// since a retry of that run does its work. Runs that somebody triggered do not count.
-// The result is zero in the first run, and if the job belongs to no schedule.
+// An occurrence counts if its run was started and not cancelled. Failed runs count, because retrying them covers their
+// period. Manually triggered runs do not count. LastRunTime returns zero in the first run, and if the job was not
+// started by a schedule.
 func LastRunTime(ctx context.Context) time.Time { return fireTimes(ctx).LastRan }
 
 func fireTimes(ctx context.Context) header.FireTimes {

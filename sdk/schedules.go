@@ -15,11 +15,11 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// PutSchedule creates a schedule, or changes the one with this name. A program may
-// call it at every start: as long as the schedule is what the program put last, edits
-// that somebody has made on the admin page stay. A pause stays in any case. A change
-// counts from now on. If one setting defeats another, the client logs a warning; see
-// [Schedule.Warnings].
+// PutSchedule creates a schedule, or updates the schedule with the same name. An update affects only future
+// occurrences. If settings conflict, the client logs a warning; see [Schedule.Warnings].
+//
+// It is safe to call PutSchedule at every startup. If s is unchanged since the program's previous call, edits made on
+// the admin page are preserved. A paused schedule always stays paused.
 func (c *Client) PutSchedule(ctx context.Context, s Schedule) error {
 	msg, err := s.encode(ctx, c.codecs)
 	if err != nil {
@@ -41,13 +41,12 @@ func (c *Client) warnOfSchedule(name, text string) {
 	c.cfg.Logger.Warn("a schedule may not do what you expect", "schedule", name, "warning", text)
 }
 
-// ApplySchedules makes the schedules of an owner those given: it creates and changes
-// them, as [Client.PutSchedule] does, and deletes those that the owner no longer
-// lists. Either all of it happens or nothing. An owner is a name that you choose, such
-// as that of the program.
+// ApplySchedules atomically synchronizes an owner's schedules with the given list. It creates and updates schedules as
+// [Client.PutSchedule] does, and deletes the owner's schedules that are not in the list. The owner is any name that you
+// choose, such as your program's name.
 //
-// In a rolling deploy, a replica of the old release may delete what the new one has added.
-// A schedule that is put again within 30 days has its pause, its runs and its fates again.
+// During a rolling deploy, a replica of the old release may delete a schedule that the new release added. If a deleted
+// schedule is created again within 30 days, its pause state, runs and occurrence history are restored.
 func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []Schedule) error {
 	req := &heddlev1.ScheduleServiceApplyRequest{Owner: owner}
 	for i := range schedules {
@@ -72,8 +71,8 @@ func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []S
 	return err
 }
 
-// TriggerSchedule starts a run now, even if another one still goes on or the schedule
-// is paused. It returns ErrRefused while a backfilled run holds the unique key of the work.
+// TriggerSchedule starts a run immediately, even if another run is in progress or the schedule is paused. It returns
+// ErrRefused while a backfilled run holds the work's unique key.
 func (c *Client) TriggerSchedule(ctx context.Context, name string) (*Run, error) {
 	id := uid.New()
 	res, err := callScheduleService(ctx, c, "trigger schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
@@ -85,8 +84,7 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string) (*Run, error)
 	return c.Run(res.GetWorkflowId()), nil
 }
 
-// PauseSchedule lets the times of a schedule pass until [Client.ResumeSchedule].
-// Runs that have started go on.
+// PauseSchedule skips a schedule's occurrences until [Client.ResumeSchedule] is called. Runs in progress continue.
 func (c *Client) PauseSchedule(ctx context.Context, name string) error {
 	_, err := callScheduleService(ctx, c, "pause schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServicePauseResponse], error) {
 		return rpc.API(e).Schedules.Pause(ctx, connect.NewRequest(&heddlev1.ScheduleServicePauseRequest{Name: name}))
@@ -94,7 +92,7 @@ func (c *Client) PauseSchedule(ctx context.Context, name string) error {
 	return err
 }
 
-// ResumeSchedule ends a pause. The times that have passed in it do not run.
+// ResumeSchedule resumes a paused schedule. Occurrences that were due during the pause do not run.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 	_, err := callScheduleService(ctx, c, "resume schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceResumeResponse], error) {
 		return rpc.API(e).Schedules.Resume(ctx, connect.NewRequest(&heddlev1.ScheduleServiceResumeRequest{Name: name}))
@@ -102,8 +100,7 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 	return err
 }
 
-// DeleteSchedule removes a schedule and the record of its times. Runs that have
-// started go on.
+// DeleteSchedule deletes a schedule and its occurrence history. Runs in progress continue.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	_, err := callScheduleService(ctx, c, "delete schedule "+name, repeatableRemoval(func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceDeleteResponse], error) {
 		return rpc.API(e).Schedules.Delete(ctx, connect.NewRequest(&heddlev1.ScheduleServiceDeleteRequest{Name: name}))
@@ -111,13 +108,13 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	return err
 }
 
-// Backfill starts the times from `from` on and before `to` that did not run, and
-// returns how many there are. OverlapQueue, or 0, starts them one after the other, and
-// OverlapAllow beside each other. A time that has run is never repeated.
+// Backfill starts the occurrences in the interval [from, to) that did not run, and returns their number. With
+// OverlapQueue or 0, they run sequentially; with OverlapAllow, they run concurrently. An occurrence that already ran is
+// never repeated.
 //
-// After a change of Cron or Zone, a missing time may be the nearest to a run of the old
-// expression, and would repeat its work. Backfill then returns ErrRefused, and the error
-// lists the ranges that are safe. A backfill of a single time is never refused for this reason.
+// After Cron or Zone is changed, an occurrence can look missing although a nearby run under the old settings did its
+// work. To avoid repeating that work, Backfill returns ErrRefused and lists the safe ranges in the error. This check
+// does not apply when you backfill a single occurrence.
 func (c *Client) Backfill(ctx context.Context, name string, from, to time.Time, overlap Overlap) (int, error) {
 	req := &heddlev1.ScheduleServiceBackfillRequest{Name: name, From: timestamppb.New(from), To: timestamppb.New(to), Overlap: heddlev1.Overlap(overlap)}
 	res, err := callScheduleService(ctx, c, "backfill schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceBackfillResponse], error) {
@@ -126,8 +123,8 @@ func (c *Client) Backfill(ctx context.Context, name string, from, to time.Time, 
 	return int(res.GetTimes()), err
 }
 
-// StopBackfill removes the times of [Client.Backfill] that have not started, and returns how
-// many there were. They count as missed, and a later Backfill can start them. Runs that have started continue.
+// StopBackfill removes the occurrences queued by [Client.Backfill] that have not started, and returns their number.
+// They count as missed, and a later Backfill can start them. Runs in progress continue.
 func (c *Client) StopBackfill(ctx context.Context, name string) (int, error) {
 	res, err := callScheduleService(ctx, c, "stop the backfill of schedule "+name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceStopBackfillResponse], error) {
 		res, err := rpc.API(e).Schedules.StopBackfill(ctx, connect.NewRequest(&heddlev1.ScheduleServiceStopBackfillRequest{Name: name}))
@@ -142,56 +139,53 @@ func (c *Client) StopBackfill(ctx context.Context, name string) (int, error) {
 // ScheduleStatus is a snapshot of a schedule. Its times are in the schedule's zone.
 type ScheduleStatus struct {
 	Name, Cron, Zone, Owner string
-	// Words say what Cron means, as in "every weekday at 02:30".
+	// Words describes Cron in English, as in "every weekday at 02:30".
 	Words  string
 	Paused bool
-	// PausedAt, PausedBy and PauseNote say when it was paused, by whom and why, as far
-	// as that is known.
+	// PausedAt, PausedBy and PauseNote record when the schedule was paused, by whom and why, if known.
 	PausedAt            time.Time
 	PausedBy, PauseNote string
-	// Next is the next time, or zero if there is none.
+	// Next is the next occurrence, or zero if there is none.
 	Next time.Time
-	// Fires are the latest times and what became of them, newest first, at most 20.
+	// Fires lists up to 20 recent occurrences with their status, newest first.
 	Fires []Fire
-	// Running are the ids of the runs that go on.
+	// Running lists the IDs of the runs in progress.
 	Running []string
-	// Blocked says why no run can start although none is at work: an earlier run waits
-	// for the next attempt of a job. It is empty otherwise.
+	// Blocked explains why new runs cannot start, if the cause is an earlier run that is only waiting to retry a job.
+	// Otherwise it is empty.
 	Blocked string
 }
 
-// Fire is what became of a time of a schedule, or of several missed ones in a row.
+// Fire is the record of one occurrence of a schedule, or of several consecutive missed occurrences.
 type Fire struct {
 	At   time.Time
 	Fate Fate
-	// Run is the id of the run that was started or joined.
+	// Run is the ID of the run that was started or joined.
 	Run string
-	// State is that of the run: StateRunning, StateSucceeded, StateFailed or
-	// StateCancelled. It is empty if there is no run, or if it is no longer kept.
+	// State is the run's state: StateRunning, StateSucceeded, StateFailed or StateCancelled. It is empty if there is no
+	// run, or if the run was deleted.
 	State State
-	// Reason says why a time did not start.
+	// Reason explains why the occurrence did not start a run.
 	Reason string
-	// Times is how many times there are, of which At is the last.
+	// Times is the number of occurrences that this record covers. At is the time of the last one.
 	Times int
 }
 
-// Fate is what became of a time of a schedule.
+// Fate is the status of an occurrence of a schedule.
 type Fate string
 
-// The fates.
+// The statuses of an occurrence.
 const (
 	FateStarted Fate = "started"
-	// FateWaiting: it starts when an earlier run ends.
+	// FateWaiting means that the occurrence will start when an earlier run finishes.
 	FateWaiting Fate = "waiting"
-	// FateSkipped: an earlier run was still going.
+	// FateSkipped means that the occurrence was skipped because an earlier run was in progress.
 	FateSkipped Fate = "skipped"
-	// FateJoined: another run held its unique key.
+	// FateJoined means that no new run was started, because another run held the unique key.
 	FateJoined Fate = "joined"
-	// FateMissed: no engine was running, it could only start too late, or the schedule
-	// was removed.
+	// FateMissed means that no engine was running, the run could not start in time, or the schedule was deleted.
 	FateMissed Fate = "missed"
-	// FateFailed: the run could not be created. If it was, and then failed, Fire.State
-	// says so.
+	// FateFailed means that the run could not be created. For a run that was created and then failed, see Fire.State.
 	FateFailed Fate = "failed"
 )
 
@@ -200,7 +194,7 @@ var fates = map[heddlev1.Fate]Fate{
 	heddlev1.Fate_FATE_JOINED: FateJoined, heddlev1.Fate_FATE_MISSED: FateMissed, heddlev1.Fate_FATE_FAILED: FateFailed,
 }
 
-// Schedules iterates over all schedules by name. An error ends the iteration.
+// Schedules iterates over all schedules, sorted by name. An error ends the iteration.
 func (c *Client) Schedules(ctx context.Context) iter.Seq2[*ScheduleStatus, error] {
 	return func(yield func(*ScheduleStatus, error) bool) {
 		req := &heddlev1.ScheduleServiceListRequest{}

@@ -17,8 +17,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// Signal is a type of event that workflows wait for, such as a payment: its name, and the
-// Go type of what is sent with it, as JSON. Create it with [NewSignal].
+// Signal defines a type of external event that workflows can wait for, such as a payment. It has a name, and a value of
+// type T that is sent as JSON. Create it with [NewSignal].
 //
 //	var Paid = heddle.NewSignal[Payment]("order.paid")
 //
@@ -36,16 +36,16 @@ type untypedSignal struct {
 	known *attempt.Known // nil unless the signal is versioned
 }
 
-// NewSignal returns a signal with this name, which has 1 to 200 bytes. The name is stored
-// with every node that waits, so do not change it while there are some.
+// NewSignal returns a signal. The name must be 1 to 200 bytes long. It is stored with each wait node, so do not change
+// it while nodes are waiting for the signal.
 func NewSignal[T any](name string) Signal[T] { return Signal[T]{name: name} }
 
 // Name returns the name of the signal.
 func (s Signal[T]) Name() string { return s.name }
 
-// Wait returns a node that waits for the signal and needs no worker. Its result is what is
-// sent. If the signal does not come within the limit, the node fails; 0 waits for ever. Of
-// the options, only a Name is allowed, which [Signal.Send] needs to find the node.
+// Wait returns a node that waits for the signal without occupying a worker. The signal's value becomes the node's
+// result. If the signal does not arrive within limit, the node fails. A limit of 0 means no timeout. Name is the only
+// option allowed, and [Signal.Send] needs it to find the node.
 //
 //go:noinline
 func (s Signal[T]) Wait(limit time.Duration, opts ...JobOptions) Job {
@@ -67,11 +67,12 @@ func (s untypedSignal) wait(limit time.Duration, opts []JobOptions) Job {
 	return waitJob(cmp.Or(s.name, "signal"), w, err, opts)
 }
 
-// Send ends the node at the path that waits for this signal. If the node has not been
-// reached yet, the signal is kept for it. A node takes the first signal that is sent to it,
-// and Send can be repeated: it returns nil if the node has taken one. Send returns ErrRefused
-// with the reason if the node has ended without a signal, or if the run has ended and the
-// node has taken another value.
+// Send delivers the signal to the wait node at path, which completes the node. If the workflow has not reached the node
+// yet, the signal is buffered.
+//
+// A node accepts only the first signal, so Send is safe to repeat: it returns nil if the node already has a signal. It
+// returns ErrRefused, with the reason, if the node finished without a signal, or if the run has finished and the node
+// accepted a different value.
 //
 //go:noinline
 func (s Signal[T]) Send(ctx context.Context, run *Run, path string, value T) error {
@@ -79,8 +80,8 @@ func (s Signal[T]) Send(ctx context.Context, run *Run, path string, value T) err
 	return err
 }
 
-// Offer is Send, and also reports whether this value is the one that counts. It is not if
-// another one came first. Engines of earlier releases do not compare values.
+// Offer is like Send, but also reports whether the node accepted this value. It returns false if a different value
+// arrived first. Engines from earlier releases do not compare values.
 //
 //go:noinline
 func (s Signal[T]) Offer(ctx context.Context, run *Run, path string, value T) (taken bool, err error) {
@@ -100,8 +101,8 @@ func (s untypedSignal) offer(ctx context.Context, run *Run, path string, value a
 	return taken && err == nil, err
 }
 
-// Result returns what was sent to a node of the same workflow. It works only inside a
-// handler; path and errors are those of [Kind.Result].
+// Result returns the signal value received by a wait node in the running job's workflow. It works only inside a
+// handler. See [Kind.Result] for how path is resolved and which errors are returned.
 //
 //go:noinline
 func (s Signal[T]) Result(ctx context.Context, path string) (T, error) {
@@ -110,7 +111,7 @@ func (s Signal[T]) Result(ctx context.Context, path string) (T, error) {
 	return value, err
 }
 
-// ResultOf returns what was sent to a node of a run. It works anywhere.
+// ResultOf returns the signal value received by the wait node at path in run. It also works outside a handler.
 //
 //go:noinline
 func (s Signal[T]) ResultOf(ctx context.Context, run *Run, path string) (T, error) {
@@ -119,9 +120,8 @@ func (s Signal[T]) ResultOf(ctx context.Context, run *Run, path string) (T, erro
 	return value, err
 }
 
-// Reject makes the node at the path, which waits for a signal, fail with this reason. If
-// the node has not been reached yet, it fails when it is. Reject returns ErrRefused if the
-// node has got its signal.
+// Reject fails the signal or approval node at path with the given reason. If the workflow has not reached the node yet,
+// the node fails when it is reached. Reject returns ErrRefused if the node has already received its signal.
 func (r *Run) Reject(ctx context.Context, path, reason string) error {
 	if reason == "" {
 		return invalid(errors.New("reason: empty; say why the node fails"))
@@ -170,8 +170,8 @@ func (r *Run) endWait(ctx context.Context, op, path string, want heddlev1.State,
 	return nil
 }
 
-// Sleep adds a node that waits for a while, counted from the end of its parents, and needs
-// no worker. Of the options, only a Name is allowed.
+// Sleep adds a node that waits for d after its parents finish, without occupying a worker. Name is the only option
+// allowed.
 func (g *Group) Sleep(d time.Duration, opts ...JobOptions) *Node {
 	var err error
 	if d <= 0 {
@@ -180,8 +180,8 @@ func (g *Group) Sleep(d time.Duration, opts ...JobOptions) *Node {
 	return g.Add(waitJob("sleep", &heddlev1.WaitSpec{For: durationpb.New(d)}, err, opts))
 }
 
-// SleepUntil adds a node that waits until a time, by the engine's clock, and needs no
-// worker. A time that has passed is no mistake: the node then ends at once.
+// SleepUntil adds a node that waits until t on the engine's clock, without occupying a worker. If t is in the past, the
+// node finishes immediately.
 func (g *Group) SleepUntil(t time.Time, opts ...JobOptions) *Node {
 	err := checkRunAt(t)
 	if t.IsZero() {
@@ -197,7 +197,7 @@ func waitJob(kind string, w *heddlev1.WaitSpec, err error, opts []JobOptions) Jo
 		o.merge(&opts[i])
 	}
 	if err == nil && !reflect.DeepEqual(o, JobOptions{Name: o.Name}) {
-		err = errors.New("options: no worker runs a node that waits; it can only have a Name")
+		err = errors.New("options: a wait node does not run on a worker, so it can only have a Name")
 	}
 	return Job{kind: kind, opts: &o, wait: w, err: err, hasOwnName: o.Name != ""}
 }

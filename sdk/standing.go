@@ -8,42 +8,44 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Standing says where an open flow stands, and what it is waiting for.
+// Standing describes the current position of an unfinished flow, and what the flow is waiting for.
 type Standing struct {
-	// Call is the name of the call without its number, so "charge" for "charge#2". It is empty before the flow's first
-	// report, while a round is past the call that it has woken from, and for a moment after an upgrade.
+	// Call is the name of the current call without its number, such as "charge" for "charge#2". It is empty before the
+	// flow first reports its position, while the function is running after it woke from a call, and briefly after an
+	// upgrade.
 	Call string
 	// Since is when the call was made. It is zero for a flow that is not due to start yet.
 	Since      time.Time
 	WaitingFor WaitingFor
-	// Undoing is true once the undo functions have begun. Stopping is true after a cancel, and past the deadline.
+	// Undoing is true once the undo functions have started. Stopping is true if the flow was cancelled or is past its
+	// deadline.
 	Undoing, Stopping bool
-	// Error is the first line of the error of a call that is failing, or of a flow that is stuck.
+	// Error is the first line of the error message, if the current call is failing or the flow is stuck.
 	Error string
 }
 
-// WaitingFor says why a flow stands where it does.
+// WaitingFor identifies what a flow is waiting for.
 type WaitingFor string
 
-// What flows wait for.
+// The values of [WaitingFor].
 const (
-	// WaitingForMessage: the flow is at a Receive.
+	// WaitingForMessage means that the flow is at a Receive.
 	WaitingForMessage WaitingFor = "message"
-	// WaitingForTime: the flow sleeps, or is not due to start yet.
+	// WaitingForTime means that the flow is sleeping, or is not due to start yet.
 	WaitingForTime WaitingFor = "time"
-	// WaitingForJob: a child, a Map or a batch has not ended, or what comes before the flow in its graph.
+	// WaitingForJob means that the flow is waiting for a child, a Map, a batch, or its parent nodes in a workflow.
 	WaitingForJob WaitingFor = "job"
-	// WaitingForFailingJob: a step, a child or a job in a Map or batch has failed, and will be tried again.
+	// WaitingForFailingJob means that a step, a child or a job in a Map or batch has failed, and will be tried again.
 	WaitingForFailingJob WaitingFor = "failing"
-	// WaitingForApproval: the flow has asked people.
+	// WaitingForApproval means that the flow is waiting for a person to answer an approval.
 	WaitingForApproval WaitingFor = "approval"
-	// WaitingForRun: the flow is waiting for another run, as at an [Await].
+	// WaitingForRun means that the flow is waiting for another run, as at an [Await].
 	WaitingForRun WaitingFor = "run"
-	// WaitingForFirst: the flow is at a [Flow.First].
+	// WaitingForFirst means that the flow is at a [Flow.First].
 	WaitingForFirst WaitingFor = "first"
-	// WaitingForWorker: the next round is due or running.
+	// WaitingForWorker means that the flow's next replay is due or running.
 	WaitingForWorker WaitingFor = "worker"
-	// WaitingForFix: the flow is stuck.
+	// WaitingForFix means that the flow is stuck.
 	WaitingForFix WaitingFor = "fix"
 )
 

@@ -12,28 +12,28 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Step does a part of a handler's work that must not be repeated. Nothing undoes it, so for payments use a flow.
-// It stores the result of do before it returns. If the job runs again, because its worker
-// died or a later part failed, Step returns the stored result without calling do.
+// Step checkpoints part of a handler's work. It calls the function do, and stores the result before returning it. If
+// the job runs again, because its worker died or later code failed, Step returns the stored result without calling the
+// function. Steps have no compensation, so use a flow for work such as payments.
 //
-// The name, of 1 to 200 bytes, finds the result: steps can be added, removed and put into
-// another order while jobs run. Use each name once in a handler. In a loop it holds the
-// item, such as "page/7".
+// Results are looked up by name, so you can add, remove and reorder steps while jobs are in progress. The name must be
+// 1 to 200 bytes long and unique within the handler. In a loop, include the item in the name, as in "page/7".
 //
-// If do returns an error, Step returns it, and nothing is stored. Only an error from [NoRetry]
-// is stored. Later attempts get its text, and [errors.Is] finds what it wrapped; [errors.As]
-// does not. A retry of the job forgets the error, unless a later step has succeeded. An
-// attempt that stores a step counts as the first one for the job's retry policy.
+// If the function fails, Step returns the error and normally stores nothing. The exception is a [NoRetry] error, which
+// is stored and returned to later attempts. The stored error keeps its message and works with [errors.Is], but not with
+// [errors.As]. Retrying the job manually clears the stored error, unless a later step has succeeded.
 //
-// If the worker dies after
-// the work is done but before its result is stored, the step runs again: pass [IdempotencyKey] on
-// to systems that recognize repeated requests. Do not make steps of questions whose answer
-// changes, such as whether a file is there yet.
+// Storing a step resets the job's retry budget: the retry policy treats the current attempt as the first.
 //
-// Stored results outlive [Snooze], [Throttled] and the retry of a failed job, unless
-// [RetryOptions] says Fresh, or Downstream runs the job again. Once the job has succeeded they are dropped. A job can store
-// 10,000 steps, with 16 MiB in all, and each result may be as large as that of a job.
-// Results are sent as JSON; what Step returns has been through it, also the first time.
+// If the worker dies after the work is done but before the result is stored, the step runs again. Pass [IdempotencyKey]
+// to systems that deduplicate requests. Do not use a step for a check whose result changes over time, such as whether a
+// file exists yet.
+//
+// Stored results survive [Snooze], [Throttled] and a manual retry, unless the job is rerun by the Fresh or Downstream
+// option of [RetryOptions]. They are deleted when the job succeeds.
+//
+// A job can store 10,000 steps and 16 MiB in total. Each step result has the same size limit as a job result. Results
+// are stored as JSON, and Step always returns the decoded copy, even on the first attempt.
 //
 //go:noinline
 func Step[T any](ctx context.Context, name string, do func(ctx context.Context) (T, error)) (T, error) {
@@ -58,12 +58,12 @@ func runJobStep(ctx context.Context, name string, do func(context.Context) (any,
 	case a == nil || a.Backend == nil:
 		return fmt.Errorf("step %q: %w; pass the context that the handler was given", name, ErrNotInHandler)
 	case name == "":
-		return fmt.Errorf("step: %w", invalid(errors.New("name: empty; later attempts find the result by it")))
+		return fmt.Errorf("step: %w", invalid(errors.New("name: empty; name the step, so that later attempts can look up its result")))
 	case do == nil:
 		return fmt.Errorf("step %q: %w", name, invalid(errors.New("the function is nil")))
 	}
 	if _, marked := failedstep.Cut(name); marked {
-		return fmt.Errorf("step: %w", invalid(fmt.Errorf("name %q: begins with a control character that marks failures; choose another name", name)))
+		return fmt.Errorf("step: %w", invalid(fmt.Errorf("name %q: begins with a reserved control character; choose another name", name)))
 	}
 	if err := checkText("name", name); err != nil {
 		return fmt.Errorf("step: %w", invalid(err))
@@ -107,32 +107,33 @@ func runJobStep(ctx context.Context, name string, do func(context.Context) (any,
 	}
 	if err != nil {
 		setZero(into)
-		return fmt.Errorf("step %q: what an earlier attempt has stored does not fit the type %v: %w; change the type back, or give the step another name to run it again", name, pointeeType(into), err)
+		return fmt.Errorf("step %q: the result stored by an earlier attempt does not fit the type %v: %w; change the type back, or give the step another name to run it again", name, pointeeType(into), err)
 	}
 	return nil
 }
 
-// IdempotencyKey returns a key for the running step or, outside a step, for the running job. Pass it to
-// systems that recognize repeated requests, such as a payment provider. It is a UUID. Outside a handler it is "", and logs a warning.
+// IdempotencyKey returns a UUID that identifies the running step or, outside a step, the running job. Pass it to
+// systems that deduplicate requests, such as a payment provider. Outside a handler, it logs a warning and returns "".
 //
-// The key is the same in every attempt, and after a retry. It is made from the id of the run and from names,
-// so it also survives the restore of a backup that has the run. A job that was added without a name is known by its
-// kind and its first arguments.
+// The key is the same in every attempt and after a manual retry. It is derived from the run ID and from node and step
+// names, so it also stays the same after you restore a backup that contains the run. For a job that was added without a
+// name, the job's kind and original arguments are used instead.
 //
-// Work that a flow does again on purpose gets a new key: the calls after Again, and those that a retry has made
-// the flow forget. So do the jobs that a job adds anew after a retry with Downstream.
+// Work that is repeated deliberately gets a new key. This applies to a flow's calls after Again, to calls that a retry
+// discarded, and to jobs that are added again after a retry with Downstream.
 func IdempotencyKey(ctx context.Context) string {
 	key := attempt.IdempotencyKey(ctx)
 	if key == "" {
-		round.WarnOnce("IdempotencyKey is empty, because this context is not that of a handler or a step; pass theirs on")
+		round.WarnOnce("IdempotencyKey is empty, because this context does not come from a handler or step; pass the context that the handler or step received")
 	}
 	return key
 }
 
-// StepKey returns a key for the running step, which is the same in every attempt. In a job it also stays
-// after every retry. In a flow, the keys of all steps change whenever the flow forgets calls. It is a UUID.
-// Outside a step it is "".
+// StepKey returns a UUID for the running step that is the same in every attempt, or "" outside a step. In a job, the
+// key also stays the same after any retry. In a flow, the keys of all steps change whenever the flow discards stored
+// calls.
 //
-// The key contains the job's number, which may belong to other work after the restore of a backup. Use
-// [IdempotencyKey] in new code, but do not switch while a step may be repeated: it would then have two keys.
+// The key is derived from the job's node number, which may be reused for other work after a database restore. Use
+// [IdempotencyKey] in new code. Do not switch existing code while a step may still be retried, because the retry would
+// use a different key.
 func StepKey(ctx context.Context) string { return attempt.StepKey(ctx) }

@@ -11,21 +11,21 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// StoredStep is a [Step] that a job has done.
+// StoredStep is the record of a completed [Step].
 type StoredStep struct {
 	Name     string
 	StoredAt time.Time
-	// Ran is how long it took.
+	// Ran is the duration of the step.
 	Ran time.Duration
-	// Failed is true if the step has returned an error from [NoRetry]. Result then has its text.
+	// Failed is true if the step returned a [NoRetry] error. Result then contains the error message.
 	Failed bool
-	// Result is nil if it has more than 1,000 bytes, if the engine hides results, and once
-	// the job has succeeded: then it is dropped.
+	// Result is the step's result. It is nil if the result exceeds 1,000 bytes, if the engine hides results, or if the
+	// job has succeeded, which deletes step results.
 	Result json.RawMessage
 }
 
-// Steps lists what the handler of a job has stored of its work, newest first, at most 1,000
-// steps. The empty path is the job of a run that was submitted as a single job.
+// Steps returns up to 1,000 stored steps of the job at path, newest first. If the run is a single job, use an empty
+// path.
 func (r *Run) Steps(ctx context.Context, path string) ([]StoredStep, error) {
 	c, err := r.client()
 	if err != nil {

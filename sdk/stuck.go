@@ -12,18 +12,21 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// Stuck describes a flow whose rounds fail through its code. The engine tries it again without a limit.
+// Stuck describes a flow that cannot make progress because its code fails on replay. The engine retries it
+// indefinitely.
 type Stuck struct {
-	// Since is when the first of those rounds failed.
+	// Since is the time of the first failed replay.
 	Since time.Time
-	// Error is the first line of the error of the last one.
+	// Error is the first line of the latest replay's error.
 	Error string
-	// Declined is true if the code has not failed, but the flow waits for newer code: see [FlowKind.Versioned].
+	// Declined is true if the flow is waiting for a worker with newer code, rather than failing. See
+	// [FlowKind.Versioned].
 	Declined bool
-	// Waivable is true if [Run.Dismiss] lets the flow go on with the undo functions that it has.
+	// Waivable is true if [Run.Dismiss] can unblock the flow by letting it run only the undo functions that it still
+	// has.
 	Waivable bool
-	// CancelWaits says why a cancel or a deadline is waiting for the flow, and what force would skip. It is empty if
-	// none is waiting.
+	// CancelWaits explains why a cancellation or expired deadline cannot end the flow yet, and what a forced
+	// cancellation would skip. It is empty if neither is pending.
 	CancelWaits string
 }
 
@@ -52,9 +55,9 @@ func markCondition(m Mark) (*heddlev1.Mark, error) {
 	return nil, fmt.Errorf("mark: %q is not a mark; use a constant such as MarkUndoFailed", m)
 }
 
-// DismissMark says that somebody has dealt with the mark of the flow at the path, so that it is no longer a problem and
-// retention may remove the run. The flow keeps its outcome and its mark. The note, at most 8 KiB, goes into the audit.
-// It returns ErrRefused if the flow has no mark.
+// DismissMark records that someone has dealt with the compensation status ([Mark]) of the flow at path. The flow is no
+// longer listed as a problem, and retention can delete its run. Its outcome and mark do not change. The note, of at
+// most 8 KiB, is written to the audit log. DismissMark returns ErrRefused if the flow has no mark.
 func (r *Run) DismissMark(ctx context.Context, path, note string) error {
 	return r.callForPaths(ctx, "dismiss mark", rpc.Repeatable, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
 		_, err := rpc.API(e).Workflows.DismissMark(ctx, connect.NewRequest(&heddlev1.DismissMarkRequest{WorkflowId: r.id, Path: path, Note: note}))
@@ -62,10 +65,10 @@ func (r *Run) DismissMark(ctx context.Context, path, note string) error {
 	})
 }
 
-// DismissMarks dismisses the marks of the flows that match the filter, as [Run.DismissMark] does. It returns once the
-// engine has stored the operation; use [Operation.Wait] for its end and its counts.
+// DismissMarks dismisses the compensation status of every flow that matches the filter; see [Run.DismissMark].
 //
-// It returns ErrInvalid for a filter without a condition, unless All is set, and needs the role operator.
+// The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
+// operator role. An empty filter returns ErrInvalid, unless its All field is set.
 func (c *Client) DismissMarks(ctx context.Context, f JobFilter, note string) (*Operation, error) {
 	return c.startOperation(ctx, "dismiss marks", &f, &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_DISMISS_MARK, Note: note}, f.States...)
 }

@@ -35,25 +35,23 @@ const (
 	submitTimeout = 10 * time.Second
 )
 
-// Submit stores a job or a workflow. If it returns nil, all of it exists; a
-// workflow is never stored in part. Mistakes in the graph are returned
-// together, before anything is sent: test for them with [ErrInvalid]. A cycle
-// is reported as a [*CycleError].
+// Submit enqueues a job or workflow atomically: if the error is nil, all of it is stored, and a workflow is never
+// stored partially. Submit validates the graph before sending it, and returns all validation errors together; test for
+// them with [ErrInvalid]. A dependency cycle is reported as a [*CycleError].
 //
 // A graph may have up to 1,100,000 nodes unless the engine was started with
 // another limit (engine --max-nodes). Batches may be nested up to 100 deep.
 //
-// Submits from several goroutines are sent together. A call that is retried
-// after a lost answer submits nothing twice. If Submit fails with
-// [ErrUnavailable], or because ctx ended, the workflow may exist all the same:
-// to be able to repeat the call safely, set WorkflowOptions.ID.
+// Concurrent calls to Submit are combined into shared requests. If the client retries a request after a lost response,
+// nothing is submitted twice. If Submit fails with [ErrUnavailable] or because ctx is done, the workflow may still have
+// been stored. To make your own retries safe, set WorkflowOptions.ID.
 func (c *Client) Submit(ctx context.Context, w Work) (*Run, error) {
 	return c.submit(ctx, w)
 }
 
-// SubmitAll submits several jobs and workflows in as few calls as possible.
-// Each of them is stored completely or not at all. The runs are in the order of
-// the works. If one was refused, its run is nil, and the joined error says why.
+// SubmitAll submits several jobs and workflows in as few requests as possible. Each one is stored atomically,
+// independently of the others. The runs are returned in argument order. If a submission is rejected, its run is nil and
+// the returned error includes the reason.
 func (c *Client) SubmitAll(ctx context.Context, works ...Work) ([]*Run, error) {
 	if len(c.cfg.Middleware) > 0 {
 		return c.submitEachThroughMiddleware(ctx, works)
@@ -402,13 +400,13 @@ func trySubmit(ctx context.Context, e *rpc.Engine, group []*submission, began ti
 	res, err := rpc.API(e).Workflows.Submit(ctx, connect.NewRequest(req))
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return group, connect.NewError(connect.CodeUnavailable, fmt.Errorf("no answer within %v", submitTimeout))
+		return group, connect.NewError(connect.CodeUnavailable, fmt.Errorf("no response within %v", submitTimeout))
 	case err != nil:
 		return group, err
 	}
 	results := res.Msg.GetResults()
 	if len(results) != len(group) {
-		return group, connect.NewError(connect.CodeInternal, fmt.Errorf("%d answers to %d submissions", len(results), len(group)))
+		return group, connect.NewError(connect.CodeInternal, fmt.Errorf("the engine returned %d results for %d submissions", len(results), len(group)))
 	}
 	for i, s := range group {
 		if results[i].GetCode() == connect.CodeUnavailable.String() {

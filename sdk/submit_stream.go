@@ -152,7 +152,7 @@ func (s *submitStream) finish(err error) error {
 	got := res.Msg.GetId()
 	s.submission.submitted = res.Msg.GetSubmitted()
 	if s.submission.submitted == "" && got != s.submission.id {
-		return connect.NewError(connect.CodeInternal, fmt.Errorf("answered for workflow %q instead of %q", got, s.submission.id))
+		return connect.NewError(connect.CodeInternal, fmt.Errorf("the engine responded for workflow %q instead of %q", got, s.submission.id))
 	}
 	s.submission.id = got
 	return nil

@@ -15,25 +15,24 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// Conflict says what happens to work whose unique key another run holds.
+// Conflict is the policy for a submission whose unique key is held by another run.
 //
-// A run that is being cancelled is not joined, unless UniqueFor keeps its key: the work starts
-// after it. Work that a handler submits with its context, under the key of its own run,
-// always starts after that run.
+// If that run is being cancelled, the new work starts after it instead of joining it, unless UniqueFor still reserves
+// the key. If a handler uses its context to submit work with its own run's key, the new work always starts after that
+// run.
 type Conflict int
 
 const (
-	// ConflictJoin creates nothing: Submit returns the run that holds the key. This
-	// is the default. Those who joined share the run; if one cancels it, it is
-	// cancelled for all.
+	// ConflictJoin, the default, makes Submit return the existing run instead of creating one. All submitters share
+	// that run, so cancelling it affects all of them.
 	ConflictJoin Conflict = iota
-	// ConflictRefuse returns ErrAlreadyExists, which names the run.
+	// ConflictRefuse makes Submit return ErrAlreadyExists. The error identifies the existing run.
 	ConflictRefuse
-	// ConflictReplace cancels the run and takes its place, if none of its jobs has
-	// started. Otherwise it joins the run.
+	// ConflictReplace cancels and replaces the existing run if none of its jobs has started. Otherwise it behaves like
+	// ConflictJoin.
 	ConflictReplace
-	// ConflictRunAgain lets the run finish, and then one more start, with the newest
-	// submission. If the key is held longer than the run (UniqueFor), it joins the run.
+	// ConflictRunAgain starts one more run after the existing run finishes, using the newest submission. If UniqueFor
+	// reserves the key beyond the end of the run, it behaves like ConflictJoin.
 	ConflictRunAgain
 )
 
@@ -45,7 +44,7 @@ func (c Conflict) proto() heddlev1.OnConflict {
 	return heddlev1.OnConflict(c + 1)
 }
 
-// Forever, as UniqueFor, holds a unique key until somebody deletes its run.
+// Forever, as the value of UniqueFor, reserves a unique key until its run is deleted.
 const Forever = 100 * 365 * 24 * time.Hour
 
 // uniqueOptions are the options about a unique key that jobs and workflows have in common.
@@ -68,7 +67,7 @@ func (o *WorkflowOptions) uniqueOptions() uniqueOptions {
 
 var (
 	errUniqueInGraph = errors.New("unique: a unique key or its options are set, but only a workflow, or a job that is submitted on its own, can have a unique key")
-	errKeyOfKind     = errors.New("unique: Unique is set, or its options without UniqueByArgs, but all jobs of a kind cannot share one key; set UniqueByArgs instead, or give each job its Unique")
+	errKeyOfKind     = errors.New("unique: Unique or a related option is set, but all jobs of a kind cannot share one key; set UniqueByArgs instead, or set Unique on each job")
 )
 
 // canBeDefaults reports whether the options can be the defaults of a kind.
@@ -81,7 +80,7 @@ func (o uniqueOptions) checkInGraph() error {
 	switch {
 	case o.byArgs != "":
 		return errors.New("unique: " + o.byArgs + " is set, but only a workflow, or a job that is submitted on its own, can have a unique key; " +
-			"leave it out or, if it is a default of the kind, use a second Kind of the same name without it")
+			"remove the option or, if it is a kind default, declare a second Kind with the same name and without the option")
 	case o != uniqueOptions{}:
 		return errUniqueInGraph
 	}
@@ -107,7 +106,7 @@ func (o uniqueOptions) addTo(s *heddlev1.Submission) error {
 	case o == uniqueOptions{}:
 		return nil
 	case o.key == "":
-		return errors.New("UniqueFor, OnConflict or FreeOnFailure is set, but Unique is empty; name the key")
+		return errors.New("UniqueFor, OnConflict or FreeOnFailure is set, but Unique is empty; set a unique key")
 	case o.period < 0:
 		return fmt.Errorf("unique for %v: must not be negative", o.period)
 	case o.conflict < 0 || o.conflict > ConflictRunAgain:
@@ -132,8 +131,8 @@ func noteOrigin(ctx context.Context, s *heddlev1.Submission) {
 	}
 }
 
-// Find returns the run that holds a unique key, or else the newest one that had it. It
-// returns ErrNotFound if no run is known that had the key.
+// Find returns the run that holds a unique key, or else the newest run that held it. It returns ErrNotFound if there is
+// no such run.
 func (c *Client) Find(ctx context.Context, key string) (*Run, error) {
 	var run *Run
 	err := c.tryUniqueKey(key, func(stored string) (err error) {

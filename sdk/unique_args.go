@@ -7,12 +7,13 @@ import (
 	"github.com/heddle-io/heddle/internal/logthrottle"
 )
 
-// UniqueKey returns the unique key of the job, for [Client.Find], [Signal.PostTo] and [JobFilter]: the one
-// that UniqueByArgs or UniqueByValues makes, or else JobOptions.Unique, which may be empty.
+// UniqueKey returns the job's unique key, for use with [Client.Find], [Signal.PostTo] and [JobFilter]. This is the key
+// derived by UniqueByArgs or UniqueByValues, or else JobOptions.Unique, which may be empty.
 //
-// UniqueByArgs makes it of the kind, ":" and 32 hexadecimal digits, which are a hash of the kind and the JSON of the arguments.
-// The order of the keys of an object does not count, nor does white space. Numbers count as they are
-// written. Later releases make the same key. A client with a [UniqueKeyHasher] stores other digits, but finds the run by this key too.
+// A UniqueByArgs key has the form "<kind>:<hash>", where the hash is 32 hexadecimal digits computed from the kind and
+// the JSON arguments. Whitespace and the order of object keys are ignored, and numbers are hashed as written. The key
+// is stable across Heddle releases. A client with a [UniqueKeyHasher] stores a different hash, but can still look up
+// the run by this key.
 func (j Job) UniqueKey() string {
 	switch {
 	case j.opts == nil:
@@ -50,8 +51,8 @@ func warnOfSet(c *Client, kind, setPath string) {
 		log, throttle = c.cfg.Logger, &c.setWarnings
 	}
 	if throttle.News(kind) {
-		log.Warn("UniqueByValues ignores the members of a set, so of jobs that differ only in those, one runs and the others are dropped; "+
-			"make the field a sorted slice or a map to true, or give each job its Unique", "kind", kind, "field", setPath)
+		log.Warn("UniqueByValues ignores the members of a set, so jobs that differ only in that set are dropped as duplicates; "+
+			"make the field a sorted slice or a map with true values, or set Unique on each job", "kind", kind, "field", setPath)
 	}
 }
 

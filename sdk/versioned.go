@@ -16,24 +16,27 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Versioned returns the kind with a rule that makes rolling deploys and rollbacks safe: a worker declines work that has
-// a field which its code does not know, or a value that it cannot decode. The work then waits for a worker with newer
-// code. A declined job is snoozed, so it uses no attempt and does not reach OnFailure. Its Deadline keeps running.
+// Versioned returns a copy of the kind that is safe for rolling deploys and rollbacks. A worker declines a job if the
+// payload has a field that the worker's code does not know, or a value that it cannot decode. The job then waits for a
+// worker with newer code. A declined job is snoozed, so it does not use up an attempt or trigger OnFailure, but its
+// Deadline still applies.
 //
 //	var Refund = heddle.NewKind[Claim, int]("refund").Versioned()
 //
-// known lists the fields that you have removed on purpose, spelled as in the JSON. A nested field has a path without
-// indexes or map keys, such as "items.color". Calling Versioned again adds to the list. An unknown field is ignored
-// while it is blank: null, false, zero or empty. Fields inside a type that has its own UnmarshalJSON are not checked.
-// Do not version payloads that you read only in part, such as webhooks.
+// The known argument lists the JSON names of fields that you removed deliberately. Write a nested field as a path
+// without indexes or map keys, such as "items.color". Calling Versioned again adds to the list.
 //
-// The rule covers the job's arguments, the stored results of its steps ([Step]), and its result wherever a flow or a
-// handler reads that through the returned kind. Only the reader's declaration counts, so protection begins with the
+// Unknown fields that are null, false, zero or empty are ignored. Fields inside a type with its own UnmarshalJSON are
+// not checked. Do not use Versioned for payloads that you decode only partially, such as webhooks.
+//
+// The check covers the job's arguments, its stored step results ([Step]), and its result when a flow or handler reads
+// it through the returned kind. The worker that reads a payload performs the check, so protection starts with the
 // deploy after the one that adds Versioned.
 //
-// Inside a handler or a step, [Kind.Result] and similar methods return an error when they decline. Return that error.
-// The attempt is declined even if you do not, and it will run again, so read results before you act. Nothing is checked
-// outside a handler. Neither is the result of [Kind.Call], because declining it would submit the job again.
+// Inside a handler or step, [Kind.Result] and similar methods return an error if a result fails the check. Return that
+// error. Even if you ignore it, the attempt is declined and runs again later, so read results before you cause side
+// effects. Results read outside a handler are not checked. The result of [Kind.Call] is not checked either, because
+// declining would submit the job again.
 //
 //go:noinline
 func (k Kind[A, R]) Versioned(known ...string) Kind[A, R] {
@@ -41,17 +44,18 @@ func (k Kind[A, R]) Versioned(known ...string) Kind[A, R] {
 	return k
 }
 
-// Versioned is [Kind.Versioned] for a flow, and includes [FlowKind.Strict]. Use it for every kind of flow. A worker also
-// declines a flow that has taken the new branch of a change which its kind does not list.
+// Versioned is [Kind.Versioned] for a flow, and implies [FlowKind.Strict]. Use it for every flow kind. In addition to
+// checking fields, a worker declines a flow that took the new branch of a [Flow.Since] whose name is not listed here.
 //
 //	var Sell = heddle.NewFlowKind[Order, string]("sell").Versioned("add-postage")
 //
-// known lists the name of every [Flow.Since] that the function calls or has ever called, and the fields that you have
-// removed from its arguments, its result and the results of its steps. Do not name a later field exactly like a listed
-// change, because older code would take it for a removed field. Children and signals have their own Versioned.
+// The known argument lists the name of every [Flow.Since] that the function calls or has ever called. It also lists the
+// fields that you removed from the flow's arguments, result and step results. Do not give a new field the same name as
+// a listed change, because older code would treat it as a removed field. Call Versioned separately on child kinds and
+// signals.
 //
-// A declined flow is stuck, and continues by itself once a worker with newer code gets it. Until then it runs no undo
-// function, even after a cancel or its Deadline, unless it has only declined an unread message.
+// A declined flow is stuck, and resumes automatically when a worker with newer code picks it up. Until then, its undo
+// functions do not run, even after a cancellation or its Deadline, unless the only cause is an unread message.
 // [Worker.Preview] reports the flows that a release would decline.
 //
 //go:noinline
@@ -60,9 +64,9 @@ func (k FlowKind[A, R]) Versioned(known ...string) FlowKind[A, R] {
 	return k
 }
 
-// Versioned is [Kind.Versioned] for the values of a signal. A flow is declined when it comes to a message that has an
-// unknown field or cannot be decoded. The message is not rejected: it stays unread until newer code receives it, or
-// somebody drops it or cancels the flow. Replies are not checked.
+// Versioned is [Kind.Versioned] for signal values. If a flow reaches a message that has an unknown field or cannot be
+// decoded, the worker declines the flow instead of rejecting the message. The message stays unread until newer code
+// receives it, or until someone drops the message or cancels the flow. Replies are not checked.
 //
 //go:noinline
 func (s Signal[T]) Versioned(known ...string) Signal[T] {

@@ -96,7 +96,7 @@ func (x *waitExplainer) fetchReason(ctx context.Context) {
 		}
 		missing = append(missing, r.Text)
 		if c := x.run.c; c.noWorkerWarnings.News(r.Text) {
-			c.cfg.Logger.Warn("waiting for a job that no worker takes", "workflow", x.run.id, "reason", r.Text)
+			c.cfg.Logger.Warn("waiting for a job that no worker handles", "workflow", x.run.id, "reason", r.Text)
 		}
 	}
 	if len(missing) > 0 {

@@ -18,58 +18,56 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/worker"
 )
 
-// WorkerConfig says what a worker takes and how it stops. All fields have
-// defaults.
+// WorkerConfig configures a [Worker]. All fields are optional.
 type WorkerConfig struct {
-	// Queues to serve, at most 1,000, in strict order: a queue only gets the slots
-	// that the ones before it leave free. Default "default". Set Queues or
-	// Weighted, not both.
+	// Queues lists up to 1,000 queues to serve, in strict priority order: a queue gets only the slots that earlier
+	// queues leave free. If empty, the worker serves the queue "default". Set Queues or Weighted, not both.
 	Queues []string
 	// Weighted gives each queue a weight of at least 1. The queues share the
 	// worker in proportion to their weights.
 	Weighted map[string]int
-	// Slots is how many jobs run at once, at most 100,000. Default 100, which
-	// suits handlers that mostly wait. If they compute, use about the number of
-	// cores: hundreds for each core leave the worker no time for its heartbeats.
-	// A flow needs a slot only for its steps, unless Slots is 1.
+	// Slots is the number of jobs that the worker runs concurrently, at most 100,000. The default of 100 suits
+	// I/O-bound handlers. For CPU-bound handlers, use about the number of cores, because hundreds of jobs per core
+	// starve the worker's heartbeats. A flow occupies a slot only while it runs a step, unless Slots is 1.
 	Slots int
-	// Name under which people see this worker, at most 200 bytes; it need not be
-	// unique. Default: the host name and the process id.
+	// Name is the worker's display name, of at most 200 bytes. It need not be unique. The default is the host name and
+	// process ID.
 	Name string
 	// StopTimeout is how long running handlers may continue after Run was told to
 	// stop. Default 15 s; a negative value gives them no time.
 	//
-	// Run returns at most 10 s after StopTimeout and StopGrace are over. With the
-	// defaults that is within 28 s: Kubernetes kills a program after 30 s, and its
-	// running jobs would count as lost. Give less if your platform waits less
-	// (docker stop: 10 s), and more only if it waits longer. Within the engine's own
-	// Run they are at most 15 s and 3 s.
+	// Run returns at most 10 seconds after StopTimeout and StopGrace have elapsed, or 28 seconds in total with the
+	// defaults. This fits within the 30 seconds after which Kubernetes kills a process, whose running jobs would then
+	// count as lost. Lower the values if your platform's grace period is shorter (10 seconds for docker stop), and
+	// raise them only if it is longer.
+	//
+	// For a worker that is run by an embedded engine's Run, StopTimeout is capped at 15 seconds and StopGrace at 3
+	// seconds.
 	StopTimeout time.Duration
 	// StopGrace is how long handlers may take to return after their contexts were
 	// cancelled with ErrShutdown. Default 3 s; a negative value gives them no
 	// time.
 	StopGrace time.Duration
-	// Middleware wraps every handler, the first one outermost.
+	// Middleware wraps every handler. The first element is the outermost.
 	Middleware []func(next HandlerFunc) HandlerFunc
-	// StepMiddleware wraps each try of a step in a job or a flow, the first one outermost. It does not see a step whose result
-	// is stored already. What it returns counts as the step's own result or error.
+	// StepMiddleware wraps each attempt of a step in a job or flow. The first element is the outermost. It is not
+	// called for steps whose result is already stored. Its return values become the step's result and error.
 	StepMiddleware []func(next StepFunc) StepFunc
-	// OnFailure is called after every attempt that failed, for example to report
-	// it to an error tracker. [JobInfo] tells which job it was. Until OnFailure
-	// returns, the attempt keeps its slot, and the engine takes the job to be
-	// running. A panic in it is logged and changes nothing. The worker logs failed
-	// attempts in any case. A declined attempt ([Kind.Versioned]) has not failed.
+	// OnFailure is called after every failed attempt, for example to report it to an error tracker. Use [JobInfo] to
+	// identify the job. Until OnFailure returns, the job occupies its slot and counts as running. A panic in OnFailure
+	// is logged and otherwise ignored.
+	//
+	// The worker logs failed attempts whether or not OnFailure is set. Declined attempts ([Kind.Versioned]) are not
+	// failures.
 	OnFailure func(ctx context.Context, f Failure)
-	// Logger of the worker and of the handlers. Default: the client's.
+	// Logger is used by the worker and its handlers. If nil, the client's logger is used.
 	Logger *slog.Logger
-	// NoJobLogs keeps what handlers log with [Logger] on this machine. By default the
-	// engine stores it and shows it with the job.
+	// NoJobLogs stops the worker from sending [Logger] output to the engine. By default, the engine stores that output
+	// and shows it with the job.
 	NoJobLogs bool
-	// ReplaceLogAttr rewrites or removes each attribute of a line before the engine stores
-	// it, like ReplaceAttr in [slog.HandlerOptions], except that it is not called for the
-	// time, the level and the message. Stored lines do not pass through the handler of Logger:
-	// if that one hides secrets, set the same function here. If nil, attributes are stored
-	// as they are logged.
+	// ReplaceLogAttr rewrites or removes log attributes before the engine stores them. It works like ReplaceAttr in
+	// [slog.HandlerOptions], but is not called for the time, level or message. Stored lines bypass Logger's slog
+	// handler, so if that handler redacts secrets, set the same function here. If nil, attributes are stored unchanged.
 	ReplaceLogAttr func(groups []string, a slog.Attr) slog.Attr
 }
 
@@ -82,18 +80,18 @@ const (
 	closeAtStop        = 5 * time.Second  // the session is closed
 )
 
-// Failure is a failed attempt, as WorkerConfig.OnFailure gets it.
+// Failure describes a failed attempt. It is passed to WorkerConfig.OnFailure.
 type Failure struct {
 	// Err is what the handler returned. It wraps [ErrPanic] if the handler
 	// panicked, and [ErrTimeout] if the attempt ran out of time.
 	Err error
-	// Final is true if the job has failed for good: no attempts are left, its
-	// Deadline is near, or the handler returned a [NoRetry] error.
+	// Final is true if the job has failed permanently: no attempts are left, its Deadline is near, or the handler
+	// returned a [NoRetry] error.
 	Final bool
-	// NextAt is when the next attempt is due. The engine may move it by the jitter
-	// of the retry policy, by default a fifth of the delay. Zero if Final.
+	// NextAt is when the next attempt is due, before the engine applies the retry policy's jitter (20% by default). It
+	// is zero if Final is true.
 	NextAt time.Time
-	// Stack of a handler that panicked, otherwise empty.
+	// Stack is the stack trace if the handler panicked, and otherwise empty.
 	Stack string
 }
 
@@ -110,7 +108,7 @@ type Worker struct {
 	handlerErrs []error
 }
 
-// NewWorker returns a worker. Run reports the mistakes in cfg.
+// NewWorker returns a worker. If cfg is invalid, [Worker.Run] returns the error.
 func NewWorker(c *Client, cfg WorkerConfig) *Worker {
 	if len(cfg.Queues) == 0 && len(cfg.Weighted) == 0 {
 		cfg.Queues = []string{"default"}
@@ -214,18 +212,18 @@ func (w *Worker) Register(kind string, h HandlerFunc) {
 	w.handlers[kind] = h
 }
 
-// Run runs jobs until ctx ends, then stops gracefully. It takes no new jobs,
-// waits up to StopTimeout for running handlers, cancels their contexts with
-// ErrShutdown and waits up to StopGrace. The jobs of handlers that still have
-// not returned go back to the front of their queues, and the attempts are not
-// counted. A job with one attempt fails instead. Run returns nil if all handlers
-// returned, even if it was the engine that told the worker to stop.
+// Run processes jobs until ctx is done, then shuts down gracefully. It can be called only once.
 //
-// Run keeps going while engines come and go. It returns an error if the
-// configuration or the registered handlers have mistakes, if there is no engine
-// at the client's addresses but something else, if the first engine that answers
-// refuses the worker, or if the engines refuse it later, for example because its
-// token was removed. Run can be called only once.
+// During shutdown, the worker stops accepting jobs, and waits up to StopTimeout for running handlers. It then cancels
+// their contexts with ErrShutdown and waits up to StopGrace. Jobs that are still running return to the front of their
+// queues without using up an attempt, except that a job limited to one attempt fails. Run returns nil if all handlers
+// returned, even if the engine requested the shutdown.
+//
+// Run keeps running through engine restarts and outages. It returns an error if:
+//   - the configuration or a registered handler is invalid,
+//   - the server at the client's addresses is not a Heddle engine,
+//   - the first engine that responds rejects the worker, or
+//   - the engines reject the worker later, for example because its token was revoked.
 func (w *Worker) Run(ctx context.Context) error {
 	if err := w.start(ctx); err != nil {
 		return err

@@ -15,17 +15,16 @@ type Work interface{ work() }
 func (Job) work()       {}
 func (*Workflow) work() {}
 
-// Workflow is a graph of jobs and batches under construction, and the root of
-// its nodes. It must not be changed while it is being submitted.
+// Workflow is a graph of jobs and batches that you build and then submit. It is the root group of its nodes. Do not
+// modify it while it is being submitted.
 type Workflow struct {
 	Group
 	name string
 	opts WorkflowOptions
 }
 
-// NewWorkflow returns an empty workflow. People see the name and can filter by
-// it; it has at most 200 bytes and no "/". If there are several options, the
-// last one counts.
+// NewWorkflow returns an empty workflow. The name is used for display and filtering. It must be at most 200 bytes long
+// and must not contain "/". If several options are passed, only the last is used.
 func NewWorkflow(name string, opts ...WorkflowOptions) *Workflow {
 	w := &Workflow{name: name}
 	w.builder = &builder{}
@@ -46,8 +45,8 @@ func NewWorkflow(name string, opts ...WorkflowOptions) *Workflow {
 // Name returns the name that [NewWorkflow] was given.
 func (w *Workflow) Name() string { return w.name }
 
-// Group is a set of nodes under construction: a workflow, a batch, or what is
-// added to one of them ([Then], [AddNow], [Run.Append]).
+// Group is a container to which you add nodes while building a graph. It represents a workflow, a batch, or an addition
+// to an existing workflow or batch ([Then], [AddNow], [Run.Append]).
 type Group struct {
 	builder    *builder
 	node       *Node // the batch whose members these are; nil at the top
@@ -134,8 +133,8 @@ const (
 	joinAtLeast
 )
 
-// Parent is something a node can wait for: a [*Node] or [*Batch] (its success),
-// or a [Condition] of one.
+// Parent is a dependency of a node. Pass a [*Node] or [*Batch] to wait for its success, or a [Condition] to wait for
+// other outcomes.
 type Parent interface{ condition() Condition }
 
 // Condition is a set of outcomes of a node; see [Node.On].
@@ -149,10 +148,9 @@ func (n *Node) condition() Condition     { return Condition{node: n, on: Succeed
 func (b *Batch) condition() Condition    { return Condition{node: b.batchNode, on: Succeeded} }
 func (c Condition) condition() Condition { return c }
 
-// Existing names a node that is already in the workflow, by its path from the
-// root, so that nodes from [Then], [AddNow] and [Run.Append] can wait for it. It
-// must be inside the batch that they go into. Without outcomes they wait for its
-// success.
+// Existing refers to a node that is already in the workflow, by its path from the root. Use it as a parent of nodes
+// added with [Then], [AddNow] or [Run.Append]. The existing node must be inside the batch that receives the new nodes.
+// If no outcomes are given, the new nodes wait for its success.
 func Existing(path string, on ...Outcome) Condition {
 	c := Condition{path: path}
 	for _, o := range on {
@@ -164,9 +162,8 @@ func Existing(path string, on ...Outcome) Condition {
 	return c
 }
 
-// Batch is a node that groups other nodes. It starts once the conditions on its
-// parents are met. Its members can start from then on, and the batch ends when
-// all of them have ended.
+// Batch is a node that groups other nodes, called its members. The members can start once the batch's own dependencies
+// are met. The batch finishes when all members have finished.
 type Batch struct {
 	Group
 	batchNode *Node
@@ -188,20 +185,19 @@ func (g *Group) Add(job Job) *Node {
 	return n
 }
 
-// AddFrom adds a producer: a job that fills the batch with [Then] or [AddNow], and is
-// not one of its items. The batch never tolerates the failure or cancellation of a
-// producer, because items would be missing. A producer counts in no percentage of a
-// [Tolerance] and in no list of results, and takes no place under BatchOptions.Concurrency.
+// AddFrom adds a producer: a job whose purpose is to add the batch's other jobs with [Then] or [AddNow]. The batch
+// never tolerates a failed or cancelled producer, because jobs would be missing. Producers are excluded from
+// [Tolerance] percentages, result lists and BatchOptions.Concurrency.
 //
-// The producer must be a plain job, not a flow or a wait. It has no parents; to start
-// it later, let its batch wait. For a job that is also an item, as in a crawler, use [Group.Add].
+// The producer must be a plain job, not a flow or wait node. It cannot have parents; to start it later, add the
+// dependency to its batch. For a job that both does regular work and adds more jobs, as in a crawler, use [Group.Add].
 func (g *Group) AddFrom(producer Job) {
 	n := g.Add(producer)
 	switch {
 	case producer.isFlow:
-		g.builder.addError(n.location(), errors.New("AddFrom takes a plain job, but this is a flow; use a job that fills the batch with Then or AddNow, or add the flow with Add"))
+		g.builder.addError(n.location(), errors.New("AddFrom needs a plain job, but this is a flow; use a job that fills the batch with Then or AddNow, or add the flow with Add"))
 	case producer.wait != nil:
-		g.builder.addError(n.location(), errors.New("AddFrom takes a plain job, but this is a wait; add it with Add"))
+		g.builder.addError(n.location(), errors.New("AddFrom needs a plain job, but this is a wait; add it with Add"))
 	default:
 		n.producer = true
 	}
@@ -225,12 +221,12 @@ func (g *Group) AddAll(jobs iter.Seq[Job]) {
 	})
 }
 
-// AddSeq is [Group.AddAll] for a sequence that may fail, such as one that reads
-// a file. The first error ends Submit, which returns it and stores nothing. The same holds
-// for [AddNow] and [Run.Append]. With [Then] or [Flow.Batch], it fails the attempt.
+// AddSeq is like [Group.AddAll], but accepts a sequence that can fail, such as one that reads a file. If the sequence
+// yields an error, Submit, [AddNow] and [Run.Append] return it and store nothing. With [Then] or [Flow.Batch], the
+// error fails the attempt.
 //
-// The sequence is read later; with [Then], after the handler has returned and its deferred
-// calls have run. So open and close files and queries inside the sequence.
+// The sequence is read lazily, so open and close files and queries inside it. With [Then], it is read only after the
+// handler has returned and its deferred calls have run.
 func (g *Group) AddSeq(jobs iter.Seq2[Job, error]) {
 	if jobs == nil {
 		g.builder.addError(g.location(), errors.New("nil sequence of jobs"))
@@ -240,8 +236,8 @@ func (g *Group) AddSeq(jobs iter.Seq2[Job, error]) {
 	g.items = append(g.items, groupItem{jobs: jobs})
 }
 
-// Batch adds a batch to the group. The name must be unique in the group, or
-// empty. If there are several options, the last one counts.
+// Batch adds a batch to the group. The name must be unique in the group, or empty. If several options are passed, only
+// the last is used.
 func (g *Group) Batch(name string, opts ...BatchOptions) *Batch {
 	b := &Batch{batchNode: g.newNode(name)}
 	b.batchNode.members = &b.Group
@@ -379,16 +375,15 @@ func (n *Node) addParent(p Parent) {
 // On(heddle.Failed|heddle.Cancelled).
 func (n *Node) On(outcomes Outcome) Condition { return Condition{node: n, on: outcomes} }
 
-// Cleanup lets the node run when its edges fire, even if the batches around it
-// were cancelled. Nodes that the job adds with [Then] or [AddNow] inherit this.
+// Cleanup lets the node run when its dependencies are met, even if the enclosing batches were cancelled. Nodes that the
+// job adds with [Then] or [AddNow] inherit this setting.
 func (n *Node) Cleanup() *Node {
 	n.cleanup = true
 	return n
 }
 
-// HoldOnFailure delays the consequences of a failure of this node. Edges that
-// would die stay open until someone retries the node, cancels what waits for
-// it, or gives it up.
+// HoldOnFailure keeps dependent nodes waiting if this node fails, instead of skipping them. They wait until someone
+// retries this node, cancels them, or calls [Run.GiveUp].
 func (n *Node) HoldOnFailure() *Node {
 	n.hold = true
 	return n
@@ -416,16 +411,15 @@ func (b *Batch) AfterAtLeast(k int, parents ...Parent) *Batch {
 // On returns the condition that the batch ends with one of the outcomes.
 func (b *Batch) On(outcomes Outcome) Condition { return b.batchNode.On(outcomes) }
 
-// Cleanup lets the batch run when its edges fire, even if the batches around it
-// were cancelled. Its members do not inherit this.
+// Cleanup lets the batch run when its dependencies are met, even if the enclosing batches were cancelled. Its members
+// do not inherit this setting.
 func (b *Batch) Cleanup() *Batch {
 	b.batchNode.cleanup = true
 	return b
 }
 
-// HoldOnFailure delays the consequences of a failure of this batch. Edges that
-// would die stay open until someone retries the batch, cancels what waits for
-// it, or gives it up.
+// HoldOnFailure keeps dependent nodes waiting if this batch fails, instead of skipping them. They wait until someone
+// retries this batch, cancels them, or calls [Run.GiveUp].
 func (b *Batch) HoldOnFailure() *Batch {
 	b.batchNode.hold = true
 	return b

@@ -1,5 +1,6 @@
-// Package sdkcodec has two codecs for heddle.ClientConfig.Codecs: [Encryption] and [LargeValues]. docs/codecs.md
-// shows how to use them, what stays in clear, and what they store. The package starts no goroutine.
+// Package sdkcodec provides two codecs for heddle.ClientConfig.Codecs: [Encryption] and [LargeValues]. See
+// docs/codecs.md for their usage, their storage formats, and the data that remains in plaintext. The package starts no
+// goroutines.
 package sdkcodec
 
 import (
@@ -22,8 +23,9 @@ const (
 	nonceBytes = 12
 )
 
-// Encryption encrypts payloads with AES-256-GCM. It writes with one key of its file, and reads with all of them.
-// Equal values are encrypted to equal bytes, so that engines recognize repeats. It is safe for concurrent use.
+// Encryption encrypts payloads with AES-256-GCM. It encrypts with the active key in its key file, and can decrypt with
+// any key in the file. Encryption is deterministic, so that engines can detect duplicates. It is safe for concurrent
+// use.
 type Encryption struct {
 	keys  map[string]*encryptionKey
 	inUse string
@@ -37,7 +39,7 @@ type encryptionKey struct {
 	nonceSecret []byte
 }
 
-// NewEncryption returns the codec for the content of a key file, as "heddle codec add-key" writes it.
+// NewEncryption returns an encryption codec, given the contents of a key file created by "heddle codec add-key".
 func NewEncryption(keyFile []byte) (*Encryption, error) {
 	file, err := keyfile.Parse(keyFile)
 	if err != nil {
@@ -84,11 +86,11 @@ func (e *Encryption) Encode(_ context.Context, value []byte) ([]byte, error) {
 	return key.cipher.Seal(head, nonce, value, []byte(e.inUse)), nil
 }
 
-// Decode decrypts a value. It returns an error if its key is not in the file, or if somebody has changed it.
+// Decode decrypts a value. It returns an error if the key is not in the key file, or if the ciphertext was modified.
 func (e *Encryption) Decode(_ context.Context, encrypted []byte) ([]byte, error) {
 	name, rest, _ := bytes.Cut(encrypted, []byte(":"))
 	if len(rest) < nonceBytes {
-		return nil, errors.New("it is damaged")
+		return nil, errors.New("the encrypted value is corrupt")
 	}
 	key := e.keys[string(name)]
 	if key == nil {
@@ -96,12 +98,13 @@ func (e *Encryption) Decode(_ context.Context, encrypted []byte) ([]byte, error)
 	}
 	value, err := key.cipher.Open(nil, rest[:nonceBytes], rest[nonceBytes:], name)
 	if err != nil {
-		return nil, fmt.Errorf("it is damaged, or the key %q had another secret when it was encrypted", name)
+		return nil, fmt.Errorf("the encrypted value is corrupt, or the key %q had a different secret when it was encrypted", name)
 	}
 	return value, nil
 }
 
-// HashUniqueKey implements heddle.UniqueKeyHasher with the line "hash" of the file. Without that line, ok is false.
+// HashUniqueKey implements heddle.UniqueKeyHasher, using the "hash" line of the key file. If there is no such line, ok
+// is false.
 func (e *Encryption) HashUniqueKey(key string) (hash [16]byte, ok bool) {
 	if e.hashSecret == nil {
 		return hash, false

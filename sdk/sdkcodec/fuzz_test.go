@@ -89,7 +89,7 @@ func FuzzKeyFile(f *testing.F) {
 	} {
 		f.Add([]byte(strings.ReplaceAll(text, "$", fuzzedSecret)))
 	}
-	namesPlace := regexp.MustCompile(`^key file: (line [1-9]\d*: |there is no key;|no line says)`)
+	namesPlace := regexp.MustCompile(`^key file: (line [1-9]\d*: |there is no key;|no line selects)`)
 	f.Fuzz(func(t *testing.T, text []byte) {
 		encryption, err := NewEncryption(text)
 		if err != nil {

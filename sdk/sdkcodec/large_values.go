@@ -13,10 +13,11 @@ import (
 	"github.com/heddle-io/heddle/internal/payload"
 )
 
-// Store keeps large values, as a bucket of S3 does. It must be safe for concurrent use, and its methods must return when
-// their context ends. A name has 64 hexadecimal digits, and always stands for the same value.
+// Store is external storage for large values, such as an S3 bucket. It must be safe for concurrent use, and its methods
+// must return when their context is done. A name consists of 64 hexadecimal digits, and always refers to the same
+// value.
 type Store interface {
-	// Put stores a value durably. If the name exists, Put succeeds too, and the value's time to expiry begins again.
+	// Put stores a value durably. If the name already exists, Put must succeed and reset the value's time to live.
 	Put(ctx context.Context, name string, value []byte) error
 	// Get returns a value, or an error if there is none.
 	Get(ctx context.Context, name string) ([]byte, error)
@@ -25,16 +26,17 @@ type Store interface {
 // LargeValuesConfig has the settings of [LargeValues]. Only Store is required.
 type LargeValuesConfig struct {
 	Store Store
-	// ThresholdBytes is the size above which a value goes to the store. Default 128 KiB. With [math.MaxInt], the codec only reads.
+	// ThresholdBytes is the size above which a value is offloaded to the store. The default is 128 KiB. With
+	// [math.MaxInt], the codec reads existing values but offloads no new ones.
 	ThresholdBytes int
-	// CacheBytes bounds the values that are kept in memory, because a flow reads its values again in each round.
-	// Default 64 MiB; a negative value turns the cache off.
+	// CacheBytes is the size of the in-memory cache, which avoids fetching a flow's values on every replay. The default
+	// is 64 MiB. A negative value disables the cache.
 	CacheBytes int
 	// Timeout is how long one call of the store may take. Default 1 minute.
 	Timeout time.Duration
 }
 
-// LargeValues puts large payloads into a store, and leaves only their hash to Heddle. It never deletes a value.
+// LargeValues offloads large payloads to a [Store], so that Heddle stores only their hash. It never deletes a value.
 // List it after the other codecs. It is safe for concurrent use.
 type LargeValues struct {
 	cfg   LargeValuesConfig
@@ -48,7 +50,7 @@ var validValueName = regexp.MustCompile(`^[0-9a-f]{64}$`)
 func NewLargeValues(cfg LargeValuesConfig) (*LargeValues, error) {
 	switch {
 	case cfg.Store == nil:
-		return nil, errors.New("large values: Store is nil; set the store that keeps them")
+		return nil, errors.New("large values: Store is nil; set it to the storage for large values")
 	case cfg.ThresholdBytes < 0:
 		return nil, fmt.Errorf("large values: ThresholdBytes %d: must not be negative", cfg.ThresholdBytes)
 	case cfg.Timeout < 0:
@@ -83,11 +85,11 @@ func (l *LargeValues) Encode(ctx context.Context, value []byte) ([]byte, error) 
 	return []byte(name), nil
 }
 
-// Decode returns the value with a name, after it has checked its hash.
+// Decode fetches the value that encoded refers to, and verifies its hash.
 func (l *LargeValues) Decode(ctx context.Context, encoded []byte) ([]byte, error) {
 	name := string(encoded)
 	if !validValueName.MatchString(name) { // whoever submits a job must not choose a path in the store
-		return nil, errors.New("its name is damaged")
+		return nil, errors.New("the reference to the stored value is corrupt")
 	}
 	if cached, ok := l.cache.get(name); ok {
 		return bytes.Clone(cached), nil
@@ -99,7 +101,7 @@ func (l *LargeValues) Decode(ctx context.Context, encoded []byte) ([]byte, error
 		return nil, fmt.Errorf("get %s: %w", name, err)
 	}
 	if nameOf(value) != name {
-		return nil, fmt.Errorf("get %s: the store has returned %d bytes that are not the value; restore it there", name, len(value))
+		return nil, fmt.Errorf("get %s: the store returned %d bytes that do not match the value's hash; restore the value in the store", name, len(value))
 	}
 	l.cache.add(name, value)
 	return value, nil

@@ -61,7 +61,7 @@ func TestEncryptionNoticesEveryChange(t *testing.T) {
 func TestBadKeyFilesAreRefusedWithoutTheirSecrets(t *testing.T) {
 	const secret = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 	for file, says := range map[string]string{
-		"": "there is no key", "$": "line 1: it is not", "key a $": `add "use NAME" with one of a, none`, "key a $\nuse $": "line 2: there is no key",
+		"": "there is no key", "$": "line 1: expected", "key a $": `add "use NAME" with one of a, none`, "key a $\nuse $": "line 2: there is no key",
 		"key $ a": "the name of a key", "key none $": "the name of a key", "key a A$": "not 32 bytes", "hash AAAA": "not 32 bytes",
 		"key a $\nkey a $": "the same name", "use a\nuse b": "keep one", "hash $\nhash $": "keep one",
 	} {
@@ -124,7 +124,7 @@ func TestLargeValues(t *testing.T) {
 		wantCalls("sending a value that was only read", 4, 1)
 
 		store.values[second] = []byte("sec")
-		for name, says := range map[string]string{second: "not the value", "../other": "name is damaged", nameOf(nil): "deadline exceeded"} {
+		for name, says := range map[string]string{second: "do not match the value's hash", "../other": "reference to the stored value is corrupt", nameOf(nil): "deadline exceeded"} {
 			if _, err := large.Decode(t.Context(), []byte(name)); err == nil || !strings.Contains(err.Error(), says) {
 				t.Errorf("%s: %v", name, err)
 			}

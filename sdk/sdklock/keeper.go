@@ -221,7 +221,7 @@ func (k *keeper) handleEndOfWatch(g *grant) {
 
 // pauseAfter waits before the keeper repeats a call that a token or a middleware has refused.
 func (k *keeper) pauseAfter(refusal error) {
-	k.flow.Logger().Warn("the keeper of a lock cannot reach a flow that uses it", "error", refusal)
+	k.flow.Logger().Warn("the flow that manages a lock cannot reach a flow that uses the lock", "error", refusal)
 	k.flow.Sleep("refused", pauseAfterRefusal)
 }
 

@@ -1,5 +1,6 @@
-// Package sdklock lets flows take turns. A lock has a number of places for each key, and a flow keeps its place
-// while it waits, even for weeks. With one place, the lock is a mutex. With more, it limits how many flows are under way.
+// Package sdklock provides durable mutexes and semaphores for flows. A lock has a fixed number of permits, called
+// places, for each key. A flow keeps its place while it waits, even for weeks. With one place, the lock is a mutex.
+// With more, it limits how many flows can proceed at once.
 //
 //	var Accounts = sdklock.New("accounts", 1)
 //
@@ -10,9 +11,9 @@
 //	f.Sleep("late bookings", time.Hour)
 //	place.Release()
 //
-// A flow that ends loses its places, however it ends. Some worker must call [Register].
+// A flow's places are released when it finishes, whatever its outcome. At least one worker must call [Register].
 //
-// To limit jobs while they run, use [heddle.Limit], which is much cheaper.
+// To limit the number of running jobs, use [heddle.Limit], which is much cheaper.
 package sdklock
 
 import (
@@ -33,7 +34,7 @@ import (
 // maxPlaces leaves the keeper room to wait for all holders and its signals in one First.
 const maxPlaces = 90
 
-// ErrBusy is what [Lock.AcquireWithin] returns if the flow does not get a place in time.
+// ErrBusy is returned by [Lock.AcquireWithin] if the lock is not acquired in time.
 var ErrBusy = errors.New("no place became free in time")
 
 var validName = regexp.MustCompile(`^[\pL\pN._ -]{1,30}$`)
@@ -45,34 +46,36 @@ type Lock struct {
 	queue  string
 }
 
-// New returns a lock with 1 to 90 places for each key. The name has up to 30 letters, digits, spaces, dots, dashes
-// and underscores. If the name or the number is invalid, a flow that asks for the lock is stuck.
+// New returns a lock with 1 to 90 places (permits) per key. The name consists of up to 30 letters, digits, spaces,
+// dots, dashes and underscores. If either argument is invalid, a flow that tries to acquire the lock becomes stuck.
 //
-// A release may change the number of places. A higher number applies a few seconds after the first flow has asked with it, also
-// to the flows that are already waiting. A lower one applies from the turn of the first flow that has asked with it.
+// You can change the number of places in a later release. An increase takes effect a few seconds after the first
+// request with the new number, and also benefits flows that are already waiting. A decrease takes effect when the first
+// request with the new number reaches the front of the line.
 func New(name string, places int) Lock { return Lock{name: name, places: places} }
 
-// InQueue returns the lock with its own work in this queue, instead of the default one.
+// InQueue returns a copy of the lock whose internal flows run in the given queue instead of the default queue.
 func (l Lock) InQueue(queue string) Lock {
 	l.queue = queue
 	return l
 }
 
-// Register lets a worker do the work of all locks in its queues. It needs a token that may submit, and so do the workers of the flows that use them.
+// Register registers the internal flows that manage locks, so that the worker serves all locks in its queues. This
+// worker, and the workers whose flows acquire locks, need a token that is allowed to submit work.
 func Register(w heddle.Registry) {
 	keeperKind.Do(w, keep)
 	claimKind.Handle(w, claimPlace)
 }
 
-// Acquire waits until the flow has a place for the key. Flows get places in the order in which their requests arrive.
-// It is one call, named "lock" and the name of the lock.
+// Acquire waits until the flow gets a place (permit) for the key. Places are granted in the order in which the requests
+// arrive. Acquire is recorded as one call, named "lock <name>".
 //
-// A flow that is retried between Acquire and [Place.Release] waits for a place again before it goes on. The retry does
-// not repeat the children that were started in between, unless it is a retry from such a call.
+// If a flow is retried between Acquire and [Place.Release], it reacquires the lock before it continues. Children that
+// were started while it held the lock are not run again, unless you retry from one of those calls.
 func (l Lock) Acquire(f *heddle.Flow, key string) (*Place, error) { return l.acquire(f, key, 0) }
 
-// AcquireWithin is Acquire, but returns [ErrBusy] if the flow has no place after about this time. Even a free
-// place takes a worker some rounds to grant, so allow a few seconds at least.
+// AcquireWithin is like Acquire, but returns [ErrBusy] if the lock is not acquired within approximately limit. Even an
+// uncontended lock takes several replays on a worker to grant, so allow at least a few seconds.
 func (l Lock) AcquireWithin(f *heddle.Flow, key string, limit time.Duration) (*Place, error) {
 	if limit <= 0 {
 		round.Of(f).ExitStuck("lock %q: limit %v: must be positive; to wait without a limit, use Acquire", l.name, limit)

@@ -163,7 +163,7 @@ func TestErrBusySaysHowToAskAgain(t *testing.T) {
 	hasty.Retry()
 	h.Drain()
 	h.wantLog("a")
-	_, quoted, _ := strings.Cut(hasty.Error(""), "to ask for the lock again, retry the flow from the call ")
+	_, quoted, _ := strings.Cut(hasty.Error(""), "to request the lock again, retry the flow from the call ")
 	call, err := strconv.Unquote(quoted)
 	if err != nil {
 		t.Fatalf("the error is %q", hasty.Error(""))
@@ -359,10 +359,10 @@ func TestMistakesMakeTheFlowStuck(t *testing.T) {
 		"places 91":          func(f *heddle.Flow) error { return errorOf(sdklock.New("rooms", 91).Acquire(f, "")) },
 		"the name must have": func(f *heddle.Flow) error { return errorOf(sdklock.New("a:b", 1).Acquire(f, "")) },
 		"limit 0s":           func(f *heddle.Flow) error { return errorOf(rooms.AcquireWithin(f, "", 0)) },
-		"the lock that the flow holds": func(f *heddle.Flow) error {
+		"a lock that the flow already acquired": func(f *heddle.Flow) error {
 			return errors.Join(errorOf(rooms.Acquire(f, "")), errorOf(rooms.Acquire(f, "")))
 		},
-		"Again while it holds": func(f *heddle.Flow) error { return errors.Join(errorOf(rooms.Acquire(f, "")), visit.Again("")) },
+		"Again while holding": func(f *heddle.Flow) error { return errors.Join(errorOf(rooms.Acquire(f, "")), visit.Again("")) },
 	} {
 		h := newHouse(t, 1)
 		h.AllowStuck()
@@ -374,7 +374,7 @@ func TestMistakesMakeTheFlowStuck(t *testing.T) {
 }
 
 func TestAReleaseCannotWorkWithAPlaceThatIsGone(t *testing.T) {
-	for _, c := range []struct{ key, step, want string }{{"blue", "added", "has released"}, {"red", "old", "another key"}} {
+	for _, c := range []struct{ key, step, want string }{{"blue", "added", "already released"}, {"red", "old", "a different lock key"}} {
 		h := newHouse(t, 1)
 		h.AllowStuck()
 		lenient := heddle.NewFlowKind[string, heddle.None](visit.Name())

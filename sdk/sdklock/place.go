@@ -7,7 +7,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 
-// Place is a flow's place at a lock. Like a Future, it is valid in the round that made it.
+// Place is a permit that a flow holds on a lock. Like a Future, it is valid only during the replay that created it.
 type Place struct {
 	flow  *heddle.Flow
 	round *round.Round
@@ -19,9 +19,11 @@ type Place struct {
 	released bool
 }
 
-// Release gives the place to the next flow. It does not wait, not even for children that are still running, and
-// only the first call counts. Without it, the flow keeps its place until it has ended, and so also during its undo functions.
-// A flow that returns Again before Release is stuck.
+// Release releases the place to the next waiting flow. It returns immediately, even if children are still running.
+// Further calls have no effect.
+//
+// If you do not call Release, the flow holds the lock until it finishes, including while its undo functions run. A flow
+// that returns Again before calling Release becomes stuck.
 func (p *Place) Release() {
 	if p.released {
 		return
@@ -38,7 +40,7 @@ func (p *Place) await() error {
 		answer, err := p.runClaim(call)
 		switch {
 		case answer.KeeperKey != "" && answer.KeeperKey != p.claim.KeeperKey:
-			p.round.ExitStuck("the call %q has asked for another key than it does now; restore the old code, and sort the keys of a map", p.call)
+			p.round.ExitStuck("the call %q requested a different lock key on replay; restore the old code or, if you loop over a map, sort its keys", p.call)
 		case answer.Busy:
 			busy := fmt.Errorf("%s: %w", p.call, ErrBusy)
 			p.round.NoteBusy(call, busy)
@@ -56,7 +58,7 @@ func (p *Place) await() error {
 		}
 		// An earlier round has gone on with the place, so this one must not take the branch for an error.
 		if err != nil && !p.round.IsHalted() {
-			p.round.ExitStuck("the flow has not got its lock back after a retry: %v; retry the flow from the call %q", err, call)
+			p.round.ExitStuck("the flow could not reacquire its lock after a retry: %v; retry the flow from the call %q", err, call)
 		}
 		return nil
 	}

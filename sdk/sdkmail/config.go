@@ -11,13 +11,13 @@ import (
 	"github.com/heddle-io/heddle/internal/loopback"
 )
 
-// Security says how the connection to the mail server is encrypted.
+// Security specifies how the connection to the mail server is encrypted.
 type Security string
 
 // The values of [Config.Security].
 const (
-	// StartTLS connects without encryption and then switches to TLS, as is usual on port 587. A server that does not
-	// offer this gets no email.
+	// StartTLS connects without encryption and then upgrades to TLS, as is usual on port 587. If the server does not
+	// support STARTTLS, no email is sent.
 	StartTLS Security = "starttls"
 	// TLS encrypts the connection from its first byte, as is usual on port 465.
 	TLS Security = "tls"
@@ -29,13 +29,13 @@ const (
 type Config struct {
 	// Addr is the host and port of the mail server, such as "smtp.example.com:587".
 	Addr string
-	// Security says how the connection is encrypted. If empty, it is [StartTLS].
+	// Security specifies how the connection is encrypted. If empty, it is [StartTLS].
 	Security Security
 	// CAFile is a PEM file with the CA that has signed the server's certificate. It is read again when it changes.
 	// If empty, the system's root certificates are used.
 	CAFile string
-	// Helo is the name with which the mailer greets the server. If empty, it is the machine's full host name or, without
-	// one, its address.
+	// Helo is the host name sent in the SMTP greeting. If empty, the machine's fully qualified host name is used, or
+	// its IP address if it has none.
 	Helo string
 
 	// User and Password are the credentials. If User is empty, the mailer does not log in.
@@ -43,22 +43,23 @@ type Config struct {
 	// TokenFile is a file with an OAuth 2.0 access token for User, which is used instead of Password (XOAUTH2). It is
 	// read for each login, so another program can renew it.
 	TokenFile string
-	// AllowPlaintext lets [NoTLS] send the password or the token to another machine.
+	// AllowPlaintext allows the password or token to be sent unencrypted to a remote server when Security is [NoTLS].
 	AllowPlaintext bool
 
-	// From is the sender of messages that have none, such as "Tea Shop <news@example.com>".
+	// From is the default sender, such as "Tea Shop <news@example.com>".
 	From string
-	// BounceTo is the address for the bounces of messages that have none. If empty, bounces go to the sender.
-	// "<>" asks for no bounces.
+	// BounceTo is the default bounce address (envelope sender). If empty, bounces go to the sender. Use "<>" to
+	// suppress bounces.
 	BounceTo string
 
-	// Connections is the maximum number of open connections. If 0, it is 32. The mailer uses fewer if the server demands it.
+	// Connections is the maximum number of open connections. If 0, it is 32. The mailer uses fewer if the server
+	// enforces a lower limit.
 	Connections int
 	// MailsPerConnection is the maximum number of emails that are sent over one connection. If 0, it is 100.
 	MailsPerConnection int
-	// StopWait is how long Send still waits for the reply to an email that is sent in full, after a stopping worker has
-	// cancelled the handler's context. If 0, it is 2 seconds; a negative value means no time. Keep it below
-	// WorkerConfig.StopGrace, or the job may run again and send the email twice.
+	// StopWait applies when a worker shutdown cancels the handler's context after an email was fully transmitted. It is
+	// how long Send keeps waiting for the server's reply. The default is 2 seconds; a negative value disables the wait.
+	// Keep it below WorkerConfig.StopGrace, or the job may run again and send the email twice.
 	StopWait time.Duration
 
 	// names replaces the names of the settings in errors, unless it is nil.

@@ -22,11 +22,11 @@ const openWait = time.Minute
 
 // connect opens a connection, secures it and logs in. It is broken off when ctx ends.
 func (m *Mailer) connect(ctx context.Context) (*connection, *setback) {
-	ctx, cancel := context.WithTimeoutCause(ctx, openWait, m.cfg.errorf("it has not answered within a minute; check Config.Addr and Config.Security"))
+	ctx, cancel := context.WithTimeoutCause(ctx, openWait, m.cfg.errorf("no response within a minute; check Config.Addr and Config.Security"))
 	defer cancel()
 	socket, err := m.dial(ctx, "tcp", m.cfg.Addr)
 	if err != nil {
-		return nil, &setback{connecting, m.cfg.errorf("%w; check Config.Addr, and that the server is running and no firewall is in the way", err)}
+		return nil, &setback{connecting, m.cfg.errorf("%w; check Config.Addr, and that the server is running and not blocked by a firewall", err)}
 	}
 	c := &connection{socket: socket, stopWait: m.cfg.StopWait}
 	c.watch(ctx)
@@ -47,13 +47,13 @@ func (m *Mailer) connect(ctx context.Context) (*connection, *setback) {
 func (m *Mailer) withTLSAdvice(err error) error {
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return m.cfg.errorf("%w; if the server has a CA of its own, name its file in Config.CAFile", err)
+		return m.cfg.errorf("%w; if the server uses a private CA, specify the CA certificate in Config.CAFile", err)
 	case errors.As(err, new(x509.HostnameError)):
 		return m.cfg.errorf("%w; in Config.Addr, use a name for which the certificate is valid", err)
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return m.cfg.errorf("%w; check this machine's clock, or ask for the server's certificate to be renewed", err)
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return m.cfg.errorf("%w; this port does not begin with TLS, so use Config.Security=starttls", err)
+		return m.cfg.errorf("%w; this port does not use implicit TLS, so use Config.Security=starttls", err)
 	}
 	return err
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
 
-// A worker that sends one email in each job. If the provider's quota is used up, all jobs of the kind wait.
+// This worker sends one email per job. If the provider's quota is exhausted, all jobs of the kind wait.
 func Example() {
 	type Person struct{ Email, LeaveURL string }
 	offer := heddle.NewKind[Person, sdkmail.Receipt]("offer", heddle.JobOptions{Uses: []string{"smtp/provider"}})

@@ -54,17 +54,17 @@ func (d *handover) run(ctx context.Context, c *connection) error {
 	utf8 := c.offers("SMTPUTF8")
 	for _, sender := range []string{d.From.Address, d.Bounce} {
 		if !utf8 && !email.ASCII(sender) {
-			return heddle.NoRetry(fmt.Errorf("it does not take the sender %s, because it lacks SMTPUTF8", sender))
+			return heddle.NoRetry(fmt.Errorf("it cannot accept the sender %s, because it lacks SMTPUTF8", sender))
 		}
 	}
 	if header := d.headerBeyondASCII(); !utf8 && header != "" {
-		return heddle.NoRetry(fmt.Errorf("it does not take the address in %s, because it lacks SMTPUTF8; use one with only ASCII before the @", textcut.Excerpt(header)))
+		return heddle.NoRetry(fmt.Errorf("it cannot accept the address in %s, because it lacks SMTPUTF8; use one with only ASCII before the @", textcut.Excerpt(header)))
 	}
 	d.unexplained = nil
 	body := email.Write(d.headers, d.Envelope, d.content, utf8)
 	_, size := c.Extension("SIZE")
 	if limit, _ := strconv.Atoi(size); limit > 0 && len(body) > limit {
-		return heddle.NoRetry(fmt.Errorf("it takes mails of up to %d bytes, and this one has %d; send a link in place of an attachment", limit, len(body)))
+		return heddle.NoRetry(fmt.Errorf("it accepts emails of up to %d bytes, but this one has %d; send a link instead of an attachment", limit, len(body)))
 	}
 	c.watch(ctx)
 	defer c.release()
@@ -88,7 +88,7 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 		if email.ASCII(to) || c.offers("SMTPUTF8") {
 			return false
 		}
-		now.refused[to] = "the mail server does not take such addresses, because it lacks SMTPUTF8"
+		now.refused[to] = "the mail server cannot accept non-ASCII addresses, because it lacks SMTPUTF8"
 		return true
 	})
 	if s := d.announce(c, todo); s != nil {

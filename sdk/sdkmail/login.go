@@ -35,9 +35,9 @@ func (m *Mailer) authenticate(c *smtp.Client) error {
 		}
 	}
 	if offer == "" {
-		return m.cfg.errorf("it offers no login; leave out Config.User, or use the port for sending mail, which is often 587")
+		return m.cfg.errorf("it does not support authentication; remove Config.User, or use the submission port, which is often 587")
 	}
-	return fmt.Errorf("it offers to log in by %s, and the mailer knows only PLAIN, LOGIN, CRAM-MD5 and SCRAM-SHA-256", offer)
+	return fmt.Errorf("it offers the authentication methods %s, but the mailer supports only PLAIN, LOGIN, CRAM-MD5 and SCRAM-SHA-256", offer)
 }
 
 // refusedLogin reports whether the server has refused the password or the token for good.

@@ -30,7 +30,7 @@ func TestLogsInAsTheServerOffers(t *testing.T) {
 		{ways: []string{"LOGIN", "PLAIN"}, want: "PLAIN ada secret"},
 		{ways: []string{"NTLM", "LOGIN"}, want: "LOGIN ada secret"},
 		{ways: []string{"LOGIN", "XOAUTH2"}, token: token, want: "XOAUTH2 ada secret"},
-		{ways: []string{"NTLM"}, err: "it offers to log in by NTLM"},
+		{ways: []string{"NTLM"}, err: "it offers the authentication methods NTLM"},
 	} {
 		box, m := serveMail(t, func(b *mailtest.Inbox, _ *smtp.Server) { b.Ways, b.Password = c.ways, "secret" })
 		m.cfg.User, m.cfg.Password, m.cfg.TokenFile = "ada", "secret", c.token

@@ -47,7 +47,7 @@ func New(cfg Config) (*Mailer, error) {
 	return m, nil
 }
 
-// Close closes the connections to the server. Call it after the worker has stopped. It does not wait for an email
-// that is being sent, which keeps its connection until it is finished. Calls of [Mailer.Send] that are waiting for a
-// connection return an error, and so do later ones.
+// Close closes the connections to the server. Call it after the worker has stopped. Close neither waits for nor
+// interrupts emails that are being sent. Calls to [Mailer.Send] that are waiting for a connection, and all later calls,
+// return an error.
 func (m *Mailer) Close() { m.pool.close() }

@@ -12,8 +12,8 @@ import (
 )
 
 // Message is an email. It needs at least one recipient, and Text or HTML. An address is written as "ann@example.com" or
-// "Ann Berg <ann@example.com>"; build the second form with [net/mail.Address.String], which quotes the name.
-// Errors name the fields as they are called in JSON.
+// "Ann Berg <ann@example.com>"; build the second form with [net/mail.Address.String], which quotes the name. Error
+// messages refer to fields by their JSON names.
 type Message struct {
 	// From is the sender. If empty, it is [Config.From].
 	From string `json:"from,omitempty"`
@@ -40,7 +40,8 @@ type Message struct {
 	BounceTo string `json:"bounce_to,omitempty"`
 	// RepeatIfUnknown allows another attempt after [ErrInDoubt]. Set it if a duplicate is better than a lost email.
 	RepeatIfUnknown bool `json:"repeat_if_unknown,omitempty"`
-	// Only restricts the delivery to some of the recipients, such as those in [Receipt.Later]. The headers still name all.
+	// Only restricts delivery to a subset of the recipients, such as those in [Receipt.Later]. It does not change the
+	// recipients shown in the headers.
 	Only []string `json:"only,omitempty"`
 }
 
@@ -56,19 +57,21 @@ type Attachment struct {
 	CID string `json:"cid,omitempty"`
 }
 
-// Receipt says for whom the mail server has accepted an email. It does not prove delivery: the server may still bounce it.
+// Receipt lists the recipients that the mail server accepted. It does not prove delivery, because the email can still
+// bounce.
 type Receipt struct {
 	// MessageID is the value of the header Message-ID.
 	MessageID string `json:"message_id"`
-	// Reply is the server's reply to the email, which often has the provider's own id for it.
+	// Reply is the server's reply to the email, which often has the provider's own ID for it.
 	Reply string `json:"reply,omitempty"`
 	// Recipients is the number of accepted addresses, and Accepted lists them.
 	Recipients int      `json:"recipients"`
 	Accepted   []string `json:"accepted,omitempty"`
-	// Refused has the addresses that the server has refused permanently, and Later those that it has deferred, each with
-	// the server's reply. Both are empty for an email with one recipient, because Send then returns an error instead.
-	// Later also has those who were left when a large email failed midway. The mailer does not try again for those in Later;
-	// to do that, send the message with [Message.Only] from another job.
+	// Refused maps permanently rejected addresses to the server's reply, and Later does the same for deferred
+	// addresses. Both are empty for an email with one recipient, because Send returns an error instead.
+	//
+	// If sending to many recipients fails partway, Later also contains the remaining recipients. The mailer does not
+	// retry the addresses in Later. To retry them, send the message from another job with [Message.Only].
 	Refused map[string]string `json:"refused,omitempty"`
 	Later   map[string]string `json:"later,omitempty"`
 }

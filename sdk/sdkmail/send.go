@@ -16,32 +16,32 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// ErrInDoubt is wrapped by the error for an email that was sent in full, but that the server has not answered. The email
-// may have been delivered, so its job is not retried, unless [Message.RepeatIfUnknown] is set. Like every error
-// from [heddle.NewError], [errors.Is] still finds it in the stored error of a step or job.
+// ErrInDoubt means that an email was fully transmitted, but the server did not reply. The email may have been
+// delivered, so the job is not retried unless [Message.RepeatIfUnknown] is set. ErrInDoubt is created with
+// [heddle.NewError], so [errors.Is] also matches it in the stored error of a step or job.
 var ErrInDoubt = heddle.NewError(errtext.MayHaveBeenDelivered)
 
 // resourceKind begins the names by which jobs name their mail provider in JobOptions.Uses.
 const resourceKind = "smtp"
 
-// Send hands one email to the mail server. It succeeds if the server accepts the email for at least one address in To
-// or, if To is empty, for any recipient. If it accepts nobody in To, the copies are not sent either.
+// Send sends one email to the mail server. It succeeds if the server accepts at least one address in To or, if To is
+// empty, any recipient. If the server accepts no address in To, the email is not sent to Cc or Bcc either.
 //
 // Pass Send the context of the handler or step, or [heddle.Item.Context] in HandleMany, and return its error:
+//   - If the message is invalid or permanently rejected, the error is a [heddle.NoRetry].
+//   - If the server defers the email, for example by greylisting, the job's retry policy applies.
+//   - If a quota is exhausted, the credentials are wrong or the server is unreachable, the error is a
+//     [heddle.Throttled] or [heddle.Snooze]. The job waits without using up an attempt. It fails if the server keeps
+//     rejecting it for 24 hours.
+//   - If it is unclear whether a rejection applies to this email or to the whole SMTP account, the job waits in the
+//     same way until the mailer has determined which. This usually takes a few seconds.
+//   - If the server does not reply after the email was fully transmitted, the error wraps [ErrInDoubt].
 //
-//   - If the message is invalid, or the server refuses it permanently, the error is a [heddle.NoRetry].
-//   - If the server defers this email, as greylisting does, the error is an ordinary one, and the job's retry policy applies.
-//   - If a quota is used up, the credentials are wrong or the server cannot be reached, the error is a
-//     [heddle.Throttled] or a [heddle.Snooze]. The job waits, and the attempt is not counted. A job that
-//     the server keeps turning away for 24 hours fails.
-//   - If a refusal may concern either the email or the account, the job waits in the same way until the mailer can tell
-//     which. That usually takes a few seconds.
-//   - If the server does not answer an email that it has received in full, the error wraps [ErrInDoubt].
-//
-// If a worker dies between the server's reply and the report of the job, the email is sent again. Both copies have the
-// same Message-ID, which is derived from [heddle.IdempotencyKey], the recipients and the subject, so many mailboxes show
-// only one. Therefore two emails with the same recipients and subject need a job or step each. Outside a handler, the
-// Message-ID is random, and nothing retries.
+// If a worker dies after the server accepts the email but before it reports the job as done, the email is sent again.
+// Both copies have the same Message-ID, so many mailboxes show only one. The Message-ID is derived from
+// [heddle.IdempotencyKey], the recipients and the subject. To send two different emails with the same recipients and
+// subject, use a separate job or step for each. Outside a handler, the Message-ID is random and failures are not
+// retried.
 func (m *Mailer) Send(ctx context.Context, msg Message) (Receipt, error) {
 	return m.sendFor(ctx, heddle.JobInfo(ctx), msg)
 }
@@ -110,9 +110,9 @@ func (d *handover) doubt(err error) error {
 	if len(d.accepted) > 0 {
 		others = fmt.Sprintf("; it was delivered to %d others, and not sent to %d", len(d.accepted), len(d.Rcpts)-len(d.accepted)-len(d.unknown))
 	}
-	err = fmt.Errorf("the mail to %s %w: it was sent in full, but not answered: %w%s; look for %s in the server's log before you retry the job",
+	err = fmt.Errorf("the email to %s %w: it was sent in full, but the server did not reply: %w%s; look for %s in the server's log before you retry the job",
 		textcut.Excerpt(strings.Join(d.unknown, ", ")), ErrInDoubt, err, others, d.headers["Message-Id"])
-	return ownrun.WithSummary(err, "the mail "+errtext.MayHaveBeenDelivered+": it was sent in full, but not answered")
+	return ownrun.WithSummary(err, "the email "+errtext.MayHaveBeenDelivered+": it was sent in full, but the server did not reply")
 }
 
 // hand takes a connection and hands the mail over. If the trouble lies with a connection, it

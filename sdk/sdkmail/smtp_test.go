@@ -80,16 +80,16 @@ func TestSendTellsRefusalsApart(t *testing.T) {
 	}
 	to := []string{"a@b.c"}
 	for want, l := range map[string]Message{
-		"to, cc and bcc: all are empty":    {Text: "t"},
-		"text and html: both are empty":    {To: to},
-		`from: "x"`:                        {From: "x", To: to, Text: "t"},
-		`headers: "A\nB"`:                  {To: to, Text: "t", Headers: map[string]string{"A\nB": "c"}},
-		"headers: everybody would see bcc": {To: to, Text: "t", Headers: map[string]string{"bcc": "c@d.e"}},
-		"headers: Content-Type follows":    {To: to, Text: "t", Headers: map[string]string{"Content-Type": "text/html"}},
-		`headers: Reply-To: "me"`:          {To: to, Text: "t", Headers: map[string]string{"Reply-To": "me"}},
-		"more than 900 bytes":              {To: to, Text: "t", Headers: map[string]string{"X-A": strings.Repeat("x", 901)}},
-		`to: "a@-ö-.c"`:                    {To: []string{"a@-ö-.c"}, Text: "t"},
-		"only: none of these":              {To: to, Only: []string{"x@y.z"}, Text: "t"},
+		"to, cc and bcc: all are empty":         {Text: "t"},
+		"text and html: both are empty":         {To: to},
+		`from: "x"`:                             {From: "x", To: to, Text: "t"},
+		`headers: "A\nB"`:                       {To: to, Text: "t", Headers: map[string]string{"A\nB": "c"}},
+		"headers: all recipients would see bcc": {To: to, Text: "t", Headers: map[string]string{"bcc": "c@d.e"}},
+		"headers: Content-Type is derived":      {To: to, Text: "t", Headers: map[string]string{"Content-Type": "text/html"}},
+		`headers: Reply-To: "me"`:               {To: to, Text: "t", Headers: map[string]string{"Reply-To": "me"}},
+		"more than 900 bytes":                   {To: to, Text: "t", Headers: map[string]string{"X-A": strings.Repeat("x", 901)}},
+		`to: "a@-ö-.c"`:                         {To: []string{"a@-ö-.c"}, Text: "t"},
+		"only: none of these":                   {To: to, Only: []string{"x@y.z"}, Text: "t"},
 	} {
 		if _, err := m.Send(t.Context(), l); err == nil || !strings.Contains(err.Error(), want) || !heddle.IsNoRetry(err) {
 			t.Errorf("%+v: %v, want %q", l, err, want)

@@ -137,7 +137,7 @@ func (m *Mailer) slowDown(ctx context.Context, s *seat, back *setback) (inVain b
 	isNews, inVain := m.pool.slowDown(s, back.crowded())
 	if isNews {
 		heddle.Logger(ctx).Warn("mails slowed down", "error", loggable(ctx, "mail server "+m.cfg.Addr+": "+back.Error(), back),
-			"hint", m.cfg.named("the worker finds the pace by itself; to avoid these refusals, set a limit or Config.Connections"))
+			"hint", m.cfg.named("the worker adjusts its sending rate automatically; to avoid these rejections, set a limit or Config.Connections"))
 	}
 	return inVain && !back.crowded() // other workers may be using the connections
 }

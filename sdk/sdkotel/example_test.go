@@ -27,7 +27,7 @@ func Example() {
 	}
 }
 
-// This program passes on no baggage, and has a backend that closes a trace after an hour.
+// This program does not propagate baggage, and uses a backend that closes traces after an hour.
 func ExampleOptions() {
 	opts := sdkotel.Options{Propagator: propagation.TraceContext{}, MaxAge: time.Hour}
 	client, err := heddle.NewClient(sdkotel.Client(heddle.ClientConfig{Addrs: []string{"http://127.0.0.1:7400"}}, opts))

@@ -4,14 +4,12 @@
 //	client, err := heddle.NewClient(sdkotel.Client(heddle.ClientConfig{Addrs: addrs}))
 //	worker := heddle.NewWorker(client, sdkotel.Worker(heddle.WorkerConfig{}))
 //
-// Each submission gets a producer span, each attempt of a job and each round of a flow a
-// consumer span, and each step that runs a span below that. They continue the trace of
-// whoever submitted the work, until it is too large or too old: see [Options].
-// What a flow does after a message continues the trace of its sender.
+// Each submission gets a producer span. Each job attempt and each flow replay gets a consumer span, with a child span
+// for every step that runs. The spans continue the submitter's trace until that trace becomes too large or too old; see
+// [Options]. After a flow receives a message, its work continues the sender's trace.
 //
-// Attributes and metrics follow version 1.41 of the semantic conventions for messaging.
-// Those are not stable yet, so a release may rename what they rename. docs/tracing.md
-// lists all of them.
+// Attributes and metrics follow version 1.41 of the OpenTelemetry semantic conventions for messaging. The conventions
+// are not stable yet, so names may change in a future Heddle release. See docs/tracing.md for the full list.
 //
 // The package starts no goroutine, and exports nothing by itself: your program sets up the
 // providers.
@@ -38,18 +36,16 @@ type Options struct {
 	TracerProvider trace.TracerProvider
 	// MeterProvider creates the metrics. If nil, the global one is used.
 	MeterProvider metric.MeterProvider
-	// Propagator writes the trace context into the headers of jobs, and reads it from there.
-	// If nil, the global one is used or, while none is set, W3C Trace Context and Baggage.
+	// Propagator injects the trace context into job headers and extracts it from them. If nil, the global propagator is
+	// used. If that is not set either, W3C Trace Context and Baggage are used.
 	Propagator propagation.TextMapPropagator
-	// MaxSpans keeps traces small enough to be opened. Only so many nodes of a workflow
-	// continue its trace, and a client or worker continues a trace only until it has added so many
-	// spans. Further submissions and attempts begin traces of their own, with a link to the
-	// first. Default 2,000. With a negative value, every attempt begins its own.
+	// MaxSpans keeps traces small enough to view. At most this many nodes of a workflow continue its trace, and each
+	// client or worker adds at most this many spans to a trace. Further submissions and attempts start new traces that
+	// link to the original. The default is 2,000. If negative, every attempt starts a new trace.
 	MaxSpans int
-	// MaxAge is how long attempts continue a trace, counted from its first submission. Later ones
-	// begin traces of their own, with a link. So a flow that never ends, or a job that
-	// submits its successor, does not make a trace that never ends. Default 24 hours; a negative
-	// value sets no limit.
+	// MaxAge is how long attempts continue a trace, measured from the trace's first submission. Later attempts start
+	// new traces that link to the original. This prevents an endless flow or chain of jobs from producing an endless
+	// trace. The default is 24 hours. A negative value means no limit.
 	MaxAge time.Duration
 }
 
@@ -74,9 +70,9 @@ const (
 
 var system = semconv.MessagingSystemKey.String("heddle")
 
-// Client returns cfg with a propagator for the trace context, and with middleware, before all
-// other, that records submissions and messages. Use it in programs that only run a worker too: the client hands the
-// context on to the jobs that handlers and flows add. If there are several options, the last one counts.
+// Client returns cfg with a trace context propagator, and with outermost middleware that records submissions and
+// messages. Use it even in programs that only run a worker, because the client propagates the trace to jobs that
+// handlers and flows add. If several options are passed, only the last is used.
 func Client(cfg heddle.ClientConfig, opts ...Options) heddle.ClientConfig {
 	p := newProducer(chosen(opts))
 	cfg.Propagators = append(slices.Clip(cfg.Propagators), p.carrier)
@@ -85,8 +81,8 @@ func Client(cfg heddle.ClientConfig, opts ...Options) heddle.ClientConfig {
 	return cfg
 }
 
-// Worker returns cfg with middleware, before all other, that records attempts and their steps.
-// Handlers find the span in their context. If there are several options, the last one counts.
+// Worker returns cfg with outermost middleware that records attempts and steps. The span is available in the handler's
+// context. If several options are passed, only the last is used.
 func Worker(cfg heddle.WorkerConfig, opts ...Options) heddle.WorkerConfig {
 	cfg.Middleware = slices.Insert(slices.Clip(cfg.Middleware), 0, newConsumer(chosen(opts)).wrap)
 	return cfg

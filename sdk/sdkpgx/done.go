@@ -6,21 +6,20 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/inbox"
 )
 
-// Done finishes the running job in the transaction tx of its handler: the job has succeeded
-// with this result if and only if the transaction commits. So what the handler writes to the
-// database takes effect exactly once. Call it last, then commit, then return. After the
-// commit, the job succeeds whatever the handler returns, and even if its worker dies.
+// Done completes the running job inside the handler's transaction tx. The job succeeds with this result if and only if
+// the transaction commits, so the handler's database writes take effect exactly once. Call Done last, then commit, then
+// return. After the commit, the job succeeds even if the handler returns an error or its worker dies.
 //
 // The database must be the one the engines use, and the caller's role needs USAGE on the
 // schema of Heddle's tables and INSERT on its table done_jobs.
 //
-// If an earlier attempt has finished the job, Done returns an error, and the transaction can
-// only be rolled back. Return the error: the job has succeeded with the first result. While
-// the transaction of that attempt is open, Done waits for it.
+// If an earlier attempt already completed the job, Done returns an error, and the transaction can only be rolled back.
+// Return that error from the handler; the job still succeeds with the earlier result. If the earlier attempt's
+// transaction is still open, Done waits for it.
 //
-// The result is encoded as JSON; nil or [heddle.None] means no result. What follows the job
-// is submitted with [Submit] in the same transaction, not with [heddle.Then]. Under sdktest
-// Done writes nothing, and its result counts if the handler returns nil.
+// The result is encoded as JSON; nil or [heddle.None] means no result. To enqueue follow-up work, call [Submit] in the
+// same transaction instead of [heddle.Then]. Under sdktest, Done writes nothing, and its result is used if the handler
+// returns nil.
 func Done(ctx context.Context, tx Tx, result any, opts ...Options) error {
 	return inbox.Done(ctx, queries(tx), result, chosen(opts))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdkpgx"
 )
 
-// The order and its confirmation by mail, or neither.
+// This example stores an order and enqueues its confirmation email in one transaction.
 func ExampleSubmit() {
 	ctx := context.Background()
 	confirm := heddle.NewKind[string, heddle.None]("order.confirm")
@@ -42,8 +42,8 @@ func ExampleSubmit() {
 	fmt.Println(outcome, err)
 }
 
-// The booking is there and the job has succeeded, or neither, even if the worker dies in the
-// middle.
+// This example stores a booking and completes the job in one transaction. Either both happen or neither does, even if
+// the worker dies.
 func ExampleDone() {
 	ctx := context.Background()
 	book := heddle.NewKind[string, string]("room.book")

@@ -21,40 +21,33 @@ type Tx = pgx.Tx
 
 // Options of Submit, SubmitAll and Done. The zero value is right for most callers.
 type Options struct {
-	// Client that the returned Run uses, and whose propagators add headers. If
-	// nil, only the ID of the Run is of use.
+	// Client is the client for the returned Run. Its propagators add headers, and its codecs encode the arguments.
 	//
-	// Its codecs encode the arguments. Without a client they are stored in clear, except
-	// inside a handler, where the codecs of the worker apply.
+	// If Client is nil, only the ID method of the returned Run works. Arguments are then stored unencoded, except
+	// inside a handler, where the worker's codecs apply.
 	Client *heddle.Client
 	// Schema that holds the engine's tables. Default "heddle".
 	Schema string
 }
 
-// Submit writes w in the transaction tx. An engine picks it up after the
-// commit; after a rollback nothing remains. What the engine would refuse, such as
-// a mistake in the graph or arguments over its limit, is returned as
-// [heddle.ErrInvalid] before anything is written, and the transaction can
-// continue. All other errors come from the database. If there are several
-// options, the last one counts.
+// Submit enqueues w as part of the transaction tx. An engine picks it up after the commit, and a rollback discards it.
+// Invalid work, such as an invalid graph or oversized arguments, returns [heddle.ErrInvalid] before anything is
+// written, and leaves the transaction usable. All other errors come from the database. If several options are passed,
+// only the last is used.
 //
-// Transactions that submit do not wait for each other, unless they make all constraints
-// immediate. If a COMMIT fails, work that others committed in the same moment may start up
-// to 10 seconds late.
+// Concurrent submitting transactions do not block each other, unless they use SET CONSTRAINTS ALL IMMEDIATE. If a
+// COMMIT fails, work that other transactions committed at the same moment may start up to 10 seconds late.
 //
-// A workflow with its own id (WorkflowOptions.ID) can be submitted again once
-// an engine has picked up the first submission. Until then, a second one
-// violates a unique constraint, which aborts its transaction.
+// A workflow with its own ID (WorkflowOptions.ID) can be submitted again once an engine has picked up the first
+// submission. Until then, a second one violates a unique constraint, which aborts its transaction.
 //
-// Work with a unique key (WorkflowOptions.Unique) gets it after the commit. If another
-// run holds the key then, the returned Run leads to that one. With
-// [heddle.ConflictRefuse], the workflow has failed instead, and names the holder.
-// Work that a handler submits with its context, under the key of its own run, starts
+// A unique key (WorkflowOptions.Unique) is acquired after the commit. If another run holds the key at that time, the
+// returned Run refers to that run. With [heddle.ConflictRefuse], the new workflow fails instead, with an error that
+// identifies the other run. If a handler uses its context to submit work with its own run's key, the new work starts
 // after that run.
 //
-// If an engine has to refuse a submission after the commit all the same, for
-// example because it was restarted with lower limits, the workflow has failed:
-// the admin page shows the reason, and [heddle.Run.Wait] returns it.
+// An engine can still reject a submission after the commit, for example if it was restarted with lower limits. The
+// workflow then fails. The admin page shows the reason, and [heddle.Run.Wait] returns it.
 //
 // The whole graph is encoded in memory, which takes about 100 bytes per job
 // plus its arguments. For very large graphs use Client.Submit, which streams
@@ -63,10 +56,9 @@ func Submit(ctx context.Context, tx Tx, w heddle.Work, opts ...Options) (*heddle
 	return inbox.Submit(ctx, queries(tx), w, chosen(opts))
 }
 
-// SubmitAll is [Submit] for many jobs or workflows, each with its own unique key if it has
-// one. They are written in one round trip, or in one for each 4 MiB. The runs are in the
-// order of the works. If one of the works is refused, none is written, and the error names
-// its index.
+// SubmitAll is like [Submit] for many jobs or workflows, each of which can have its own unique key. It needs one round
+// trip per 4 MiB, and returns the runs in input order. If any element is invalid, nothing is written, and the error
+// includes that element's index.
 func SubmitAll[W heddle.Work](ctx context.Context, tx Tx, works []W, opts ...Options) ([]*heddle.Run, error) {
 	return inbox.SubmitAll(ctx, queries(tx), len(works), func(i int) heddle.Work { return works[i] }, chosen(opts))
 }

@@ -148,7 +148,7 @@ func TestMistakesLeaveTheTransactionUsable(t *testing.T) {
 	if _, err := Submit(t.Context(), tx, heddle.Job{}); !errors.Is(err, heddle.ErrInvalid) {
 		t.Errorf("a job without a kind: %v", err)
 	}
-	const want = `this database has no table "no such"."submissions"; connect to the database of the engine`
+	const want = `this database has no table "no such"."submissions"; connect to the engine's database`
 	if _, err := Submit(t.Context(), tx, echo.Job("x"), Options{Schema: "no such"}); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("another schema: %v", err)
 	}

@@ -35,7 +35,7 @@ func ExampleSubmit() {
 	}
 }
 
-// The handler's row is written exactly once, also if its worker dies after the commit.
+// The handler's row is written exactly once, even if its worker dies after the commit.
 func ExampleDone() {
 	var worker *heddle.Worker
 	ship.Do(worker, func(ctx context.Context, id int) error {

@@ -8,9 +8,9 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/txpost"
 )
 
-// PostOptions are the settings of Post, PostTo and PostOrStart. If there are several, the last one counts.
+// PostOptions are the settings of Post, PostTo and PostOrStart. If several options are passed, only the last is used.
 type PostOptions struct {
-	// Client and Schema are as in [Options]. The message also passes the client's middleware.
+	// Client and Schema are as in [Options]. The message also goes through the client's middleware.
 	Client *heddle.Client
 	Schema string
 	// ID and Path are as in [heddle.PostOptions]. Only Post takes a Path.
@@ -18,20 +18,23 @@ type PostOptions struct {
 	Path string
 }
 
-// Post writes a message for the flow of a run in the transaction tx. The flow gets it once after the commit, and not at
-// all after a rollback. A full mailbox delays it. If the flow does not exist then or has ended, the engine drops the message and logs an error.
+// Post sends a message to the flow with the given run ID, as part of the transaction tx. The message is delivered
+// exactly once if tx commits, and never if it rolls back. A full mailbox delays delivery. If the flow does not exist or
+// has finished at delivery time, the engine drops the message and logs an error.
 //
-// A mistake is returned as [heddle.ErrInvalid], and the transaction can continue. The caller's role needs INSERT on the table outbox.
+// Invalid input returns [heddle.ErrInvalid] and leaves the transaction usable. The caller's role needs INSERT on the
+// table outbox.
 func Post[T any](ctx context.Context, tx Tx, s heddle.Signal[T], runID string, value T, opts ...PostOptions) error {
 	return post(ctx, tx, txpost.Message{Signal: s.Name(), Value: value, RunID: runID}, opts)
 }
 
-// PostTo is [Post] for the run that holds a unique key after the commit.
+// PostTo is like [Post], but addresses the run by its unique key. The key is resolved after the commit.
 func PostTo[T any](ctx context.Context, tx Tx, s heddle.Signal[T], key string, value T, opts ...PostOptions) error {
 	return post(ctx, tx, txpost.Message{Signal: s.Name(), Value: value, Key: key}, opts)
 }
 
-// PostOrStart is [PostTo] for the unique key of a flow, and starts the flow if no run holds it, as [heddle.Signal.PostOrStart] does.
+// PostOrStart is like [PostTo], but uses the given flow's unique key, and starts the flow if no run holds that key. See
+// [heddle.Signal.PostOrStart].
 func PostOrStart[T any](ctx context.Context, tx Tx, s heddle.Signal[T], flow heddle.Job, value T, opts ...PostOptions) error {
 	return post(ctx, tx, txpost.Message{Signal: s.Name(), Value: value, Start: flow}, opts)
 }

@@ -1,10 +1,9 @@
-// Package sdksql submits work to Heddle inside the caller's own transaction of
-// [database/sql]: the workflow starts, usually within 10 ms, if and only if the transaction
-// commits. With [Done], a handler finishes its job in the same way.
+// Package sdksql submits work to Heddle inside your own [database/sql] transaction. The workflow starts, usually within
+// 10 ms, if and only if the transaction commits. With [Done], a handler completes its job in the same way.
 //
-// It is package sdkpgx for programs that use database/sql, with any driver for PostgreSQL, or
-// GORM, ent, bun or sqlx. The database must be the one the engines use, and the caller's
-// role needs USAGE on the schema of Heddle's tables and INSERT on its table submissions.
+// It is the equivalent of package sdkpgx for database/sql, and works with any PostgreSQL driver and with GORM, ent, bun
+// and sqlx. The transaction must be on the engines' database. The caller's role needs USAGE on Heddle's schema and
+// INSERT on the table submissions.
 //
 // The package imports no driver, starts no goroutine and keeps no connection.
 package sdksql
@@ -21,7 +20,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/inbox"
 )
 
-// Tx is a [*sql.Tx], or what a library has in its place:
+// Tx is a [*sql.Tx], or its equivalent in a database library:
 //
 //	sqlx, bun   the transaction itself
 //	GORM        tx.Statement.ConnPool
@@ -35,52 +34,46 @@ type Tx interface {
 
 // Options of Submit, SubmitAll and Done. The zero value is right for most callers.
 type Options struct {
-	// Client that the returned Run uses, and whose propagators add headers. If
-	// nil, only the ID of the Run is of use.
+	// Client is the client for the returned Run. Its propagators add headers, and its codecs encode the arguments.
 	//
-	// Its codecs encode the arguments. Without a client they are stored in clear, except
-	// inside a handler, where the codecs of the worker apply.
+	// If Client is nil, only the ID method of the returned Run works. Arguments are then stored unencoded, except
+	// inside a handler, where the worker's codecs apply.
 	Client *heddle.Client
 	// Schema that holds the engine's tables. Default "heddle".
 	Schema string
 }
 
-// Submit writes w in the transaction tx. An engine picks it up after the commit; after a
-// rollback nothing remains. What the engine would refuse, such as a mistake in the graph or
-// arguments over its limit, is returned as [heddle.ErrInvalid] before anything is written,
-// and the transaction can continue. If there are several options, the last one counts.
+// Submit enqueues w as part of the transaction tx. An engine picks it up after the commit, and a rollback discards it.
+// Invalid work, such as an invalid graph or oversized arguments, returns [heddle.ErrInvalid] before anything is
+// written, and leaves the transaction usable. If several options are passed, only the last is used.
 //
-// Work with a unique key gets it after the commit. If another run holds the key then, the
-// returned Run leads to that one. With [heddle.ConflictRefuse], the workflow has failed
-// instead, and names the holder. So has a workflow that an engine must refuse for another
-// reason, for example because it was restarted with lower limits.
+// A unique key is acquired after the commit. If another run holds the key at that time, the returned Run refers to that
+// run. With [heddle.ConflictRefuse], the new workflow fails instead, with an error that identifies the other run. The
+// workflow also fails if an engine rejects it for another reason, for example after a restart with lower limits.
 //
-// A workflow with its own id (WorkflowOptions.ID) can be submitted again once an engine has
-// picked up the first submission. Until then, a second one violates a unique constraint,
-// which aborts its transaction.
+// A workflow with its own ID (WorkflowOptions.ID) can be submitted again once an engine has picked up the first
+// submission. Until then, a second one violates a unique constraint, which aborts its transaction.
 func Submit(ctx context.Context, tx Tx, w heddle.Work, opts ...Options) (*heddle.Run, error) {
 	return inbox.Submit(ctx, queries(tx), w, chosen(opts))
 }
 
-// SubmitAll is [Submit] for many jobs or workflows, each with its own unique key if it has
-// one. They are written by one statement, or by one for each 4 MiB. The runs are in the
-// order of the works. If one of the works is refused, none is written, and the error names
-// its index.
+// SubmitAll is like [Submit] for many jobs or workflows, each of which can have its own unique key. It executes one
+// statement per 4 MiB, and returns the runs in input order. If any element is invalid, nothing is written, and the
+// error includes that element's index.
 func SubmitAll[W heddle.Work](ctx context.Context, tx Tx, works []W, opts ...Options) ([]*heddle.Run, error) {
 	return inbox.SubmitAll(ctx, queries(tx), len(works), func(i int) heddle.Work { return works[i] }, chosen(opts))
 }
 
-// Done finishes the running job in the transaction tx of its handler: the job has succeeded
-// with this result if and only if the transaction commits. So what the handler writes to the
-// database takes effect exactly once. Call it last, then commit, then return. The caller's
-// role needs INSERT on the table done_jobs.
+// Done completes the running job inside the handler's transaction tx. The job succeeds with this result if and only if
+// the transaction commits, so the handler's database writes take effect exactly once. Call Done last, then commit, then
+// return. The caller's role needs INSERT on the table done_jobs.
 //
-// If an earlier attempt has finished the job, Done returns an error, and the transaction can
-// only be rolled back. Return the error: the job has succeeded with the first result.
+// If an earlier attempt already completed the job, Done returns an error, and the transaction can only be rolled back.
+// Return that error from the handler; the job still succeeds with the earlier result.
 //
-// The result is encoded as JSON; nil or [heddle.None] means no result. What follows the job
-// is submitted with [Submit] in the same transaction, not with [heddle.Then]. Under sdktest
-// Done writes nothing, and its result counts if the handler returns nil.
+// The result is encoded as JSON; nil or [heddle.None] means no result. To enqueue follow-up work, call [Submit] in the
+// same transaction instead of [heddle.Then]. Under sdktest, Done writes nothing, and its result is used if the handler
+// returns nil.
 func Done(ctx context.Context, tx Tx, result any, opts ...Options) error {
 	return inbox.Done(ctx, queries(tx), result, chosen(opts))
 }

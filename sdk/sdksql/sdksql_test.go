@@ -125,7 +125,7 @@ func TestOneMistakeWritesNothing(t *testing.T) {
 	}
 	twice := heddle.NewWorkflow("w", heddle.WorkflowOptions{ID: uuid.Must(uuid.NewV7()).String()})
 	refused([]heddle.Work{short, heddle.Job{}}, tx, "work 1: ")
-	refused([]heddle.Work{short, twice, twice}, tx, "is also that of work 1")
+	refused([]heddle.Work{short, twice, twice}, tx, "is also used by work item 1")
 	refused([]heddle.Work{short}, db, "*sql.DB is not a transaction")
 	refused([]heddle.Work{short}, nil, "tx: nil")
 	refused([]heddle.Work{short}, (*sql.Tx)(nil), "tx: nil")
