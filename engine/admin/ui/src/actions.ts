@@ -141,10 +141,10 @@ export function formActions(j: Job, inGraph = false): Action[] {
   if (!isOperator.value || !ended(state) || !j.queue || j.leftOut || j.kind === "heddle.submission") return [];
   const list: Action[] = [];
   if (state === "failed" || state === "cancelled") {
-    list.push({ label: "Retry with other arguments", effect: isFlow(j.kind) ? "Corrects a value, and makes all calls again" : "Corrects a value first", run: () => go("/start", { retry: id }), commands: [{ retryWith: { id, argsJson: "{}", fresh: isFlow(j.kind) } }] });
+    list.push({ label: "Retry with other arguments", effect: isFlow(j.kind) ? "Edits the arguments, and repeats all calls" : "Edits the arguments first", run: () => go("/start", { retry: id }), commands: [{ retryWith: { id, argsJson: "{}", fresh: isFlow(j.kind) } }] });
   }
   // A copy could not read the results of its parents, or the template of its list.
-  if (!inGraph && !j.options?.headers?.["heddle-row"]) list.push({ label: isFlow(j.kind) ? "Start a copy" : "Run again", effect: "Submits the same work anew", run: () => go("/start", { like: id }) });
+  if (!inGraph && !j.options?.headers?.["heddle-row"]) list.push({ label: isFlow(j.kind) ? "Start a copy" : "Run again", effect: "Submits the same work as a new run", run: () => go("/start", { like: id }) });
   return list;
 }
 
@@ -219,18 +219,18 @@ type Options = Answer["options"];
 
 const downstream = { name: "downstream", label: "Also rerun everything that already ran after it, including failure branches" };
 
-const takeBack = { label: "Resume cancelled work", command: "retry", effect: "The cancelled work is done after all" };
+const takeBack = { label: "Resume cancelled work", command: "retry", effect: "Runs the work that was cancelled" };
 
 function retry(t: Target & Partial<GroupTarget>, word: "job" | "batch" | "workflow"): Action {
   const what = !t.cancelled ? "failed" : t.failed || t.state === "failed" ? "failed and cancelled" : "cancelled";
   const request = (options: Options) => ({ ...nodeAddress(t), downstream: options.downstream ?? false });
   const wasCancelled = t.state === "cancelled";
-  const naming = wasCancelled ? takeBack : { label: word === "job" ? "Retry" : `Retry ${what}`, command: "retry", effect: "Runs again what has failed or was cancelled" };
+  const naming = wasCancelled ? takeBack : { label: word === "job" ? "Retry" : `Retry ${what}`, command: "retry", effect: "Retries failed and cancelled work" };
   const action = actionWithQuestion(naming, {
     title: wasCancelled ? `Resume the cancelled work of ${t.label}?` : word === "job" ? `Retry ${t.label}?` : `Retry everything that ${{ failed: "failed", cancelled: "was cancelled", "failed and cancelled": "failed or was cancelled" }[what]} in ${t.label}?`,
     text: word === "job"
-      ? "The job runs again and gets all its attempts back. Whatever was skipped because of it waits again, and the batches around it continue."
-      : "All failed and cancelled jobs in it run again and get all their attempts back. Whatever was skipped because of them waits again.",
+      ? "The job runs again with its attempts reset. Jobs that were skipped because of it return to waiting, and its enclosing batches continue."
+      : "All failed and cancelled jobs in it run again with their attempts reset. Jobs that were skipped because of them return to waiting.",
     action: wasCancelled ? takeBack.label : "Retry",
     note: true,
     options: [downstream],
@@ -252,7 +252,7 @@ async function retryUnresolved(t: Target, plain: Action): Promise<void> {
   const hasUnresolved = await exists(false);
   if (t.state !== "cancelled") {
     if (hasUnresolved) await startBulk("ACTION_RETRY", { filter: filterOf(false) });
-    else toast(`Somebody has resolved all failed and cancelled jobs of ${t.label}. To retry one after all, select it in the list of jobs.`, "error");
+    else toast(`Somebody has resolved all failed and cancelled jobs of ${t.label}. To retry one anyway, select it in the job list.`, "error");
     return;
   }
   // An operation would skip cancelled work. The cancel of a batch resolves all its jobs, so only those that had ended by then stay out.
@@ -276,7 +276,7 @@ function resumeExcept(t: Target, resolved: readonly Job[]): Action {
   const request = { ...nodeAddress(t), except: resolved.filter((j) => !j.replaced).map((j) => j.node ?? 0) };
   return actionWithQuestion(takeBack, {
     title: `Resume the cancelled work of ${t.label}?`,
-    text: `Its jobs run after all, except for ${plural(request.except.length, "job")} that had failed, or that somebody had resolved or cancelled individually. To keep those from running, they are recorded as cancelled.`,
+    text: `Its cancelled jobs will run, except for ${plural(request.except.length, "job")} that had failed, been resolved or been cancelled individually. The excluded jobs are recorded as cancelled so that they do not run.`,
     action: takeBack.label,
     note: true,
   }, async (a) => {
@@ -289,7 +289,7 @@ function resumeExcept(t: Target, resolved: readonly Job[]): Action {
 function rerun(t: Target): Action {
   const label = t.node === 0 ? "Rerun" : "Rerun from here";
   const oldArgs = t.trouble?.queue ? t.trouble.argsJson : undefined;
-  return actionWithQuestion({ label, effect: t.node === 0 ? "Repeats all of it, also what has succeeded" : "Repeats it, and everything after it" }, {
+  return actionWithQuestion({ label, effect: t.node === 0 ? "Repeats all jobs, including those that succeeded" : "Repeats it, and everything after it" }, {
     title: t.node === 0 ? `Rerun all of ${t.label}?` : `Rerun from ${t.label}?`,
     text: `${t.node === 0 ? "All its jobs run" : "It and everything after it run"} again from the start, under new idempotency keys. Emails are sent again, and payments are made again.`,
     action: "Rerun",
@@ -306,7 +306,7 @@ function rerun(t: Target): Action {
 
 function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
   const request = (options: Options) => ({ ...nodeAddress(t), force: options.force ?? false });
-  return actionWithQuestion({ label: "Cancel", effect: "Stops what has not ended" }, {
+  return actionWithQuestion({ label: "Cancel", effect: "Stops all unfinished work" }, {
     title: `Cancel the ${word} ${t.label}?`,
     text: word === "job"
       ? "A waiting job is cancelled at once. A running job is asked to stop, and still succeeds if its handler finishes the work."
@@ -324,20 +324,20 @@ function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
 function describeCancel(t: Target, answer: CancelResponse, flow: boolean): string | Warning {
   if (answer.waiting) return { warning: `${t.label} has not ended: ${answer.waiting}` };
   if (!answer.stoppingFlows) return `Cancelled ${t.label}`;
-  return flow ? `${t.label} is stopping, and ends when it has undone its work` : `${t.label} is stopping, and ends after the undoing of ${plural(answer.stoppingFlows, "flow")}`;
+  return flow ? `${t.label} is stopping, and will finish after its compensation` : `${t.label} is stopping, and will finish after the compensation of ${plural(answer.stoppingFlows, "flow")}`;
 }
 
 function retryFlow(t: Target): Action {
   const request = (options: Options) => ({ ...nodeAddress(t), downstream: options.downstream ?? false });
   const undoes = t.trouble?.mark === "MARK_UNDO_FAILED";
   const takesCancelBack = t.state === "cancelled" && !undoes;
-  const naming = undoes ? { label: "Retry compensation", command: "retry", effect: "Runs the undo functions that are left" }
-    : takesCancelBack ? takeBack : { label: "Retry", command: "retry", effect: "Goes on from where it has failed" };
-  const onlyUndoes = "If it has begun to undo its work, it only continues with that.";
+  const naming = undoes ? { label: "Retry compensation", command: "retry", effect: "Runs the remaining undo functions" }
+    : takesCancelBack ? takeBack : { label: "Retry", command: "retry", effect: "Continues from where it failed" };
+  const onlyUndoes = "If compensation has already started, only the compensation continues.";
   return actionWithQuestion(naming, {
     title: `${undoes ? "Retry the compensation of" : takesCancelBack ? "Resume the cancelled work of" : "Retry"} ${t.label}?`,
-    text: undoes ? "The flow goes on undoing its work. It does not try the work itself again."
-      : takesCancelBack ? `The flow goes on with its work as if nobody had cancelled it, even if you have taken that work back by hand. ${onlyUndoes}`
+    text: undoes ? "The flow continues its compensation. The original work is not retried."
+      : takesCancelBack ? `The flow continues as if it had never been cancelled, even if you have reverted its work manually. ${onlyUndoes}`
       : `The flow continues, and repeats the failed and cancelled calls that it has not handled. ${onlyUndoes}`,
     action: naming.label,
     danger: takesCancelBack,
@@ -346,15 +346,15 @@ function retryFlow(t: Target): Action {
   }, async (a) => {
     const { jobs } = await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
     if (!jobs) return { warning: `Nothing of ${t.label} runs again` };
-    return undoes ? `${t.label} goes on undoing its work` : `${t.label} goes on`;
+    return undoes ? `${t.label} continues its compensation` : `${t.label} continues`;
   }, (options) => ({ retry: request(options) }));
 }
 
 function startOver(t: Target): Action {
   const request = (options: Options) => ({ ...nodeAddress(t), fresh: true, downstream: options.downstream ?? false });
-  return actionWithQuestion({ label: "Start over", effect: "Makes all its calls again, such as a payment" }, {
+  return actionWithQuestion({ label: "Start over", effect: "Repeats all its calls, including any payments" }, {
     title: `Start ${t.label} over?`,
-    text: "The flow forgets all its calls and makes them again. What they did is not undone first.",
+    text: "The flow discards its stored results and repeats all calls. Their earlier effects are not undone first.",
     action: "Start over",
     note: true,
     danger: true,
@@ -376,7 +376,7 @@ function cancelFlow(t: Target): Action {
     options: [{
       ...forceOption,
       label: "Force: skip its undo functions, so that nothing is undone",
-      text: "Its open calls are cancelled, and the flow ends without undoing its work. What it has done stays done.",
+      text: "Its open calls are cancelled, and the flow finishes without compensation. Completed work is not undone.",
     }],
   }, async (a) => {
     const message = describeCancel(t, await call("WorkflowService/Cancel", { ...request(a.options), ...noteIn(a) }), true);
@@ -387,37 +387,37 @@ function cancelFlow(t: Target): Action {
 }
 
 function passOver(t: Target): Action {
-  return actionWithQuestion({ label: "Go on without the call", effect: "Dismisses it, so that it passes over the calls that its code no longer makes" }, {
-    title: `Let ${t.label} go on without the call?`,
-    text: "During a deploy, wait instead: a worker with the newer code continues the flow. Otherwise it may do the work of that call a second time.",
+  return actionWithQuestion({ label: "Go on without the call", effect: "Dismisses the flow, so that it skips stored calls that its code no longer makes" }, {
+    title: `Let ${t.label} continue without the call?`,
+    text: "During a deploy, wait instead: a worker with the newer code will continue the flow. If you skip the call now, the flow may repeat that call's work.",
     action: "Go on without the call",
     note: true,
     danger: true,
   }, async (a) => {
     await call("WorkflowService/Dismiss", { ...nodeAddress(t), ...noteIn(a) });
-    return `${t.label} goes on without the call`;
+    return `${t.label} continues without the call`;
   });
 }
 
 function waive(t: Target): Action {
   if (asksToPassOver(t.trouble?.stuck?.error)) return passOver(t);
   const { undosOwed = 0, undosRegistered = 0 } = t.trouble?.stuck ?? {};
-  return actionWithQuestion({ label: "Undo what it can", effect: "Dismisses it, so that it goes on with the undo functions that it has" }, {
-    title: `Let ${t.label} go on with the undo functions that it has?`,
-    text: `It has to run ${plural(undosOwed, "undo function")}, but its code now registers ${undosRegistered}. What the missing ones would undo stays done, and the flow gets the mark "undo skipped".`,
+  return actionWithQuestion({ label: "Undo what it can", effect: "Dismisses the flow, so that it runs the available undo functions" }, {
+    title: `Let ${t.label} continue with the available undo functions?`,
+    text: `It has to run ${plural(undosOwed, "undo function")}, but its code now registers ${undosRegistered}. The work covered by the missing functions is not undone, and the flow gets the compensation status "undo skipped".`,
     action: "Undo what it can",
     note: true,
     danger: true,
   }, async (a) => {
     await call("WorkflowService/Dismiss", { ...nodeAddress(t), ...noteIn(a) });
-    return `${t.label} goes on with the undo functions that it has`;
+    return `${t.label} continues with the available undo functions`;
   });
 }
 
 function dismissMark(t: Target): Action {
-  return actionWithQuestion({ label: "Resolve", command: "dismiss-mark", effect: "You have undone the rest by hand" }, {
+  return actionWithQuestion({ label: "Resolve", command: "dismiss-mark", effect: "Confirms that you undid the remaining work manually" }, {
     title: `Resolve ${t.label}?`,
-    text: `${capital(t.trouble?.markReason ?? "")}. Confirm when you have undone by hand what it has left behind. Its mark "${markText(t.trouble?.mark)}" is then no longer a problem, and retention may remove the run. In a terminal, this is heddle dismiss-mark.`,
+    text: `${capital(t.trouble?.markReason ?? "")}. Confirm after you have manually undone the flow's remaining work. Its compensation status "${markText(t.trouble?.mark)}" is then no longer listed as a problem, and retention may remove the run. The CLI equivalent is heddle dismiss-mark.`,
     action: "Resolve",
     note: true,
   }, async (a) => {
@@ -427,9 +427,9 @@ function dismissMark(t: Target): Action {
 }
 
 function dismiss(t: Target): Action {
-  return actionWithQuestion({ label: "Count as succeeded", effect: "Dismisses it, and what waits for it goes on" }, {
+  return actionWithQuestion({ label: "Count as succeeded", effect: "Dismisses the failure, so that dependent jobs continue" }, {
     title: `Count ${t.label} as succeeded?`,
-    text: `It counts as succeeded from now on, and what waits for it continues as if it had.${t.trouble?.markOpen ? " Its mark stays a problem." : ""} In a terminal, this is heddle dismiss.`,
+    text: `It counts as succeeded from now on, and the work that depends on it continues.${t.trouble?.markOpen ? " Its compensation status is still listed as a problem." : ""} The CLI equivalent is heddle dismiss.`,
     action: "Count as succeeded",
     note: true,
   }, async (a) => {
@@ -442,32 +442,32 @@ function dismiss(t: Target): Action {
 function signal(t: Target): Action {
   return actionWithQuestion({ label: "Send signal", command: "signal" }, {
     title: `Send ${t.label} its signal?`,
-    text: "The workflow continues, and what comes next can read the value.",
+    text: "The workflow continues, and later jobs can read the value.",
     action: "Send",
     field: "Value: JSON or text",
   }, async ({ field }) => {
     const a = await call("WorkflowService/Signal", { ...nodeAddress(t), ...(field ? { valueJson: isJSON(field) ? field : JSON.stringify(field) } : {}) });
-    return a.notTaken ? `${t.label} did not take the signal: it already has one, or has ended` : `Sent ${t.label} its signal`;
+    return a.notTaken ? `${t.label} did not accept the signal: it already has one, or has finished` : `Sent ${t.label} its signal`;
   });
 }
 
 function reject(t: Target): Action {
-  return actionWithQuestion({ label: "Reject", effect: "Lets the wait fail" }, {
+  return actionWithQuestion({ label: "Reject", effect: "Fails the wait" }, {
     title: `Reject ${t.label}?`,
-    text: "It fails, and the workflow continues as after a failure.",
+    text: "The wait fails, and the workflow handles that like any other failure.",
     action: "Reject",
     danger: true,
     field: "Reason",
   }, async ({ field }) => {
     const a = await call("WorkflowService/Signal", { ...nodeAddress(t), reject: field || "rejected" });
-    return a.notTaken ? `${t.label} was not rejected: it already has a signal, or has ended` : `Rejected ${t.label}`;
+    return a.notTaken ? `${t.label} was not rejected: it already has a signal, or has finished` : `Rejected ${t.label}`;
   });
 }
 
 function waitAgain(t: Target): Action {
   return actionWithQuestion({ label: "Wait again", effect: "Repeats all that ran after it" }, {
     title: `Let ${t.label} wait again?`,
-    text: "It forgets what it was sent, and everything that ran after it runs again.",
+    text: "The wait discards the signal or answer that it received, and everything that ran after it runs again.",
     action: "Wait again",
     danger: true,
   }, async () => {
@@ -486,10 +486,10 @@ function isJSON(text: string): boolean {
 }
 
 function giveUp(t: Target): Action {
-  const naming = t.held ? { label: "Give up", effect: "It stays failed, and what waits for it is skipped" } : { label: "Resolve", effect: "It stays failed, and leaves the overview" };
+  const naming = t.held ? { label: "Give up", effect: "It stays failed, and dependent jobs are skipped" } : { label: "Resolve", effect: "It stays failed, but is removed from the overview" };
   return actionWithQuestion({ ...naming, command: "give-up" }, {
     title: t.held ? `Give up on ${t.label}?` : `Resolve ${t.label}?`,
-    text: `It stays failed, and is no longer a problem on the overview. Retries of many jobs omit it.${t.held ? " Everything that waits for a decision about it is skipped." : ""} In a terminal, this is heddle give-up.`,
+    text: `It stays failed, and is no longer a problem on the overview. Bulk retries skip it.${t.held ? " Jobs that are on hold because of this failure are skipped." : ""} The CLI equivalent is heddle give-up.`,
     action: naming.label,
     danger: t.held ?? false,
     ...(t.held ? { plan: (_: Options, signal?: AbortSignal) => planOf({ giveUp: nodeAddress(t) }, signal) } : {}),
@@ -501,9 +501,9 @@ function giveUp(t: Target): Action {
 }
 
 function seal(t: Target): Action {
-  return actionWithQuestion({ label: "Seal", effect: "Lets it end with its last member" }, {
+  return actionWithQuestion({ label: "Seal", effect: "Lets the batch finish when its members have finished" }, {
     title: `Seal ${t.label}?`,
-    text: "Nothing more can be added from outside, and it ends once all its members have ended.",
+    text: "Nothing more can be added from outside, and the batch finishes once all its members have finished.",
     action: "Seal",
   }, async () => {
     await call("WorkflowService/Seal", nodeAddress(t));
@@ -515,14 +515,14 @@ function seal(t: Target): Action {
 export function runNow(t: Target): Action {
   const request = { id: `${t.workflowId}/${t.node}` };
   const isSleep = t.kind === "heddle.sleep";
-  const naming = { label: isSleep ? "End the sleep now" : "Run now", command: "trigger", effect: isSleep ? "What follows it starts early" : "Does not wait for its time" };
+  const naming = { label: isSleep ? "End the sleep now" : "Run now", command: "trigger", effect: isSleep ? "The work after the sleep starts early" : "Runs ahead of its scheduled time" };
   const send = async (): Promise<string> => {
     await call("JobService/RunNow", request);
-    return t.state === "blocked" ? `Any job of ${t.label} that waits for its next attempt is due now. Other waits go on.` : `${t.label} is due now`;
+    return t.state === "blocked" ? `Any job of ${t.label} that waits for its next attempt is due now. Other waits are not affected.` : `${t.label} is due now`;
   };
   if (t.state !== "scheduled" || t.trouble?.stuck) return { ...naming, commands: [{ runNow: request }], run: () => void perform(send, (text) => text) };
   const title = isSleep ? `End the sleep "${t.label}" now?` : `Run ${t.label} now?`;
-  const text = "Its time has not come yet. You cannot revert this.";
+  const text = "It is not due yet. You cannot revert this.";
   return actionWithQuestion(naming, { title, text, action: naming.label }, send, () => ({ runNow: request }));
 }
 

@@ -23,7 +23,7 @@ test("the last failure is told once", () => {
 });
 
 test("what never ran", () => {
-  deepEqual(brief({ state: "STATE_BLOCKED", createdAt: at(0) }), [["Waiting for what comes before it", 0, undefined]]);
+  deepEqual(brief({ state: "STATE_BLOCKED", createdAt: at(0) }), [["Waiting for its dependencies", 0, undefined]]);
   deepEqual(brief({ state: "STATE_SKIPPED", createdAt: at(0), finishedAt: at(5) }), [["Waited", 0, 5]]);
 });
 
@@ -66,7 +66,7 @@ test("what somebody did parts the wait in which it was done", () => {
     actions: [{ at: at(95), what: "resume", author: "bob" }, { at: at(60), what: "pause", author: "ada" }],
   };
   deepEqual(historyOf(j).map((e) => [e.at / 1000, e.stretch ? e.stretch.what : describeDeed(j, e.deed).what, e.stretch?.to === undefined ? undefined : e.stretch.to / 1000]), [
-    [0, "Waited", 60], [60, "The workflow was paused", undefined], [60, "Waited for what comes before it", 90],
+    [0, "Waited", 60], [60, "The workflow was paused", undefined], [60, "Waited for its dependencies", 90],
     [90, "Waited", 95], [95, "The workflow was resumed", undefined], [95, "Waited for its turn", 100], [100, "Attempt 1 succeeded", 101],
   ]);
 });

@@ -73,13 +73,13 @@ function stretchesOfFlow(j: Job): Stretch[] {
     return a.undoneAt ? end(round.state, at, a.error) : { ...round, what: `An attempt ${a.how === "lost" ? "was lost" : a.how ?? "failed"}`, from: at, to: at, untimed: true };
   });
   const finished = millis(j.finishedAt);
-  if (finished !== undefined) events.push({ ...end(stateName(j.state), finished, j.error), ...(j.liveRun ? { what: "The flow began anew in another run" } : {}) });
+  if (finished !== undefined) events.push({ ...end(stateName(j.state), finished, j.error), ...(j.liveRun ? { what: "The flow continued as new in another run" } : {}) });
   const began = Math.min(millis(j.startedAt) ?? 0, ...(j.attempts ?? []).map((a) => millis(a.startedAt ?? a.finishedAt) ?? Infinity));
   return [{ state: "running", what: "The flow started", from: began, to: finished, waits: false }, ...events];
 }
 
 const waitsFor: Partial<Record<StateName, string>> = {
-  blocked: "Waiting for what comes before it",
+  blocked: "Waiting for its dependencies",
   scheduled: "Waiting until it is due",
   available: "Due, waiting for its turn",
   retryable: "Waiting for the next attempt",
@@ -89,7 +89,7 @@ const waitsFor: Partial<Record<StateName, string>> = {
 function waitsBeforeAttempt(j: Job, first: boolean, from: number, to: number): Stretch[] {
   const dueAt = millis(j.runAt);
   if (dueAt === undefined || dueAt < from + 1000 || dueAt >= to) return [waitStretch(first ? "Waited to start" : "Waited for the next attempt", from, to)];
-  return [waitStretch(!first ? "Waited for the next attempt" : j.releasedBy ? "Waited for what comes before it" : "Waited until it was due", from, dueAt), waitStretch("Waited for its turn", dueAt, to)];
+  return [waitStretch(!first ? "Waited for the next attempt" : j.releasedBy ? "Waited for its dependencies" : "Waited until it was due", from, dueAt), waitStretch("Waited for its turn", dueAt, to)];
 }
 
 function waitStretch(what: string, from: number, to: number): Stretch {

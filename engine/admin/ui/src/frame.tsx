@@ -244,7 +244,7 @@ function Warnings(): JSX.Element | null {
     texts.push(`No live data: ${connectionError.value || "no answer"}. The data on this page is ${age(Date.now() - heardAt.value)} old.`);
   } else {
     if (h && !h.leader) texts.push("The cluster has no leader: no new jobs start until a majority of the nodes has elected one. Running jobs continue.");
-    else if (h && !h.dispatching && !h.trouble) texts.push("The leader is not handing out jobs right now.");
+    else if (h && !h.dispatching && !h.trouble) texts.push("The leader is not dispatching jobs right now.");
     if (h?.trouble) texts.push(capital(h.trouble) + (h.trouble.endsWith(".") ? "" : "."));
     if (h?.moved) texts.push(`${capital(h.moved)}.`);
   }

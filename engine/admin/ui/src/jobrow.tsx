@@ -87,11 +87,11 @@ function awaitedBy(job: Job): string {
 /** What is special about a job besides its state, each with an explanation. */
 function tagsOf(job: Job): [tag: string, title: string][] {
   const all: [boolean | undefined, string, string][] = [
-    [job.resolved && job.state === "STATE_FAILED" && !job.mark, "resolved", "Somebody has resolved this failure, so retries of many jobs omit it"],
+    [job.resolved && job.state === "STATE_FAILED" && !job.mark, "resolved", "Somebody has resolved this failure, so bulk retries skip it"],
     [job.producer, "producer", "It adds the members of its batch, and its failure is never tolerated"],
-    [job.stopped, "stopped by its batch", "Its batch has failed fast. It continues when the failures there are retried"],
-    [job.replaced, "replaced", "The job that added it has run again, so it no longer counts"],
-    [job.outOfDate, "out of date", "Its input was repeated after it ran"],
+    [job.stopped, "stopped by its batch", "Its batch failed fast. This job resumes when the batch's failed jobs are retried"],
+    [job.replaced, "replaced", "This job no longer counts, because the job that added it was rerun"],
+    [job.outOfDate, "out of date", "An upstream job was rerun after this job ran"],
   ];
   return all.filter(([holds]) => holds).map(([, tag, title]) => [tag, title]);
 }
@@ -102,7 +102,7 @@ export function JobState({ job, inRow = false }: { job: Job; inRow?: boolean }):
   return (
     <>
       {isFlow(job.kind) ? <FlowState of={job} /> : <StateBadge state={job.state}>{inRow ? word : `${word} ${awaitedBy(job)}`.trim()}</StateBadge>}
-      {job.handled ? <> <span class="tag" title="Its flow has gone on after it">handled</span></> : null}
+      {job.handled ? <> <span class="tag" title="Its flow handled this outcome and continued">handled</span></> : null}
       {tagsOf(job).map(([tag, title]) => <> <span key={tag} class="tag" title={title}>{tag}</span></>)}
     </>
   );
@@ -111,7 +111,7 @@ export function JobState({ job, inRow = false }: { job: Job; inRow?: boolean }):
 /** What went wrong with a job, who has it, or why nobody takes it. Of an open flow, where it stands. */
 export function ErrorOrWorker({ job, waits }: { job: Job; waits: (j: Job) => string }): JSX.Element | null {
   if (job.standing && !waits(job)) return <Stands at={job.standing} />;
-  if (job.liveRun) return <a href={href(`/workflows/${job.liveRun}`)}>The flow goes on in a later run</a>;
+  if (job.liveRun) return <a href={href(`/workflows/${job.liveRun}`)}>The flow continues in a later run</a>;
   const error = job.stuck?.error || job.error;
   if (error && job.state === "STATE_SKIPPED") return <span class="muted lines" title={error}>{firstLine(error)}</span>;
   if (error) return <span class="error-line mono">{firstLine(error)}</span>;

@@ -36,7 +36,7 @@ interface Words {
 /** The option that forces a cancel, wherever more than one flow may be affected. */
 export const forceOption = {
   name: "force",
-  label: "Force: skip the jobs that clean up, and the undo functions of flows",
+  label: "Force: skip cleanup jobs and undo functions",
   text: "Waiting jobs are cancelled at once; running ones are asked to stop. Nothing is undone or cleaned up.",
   action: "Cancel by force",
 };
@@ -44,16 +44,16 @@ export const forceOption = {
 const words: Record<Bulk, Words> = {
   ACTION_UNSPECIFIED: { verb: "Do", text: "", on: [] },
   ACTION_POST: { verb: "Post", does: "Post a message to", flows: true, text: "Each flow gets the message once.", nothing: "none is an open flow", on: openStates },
-  ACTION_RETRY: { verb: "Retry", text: "They run again, and each gets all its attempts back.", ofFlows: "Each goes on from where it has ended.", on: ["failed", "cancelled"] },
-  ACTION_RUN_NOW: { verb: "Run now", does: "Run", after: " now", text: "Jobs that wait for a set time become due at once. The sleeps of graphs among them end, so what follows those starts early.", ofFlows: "A flow is woken, and the failing jobs inside it are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
+  ACTION_RETRY: { verb: "Retry", text: "They run again with their attempts reset.", ofFlows: "Each flow continues from where it stopped.", on: ["failed", "cancelled"] },
+  ACTION_RUN_NOW: { verb: "Run now", does: "Run", after: " now", text: "Scheduled jobs become due immediately. Selected sleep nodes in graphs finish, so the work after them starts early.", ofFlows: "A flow is woken, and the failing jobs inside it are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
   ACTION_RETRY_FROM: {
     verb: "Run again from a call", flows: true, danger: true, on: [...openStates, "succeeded", "failed", "cancelled"],
-    text: "Each flow forgets its last call of that name and all later ones, and makes them again. What they did is not undone.",
+    text: "Each flow discards the results of its last call with that name and of all later calls, and repeats them. Their earlier effects are not undone.",
   },
-  ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, and their workflows continue.", ofFlows: "They count as succeeded from now on, and whatever waits for them continues as if they had. They do not run again, and what was undone stays undone.", on: ["failed", "cancelled"] },
-  ACTION_DISMISS_MARK: { verb: "Resolve", flows: true, text: "Confirm when you have undone by hand what they have left behind. Their marks are then no longer a problem, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has a mark that is a problem", on: ["failed", "cancelled", "succeeded"] },
+  ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, and their workflows continue.", ofFlows: "They count as succeeded from now on, and the work that depends on them continues. They do not run again, and compensated work is not restored.", on: ["failed", "cancelled"] },
+  ACTION_DISMISS_MARK: { verb: "Resolve", flows: true, text: "Confirm after you have manually undone the remaining work of these flows. Their compensation statuses are then no longer listed as problems, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has an unresolved compensation problem", on: ["failed", "cancelled", "succeeded"] },
   ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop. Flows first undo their work.", ofFlows: "Their open calls are cancelled. Then each undoes its work.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
-  ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not ended", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
+  ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not finished", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
 };
 
 /** Word of an action: "Retry". */
@@ -173,7 +173,7 @@ export async function startBulk(action: Bulk, chosen: Selection, known: KnownFlo
     const flows = w.flows || findsFlows(selection.filter);
     const nouns = flows ? "Flows" : "Jobs";
     const how = (options: Answer["options"]): Counted => ({ ...from, downstream: options.downstream ?? false, force: options.force ?? false });
-    const resolved = selection.filter?.resolved === false ? " Those that somebody has resolved are omitted." : "";
+    const resolved = selection.filter?.resolved === false ? " Resolved jobs are skipped." : "";
     const withCaveats = (effect: string): string => `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${effect}${resolved} ${nouns} that start to match later are not affected. ${nouns} that are gone, or to which this no longer applies, are skipped.`;
     const answer = await confirm({
       title: `${title}?`,
@@ -204,7 +204,7 @@ export async function startBulk(action: Bulk, chosen: Selection, known: KnownFlo
 
 /** What a deletion does to the earlier runs of flows, as a sentence behind another. */
 function earlierRuns(selection: Selection): string {
-  return selection.wholeFlows ? " The last run of a flow takes its earlier runs with it." : " The earlier runs of flows stay until all engines are upgraded.";
+  return selection.wholeFlows ? " Deleting a flow's last run also deletes its earlier runs." : " The earlier runs of flows stay until all engines are upgraded.";
 }
 
 /** Asks from which call flows are to run again. An empty name means that the person has gone back. */
@@ -228,7 +228,7 @@ function optionsOf(action: Bulk, { jobs, spared }: Extent, withCaveats: (effect:
   if (action === "ACTION_CANCEL") return [{ ...forceOption, text: withCaveats(forceOption.text), label: forceOption.label + (spared > 0 ? ` (${plural(spared, "job")} more)` : "") }];
   if (action !== "ACTION_RETRY") return [];
   return [
-    ...(jobs > JOBS_TRIED_FIRST ? [{ name: "first", label: "Ten first, and the rest only if those succeed", or: "downstream" }] : []),
+    ...(jobs > JOBS_TRIED_FIRST ? [{ name: "first", label: "Retry ten first, and the rest only if those succeed", or: "downstream" }] : []),
     { name: "downstream", label: "Also rerun everything that already ran after them", or: "first" },
   ];
 }
@@ -239,7 +239,7 @@ const [MAX_OUTCOME_POLLS, OUTCOME_POLL_MS] = [20, 400];
 /** Says that an operation is under way and, if it ends soon, what it has done. */
 async function tellOutcome(id: string, asked: string): Promise<void> {
   const link = { href: href(`/operations/${id}`), text: "Show progress" };
-  toast(`${asked}. It is under way.`, "done", link);
+  toast(`${asked}. The operation is in progress.`, "done", link);
   for (let poll = 0; poll < MAX_OUTCOME_POLLS; poll++) {
     await new Promise((next) => window.setTimeout(next, OUTCOME_POLL_MS));
     const o = (await call("OperationService/Get", { id }).catch(() => undefined))?.operation;

@@ -75,7 +75,7 @@ export function FailedWaiters({ of }: { of: Workflow }): JSX.Element | null {
   return (
     <Notice kind="warn">
       <p>
-        These runs have a failed wait for this one, and need a retry of their own:{" "}
+        In these runs, the wait for this run failed, so retry them separately:{" "}
         {waits.map((j, i) => <>{i > 0 ? ", " : ""}<a href={href(`/workflows/${j.workflowId}`, { sel: j.node })}>{j.workflowUnique || j.workflow || shortId(j.workflowId ?? "")}</a></>)}.
         {read.data?.more ? <> There may be more among <a href={href("/jobs", { q: token("kind", "heddle.ended"), state: "failed" })}>all failed waits</a>.</> : null}
       </p>
@@ -96,7 +96,7 @@ export function Waiters({ of }: { of: GetResponse }): JSX.Element {
         <li key={`${w.workflowId}/${w.node}`}>
           <a class="clip" href={href(`/workflows/${w.workflowId}`, { sel: w.node })}>{w.unique || <>{w.workflow || "run"} <span class="muted mono">{shortId(w.workflowId ?? "")}</span></>}</a>
           {targetPart(w.target) ? <span class="muted clip">for {targetPart(w.target)}</span> : null}
-          {w.blocked ? <span class="tag" title="That run has not come to this wait yet">not reached</span> : null}
+          {w.blocked ? <span class="tag" title="That run has not reached this wait yet">not reached</span> : null}
         </li>
       ))}
     </ul>

@@ -16,8 +16,8 @@ export function startedNotes({ runs = [], more }: StartedRuns = {}): string[] {
   const named = (r: StartedRun): string => `${r.id} (${r.kind}${r.unique ? `; others may share it under the unique key "${r.unique}"` : ""})`;
   const others = runs.length > MAX_STARTED_RUNS_SHOWN ? ", and others. The same command in a terminal, with --dry-run, names all of them" : "";
   return [
-    ...(runs.length > 0 ? [`This leaves out ${plural(runs.length, "run")} that these have started: ${runs.slice(0, MAX_STARTED_RUNS_SHOWN).map(named).join(", ")}${others}. To include one, search for its id, and do the same there.`] : []),
-    ...(more ? ["There was too much to look for all runs that these have started. To be sure, take fewer at a time."] : []),
+    ...(runs.length > 0 ? [`This does not include ${plural(runs.length, "run")} that the selected work started: ${runs.slice(0, MAX_STARTED_RUNS_SHOWN).map(named).join(", ")}${others}. To include one, search for its id, and do the same there.`] : []),
+    ...(more ? ["The selection is too large to find all the runs that it started. For a complete check, select fewer at a time."] : []),
   ];
 }
 

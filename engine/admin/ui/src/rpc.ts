@@ -102,7 +102,7 @@ function post(method: Method, type: string, content: BodyInit, signal?: AbortSig
     cache: "no-store",
     signal: signal ?? null,
   }).catch((e: unknown) => {
-    throw isAbort(e) ? e : new RpcError("offline", "the engine does not answer");
+    throw isAbort(e) ? e : new RpcError("offline", "the engine does not respond");
   });
 }
 

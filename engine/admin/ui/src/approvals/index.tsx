@@ -89,8 +89,8 @@ function Decide({ id }: { id: string }): JSX.Element {
 function NoQuestionsYet(): JSX.Element {
   return (
     <div class="panel empty">
-      <h2>Nothing waits for you</h2>
-      <p>A workflow can ask people before it goes on. Its question then appears here:</p>
+      <h2>No pending approvals</h2>
+      <p>A workflow can ask for approval before it continues. Its question then appears here:</p>
       <pre class="code" tabIndex={0} aria-label="An approval in Go">{`ask := heddle.Approval{Title: "Send to 50,000 people?"}
 
 ok := wf.Add(ask.Wait(24 * time.Hour)).After(preview)

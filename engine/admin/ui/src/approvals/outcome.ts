@@ -3,7 +3,7 @@ export function outcome(state: string | undefined, error = "", notTaken = false)
   switch (state) {
     case "STATE_SUCCEEDED": return notTaken ? "Already approved: the first answer counts" : "Approved";
     case "STATE_SKIPPED": return "The workflow no longer needs an answer";
-    case "STATE_BLOCKED": return notTaken ? "Already answered: the first answer counts" : "Kept: the workflow takes the answer when it gets there";
-    default: return `The workflow got a no: ${error}`;
+    case "STATE_BLOCKED": return notTaken ? "Already answered: the first answer counts" : "Saved: the workflow will use your answer when it reaches this approval";
+    default: return `Not approved: ${error}`;
   }
 }

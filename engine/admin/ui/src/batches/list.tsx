@@ -46,7 +46,7 @@ export function BatchesPage(): JSX.Element {
             ) : (
               <>
                 <h2>No batches yet</h2>
-                <p>A batch is a group of nodes in a workflow. It ends when all its members have ended, and whatever comes after it waits for that. A batch can tolerate some failures.</p>
+                <p>A batch is a group of nodes in a workflow. It finishes when all its members have finished, and its continuations can then start. A batch can tolerate some failures.</p>
                 <pre class="code" tabIndex={0} aria-label="A batch in Go">{`wf := heddle.NewWorkflow("campaign")
 emails := wf.Batch("emails", heddle.BatchOptions{Tolerance: heddle.Percent(2)})
 emails.AddAll(oneJobPerRecipient)

@@ -92,7 +92,7 @@ function Replicas({ s, reload }: { s: ClusterServiceStatusResponse; reload: () =
   const members = s.members ?? [];
   return (
     <section class="panel" aria-labelledby="members">
-      <header><h2 id="members">Engines</h2><span class="muted">they find each other in the database</span></header>
+      <header><h2 id="members">Engines</h2><span class="muted">in discovery mode</span></header>
       <Table
         label="Engines" rows={members} id={(m) => m.id ?? ""}
         columns={[
@@ -111,7 +111,7 @@ function Replicas({ s, reload }: { s: ClusterServiceStatusResponse; reload: () =
 function EngineRole({ m, here }: { m: Member; here: boolean }): JSX.Element | null {
   if (!m.state && !here) return <span class="tag danger">does not answer</span>;
   if (m.leader) return m.trouble ? <span class="tag warn">leads; {m.trouble}</span> : <span class="tag">leads</span>;
-  if (m.lonely) return <span class="tag warn">does not reach the leader</span>;
+  if (m.lonely) return <span class="tag warn">cannot reach the leader</span>;
   return m.trouble ? <span class="tag warn">{m.trouble}</span> : null;
 }
 
@@ -192,7 +192,7 @@ function memberActions(m: Member, s: ClusterServiceStatusResponse, reload: () =>
     label: "Remove", danger: true,
     run: () => void confirm({
       title: `Remove ${id} from the cluster?`,
-      text: "It no longer counts for the majority. To join again, it needs an empty data directory.", action: `Remove ${id}`, danger: true,
+      text: "It no longer counts towards the quorum. To join again, it needs an empty data directory.", action: `Remove ${id}`, danger: true,
     }).then((a) => a && perform(() => call("ClusterService/Remove", { id }), () => `Removed ${id}`).then(after)),
   });
   return list;

@@ -72,7 +72,7 @@ export function BulkBar({ ticks, list, filter, states }: Props): JSX.Element | n
       {more && !all && filter ? <button type="button" class="link" onClick={ticks.setAll}>Select all matching jobs</button> : null}
       {all ? <button type="button" class="link" onClick={() => ticks.set(new Set(list.ids))}>Only the {number(list.ids.length)} on this page</button> : null}
       <span class="grow" />
-      <kbd title="This key goes to the actions">a</kbd>
+      <kbd title="Press this key to focus the actions">a</kbd>
       <div class="row">
         {bulkFor(states, findsFlows(filter)).map((a) => (
           <button

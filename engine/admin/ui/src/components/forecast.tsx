@@ -19,7 +19,7 @@ export function useForecast(workflowId: string, node: number, open: boolean): Fo
 
 export function TimeLeft({ of }: { of: Forecast }): JSX.Element | null {
   const text = timeLeft(of);
-  return text ? <span class="num time-left" title={of?.unknown ? `The end is not known: ${of.unknown}` : undefined}>{text}</span> : null;
+  return text ? <span class="num time-left" title={of?.unknown ? `No estimate: ${of.unknown}` : undefined}>{text}</span> : null;
 }
 
 function Held({ by, lead = "" }: { by: Hold; lead?: string }): JSX.Element {

@@ -12,7 +12,7 @@ import { Ago } from "./time.tsx";
 
 /** That a job was left out, or who dismissed it, when and why, in place of how long it ran. */
 export function Dismissal({ job }: { job: Job }): JSX.Element | null {
-  if (job.leftOut) return <p class="dismissal">Left out: it never starts again.</p>;
+  if (job.leftOut) return <p class="dismissal">Left out: this job is permanently excluded.</p>;
   if (!job.dismissed) return null;
   const e = dismissalOf(job);
   return <p class="dismissal">Dismissed{e?.author ? <> by <b>{e.author}</b></> : null}, <Ago at={job.finishedAt} />{e && noteOf(e) ? <>: {noteOf(e)}</> : null}</p>;

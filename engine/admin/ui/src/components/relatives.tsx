@@ -22,7 +22,7 @@ export function conditionText(on: number | undefined): string {
 /** Says why an edge can no longer fire, by the state of the node at its start. */
 export function DeadEdgeTag({ parent }: { parent: State | undefined }): JSX.Element {
   const state = stateName(parent);
-  return <span class="tag" title="This edge can no longer fire">{state === "succeeded" ? "condition not met" : `upstream ${state}`}</span>;
+  return <span class="tag" title="This dependency can no longer be satisfied">{state === "succeeded" ? "condition not met" : `upstream ${state}`}</span>;
 }
 
 /** The page of a node: a job has a kind, a batch has none. */

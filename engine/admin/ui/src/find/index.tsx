@@ -98,7 +98,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
         <div class="panel empty">
           <h2>Nothing matches</h2>
           <p class="muted">
-            Tags, unique keys and kinds must match exactly, and names of workflows by their beginning.{as || hidden ? "" : " No job has this text in its arguments."}
+            Tags, unique keys and kinds must match exactly, and workflow names match by prefix.{as || hidden ? "" : " No job has this text in its arguments."}
             {!as && /^[a-z]+:/i.test(text) ? ` ${text.split(":")[0]}: is not a filter.` : ""}
           </p>
         </div>
@@ -156,7 +156,7 @@ function Part<T>({ title, lists, more, links, children }: { title: string; lists
       {children}
       <div class="pager">
         {searching ? <Searching list={searching} /> : null}
-        <p class="row">{more > 0 || (!searching && lists.some((l) => l.next)) ? <span class="muted">These may not be all.</span> : null}{links}</p>
+        <p class="row">{more > 0 || (!searching && lists.some((l) => l.next)) ? <span class="muted">There may be more.</span> : null}{links}</p>
       </div>
     </section>
   );

@@ -87,19 +87,19 @@ function Result({ id, c }: { id: string; c: FlowCall }): JSX.Element {
 
 async function replaceAnswer(job: Job, c: FlowCall): Promise<void> {
   const answer = await confirm({
-    title: `Replace the answer of ${c.name}?`,
-    text: "The call does not run again. The flow reads this result in the place of the stored one.",
+    title: `Replace the result of ${c.name}?`,
+    text: "The call does not run again. The flow reads this result instead of the stored one.",
     action: "Replace answer",
     danger: true,
     note: true,
     field: "Result: JSON",
   });
   if (!answer) return;
-  if (!answer.field) return toast("The result is empty; enter the new answer as JSON", "error");
+  if (!answer.field) return toast("The result is empty; enter the new result as JSON", "error");
   const target = c.node ? { node: c.node } : { node: job.node ?? 1, step: c.name ?? "" };
   await perform(
     () => call("WorkflowService/Dismiss", { workflowId: job.workflowId ?? "", ...target, note: answer.note, resultJson: answer.field }),
-    () => `The flow reads the new answer of ${c.name}`,
+    () => `The flow reads the new result of ${c.name}`,
   );
 }
 
@@ -110,7 +110,7 @@ function runAgain({ job, alone, label }: Subject, c: FlowCall): Action {
   const ask = async (): Promise<void> => {
     const answer = await confirm({
       title: `Run ${label} again from ${c.name}?`,
-      text: "The flow forgets this call and all later ones, and makes them again. Their messages return to the mailbox. What they did is not undone.",
+      text: "The flow discards the results of this call and all later calls, and repeats them. Messages that they received return to the mailbox. Their earlier effects are not undone.",
       action: "Run again",
       danger: true,
       note: true,

@@ -30,8 +30,8 @@ export function Header({ subject, of, actions }: { subject: Subject; of: FlowPag
         <div class="row flow-title">
           <h1 class="clip" title={title}>{title}</h1>
           <FlowState of={job} paused={of.workflow.paused ?? false} />
-          {run?.forced ? <span class="tag warn" title="The cancel has skipped the undo functions">forced</span> : null}
-          {job.handled ? <span class="tag" title="The flow around it has gone on after it">handled</span> : null}
+          {run?.forced ? <span class="tag warn" title="The forced cancellation skipped the undo functions">forced</span> : null}
+          {job.handled ? <span class="tag" title="The parent flow handled this outcome and continued">handled</span> : null}
         </div>
         <p class="wf-facts muted">
           <span>{alone ? "submitted" : "created"} <Ago at={job.createdAt} /></span>

@@ -91,7 +91,7 @@ function Panels({ subject, flow, of, before }: { subject: Subject; flow: FlowSer
       <div class="stack">
         {chosen ? <Chosen c={chosen} flow={flow} subject={subject} /> : null}
         {flow.published ? <Value id="published" title="Published state" text={flow.stateJson} raw={flow.state} /> : null}
-        {flow.args ? <Value id="again" title="Arguments since it began anew" text={flow.argsJson} raw={flow.args} /> : null}
+        {flow.args ? <Value id="again" title="Arguments since it continued as new" text={flow.argsJson} raw={flow.args} /> : null}
         <Mailbox flow={flow} subject={subject} />
         {of.side}
       </div>

@@ -44,7 +44,7 @@ function Earlier({ liveRun }: { liveRun: string }): JSX.Element {
   return (
     <Notice kind="warn">
       <div class="row flow-waiting">
-        <p class="grow"><b>This is an earlier run.</b> The flow has begun anew, and goes on in a later one.</p>
+        <p class="grow"><b>This is an earlier run.</b> The flow continued as new in a later run.</p>
         <a class="button" href={href(`/workflows/${liveRun}`)}>Open the live run</a>
       </div>
     </Notice>
@@ -63,7 +63,7 @@ function Stuck({ subject: { job }, remedies }: StatusProps): JSX.Element {
         </p>
         <pre class="code wrap error-text">{stuck.error}</pre>
         {stuck.cancelWaits ? <p><b>{capital(stuck.cancelWaits)}.</b></p> : null}
-        <p>There are three ways out: {stuck.waysOut}.</p>
+        <p>You have three options: {stuck.waysOut}.</p>
         <ActionBar actions={remedies} label="Ways out" />
       </div>
     </Notice>
@@ -84,7 +84,7 @@ function Ended({ subject, flow, remedies }: StatusProps): JSX.Element | null {
         {failed ? (
           <p>
             <b>The flow failed{failedCall ? " at " : ""}</b>{failedCall ? <a href={withQuery({ view: null, call: failedCall.place ?? 0 })}>{failedCall.name}</a> : null}, <Ago at={job.finishedAt} />.
-            {job.handled ? " The flow around it has handled that." : ""}
+            {job.handled ? " The parent flow handled the failure." : ""}
             {subject.alone ? <Cause job={job} shown={failedCall?.node} /> : null}
           </p>
         ) : null}
@@ -98,8 +98,8 @@ function Ended({ subject, flow, remedies }: StatusProps): JSX.Element | null {
 }
 
 function adviceOn(remedies: Action[]): string {
-  const byHand = "by hand what the flow has left behind, and then choose Resolve.";
-  return advisedOf(remedies)?.command === "retry" ? `Remove the cause, and retry the compensation. Or undo ${byHand}` : `Undo ${byHand}`;
+  const byHand = "the flow's remaining work manually, and then choose Resolve.";
+  return advisedOf(remedies)?.command === "retry" ? `Fix the cause, and retry the compensation. Or undo ${byHand}` : `Undo ${byHand}`;
 }
 
 /** The job at the cause of a failure, if that is deeper than the call that is shown. */

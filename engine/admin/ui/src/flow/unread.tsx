@@ -49,7 +49,7 @@ export function Unread({ flow, subject }: { flow: FlowServiceGetResponse; subjec
 export async function drop(messages: UnreadSelection, what: string, subject: Subject): Promise<void> {
   const answer = await confirm({
     title: `Drop ${what}?`,
-    text: `${subject.label} will never receive what is dropped. A sender that is waiting for a reply gets your note as a rejection.`,
+    text: `${subject.label} will never receive the dropped messages. A sender that is waiting for a reply gets your note as a rejection.`,
     action: "Drop",
     danger: true,
     note: true,

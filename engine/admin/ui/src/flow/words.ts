@@ -45,10 +45,10 @@ export function notesOf(c: FlowCall): { tag: string; text: string; warn: boolean
   const mark = markText(c.mark);
   return [
     ...(c.stuck ? [{ tag: "stuck", text: "This flow is stuck.", warn: true }] : []),
-    ...(mark ? [{ tag: shownMark(c.mark), text: `This flow has the mark "${mark}".`, warn: c.mark !== "MARK_UNDONE" }] : []),
+    ...(mark ? [{ tag: shownMark(c.mark), text: `This flow has the compensation status "${mark}".`, warn: c.mark !== "MARK_UNDONE" }] : []),
     ...(c.mayHaveRun ? [{ tag: "may have run", text: "One of its attempts was lost or timed out, so its work may have been done.", warn: true }] : []),
     ...(c.unreached ? [{ tag: "not reached", text: "The last replay did not reach this call.", warn: true }] : []),
-    ...(c.late ? [{ tag: "late", text: "A release added this call above the place that the flow had reached.", warn: false }] : []),
+    ...(c.late ? [{ tag: "late", text: "A deploy added this call at a point in the code that the flow had already passed.", warn: false }] : []),
   ];
 }
 

@@ -40,7 +40,7 @@ export function Page(): JSX.Element {
               <Table label="Kinds" columns={columns(minutes)} rows={kinds} id={(k) => k.kind ?? ""} link={(k) => href("/jobs", { q: token("kind", k.kind) })} holds />
               <p class="pager muted">
                 {more > 0 ? `${plural(more, "more kind")}: filter by name to see them. ` : ""}
-                Half of the attempts took at most as long as p50, and 95% at most as long as p95. Failures include attempts that are retried.
+                p50 is the median duration of an attempt, and p95 is the 95th percentile. Failures include attempts that are retried.
               </p>
             </div>
           ))}

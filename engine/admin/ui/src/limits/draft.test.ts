@@ -12,7 +12,7 @@ test("a limit survives the form", () => {
 
 test("what would mean something else is refused", () => {
   const faults = (part: object): object => limitOf({ ...draftOf({ match: "a" }), ...part }).faults;
-  for (const text of ["0", "-1", "1.5", "many", "2147483648", "1e3"]) assert.deepEqual(faults({ running: text }), { running: `"${text}" is not unlimited or a number from 1 on` });
+  for (const text of ["0", "-1", "1.5", "many", "2147483648", "1e3"]) assert.deepEqual(faults({ running: text }), { running: `"${text}" is not unlimited or a positive integer` });
   for (const text of ["0", "1,5"]) assert.deepEqual(faults({ weight: text }), { weight: `"${text}" is not a number from 0.01 to 100` });
   for (const text of ["60", "soon", "99999d"]) assert.deepEqual(faults({ per: text }), { per: `"${text}" is not a duration such as 90s, 15m or 1h30m` });
   assert.deepEqual(faults({ running: " 7 ", rate: "", per: "" }), {});

@@ -31,7 +31,7 @@ export function limitOf(d: Draft): { limit: Limit; faults: Faults } {
     if (text === "") return 0;
     if (text === ANY) return -1;
     const n = Number(text);
-    if (!/^\d+$/.test(text) || n < 1 || n > 2 ** 31 - 1) faults[field] = `"${text}" is not ${ANY} or a number from 1 on`;
+    if (!/^\d+$/.test(text) || n < 1 || n > 2 ** 31 - 1) faults[field] = `"${text}" is not ${ANY} or a positive integer`;
     return n;
   };
   const weight = Number(d.weight);

@@ -42,7 +42,7 @@ function LimitForm({ match, was, close }: { match: string; was: Limit | undefine
       {(fault) => (
         <>
           {was ? null : (
-            <Field label="Resource" fault={fault("match")} hint="What jobs name, such as smtp/gmail.com, or queue/…, kind/…, key/… or tenant/…. If it ends in *, the limit applies to every name that starts with what comes before.">
+            <Field label="Resource" fault={fault("match")} hint="A resource name, such as smtp/gmail.com, or queue/…, kind/…, key/… or tenant/…. A trailing * matches every name with that prefix.">
               <input {...text("match")} autoFocus={!match} autocapitalize="off" />
             </Field>
           )}
@@ -58,7 +58,7 @@ function LimitForm({ match, was, close }: { match: string; was: Limit | undefine
               <option value="evenly">evenly</option>
             </select>
           </Field>
-          <p class="muted">If you leave a field empty, a wider limit decides, if there is one.</p>
+          <p class="muted">If you leave a field empty, the value of a broader matching limit applies, if there is one.</p>
         </>
       )}
     </FormDialog>
@@ -79,7 +79,7 @@ function CloseForm({ resource, close }: { resource: string; close: () => void })
     <FormDialog title={resource ? `Close ${resource}?` : "Close a resource"} action="Close it" state={text + durationText} own={own} save={save} close={close}>
       {(fault) => (
         <>
-          <p>No job that uses it starts until it opens. Running jobs finish. When it opens, one job may run, and one more for each that ends.</p>
+          <p>No job that uses this resource starts until it reopens. Running jobs finish. After it reopens, concurrency starts at one job and grows by one for each job that finishes.</p>
           {resource ? null : <Field label="Resource" fault={fault("resource")}><input value={text} onInput={(e) => setText(e.currentTarget.value)} autoFocus autocomplete="off" autocapitalize="off" spellcheck={false} /></Field>}
           <Field label="For how long" fault={fault("for")} hint="Such as 30m, up to 31d"><input value={durationText} onInput={(e) => setDurationText(e.currentTarget.value)} autoFocus={!!resource} autocomplete="off" /></Field>
         </>

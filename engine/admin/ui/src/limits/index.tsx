@@ -91,7 +91,7 @@ function limitActions(l: Limit, ask: (a: FormRequest) => void): Action[] {
     { label: "Edit", run: () => ask({ match, was: l }) },
     {
       label: "Delete", danger: true,
-      run: () => void confirm({ title: `Delete the limit ${match}?`, text: "A wider limit that matches then applies instead.", action: "Delete limit", danger: true })
+      run: () => void confirm({ title: `Delete the limit ${match}?`, text: "If a broader limit matches, it applies instead.", action: "Delete limit", danger: true })
         .then((a) => a && perform(() => call("LimitService/Delete", { match }), () => `Deleted the limit ${match}`)),
     },
   ];
@@ -101,7 +101,7 @@ function NoLimitsYet(): JSX.Element {
   return (
     <div class="panel empty">
       <h2>No limits yet</h2>
-      <p>A limit says how many jobs that use the same thing run at once, and how fast they start. Create one here, or have your program set it when it starts:</p>
+      <p>A limit caps the concurrency and the start rate of jobs that use the same resource. Create one here, or have your program set it when it starts:</p>
       <pre class="code" tabIndex={0} aria-label="A limit in Go">{`Send.Job(email, heddle.JobOptions{Uses: []string{"smtp/gmail.com"}})
 
 err := client.PutLimit(ctx, heddle.Limit{Match: "smtp/gmail.com", Running: 20})`}</pre>

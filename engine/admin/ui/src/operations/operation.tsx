@@ -25,7 +25,7 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
     <Loading of={read}>
       {(o) => {
         const progress = progressOf(o);
-        const stop = (): void => void confirm({ title: "Stop this operation?", text: "It stops after the current chunk. What it has already changed stays changed.", action: "Stop", danger: true })
+        const stop = (): void => void confirm({ title: "Stop this operation?", text: "It stops after the current chunk. Changes that it already made are not reverted.", action: "Stop", danger: true })
           .then((a) => a && perform(() => call("OperationService/Stop", { id }), () => "The operation is stopping"));
         return (
           <>
@@ -41,10 +41,10 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
                 <dl class="facts">
                   <dt>Processed</dt><dd class="num">{number(o.done ?? 0)} of {number(o.total ?? 0)}{o.more ? "+" : ""}</dd>
                   <dt>Changed</dt><dd class="num">{number(o.changed ?? 0)}</dd>
-                  <dt>Passed over</dt><dd class="num">{number(o.passedOver ?? 0)} <span class="muted">gone, or it no longer applied</span></dd>
+                  <dt>Passed over</dt><dd class="num">{number(o.passedOver ?? 0)} <span class="muted">deleted, or the action no longer applied</span></dd>
                   <dt>Failed</dt><dd class="num">{number(o.failed ?? 0)}</dd>
                 </dl>
-                {o.trying ? <p>It waits for the jobs that it has tried first. The others follow if none of these fails.</p> : null}
+                {o.trying ? <p>The operation is waiting for the first retried jobs. If none of them fails, it retries the rest.</p> : null}
                 {o.tried?.length ? <p>Tried first: {o.tried.map((job, i) => <span key={job}>{i > 0 ? ", " : ""}<a href={href(`/jobs/${job}`)}>job {i + 1}</a></span>)}</p> : null}
                 {o.error ? <ErrorText text={o.error} /> : null}
               </div>
@@ -55,7 +55,7 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
                 <dl class="facts">
                   <dt>By</dt><dd>{o.author}</dd>
                   {o.note ? <><dt>Note</dt><dd>{o.note}</dd></> : null}
-                  {o.force ? <><dt>Forced</dt><dd>It skips the jobs that clean up, and the undo functions of flows.</dd></> : null}
+                  {o.force ? <><dt>Forced</dt><dd>It skips cleanup jobs and undo functions.</dd></> : null}
                   {o.signal ? <><dt>Signal</dt><dd>{o.signal}</dd></> : null}
                   {o.fromCall ? <><dt>From the call</dt><dd>{o.fromCall}</dd></> : null}
                   <dt>Started</dt><dd><At at={o.createdAt} /></dd>

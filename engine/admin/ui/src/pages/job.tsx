@@ -91,7 +91,7 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
       <Dismissal job={j} />
       {around.data && isLone(around.data) ? <FailedWaiters of={{ id: j.workflowId ?? "", state: j.state ?? "STATE_UNSPECIFIED", createdAt: j.createdAt ?? "" }} /> : null}
       {j.handled && caller ? (
-        <Notice><p>Its <a href={caller}>flow</a> has handled this and has gone on, so it is not a problem and cannot be retried alone.</p></Notice>
+        <Notice><p>Its <a href={caller}>flow</a> handled this outcome and continued, so the job is not a problem and cannot be retried alone.</p></Notice>
       ) : null}
       <WaitReasons of={why.data} workflowId={j.workflowId ?? ""} shown={waits} />
       <div class="columns side">

@@ -34,12 +34,12 @@ const meanings: Record<StateName, string> = {
   running: "A worker is running the job.",
   available: "The job is due, and waits for a free worker or for a limit. In the API and in SQL, this state is available.",
   retryable: "An attempt has failed, and the job waits for the next one. In the API and in SQL, this state is retryable.",
-  scheduled: "The job waits for its time, a signal, an approval or another run.",
+  scheduled: "The job is waiting for its scheduled time, a signal, an approval or another run.",
   blocked: "The job waits for other jobs. Flows that are waiting are listed here too. In the API and in SQL, this state is blocked.",
   succeeded: "The job has done its work, or somebody has dismissed it.",
   failed: "The job has no attempts left. It runs again only if somebody retries it.",
   cancelled: "Somebody, or its workflow, has cancelled the job.",
-  skipped: "The job can never start, because of how the jobs before it have ended.",
+  skipped: "The job can never start, because the outcomes of its dependencies do not meet its condition.",
 };
 
 /** What the chosen state means. Without one, all states can be unfolded. */

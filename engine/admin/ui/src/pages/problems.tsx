@@ -121,15 +121,15 @@ function Remedy({ p }: { p: Problem }): JSX.Element | null {
   if (p.mark) {
     const marked: JobFilter = { ...filter, mark: p.mark, markOpen: true };
     if (p.mark === "MARK_UNDO_FAILED") actions.push(bulk("ACTION_RETRY", marked, "retry", ""));
-    actions.push(bulk("ACTION_DISMISS_MARK", marked, "dismiss-mark", "You have undone the rest by hand"));
+    actions.push(bulk("ACTION_DISMISS_MARK", marked, "dismiss-mark", "Confirms that you undid the remaining work manually"));
     advice = adviceFor("failed", ["open mark", markText(p.mark)]);
   }
   if (p.type === "PROBLEM_TYPE_STUCK") actions.push(bulk("ACTION_RUN_NOW", { ...filter, stuck: true }, "trigger", ""));
-  if (g && Number(g.retrying ?? 0) > Number(g.due ?? 0)) actions.push(bulk("ACTION_RUN_NOW", filter, "trigger", "Tries those again that have attempts left"));
+  if (g && Number(g.retrying ?? 0) > Number(g.due ?? 0)) actions.push(bulk("ACTION_RUN_NOW", filter, "trigger", "Immediately retries the jobs that have attempts left"));
   if (g && failed) {
     if (asked && !example.data && !example.error) return null;
-    actions.push(bulk("ACTION_RETRY", failed, "retry", "Runs again those that have no attempts left"));
-    if (failedOf(g) <= MAX_GIVEN_UP) actions.push({ label: "Resolve", command: "give-up", effect: "They stay failed, and leave the overview", run: () => void giveUpAll(failed, isFlow(g.kind) ? "flow" : "job") });
+    actions.push(bulk("ACTION_RETRY", failed, "retry", "Retries the jobs that have no attempts left"));
+    if (failedOf(g) <= MAX_GIVEN_UP) actions.push({ label: "Resolve", command: "give-up", effect: "They stay failed, but are removed from the overview", run: () => void giveUpAll(failed, isFlow(g.kind) ? "flow" : "job") });
     advice = adviceFor("failed", [["MARK_UNDONE", "MARK_UNDO_FAILED", "MARK_UNDO_SKIPPED"].includes(example.data?.job?.mark ?? "") && "undone"]); // an open mark has a row of its own
   }
   const row = advice.find((r) => actions.some((a) => a.command === r.command));
@@ -169,7 +169,7 @@ async function giveUpAll(filter: JobFilter, noun: string): Promise<void> {
     const areWholeRuns = jobs.every((j) => j.unique); // only a job that was submitted alone has a key of its own
     const answer = await confirm({
       title: `Resolve ${plural(jobs.length, noun)}?`,
-      text: `They stay failed and leave the overview. Retries of many jobs omit them.${areWholeRuns ? "" : " If one holds back its run, the jobs that need it are skipped permanently, and those for a failure start."} Work that is not undone stays a problem.`,
+      text: `They stay failed, but are removed from the overview. Bulk retries skip them.${areWholeRuns ? "" : " If a run is on hold for one of them, the dependent jobs are skipped permanently, and the failure branches start."} Incomplete compensation is still listed as a problem.`,
       plan: (_, signal) => planOfGivingUp(jobs, signal),
       action: "Resolve",
       note: true,

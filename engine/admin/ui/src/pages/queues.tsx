@@ -110,7 +110,7 @@ export function QueuesPage(): JSX.Element {
           const served = workers.data && servedBy(workers.data.sessions ?? []);
           return (
             <>
-              {totals.value?.limitsHeld ? <Notice kind="warn">The time limits of flows and waits are held until any queue is resumed. Repeat lost messages, signals and approvals first.</Notice> : null}
+              {totals.value?.limitsHeld ? <Notice kind="warn">Flow deadlines and wait timeouts are suspended until any queue is resumed. Resend lost messages, signals and approvals first.</Notice> : null}
               {served ? <Unserved queues={all.filter((q) => hasWaitingJobs(q) && !served.has(q.name ?? ""))} /> : null}
               <div class="row">
                 <NameFilter value={name} label="Part of the name" set={(v) => setQuery({ name: v, shown: null })} />

@@ -16,20 +16,20 @@ export function scheduleActions(v: ScheduleView, backfill: () => void): Action[]
   return [
     { label: "Trigger", run: () => void trigger(name) },
     v.pausedAt ? { label: "Resume", run: () => void resume(name) } : { label: "Pause", run: () => void pause(name) },
-    { label: "Edit", effect: "Changes its times or its work", run: () => go("/recurring/edit", { name }) },
-    { label: "Backfill", effect: "Starts past times that did not run", run: backfill },
+    { label: "Edit", effect: "Changes when and what it runs", run: () => go("/recurring/edit", { name }) },
+    { label: "Backfill", effect: "Starts past occurrences that did not run", run: backfill },
     { label: "Delete", effect: "Removes the schedule, and keeps its runs", danger: true, run: () => void remove(name, v.owner ?? "") },
   ];
 }
 
 /** Asks whether to stop a backfill, and stops it. */
 export async function stopBackfill(name: string): Promise<void> {
-  const answer = await confirm({ title: `Stop the backfill of ${name}?`, text: "Its times that have not started count as missed, so you can backfill them later. Runs that have started continue.", action: "Stop backfill" });
+  const answer = await confirm({ title: `Stop the backfill of ${name}?`, text: "Occurrences that have not started count as missed, so you can backfill them later. Runs that have started continue.", action: "Stop backfill" });
   if (answer) await perform(() => call("ScheduleService/StopBackfill", { name }), (a) => `Stopped the backfill of ${name}; ${plural(a.times ?? 0, "run")} will not start`);
 }
 
 async function trigger(name: string): Promise<void> {
-  const answer = await confirm({ title: `Trigger ${name}?`, text: "A run starts at once, even if the schedule is paused or an earlier run is still going.", action: "Trigger" });
+  const answer = await confirm({ title: `Trigger ${name}?`, text: "A run starts at once, even if the schedule is paused or an earlier run is still in progress.", action: "Trigger" });
   if (!answer) return;
   const workflowId = uuidv7(thisInstant());
   await perform(
@@ -40,14 +40,14 @@ async function trigger(name: string): Promise<void> {
 }
 
 async function pause(name: string): Promise<void> {
-  const answer = await confirm({ title: `Pause ${name}?`, text: "Nothing starts until it is resumed, and the times that pass do not count as missed. Runs that are going continue.", action: "Pause", note: true });
+  const answer = await confirm({ title: `Pause ${name}?`, text: "Nothing starts until it is resumed, and occurrences during the pause do not count as missed. Runs in progress continue.", action: "Pause", note: true });
   if (answer) await perform(() => call("ScheduleService/Pause", { name, note: answer.note }), () => `Paused ${name}`);
 }
 
 async function resume(name: string): Promise<void> {
   const answer = await confirm({
-    title: `Resume ${name}?`, text: "It runs again from its next time on.", action: "Resume",
-    options: [{ name: "catchUp", label: "Also start the newest time that passed during the pause" }],
+    title: `Resume ${name}?`, text: "The schedule resumes at its next occurrence.", action: "Resume",
+    options: [{ name: "catchUp", label: "Also start the latest occurrence that was due during the pause" }],
   });
   if (answer) await perform(() => call("ScheduleService/Resume", { name, catchUp: answer.options["catchUp"] ?? false }), () => `Resumed ${name}`);
 }
@@ -55,7 +55,7 @@ async function resume(name: string): Promise<void> {
 async function remove(name: string, owner: string): Promise<void> {
   const answer = await confirm({
     title: `Delete ${name}?`, action: "Delete schedule", danger: true,
-    text: `The schedule and the record of its times are removed permanently. Its runs stay. ${owner ? `${owner} creates it again when it next applies its schedules` : "A program that puts it when it starts creates it again"}.`,
+    text: `The schedule and its occurrence history are removed permanently. Its runs stay. ${owner ? `${owner} creates it again when it next applies its schedules` : "A program that registers the schedule at startup will create it again"}.`,
   });
   if (answer && await perform(() => call("ScheduleService/Delete", { name }), () => `Deleted ${name}`)) go("/recurring");
 }

@@ -31,11 +31,11 @@ export function Backfill({ name, zone, past, close }: { name: string; zone: stri
   return (
     <Dialog title={`Backfill ${name}`} close={close}>
       <form method="dialog" class="stack" onSubmit={(e) => { e.preventDefault(); if (isCounted && times > 0) void start(); }}>
-        <p>Starts past times that did not run, the oldest first. Times that ran are left out. The clock is that of {shownZone(zone)}.</p>
+        <p>Starts past occurrences that did not run, oldest first. Occurrences that already ran are skipped. The time zone is {shownZone(zone)}.</p>
         <Field label="From" fault={faults["from"]}><input type="datetime-local" step="1" required value={from} onInput={(e) => setFrom(e.currentTarget.value)} autoFocus /></Field>
         <Field label="Until, or until now if empty" fault={faults["to"]}><input type="datetime-local" step="1" value={to} onInput={(e) => setTo(e.currentTarget.value)} /></Field>
-        <label class="row"><input type="checkbox" checked={mayOverlap} onChange={(e) => setMayOverlap(e.currentTarget.checked)} /><span class="grow">Run them beside each other instead of one after the other</span></label>
-        <p role="status"><b>{faults[""] ?? (count.error ? "" : !isCounted ? "Counting…" : times === 0 ? "No time is left to start." : `${plural(times, "time")} will start.`)}</b></p>
+        <label class="row"><input type="checkbox" checked={mayOverlap} onChange={(e) => setMayOverlap(e.currentTarget.checked)} /><span class="grow">Run them concurrently instead of sequentially</span></label>
+        <p role="status"><b>{faults[""] ?? (count.error ? "" : !isCounted ? "Counting…" : times === 0 ? "There are no occurrences to start." : `${plural(times, "run")} will start.`)}</b></p>
         <div class="row actions">
           <button type="button" onClick={close}>Back</button>
           <button type="submit" class="primary" disabled={!isCounted || times === 0}>{isCounted && times > 0 ? `Start ${plural(times, "run")}` : "Start"}</button>

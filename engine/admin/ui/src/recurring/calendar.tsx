@@ -35,7 +35,7 @@ export function Calendar({ search }: { search: string }): JSX.Element {
         const slots = week.days.flatMap((d) => d.hours.get(chosen ?? 0) ?? []);
         return (
           <>
-            {until < to ? <Notice>There are too many times to show all: the calendar ends at {dateTime(until)}.</Notice> : null}
+            {until < to ? <Notice>There are too many occurrences to show: the calendar ends at {dateTime(until)}.</Notice> : null}
             {week.constant.length > 0 ? (
               <Fold class="fold" name="constant" summary={`${plural(week.constant.length, "schedule")} that ${week.constant.length === 1 ? "runs" : "run"} in most hours ${week.constant.length === 1 ? "is" : "are"} left out below`}>
                 <ul class="legend">{week.constant.map((name) => <li key={name}><a href={scheduleHref(name)}>{name}</a></li>)}</ul>
@@ -57,7 +57,7 @@ export function Calendar({ search }: { search: string }): JSX.Element {
                 <Chosen key={chosen} slots={slots} asked={param("hour") !== ""} />
               </div>
             )}
-            <p class="muted">Times are in your time zone, {localZone}. Paused schedules are left out.</p>
+            <p class="muted">Times are in your time zone, {localZone}. Paused schedules are not shown.</p>
           </>
         );
       }}

@@ -102,7 +102,7 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
               <Field label="Time zone" fault={faults["zone"]} hint="UTC if empty"><input {...text("zone")} list="zones" spellcheck={false} autocomplete="off" /></Field>
               <Field label="Not before" fault={faults["start"]}><input type="datetime-local" step="1" {...text("start")} /></Field>
               <Field label="Ends at" fault={faults["end"]}><input type="datetime-local" step="1" {...text("end")} /></Field>
-              <Field label="Jitter" fault={faults["jitter"]} hint="Starts up to so much later, such as 5m"><input {...text("jitter")} /></Field>
+              <Field label="Jitter" fault={faults["jitter"]} hint="Maximum added delay, such as 5m"><input {...text("jitter")} /></Field>
               {zones}
             </div>
           </section>
@@ -113,11 +113,11 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
               <Field label="If an earlier run is still going" fault={faults["overlap"]}>
                 <select value={d.overlap} onChange={(e) => change({ overlap: e.currentTarget.value as Overlap })}>{options(overlapWords)}</select>
               </Field>
-              {d.overlap === "OVERLAP_QUEUE" ? <Field label="Times that can wait" fault={faults["queueMax"]} hint={d.missed === "MISSED_ALL" ? "If empty: 1, and all missed times" : "1 if empty"}><input type="number" min="1" max="1000" {...text("queueMax")} /></Field> : null}
+              {d.overlap === "OVERLAP_QUEUE" ? <Field label="Occurrences that can wait" fault={faults["queueMax"]} hint={d.missed === "MISSED_ALL" ? "If empty: 1, and all missed occurrences" : "1 if empty"}><input type="number" min="1" max="1000" {...text("queueMax")} /></Field> : null}
               <Field label="If no engine was running" fault={faults["missed"]}>
                 <select value={d.missed} onChange={(e) => change({ missed: e.currentTarget.value as Missed })}>{options(missedWords)}</select>
               </Field>
-              <Field label="Start within" fault={faults["startWithin"]} hint="Later than this it does not start, such as 2h"><input {...text("startWithin")} /></Field>
+              <Field label="Start within" fault={faults["startWithin"]} hint="How late a run may start, such as 2h"><input {...text("startWithin")} /></Field>
             </div>
           </section>
           <Warnings all={whole && !checked.error ? checked.data?.warnings : undefined} />
@@ -128,7 +128,7 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
           </div>
         </div>
         <section class="panel preview" aria-labelledby="preview">
-          <header><h2 id="preview">Next times</h2><span class="muted">{d.zone || "UTC"}</span></header>
+          <header><h2 id="preview">Next occurrences</h2><span class="muted">{d.zone || "UTC"}</span></header>
           {asked && preview.data && !preview.error ? (
             <div class={preview.stale ? "faded" : ""}>
               <p class="body"><b role="status">{preview.data.words}</b></p>

@@ -70,7 +70,7 @@ function NoSchedulesYet(): JSX.Element {
   return (
     <div class="panel empty">
       <h2>No schedules yet</h2>
-      <p>A schedule starts a job or a workflow at the times of a clock, and remembers what became of each time. Create one here, or let your program put it when it starts:</p>
+      <p>A schedule starts a job or a workflow at recurring times, and records the status of each occurrence. Create one here, or have your program register it at startup:</p>
       <pre class="code" tabIndex={0} aria-label="A schedule in Go">{`err := c.PutSchedule(ctx, heddle.Schedule{
 	Name: "close-books",
 	Cron: "30 2 * * *",

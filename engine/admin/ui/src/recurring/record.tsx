@@ -38,7 +38,7 @@ export function FireRecord({ name, zone, backfill }: { name: string; zone: strin
       <Tabs name="fate" label="Runs by status" now={only} tabs={[{ value: "", label: "All" }, ...Object.keys(fates).map((f) => ({ value: f, label: <FateBadge fate={fateOf(f)} /> }))]} />
       <Loading of={list.read} wrong={wrong}>
         {() => (list.rows.length === 0 && !list.next
-          ? <p class="body muted">{only ? <>No time {fate === "FATE_FAILED" ? "failed to start" : `was ${only}`}. <a href={withQuery({ fate: null, page: null })}>Show all</a></> : "It has not run yet."}</p>
+          ? <p class="body muted">{only ? <>No occurrence {fate === "FATE_FAILED" ? "failed to start" : `was ${only}`}. <a href={withQuery({ fate: null, page: null })}>Show all</a></> : "It has not run yet."}</p>
           : <div><Table label="Times" columns={columns} rows={list.rows} id={fireId} /><Pager list={list} csv={name} /></div>)}
       </Loading>
     </section>

@@ -67,7 +67,7 @@ function ScheduleDetails({ name }: { name: string }): JSX.Element {
             <div class="columns side">
               <FireRecord name={name} zone={s.zone} backfill={setPast} />
               <div class="stack">
-                <section class="panel" aria-labelledby="next"><header><h2 id="next">Next times</h2><span class="muted">{s.zone || "UTC"}</span></header><NextTimes next={v.next} zone={s.zone} none={v.pausedAt ? "None while it is paused." : "None: it has come to its end."} /></section>
+                <section class="panel" aria-labelledby="next"><header><h2 id="next">Next occurrences</h2><span class="muted">{s.zone || "UTC"}</span></header><NextTimes next={v.next} zone={s.zone} none={v.pausedAt ? "None while it is paused." : "None: the schedule has ended."} /></section>
                 <section class="panel" aria-labelledby="settings"><header><h2 id="settings">Settings</h2></header><div class="body"><Settings v={v} s={s} /></div></section>
                 <Work s={s} />
               </div>
@@ -97,7 +97,7 @@ export function NextTimes({ next, zone, none }: { next: NextTime[] | undefined; 
       {next.map((n) => (
         <li key={n.at}>
           <When at={n.at} zone={zone} weekday />
-          {n.moved ? <span class="tag warn" title="Moved: the clocks change, and never show the time that the expression names">clock change</span> : null}
+          {n.moved ? <span class="tag warn" title="Moved: a clock change, such as daylight saving time, skips the scheduled time">clock change</span> : null}
           <span class="grow" />
           <span class="muted nowrap num">{relative(millis(n.at) ?? 0, now.value)}</span>
         </li>
@@ -112,7 +112,7 @@ function Settings({ v, s }: { v: ScheduleView; s: Schedule }): JSX.Element {
       <dt>Runs</dt><dd><Words of={v} /> <code class="below">{s.cron}</code></dd>
       {s.start ? <><dt>From</dt><dd><When at={s.start} zone={s.zone} /></dd></> : null}
       {s.end ? <><dt>Until</dt><dd><When at={s.end} zone={s.zone} /></dd></> : null}
-      <dt>If a run is still going</dt><dd>{overlapWords[s.overlap ?? "OVERLAP_UNSPECIFIED"]}{s.overlap === "OVERLAP_QUEUE" ? `; at most ${plural(s.queueMax || 1, "time")} can wait${!s.queueMax && s.missed === "MISSED_ALL" ? ", besides missed ones" : ""}` : ""}</dd>
+      <dt>If a run is still going</dt><dd>{overlapWords[s.overlap ?? "OVERLAP_UNSPECIFIED"]}{s.overlap === "OVERLAP_QUEUE" ? `; at most ${plural(s.queueMax || 1, "occurrence")} can wait${!s.queueMax && s.missed === "MISSED_ALL" ? ", besides missed ones" : ""}` : ""}</dd>
       <dt>If no engine was running</dt><dd>{missedWords[s.missed ?? "MISSED_UNSPECIFIED"]}</dd>
       {s.startWithin ? <><dt>Starts within</dt><dd>{duration(durationMillis(s.startWithin))}, or not at all</dd></> : null}
       {s.jitter ? <><dt>Jitter</dt><dd>up to {duration(durationMillis(s.jitter))}</dd></> : null}

@@ -33,7 +33,7 @@ export function KindPage({ kind }: { kind: string }): JSX.Element {
         <div class="aside"><a class="button" href={href("/jobs", { q: token("kind", `flow:${kind}`) })}>All flows of this kind</a></div>
       </div>
       <Loading of={read}>
-        {() => (rows.length === 0 ? <div class="panel empty"><h2>No flow of this kind is open</h2><p class="muted">None has a mark that is a problem, either.</p></div> : (
+        {() => (rows.length === 0 ? <div class="panel empty"><h2>No flow of this kind is open</h2><p class="muted">There are no unresolved compensation problems either.</p></div> : (
           <section class="panel standings" aria-labelledby="standings">
             <header><h2 id="standings">Where its flows are</h2><span class="muted">Select a row to list its flows, and to act on all of them.</span></header>
             <Table

@@ -23,7 +23,7 @@ export function placeOf({ standing, mark }: StandingRow): string {
 
 /** What the flows of a row are waiting for. */
 export function reasonOf({ standing, signals = [] }: StandingRow): string {
-  if (!standing) return "somebody to deal with the mark";
+  if (!standing) return "somebody to resolve the compensation problem";
   if (signals.length === 0) return waitText(standing);
   return `${standing.waitingFor === "WAITING_FOR_MESSAGE" ? "the message" : `${waitText(standing)}, such as the message`} ${signals.join(" or ")}`;
 }

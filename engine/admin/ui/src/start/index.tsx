@@ -110,7 +110,7 @@ function Repair({ job }: { job: Job }): JSX.Element {
           {job.steps?.length && !flow ? (
             <label class="row"><input type="checkbox" checked={fresh} onChange={(e) => setFresh(e.currentTarget.checked)} /><span class="grow">Also repeat the steps that it has stored</span></label>
           ) : null}
-          <p class="muted">{flow ? "The flow forgets all its calls, and makes them again. What they did is not undone first. " : ""}The old arguments are kept, with who changed them.</p>
+          <p class="muted">{flow ? "The flow discards its stored results and repeats all calls. Their earlier effects are not undone first. " : ""}The old arguments are kept, with a record of who changed them.</p>
           <PlanNotes plan={plan} />
         </>
       )}
@@ -166,8 +166,8 @@ function NewJob({ like }: { like: Job }): JSX.Element {
             <Field label="Unique key" fault={fault("unique")} hint="Nothing starts while another run holds it"><input {...text("unique")} /></Field>
             <Field label="Key" fault={fault("key")}><input {...text("key")} /></Field>
             <Field label="Tenant" fault={fault("tenant")}><input {...text("tenant")} /></Field>
-            <Field label="Uses" fault={fault("uses")} hint="One resource to a line"><textarea {...text("uses")} rows={2} /></Field>
-            <Field label="Tags" fault={fault("tags")} hint="One to a line"><textarea {...text("tags")} rows={2} /></Field>
+            <Field label="Uses" fault={fault("uses")} hint="One resource per line"><textarea {...text("uses")} rows={2} /></Field>
+            <Field label="Tags" fault={fault("tags")} hint="One per line"><textarea {...text("tags")} rows={2} /></Field>
           </div>
         </>
       )}

@@ -85,7 +85,7 @@ function Worker({ s, open }: { s: Session; open: boolean }): JSX.Element {
     <section class="panel" aria-label={label}>
       <header>
         <h2 class="row">{label}
-          {s.closing ? <span class="tag danger">lost: its jobs go to others</span> : s.draining ? <span class="tag warn">draining</span> : null}
+          {s.closing ? <span class="tag danger">lost: its jobs are reassigned</span> : s.draining ? <span class="tag warn">draining</span> : null}
         </h2>
         <span class="muted num" title="Time since its last heartbeat">{age === undefined ? "heartbeat not known here" : `heard ${duration(age)} ago`}</span>
         {isOperator.value && !s.draining && !s.closing ? <button type="button" class="small" onClick={drain}>Drain</button> : null}

@@ -46,7 +46,7 @@ export function AccountView({ id, model }: { id: string; model: Model }): JSX.El
       {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
       {!account ? (read.error ? null : <p class="loading" role="status">Loading…</p>)
         : account.unreadable === "hidden" ? <Notice>The rows of this run are hidden from you. An operator can see its delivery report.</Notice>
-        : account.unreadable ? <Notice><p>The rows of this run are encrypted, and the page has no key. For its delivery report, run <code>heddle export {id} --codec-keys FILE</code>.</p></Notice>
+        : account.unreadable ? <Notice><p>The rows of this run are encrypted, and the admin page has no key. For its delivery report, run <code>heddle export {id} --codec-keys FILE</code>.</p></Notice>
         : (
           <>
             {!account.isWhole ? <p class="muted num" role="status">Counting: {Math.floor((100 * account.last) / Math.max(nodes, account.last, 1))}% of the run is read.</p>
@@ -127,7 +127,7 @@ function Rows({ id, account, details }: { id: string; account: Account; details:
         {isPerson && isOperator.value ? <button type="button" class="danger" disabled={!account.isWhole || isAsking} onClick={ask}>Leave this person out</button> : null}
         {isAsking && account.last > MAX_LIVE_NODES ? <span class="muted" role="status">Reading the run again…</span> : null}
       </div>
-      {isLeftOut ? <Notice><p><b>{who}</b> has been left out of this run. That also holds for rows that are added later.</p></Notice> : null}
+      {isLeftOut ? <Notice><p><b>{who}</b> has been left out of this run. This also applies to rows that are added later.</p></Notice> : null}
       <div class="panel">
         {lines.length === 0 ? <p class="empty muted">{isPerson && found.length === 0 ? "No row goes to exactly this address" : "No row matches"}{account.isWhole ? "." : " so far."}</p>
           : <Table label="Rows" columns={columns} rows={lines.slice(0, rowLimit)} id={(line) => `${line.list.path} ${line.row.n} ${line.job?.node}`} />}

@@ -61,7 +61,7 @@ export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element
   const names = withoutShared([...listed.map((m) => m.name), ...scene.graph.cards.map((c) => c.label)]);
   const footer = error ?? (pending ? "Searching…"
     : matches.length > MAX_LISTED_MATCHES ? "There are more. Add a word to narrow them down."
-    : gaveUp ? "This run is too large to search all of it here. The page Jobs searches further."
+    : gaveUp ? "This run is too large to search all of it here. Use the Jobs page to search further."
     : partial ? `${matches.length === 0 ? "No job matches. " : ""}Beyond the first ${number(MAX_INDEXED_NODES)} nodes, only whole names and texts in arguments are found.`
     : matches.length === 0 ? "No job matches." : "");
   return (

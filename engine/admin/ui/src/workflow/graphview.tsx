@@ -78,7 +78,7 @@ function Isolated({ label, more }: { label: string; more: boolean }): JSX.Elemen
   return (
     <div class="wf-note">
       <Icon name="info" />
-      <span class="grow">Only <b title={label}>{label.length > 40 ? partsOf(label).at(-1) : label}</b> with everything {side === "before" || side === "after" ? side : "before and after"} it{more ? "; more distant nodes are left out" : ""}.</span>
+      <span class="grow">Only <b title={label}>{label.length > 40 ? partsOf(label).at(-1) : label}</b> with everything {side === "before" || side === "after" ? side : "before and after"} it{more ? "; more distant nodes are hidden" : ""}.</span>
       <span class="wf-group wf-states" role="group" aria-label="Side">
         {sides.map(([value, text]) => <button key={value} type="button" class={side === value ? "small on" : "small"} aria-pressed={side === value} onClick={() => setQuery({ side: value, in: null, cam: null })}>{text}</button>)}
       </span>
@@ -388,7 +388,7 @@ function Toolbar({ id, plane, all, model, lineage, anyOpen, save }: { id: string
         </span>
         {!lineage && model.running ? toggle("follow", "Follow", "Keep running jobs in view", "target") : null}
         {toggle("hide", "Hide succeeded", "Hide cards whose jobs have all succeeded")}
-        {lineage ? null : toggle("path", "Critical path", "The chain of nodes that released each other, up to the last one to end")}
+        {lineage ? null : toggle("path", "Critical path", "The chain of dependencies that leads to the last node to finish")}
         {anyOpen ? <button type="button" class="small" onClick={() => setQuery({ open: null }, { replace: true })}>Close all</button> : null}
         {iconButton("download", "Save as SVG", save)}
       </div>

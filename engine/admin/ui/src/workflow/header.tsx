@@ -51,7 +51,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
           {w?.unique ? <span class="muted clip">{name}</span> : null}
           {w?.fireTime ? <span class="num nowrap wf-when">{scheduledTime(w)}</span> : null}
           {w ? <WorkflowState of={w} /> : null}
-          {w?.forced ? <span class="tag warn" title="The cancel has skipped the jobs that clean up, and the undo functions of flows">forced</span> : null}
+          {w?.forced ? <span class="tag warn" title="The forced cancellation skipped cleanup jobs and undo functions">forced</span> : null}
           {open ? <span class="tag">open</span> : null}
         </div>
         <p class="wf-facts muted">
@@ -119,7 +119,7 @@ function OutOfDate({ model }: { model: Model }): JSX.Element | null {
     <Notice kind="warn">
       <p>
         <b>Out of date:</b> {nodes.slice(0, ROWS_SHOWN).map((node, i) => <>{i > 0 ? ", " : ""}<a href={withQuery({ sel: node, fold: null })}>{labelOf(node)}</a></>)}
-        {nodes.length > ROWS_SHOWN ? ", and others" : ""}. The input was repeated afterwards. If repeating is safe, select it and choose Rerun from here.
+        {nodes.length > ROWS_SHOWN ? ", and others" : ""}. An upstream job was rerun afterwards. If a node is safe to repeat, select it and choose Rerun from here.
       </p>
     </Notice>
   );

@@ -38,7 +38,7 @@ function WorkflowPage({ id }: { id: string }): JSX.Element {
     return <div class="wf-page"><Failure error={model.read.error} retry={model.read.reload} /></div>;
   }
   const gone = model.workflow && missingWorkflowId.value === id
-    ? <Notice kind="warn">This workflow no longer exists: it was deleted, or its retention time is over. This page shows its last known state.</Notice> : null;
+    ? <Notice kind="warn">This workflow no longer exists: it was deleted, or its retention period expired. This page shows its last known state.</Notice> : null;
   const body = (
     <div class={chosen() ? "wf-body with-inspector" : "wf-body"}>
       {view === "timeline" ? <TimelineView id={id} model={model} />

@@ -55,10 +55,10 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
         <dt>Tolerates</dt><dd>{b.toleranceCount ? `${number(b.toleranceCount)} failures` : b.tolerancePercent ? `${b.tolerancePercent} % failures` : "no failures"}{t.failed > 0 && (b.toleranceCount || b.tolerancePercent) ? `: ${toleranceText(b)}` : ""}</dd>
         {b.producers ? <><dt>Filled by</dt><dd>{plural(b.producers, "producer")}{b.failedProducers ? `; ${number(b.failedProducers)} did not succeed, which the tolerance does not cover` : ""}</dd></> : null}
         {b.incoming ? <><dt>Being added</dt><dd>{plural(b.incoming, "more job")}</dd></> : null}
-        {b.concurrency ? <><dt>Concurrency</dt><dd>{number(b.concurrency)} at a time{b.waitingForPlace ? `; ${number(b.waitingForPlace)} waiting for a place` : ""}</dd></> : null}
+        {b.concurrency ? <><dt>Concurrency</dt><dd>{number(b.concurrency)} at a time{b.waitingForPlace ? `; ${number(b.waitingForPlace)} waiting to start` : ""}</dd></> : null}
         {b.failFast ? <><dt>Fails fast</dt><dd>{b.stopped ? `has stopped ${plural(b.stopped, "member")}; they continue when the failures are retried` : "stops its members once the failures exceed the tolerance"}</dd></> : null}
         {b.replaced ? <><dt>Replaced</dt><dd>{plural(b.replaced, "member")}, which no longer count</dd></> : null}
-        {b.open ? <><dt>Open</dt><dd>does not end until it is sealed</dd></> : null}
+        {b.open ? <><dt>Open</dt><dd>does not finish until it is sealed</dd></> : null}
         {b.hold ? <><dt>Holds</dt><dd>if it fails, nodes that would be skipped wait for a decision</dd></> : null}
         {b.startedAt ? <><dt>Started</dt><dd><At at={b.startedAt} /></dd><dt>{b.finishedAt ? "Took" : "Running for"}</dt><dd><Took from={b.startedAt} to={b.finishedAt} /></dd></> : null}
         <dt>Node</dt><dd class="num">{node}</dd>

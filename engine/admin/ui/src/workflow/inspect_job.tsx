@@ -97,7 +97,7 @@ function WhySkipped({ reason, parents }: { reason: string | undefined; parents: 
       <p>
         {reason || (parent
           ? <><NodeLink node={parent.node ?? 0}>{nodeLabel(parent)}</NodeLink> ended as {stateName(parent.state)}, so the condition of this job was not met.</>
-          : "It has skipped itself, or a batch around it was skipped.")}
+          : "The job skipped itself, or an enclosing batch was skipped.")}
       </p>
     </InspectorSection>
   );

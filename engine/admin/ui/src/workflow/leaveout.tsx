@@ -11,10 +11,10 @@ import { identity, isAddress, leaveOutKey } from "./people.ts";
 export async function leaveOut(workflowId: string, details: JobCache, typed: string): Promise<void> {
   const who = identity(typed);
   const key = leaveOutKey(who);
-  if (!key) return toast(`The page cannot leave out an address with such a domain. Use: heddle leave-out ${workflowId} ADDRESS`, "error");
+  if (!key) return toast(`The admin page cannot exclude an address with this domain. Use: heddle leave-out ${workflowId} ADDRESS`, "error");
   const find = async (): Promise<Found & { account: Account }> => {
     const account = await readAccount(workflowId, details);
-    if (account.unreadable) throw new Error(`The page cannot read all rows of this run. Use: heddle leave-out ${workflowId} ADDRESS`);
+    if (account.unreadable) throw new Error(`The admin page cannot read all rows of this run. Use: heddle leave-out ${workflowId} ADDRESS`);
     return { account, ...await findPerson(account, who, async (node) => (await call("JobService/Get", { id: `${workflowId}/${node}` })).job?.argsJson) };
   };
   const found = await find().catch((e: unknown) => toast(explain(e), "error")); // the account on the screen may be old
@@ -28,11 +28,11 @@ export async function leaveOut(workflowId: string, details: JobCache, typed: str
         <ul class="notes" aria-label="What would happen">
           {stopped.length > 0 ? <li>This stops <b>{listMailNames(stopped)}</b>.</li> : null}
           {toCome.length > 0 ? <li>It stops the rows with this {isAddress(who) ? "address" : "id"} that <b>{toCome.join(", ")}</b> will add later.</li> : null}
-          {stopped.length + toCome.length + found.problems.size === 0 ? <li>Nothing is waiting to go to them. This only stops retries, and rows that are added later.</li> : null}
+          {stopped.length + toCome.length + found.problems.size === 0 ? <li>No emails to this person are pending. This only stops retries, and rows that are added later.</li> : null}
           {sent.length > 0 ? <li>Already sent: {listMailNames(sent)}.</li> : null}
           {[...found.problems, ...found.warnings].map((text) => <li key={text} class="warn-text">{text}</li>)}
         </ul>
-        <p>Invoices and receipts are stopped like any other email, and you cannot revert this. Other runs know nothing of it, so also add the address to your <code>except</code> file.</p>
+        <p>Invoices and receipts are stopped like any other email, and you cannot revert this. Other runs are not affected, so also add the address to your <code>except</code> file.</p>
       </div>
     ),
     action: "Leave out",
@@ -49,5 +49,5 @@ export async function leaveOut(workflowId: string, details: JobCache, typed: str
     const now = await find();
     const done = new Set(found.mails.map((mail) => mail.node));
     return [...problems, ...await stop(now.mails.filter((mail) => !done.has(mail.node))), ...now.problems];
-  }, (problems) => (problems.length > 0 ? { warning: `The run remembers to leave ${typed} out. ${problems.join(" ")}` } : `${typed} is left out`));
+  }, (problems) => (problems.length > 0 ? { warning: `The exclusion of ${typed} is saved for this run. ${problems.join(" ")}` } : `${typed} is left out`));
 }

@@ -34,13 +34,13 @@ test("an address stops all its mails, and an id says which ones it does not", as
   assert.deepEqual(await find("bob@example.com", { singles }), { mails: ["offer sent", "remind stopped", "invoice stopped", "thanks stopped"], problems: [] });
   assert.deepEqual(await find("7", { singles, unread: ["later"], adding: ["large"] }), {
     mails: ["offer sent", "remind stopped"],
-    problems: ["This is an id, so invoice, thanks, later, large may still mail bob@example.com. To prevent that, leave that address out too."],
+    problems: ["This is a row ID, so invoice, thanks, later, large may still email bob@example.com. To prevent that, leave that address out too."],
   });
   assert.deepEqual(await find("8"), { mails: ["offer stopped"], problems: [] });
 });
 
 test("a near miss matches nobody, and says so", async () => {
-  assert.deepEqual(await find("bob@example.co"), { mails: [], problems: ["No row or mail goes to exactly this address. Check its spelling."] });
+  assert.deepEqual(await find("bob@example.co"), { mails: [], problems: ["No row or email goes to exactly this address. Check its spelling."] });
   assert.match((await find("cy@example.com", { adding: ["large"] })).problems[0]!, /this address so far/);
 });
 
@@ -58,7 +58,7 @@ test("a refused mail keeps no other in, and one that has gone meanwhile is named
   });
   assert.deepEqual(calls, [[3, 4], [1], [2], [5]]);
   assert.deepEqual(problems, [
-    "receipt still goes to them, since a flow has started it. To stop it, cancel that job.", "Sent in the meantime: remind.", "1 mail that had begun may still arrive.",
+    "receipt still goes to them, since a flow has started it. To stop it, cancel that job.", "Sent in the meantime: remind.", "1 email already being sent may still arrive.",
   ]);
   await assert.rejects(stopMails(mails.slice(0, 1), () => Promise.reject(new RpcError("offline", "no answer"))));
 });

@@ -78,19 +78,19 @@ export async function findPerson(account: Account, who: string, argsOf: (node: n
   const found: Found = { mails: [], problems: new Set(), warnings: new Set() };
   for (const { job, name, isSingle, audience } of theirs) {
     if (job) found.mails.push({ node: job.node ?? 0, name, isSingle, fate: maySend(job) ? "stopped" : job.state === "STATE_SUCCEEDED" ? "sent" : "left out before" });
-    if (maySend(job) && audience.own.length > 1) found.warnings.add(`The other recipients of that mail of ${name} do not get it either.`);
+    if (maySend(job) && audience.own.length > 1) found.warnings.add(`The other recipients of that ${name} email will not receive it either.`);
   }
   for (const { name, audience } of others) {
-    if (audience.fixed.includes(who)) found.problems.add(`${name} still goes to this address: the file sends it the mail of every row.`);
-    else if (audience.unknown) found.problems.add(`The page cannot tell whom ${name} goes to, so it may still go to this address. Try heddle leave-out.`);
+    if (audience.fixed.includes(who)) found.problems.add(`${name} still goes to this address: the workflow file makes it a recipient for every row.`);
+    else if (audience.unknown) found.problems.add(`The admin page cannot tell whom ${name} goes to, so it may still go to this address. Try heddle leave-out.`);
   }
   // The run remembers only what was typed. So an id does not stop the mails that know the person by their address.
   for (const address of new Set(theirs.flatMap(({ audience }) => (audience.own.includes(who) ? [] : audience.own)))) {
     const senders = new Set([...others.filter(({ audience }) => audience.own.includes(address)).map(({ name }) => name), ...stillToCome(account)]);
-    if (senders.size > 0) found.problems.add(`This is an id, so ${[...senders].join(", ")} may still mail ${address}. To prevent that, leave that address out too.`);
+    if (senders.size > 0) found.problems.add(`This is a row ID, so ${[...senders].join(", ")} may still email ${address}. To prevent that, leave that address out too.`);
   }
   if (theirs.length === 0 && found.problems.size === 0) {
-    found.problems.add(`No row or mail goes to exactly this address${stillToCome(account).length > 0 ? " so far" : ""}. Check its spelling.`);
+    found.problems.add(`No row or email goes to exactly this address${stillToCome(account).length > 0 ? " so far" : ""}. Check its spelling.`);
   }
   return found;
 }
@@ -131,6 +131,6 @@ export async function stopMails(mails: readonly Mail[], send: (nodes: number[]) 
     });
   }
   if (sentMeanwhile.length > 0) problems.push(`Sent in the meantime: ${listMailNames(sentMeanwhile)}.`);
-  if (running > 0) problems.push(`${plural(running, "mail")} that had begun may still arrive.`);
+  if (running > 0) problems.push(`${plural(running, "email")} already being sent may still arrive.`);
   return problems;
 }

@@ -41,7 +41,7 @@ export function TimelineView({ id, model }: { id: string; model: Model }): JSX.E
   return (
     <div class="wf-view">
       {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
-      {Number(read.data.leftOut ?? 0) > 0 ? <div class="wf-note" role="note"><Icon name="info" /><span>The strips leave out {plural(Number(read.data.leftOut), "job")}: reading all of them would take too long.</span></div> : null}
+      {Number(read.data.leftOut ?? 0) > 0 ? <div class="wf-note" role="note"><Icon name="info" /><span>The timeline omits {plural(Number(read.data.leftOut), "job")}: reading all of them would take too long.</span></div> : null}
       <Chart id={id} model={model} scene={scene} answer={read.data} />
     </div>
   );
