@@ -50,7 +50,7 @@ func (d *decider) applyArrive(e *Event) error {
 		return nil
 	}
 	if n := &d.nodes[batch]; int(n.Incoming) < len(e.New) {
-		return invalid("%d jobs arrive in %s, which expects %d", len(e.New), label(n), n.Incoming)
+		return invalid("%d jobs were added to %s, which expects %d", len(e.New), label(n), n.Incoming)
 	}
 	firstNew := nodeIndex(len(d.nodes))
 	if err := d.addGraph(batch, e); err != nil {
@@ -97,9 +97,9 @@ func (d *decider) acceptsAppend(batch nodeIndex, e *Event) (bool, error) {
 	case n.FailedFast && !e.Force:
 		return false, refused("%s has failed fast, so nothing can be appended to it; retry or dismiss its failures first", label(n))
 	case n.State == Ended:
-		return false, refused("%s has already ended (%s); append to the workflow instead", label(n), n.Outcome)
+		return false, refused("%s has already finished (%s); append to the workflow instead", label(n), n.Outcome)
 	case d.isBeingSkipped(batch) || inherited == Skipped:
-		return false, refused("%s has already ended (%s); append to the workflow instead", label(n), Skipped)
+		return false, refused("%s has already finished (%s); append to the workflow instead", label(n), Skipped)
 	}
 	return true, nil
 }
@@ -117,7 +117,7 @@ func (d *decider) applyCancelToAdded(batch, firstNew nodeIndex, returned bool) e
 		}
 		if !covered && d.nodes[batch].FailedFast && !d.nodes[node].Cleanup {
 			if !returned {
-				return refused("%s has failed fast; only nodes that clean up can be added to it", label(&d.nodes[batch]))
+				return refused("%s has failed fast; only cleanup nodes can be added to it", label(&d.nodes[batch]))
 			}
 			d.stopMember(node)
 		}
@@ -125,7 +125,7 @@ func (d *decider) applyCancelToAdded(batch, firstNew nodeIndex, returned bool) e
 			continue
 		}
 		if !returned {
-			return refused("%s is cancelled; only nodes that clean up can be added to it", label(&d.nodes[batch]))
+			return refused("%s is cancelled; only cleanup nodes can be added to it", label(&d.nodes[batch]))
 		}
 		force := d.nodes[node].Cleanup // a cancel that covers a cleanup node spares none inside it either
 		d.cancelTree(node, force)
@@ -250,7 +250,7 @@ func (d *decider) addEdges(target, firstNew nodeIndex, edges []Edge) error {
 			return invalid("an appended edge must lead to a new node (%d after %d)", edge.Child, edge.Parent)
 		}
 		if !edge.On.isCondition() {
-			return invalid("the edge from %d to %d has the condition %d", edge.Parent, edge.Child, edge.On)
+			return invalid("the edge from %d to %d has the invalid condition %d", edge.Parent, edge.Child, edge.On)
 		}
 		if edge.Parent == Root {
 			return invalid("the workflow itself cannot be a parent (of node %d)", edge.Child)
@@ -298,7 +298,7 @@ func (d *decider) countEdgesOfNew(firstNew nodeIndex) error {
 		n := &d.nodes[node]
 		parents := int32(len(d.added.in[n.ID]))
 		if n.Join < 0 || n.Join > parents {
-			return invalid("node %d is to start after %d of %d parents", n.ID, n.Join, parents)
+			return invalid("node %d cannot start after %d of %d parents", n.ID, n.Join, parents)
 		}
 		d.recountEdges(node)
 	}

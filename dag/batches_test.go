@@ -240,8 +240,8 @@ var refusedGraphs = map[string]string{
 	"a B(p$<a)":            "without parents",
 	"B(I$())":              "must be a plain job",
 	"B(w$?)":               "must be a plain job",
-	"B@1(I(m<n) n)":        "let that inner batch wait instead",
-	"a B@1(I(J(m<a)))":     "let that inner batch wait instead",
+	"B@1(I(m<n) n)":        "put the dependency on that inner batch instead",
+	"a B@1(I(J(m<a)))":     "put the dependency on that inner batch instead",
 	"B@1(I(m) J(n<m)) a&":  "cannot fail fast",
 	"B@1(I(m)<n n) x B2@1": "have a concurrency",
 }

@@ -162,7 +162,7 @@ func (b *Builder) addNode(def *Def) Node {
 	b.enterBatch(id, int32(def.Batch))
 	parents, children := b.numParents[id], b.numChildren[id]
 	if def.Join < 0 || def.Join > parents {
-		b.addMistake("%s is to start after %d of %d parents", b.label(id), def.Join, parents)
+		b.addMistake("%s cannot start after %d of %d parents", b.label(id), def.Join, parents)
 	}
 
 	n := Node{
@@ -171,7 +171,7 @@ func (b *Builder) addNode(def *Def) Node {
 		Producer: def.Producer, Join: def.Join, HasChildren: children > 0,
 	}
 	if def.Producer && (def.IsBatch || def.Wait || def.Flow || parents > 0 && !faulty(faultProducerHasParents)) {
-		b.addMistake("%s is a producer, so it must be a plain job without parents; let its batch wait for them instead", b.label(id))
+		b.addMistake("%s is a producer, so it must be a plain job without parents; put the dependencies on its batch instead", b.label(id))
 	}
 	batch := &b.batches[b.batchIndex[b.batchOf[id]]]
 	batch.countMember(&n)
@@ -196,7 +196,7 @@ func (b *Builder) addNode(def *Def) Node {
 	} else if def.Open || def.Tolerance != (Tolerance{}) {
 		b.addMistake("%s is a job and cannot be open or have a tolerance", b.label(id))
 	} else if def.FailFast || def.Concurrency != 0 {
-		b.addMistake("%s is a job and cannot fail fast or have a concurrency", b.label(id))
+		b.addMistake("%s is a job and cannot fail fast or have a concurrency limit", b.label(id))
 	}
 	return n
 }
@@ -236,7 +236,7 @@ func (b *Builder) enterBatch(id, batch int32) {
 	b.batchOf[id] = 0
 	switch {
 	case batch < 0 || batch >= id:
-		b.addMistake("%s names %d as its batch; a batch comes before its members", b.label(id), batch)
+		b.addMistake("%s names %d as its batch; a batch must come before its members", b.label(id), batch)
 	case b.flags[batch]&flagBatch == 0:
 		b.addMistake("%s names %s as its batch, which is a job", b.label(id), b.label(batch))
 	default:
@@ -299,7 +299,7 @@ func (b *Builder) Connect(e Edge) {
 		b.addMistake("the workflow itself cannot wait (for %s)", b.label(p))
 		return
 	case !e.On.isCondition():
-		b.addMistake("the edge from %s to %s has the condition %d; it is a sum of 1, 2, 4 and 8", b.label(p), b.label(c), uint8(e.On))
+		b.addMistake("the edge from %s to %s has the invalid condition %d; a condition must be a sum of 1, 2, 4 and 8", b.label(p), b.label(c), uint8(e.On))
 	}
 	b.checkEdgeAvoidsPlaces(p, c)
 	b.edgeParent = append(b.edgeParent, p)
@@ -343,7 +343,7 @@ func (b *Builder) Finish() error {
 		return nil
 	}
 	if b.omittedMistakes > 0 {
-		b.mistakes = append(b.mistakes, invalid("and %d more mistakes", b.omittedMistakes))
+		b.mistakes = append(b.mistakes, invalid("and %d more errors", b.omittedMistakes))
 		b.omittedMistakes = 0
 	}
 	return errors.Join(b.mistakes...)
@@ -423,11 +423,11 @@ func (b *Builder) checkEdges(out adjacency) {
 	lastParent := make([]int32, len(b.batchOf)) // by child; 0 until an edge to it was seen
 	for id := int32(1); int(id) < len(b.batchOf); id++ {
 		if parents[id] != b.numParents[id] {
-			b.addMistake("%s was announced with %d parents and has %d", b.label(id), b.numParents[id], parents[id])
+			b.addMistake("%s was declared with %d parents but has %d", b.label(id), b.numParents[id], parents[id])
 		}
 		children := out.of(id)
 		if int32(len(children)) != b.numChildren[id] {
-			b.addMistake("%s was announced with %d children and has %d", b.label(id), b.numChildren[id], len(children))
+			b.addMistake("%s was declared with %d children but has %d", b.label(id), b.numChildren[id], len(children))
 		}
 		for _, c := range children {
 			if lastParent[c] == id {

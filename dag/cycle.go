@@ -41,7 +41,7 @@ const maxStepsInError = 24
 // Error names the cycle node by node.
 func (e *CycleError) Error() string {
 	var text strings.Builder
-	text.WriteString("these wait for each other in a cycle: ")
+	text.WriteString("these nodes wait for each other in a cycle: ")
 	const firstOmitted = maxStepsInError / 2
 	omitted := len(e.Steps) - maxStepsInError
 	for i, step := range e.Steps {

@@ -116,11 +116,11 @@ func (d *decider) applyReport(e *Event) error {
 	case e.Outcome == Skipped && (n.Flow || n.Wait):
 		return invalid("%s is a flow or a wait, so it cannot be reported skipped", label(n))
 	case n.State == Ended:
-		return refused("%s has already ended (%s)", label(n), n.Outcome)
+		return refused("%s has already finished (%s)", label(n), n.Outcome)
 	case n.State == Blocked || n.Queued:
 		return refused("%s has not been released", label(n))
 	case n.Flow && n.Total > 0:
-		return refused("%s has %d calls that have not ended", label(n), n.Total)
+		return refused("%s has %d calls that have not finished", label(n), n.Total)
 	}
 	outcome := e.Outcome
 	if n.LeftOut && outcome != Succeeded {

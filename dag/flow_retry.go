@@ -44,15 +44,15 @@ func (d *decider) checkFlowsOrRepair(node nodeIndex, mayRepair bool) error {
 func checkFlowHasNotActed(flow, call, retried *Node) error {
 	beforeAdvice := ";"
 	if call.Outcome != Succeeded && (call.Flow || retried.Flow) {
-		beforeAdvice = "; if it has a mark, undo its work by hand and then dismiss the mark; otherwise"
+		beforeAdvice = "; if the call has a compensation status (mark), undo its work manually and then dismiss the mark; otherwise"
 	}
 	if flow.State != Ended {
-		return refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it ends",
+		return refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it finishes",
 			label(call), label(flow), beforeAdvice)
 	}
 	endedByThisCall := flow.failedOrCancelled() && flow.Released && !call.Used && call.Outcome != Succeeded && !call.isDetached()
 	if !endedByThisCall {
-		fact := label(call) + " is a call of " + label(flow) + ", which has gone on after it" + beforeAdvice
+		fact := label(call) + " is a call of " + label(flow) + ", which has already continued past that call" + beforeAdvice
 		return &GoneOnError{Call: call.ID, Flow: flow.ID, Fact: fact}
 	}
 	return nil

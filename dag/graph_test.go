@@ -31,17 +31,17 @@ func TestValidateNamesMistakes(t *testing.T) {
 		{"twins in a batch", dag.Graph{Nodes: []dag.Def{{Name: "B", IsBatch: true}, def("a", 1), def("a", 1)}}, `nodes 2 and 3 of batch B (node 1) are both named "a"`},
 		{"slash", dag.Graph{Nodes: []dag.Def{def("a/b", 0)}}, `contains a slash: "a/b"`},
 		{"long name", dag.Graph{Nodes: []dag.Def{def(strings.Repeat("x", 201), 0)}}, "has 201 bytes; 200 are allowed"},
-		{"later batch", dag.Graph{Nodes: []dag.Def{def("a", 2), {IsBatch: true}}}, "job a (node 1) names 2 as its batch; a batch comes before"},
+		{"later batch", dag.Graph{Nodes: []dag.Def{def("a", 2), {IsBatch: true}}}, "job a (node 1) names 2 as its batch; a batch must come before"},
 		{"no batch", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 1)}}, "job b (node 2) names job a (node 1) as its batch, which is a job"},
 		{"order", dag.Graph{Nodes: []dag.Def{{IsBatch: true}, {IsBatch: true}, def("b", 1)}}, "job b (node 3) is not in depth-first order: the members of node 1"},
 		{"two edges", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 0)}, Edges: []dag.Edge{{1, 2, 1}, {1, 2, 2}}}, "two edges from job a (node 1) to job b (node 2); give one edge with both"},
 		{"root parent", dag.Graph{Nodes: []dag.Def{def("a", 0)}, Edges: []dag.Edge{{0, 1, 1}}}, "the workflow itself cannot be a parent (of job a (node 1))"},
 		{"root child", dag.Graph{Nodes: []dag.Def{def("a", 0)}, Edges: []dag.Edge{{1, 0, 1}}}, "the workflow itself cannot wait"},
 		{"unknown parent", dag.Graph{Nodes: []dag.Def{def("a", 0)}, Edges: []dag.Edge{{7, 1, 1}}}, "there is no node 7 (edge from 7 to 1)"},
-		{"condition", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 0)}, Edges: []dag.Edge{{1, 2, 16}}}, "has the condition 16"},
-		{"no condition", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 0)}, Edges: []dag.Edge{{1, 2, 0}}}, "has the condition 0"},
-		{"join", dag.Graph{Nodes: []dag.Def{def("a", 0), {Name: "b", Join: 2}}, Edges: []dag.Edge{{1, 2, 1}}}, "job b (node 2) is to start after 2 of 1 parents"},
-		{"join of none", dag.Graph{Nodes: []dag.Def{{Name: "b", Join: 1}}}, "job b (node 1) is to start after 1 of 0 parents"},
+		{"condition", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 0)}, Edges: []dag.Edge{{1, 2, 16}}}, "has the invalid condition 16"},
+		{"no condition", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 0)}, Edges: []dag.Edge{{1, 2, 0}}}, "has the invalid condition 0"},
+		{"join", dag.Graph{Nodes: []dag.Def{def("a", 0), {Name: "b", Join: 2}}, Edges: []dag.Edge{{1, 2, 1}}}, "job b (node 2) cannot start after 2 of 1 parents"},
+		{"join of none", dag.Graph{Nodes: []dag.Def{{Name: "b", Join: 1}}}, "job b (node 1) cannot start after 1 of 0 parents"},
 		{"negative join", dag.Graph{Nodes: []dag.Def{{Name: "b", Join: -1}}}, "after -1 of 0 parents"},
 		{"percent", dag.Graph{Nodes: []dag.Def{{IsBatch: true, Tolerance: dag.Tolerance{Percent: 101}}}}, "tolerance of node 1 is 101 percent"},
 		{"not a percentage", dag.Graph{Tolerance: dag.Tolerance{Percent: math.NaN()}}, "tolerance of the workflow is NaN percent"},
@@ -85,7 +85,7 @@ func TestValidateCollectsMistakes(t *testing.T) {
 	if lines := strings.Count(err.Error(), "\n") + 1; lines != 21 {
 		t.Errorf("%d lines:\n%v", lines, err)
 	}
-	if !strings.Contains(err.Error(), "and 79 more mistakes") {
+	if !strings.Contains(err.Error(), "and 79 more errors") {
 		t.Error(err)
 	}
 }
@@ -178,7 +178,7 @@ func TestStreamIsCheckedAgainstItsAnnouncement(t *testing.T) {
 	}
 	b.Connect(dag.Edge{Parent: 1, Child: 2, On: dag.Succeeded})
 	err := b.Finish()
-	for _, want := range []string{"job a (node 1) was announced with 2 children and has 1", "job d (node 3) was announced with 2 parents and has 0"} {
+	for _, want := range []string{"job a (node 1) was declared with 2 children but has 1", "job d (node 3) was declared with 2 parents but has 0"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\nshould say %s", err, want)
 		}

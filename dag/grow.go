@@ -114,7 +114,7 @@ func (c *appendChecker) addEdges() []Edge {
 		case e.Parent >= c.into.First:
 			b.addMistake("there is no node %d (edge to %s)", e.Parent, b.label(int32(child)))
 		case !e.On.isCondition():
-			b.addMistake("the edge from node %d to %s has the condition %d; it is a sum of 1, 2, 4 and 8", e.Parent, b.label(int32(child)), uint8(e.On))
+			b.addMistake("the edge from node %d to %s has the invalid condition %d; a condition must be a sum of 1, 2, 4 and 8", e.Parent, b.label(int32(child)), uint8(e.On))
 		case duplicate:
 			b.addMistake("two edges from node %d to %s; give one edge with both conditions", e.Parent, b.label(int32(child)))
 		}

@@ -87,7 +87,7 @@ func (d *decider) replacedByRerun(e *Event) (replaced []nodeIndex, err error) {
 			continue
 		}
 		if n := &d.nodes[node]; n.isUnderWay() && !faulty(faultRerunBesideAdded) {
-			return nil, refused("%s has not ended, and the rerun would add its work again; wait for it, or cancel it", label(n))
+			return nil, refused("%s has not finished, and the rerun would add its work again; wait for it, or cancel it", label(n))
 		}
 		replaced = append(replaced, node)
 	}
@@ -104,9 +104,9 @@ func (d *decider) checkCanRerun(node nodeIndex) error {
 	case d.nodes[call].Call:
 		return refused("%s is inside flow %d, which may have acted on its outcome; rerun the flow, or retry it from a call", label(n), d.nodes[call].Batch)
 	case n.Replaced || n.skippedByDrop():
-		return refused("%s was replaced when the job that added it ran again; rerun the node that has taken its place", label(n))
+		return refused("%s was replaced when the job that added it ran again; rerun its replacement instead", label(n))
 	case n.LeftOut && !n.IsBatch:
-		return refused("%s was left out, so it never starts again", label(n))
+		return refused("%s was left out, so it cannot run again", label(n))
 	case n.State == Blocked:
 		return refused("%s has not started yet, so there is nothing to repeat", label(n))
 	case !n.Released && n.Outcome == Cancelled:

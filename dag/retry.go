@@ -101,11 +101,11 @@ func (d *decider) applyDismiss(e *Event) error {
 func checkFailedOrCancelled(n *Node, action string) error {
 	switch {
 	case n.State != Ended:
-		return refused("%s has not ended", label(n))
+		return refused("%s has not finished", label(n))
 	case n.LeftOut && n.Outcome == Skipped:
 		return refused("%s was left out, so it cannot be %s", label(n), action)
 	case n.Outcome != Failed && n.Outcome != Cancelled:
-		return refused("%s has ended (%s); only failed and cancelled jobs can be %s", label(n), n.Outcome, action)
+		return refused("%s has finished (%s); only failed and cancelled jobs can be %s", label(n), n.Outcome, action)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func TestNewFieldsWithAnOldMember(t *testing.T) {
 		}
 		for err, field := range map[error]string{
 			cancel: "this filter",
-			from:   "posts to many flows", post: "posts to many flows",
+			from:   "bulk posts to flows", post: "bulk posts to flows",
 		} {
 			if !errors.Is(err, heddle.ErrRefused) || !strings.Contains(err.Error(), refusal+field) {
 				t.Errorf("%s at %s: %v", field, id, err)

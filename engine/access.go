@@ -13,32 +13,30 @@ import (
 	"github.com/heddle-io/heddle/internal/port"
 )
 
-// Role says what a caller may do. The zero value is no role: such a caller may only log in and ask whether the
-// engine is healthy.
+// Role determines what a caller may do. The zero value is no role: the caller may only log in and check the engine's
+// health.
 type Role = access.Role
 
-// The roles that [Config.Authorize] can return. An operator may do everything
-// that a viewer or a worker may do, and an admin everything that an operator
-// may do.
+// These are the roles that [Config.Authorize] can return. An operator has all the permissions of a viewer and a
+// worker, and an admin has all the permissions of an operator.
 const (
-	// RoleViewer sees everything, except arguments and results if
-	// Config.HidePayloads is set.
+	// RoleViewer can read everything, except arguments and results if Config.HidePayloads is set.
 	RoleViewer = access.Viewer
-	// RoleOperator also submits and manages jobs, workflows, queues and workers.
+	// RoleOperator can also submit and manage jobs, workflows, queues and workers.
 	RoleOperator = access.Operator
-	// RoleAdmin also changes the cluster.
+	// RoleAdmin can also change the cluster.
 	RoleAdmin = access.Admin
-	// RoleWorker runs jobs, and nothing else.
+	// RoleWorker can only run jobs.
 	RoleWorker = access.Worker
-	// RoleSubmitter submits runs, and posts to and waits for those that were submitted under its name.
+	// RoleSubmitter can submit runs. It can also post messages to, and wait for, the runs submitted under the same
+	// caller name.
 	RoleSubmitter = access.Submitter
-	// RoleSubmittingWorker may do what RoleWorker and RoleSubmitter may.
+	// RoleSubmittingWorker combines the permissions of RoleWorker and RoleSubmitter.
 	RoleSubmittingWorker = access.SubmittingWorker
 )
 
-// NewToken creates a token. It returns the secret for its holder, and the line
-// for the file that Config.Tokens names. The line contains only a hash of the
-// secret.
+// NewToken creates a token. It returns the secret to give to the client, and the line to add to the Config.Tokens
+// file. The line contains only a hash of the secret.
 func NewToken(name string, role Role) (secret, line string, err error) {
 	return access.NewToken(name, role)
 }
@@ -52,7 +50,7 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 		fault("Prefix: %q must start with a slash and not end with one", c.Prefix)
 	}
 	if c.PublicURL != "" && !isPageURL(c.PublicURL) {
-		fault("PublicURL: %q is not the address of a page, such as https://heddle.example.com", c.PublicURL)
+		fault("PublicURL: %q is not a URL such as https://heddle.example.com", c.PublicURL)
 	}
 	if c.Tokens != "" && c.Authorize != nil {
 		fault("Tokens: %q is set, but so is Authorize; set only one of them", c.Tokens)
@@ -67,19 +65,21 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 	peersCannotAuthenticate := len(c.Peers) > 0 && c.TLSCA == "" && c.ClusterSecret == ""
 	checksCallers := c.Tokens != "" || c.Authorize != nil || c.OIDC != nil
 	if peersCannotAuthenticate && checksCallers {
-		fault("ClusterSecret: empty, and there are no certificates; this engine checks who calls it, so give all nodes the same secret, or set TLSCert, TLSKey and TLSCA")
+		fault("ClusterSecret: empty, and there are no certificates; " +
+			"this engine authenticates its callers, so give all nodes the same secret, or set TLSCert, TLSKey and TLSCA")
 	}
 	if peersCannotAuthenticate && c.Anonymous != access.Admin {
 		for _, addr := range append([]string{c.Listen, c.Advertise}, c.Peers...) {
 			if host, _, err := splitAddr(addr); err == nil && !loopback.IsHost(host) {
-				fault("ClusterSecret: empty, and there are no certificates, so anybody who can reach %q could pass for a node; give all nodes the same secret, or set TLSCert, TLSKey and TLSCA", addr)
+				fault("ClusterSecret: empty, and there are no certificates, "+
+					"so anybody who can reach %q could impersonate a node; give all nodes the same secret, or set TLSCert, TLSKey and TLSCA", addr)
 				break
 			}
 		}
 	}
 	for _, origin := range c.AllowOrigins {
 		if origin != "*" && !isOrigin(origin) {
-			fault("AllowOrigins: %q is not a site such as https://shop.example.com; it has no path and no slash at its end", origin)
+			fault("AllowOrigins: %q is not an origin such as https://shop.example.com; omit the path and the trailing slash", origin)
 		}
 	}
 	if c.Demo != nil && !json.Valid(c.Demo) {

@@ -19,7 +19,7 @@ func TestAccessConfig(t *testing.T) {
 		},
 		"16 bytes":       func(c *Config) { c.ClusterSecret = "short" },
 		"ClusterSecret:": func(c *Config) { c.Peers, c.Tokens = []string{"127.0.0.1:1"}, "x" },
-		"could pass for a node": func(c *Config) {
+		"could impersonate a node": func(c *Config) {
 			c.Peers, c.Listen, c.AllowPlaintext = []string{"10.0.0.1:1"}, "10.0.0.2:1", true
 		},
 		"Demo:": func(c *Config) { c.Demo = []byte("{") },

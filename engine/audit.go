@@ -31,13 +31,13 @@ func (e *Engine) newAuditRecorder() *audit.Recorder {
 	for code, count := range map[string]*atomic.Int64{"unauthenticated": &recorder.Unauthenticated, "permission_denied": &recorder.Denied} {
 		register(count, prometheus.CounterOpts{
 			Name:        "heddle_refused_calls_total",
-			Help:        "Calls that this node has refused because it did not know the caller, or because the caller lacked a right.",
+			Help:        "Calls that this node rejected because the caller was not authenticated or lacked permission.",
 			ConstLabels: prometheus.Labels{"code": code},
 		})
 	}
 	register(&recorder.Lost, prometheus.CounterOpts{
 		Name: "heddle_audit_lost_entries_total",
-		Help: "Entries of the audit that this node has dropped because too many were waiting for Postgres.",
+		Help: "Audit log entries that this node dropped because too many were waiting to be written to Postgres.",
 	})
 	return recorder
 }

@@ -64,7 +64,7 @@ func (c Config) validatePeers(fault func(format string, args ...any)) {
 		}
 	}
 	if len(c.Peers) > 0 && c.Ephemeral {
-		fault("Peers: an ephemeral engine forgets its votes and cannot be a member of a cluster; give it a DataDir")
+		fault("Peers: an ephemeral engine does not persist its Raft votes and cannot be a member of a cluster; give it a DataDir")
 	}
 	switch own, known := c.ownAddr(); {
 	case c.ClusterExpect < 0 || c.ClusterExpect > maxClusterExpect:
@@ -154,11 +154,11 @@ func (c Config) validateDiscover(fault func(format string, args ...any)) {
 		{"Peers", c.Peers, len(c.Peers) > 0}, {"ClusterExpect", c.ClusterExpect, c.ClusterExpect != 0},
 	} {
 		if f.given {
-			fault("%s: %v is set, but so is Discover; engines that find each other keep everything in the database, so leave %s out", f.name, f.value, f.name)
+			fault("%s: %v is set, but so is Discover; in discovery mode, engines keep all state in the database, so omit %s", f.name, f.value, f.name)
 		}
 	}
 	if c.TLSCA != "" {
-		fault("TLSCA: %q is set, but so is Discover; such an engine gets a new name at each start, which no certificate has, so leave TLSCA out", c.TLSCA)
+		fault("TLSCA: %q is set, but so is Discover; in discovery mode, an engine gets a new name at each start, which no certificate can match, so omit TLSCA", c.TLSCA)
 	}
 	if c.DiscoverListen != "" {
 		if _, _, err := splitAddr(c.DiscoverListen); err != nil {

@@ -9,16 +9,17 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/retention"
 )
 
-// RetentionRule keeps some runs for another time than Config.Retention.
+// RetentionRule overrides Config.Retention for the runs that it matches.
 //
-// If several rules match a queue, the one that names it most closely applies, and among those the one with an Outcome.
-// A run with jobs in several queues stays for the longest of their times.
+// If several rules match a queue, the rule with the most specific Queue applies. Among equally specific rules, a
+// rule with an Outcome takes precedence. A run with jobs in several queues is kept for the longest of those queues'
+// retention periods.
 type RetentionRule struct {
-	// Outcome is how the run has ended: "succeeded", "failed" or "cancelled". If empty, all outcomes match.
+	// Outcome is how the run finished: "succeeded", "failed" or "cancelled". If empty, all outcomes match.
 	Outcome string
-	// Queue is the name of a queue, or the start of one and a "*", such as "billing-*". If empty, all queues match.
+	// Queue is a queue name, or a prefix followed by "*", such as "billing-*". If empty, all queues match.
 	Queue string
-	// Keep is how long the run stays after its end: at least MinRetention, or 0 to keep it forever.
+	// Keep is how long the run is kept after it finishes: at least MinRetention, or 0 to keep it forever.
 	Keep time.Duration
 }
 
@@ -30,7 +31,7 @@ func (c Config) validateRetention(fault func(format string, args ...any)) {
 		fault("Retention: %s is less than %s; use 0 to keep workflows forever", c.Retention, MinRetention)
 	}
 	if c.AuditRetention != 0 && c.AuditRetention < MinRetention {
-		fault("AuditRetention: %s is less than %s; use 0 to keep the audit forever", c.AuditRetention, MinRetention)
+		fault("AuditRetention: %s is less than %s; use 0 to keep the audit log forever", c.AuditRetention, MinRetention)
 	}
 	seen := map[string]bool{}
 	for _, rule := range c.RetentionRules {
@@ -40,7 +41,7 @@ func (c Config) validateRetention(fault func(format string, args ...any)) {
 		case !isOutcome:
 			fault("RetentionRules: %q is not an outcome; use succeeded, failed or cancelled", rule.Outcome)
 		case strings.Contains(strings.TrimSuffix(rule.Queue, "*"), "*"):
-			fault("RetentionRules: the queue %q has a * before its end; give a name, or a start such as billing-*", rule.Queue)
+			fault("RetentionRules: the queue %q has a * that is not at the end; use a name, or a prefix such as billing-*", rule.Queue)
 		case rule.Keep != 0 && rule.Keep < MinRetention:
 			fault("RetentionRules: %s for %s is less than %s; use 0 to keep such runs forever", rule.Keep, name, MinRetention)
 		case seen[name]:

@@ -16,10 +16,9 @@ import (
 	"github.com/heddle-io/heddle/schema"
 )
 
-// ErrForeign is returned by Start when the database belongs to another cluster,
-// for example to an engine with another data directory; see Config.Adopt. A
-// node that has other nodes starts anyway, reports the problem and hands out no
-// jobs.
+// ErrForeign is returned by Start when the database belongs to another cluster, for example to an engine with
+// another data directory; see Config.Adopt. A node of a multi-node cluster starts anyway, reports the problem and
+// dispatches no jobs.
 var ErrForeign = takeover.ErrForeign
 
 // openDatabase calls tryOpenDatabase until Postgres can be reached, or ctx ends. An error that waiting cannot cure
@@ -185,6 +184,6 @@ func (e *Engine) warnOfDatabaseSettings(ctx context.Context) {
 		e.log.Warn("postgres may lose acknowledged data in a crash or a failover, because of its settings", "settings", strings.Join(unsafeSettings, ", "))
 	}
 	if encoding, err := e.pg.Encoding(ctx); err == nil && encoding != "UTF8" {
-		e.log.Warn("the database does not store text as UTF8: other programs may see other letters; move it into a database with ENCODING 'UTF8'", "encoding", encoding)
+		e.log.Warn("the database does not store text as UTF8: other programs may see garbled characters; move the data into a database with ENCODING 'UTF8'", "encoding", encoding)
 	}
 }

@@ -22,7 +22,7 @@ func (e *Engine) warnOfForeignTables() {
 	}
 	found, err := searchpath.Look(e.backgroundCtx, e.cfg.Postgres, e.cfg.BeforeConnect, e.cfg.Schema)
 	if err != nil {
-		e.log.Debug("did not find out whose tables lie beside the engine's", "error", err)
+		e.log.Debug("cannot check whether the engine's schema contains other programs' tables", "error", err)
 		return
 	}
 	var statements, duplicates []string
@@ -44,5 +44,6 @@ func (e *Engine) warnOfForeignTables() {
 		attrs = append(attrs, "first merge with the tables of the same name in public", strings.Join(duplicates, ", "))
 	}
 	attrs = append(attrs, "run", strings.Join(statements, "; "))
-	e.log.Warn("other programs that use the engine's role find and create their tables among the engine's; part them, then restart those programs", attrs...)
+	e.log.Warn("other programs that use the engine's Postgres role look up and create "+
+		"their tables in the engine's schema; separate the tables, then restart those programs", attrs...)
 }

@@ -116,7 +116,7 @@ func TestReadOnlyMode(t *testing.T) {
 		code, body := HTTPGet(t, e.URL()+"/readyz")
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "postgres is read-only")
 	})
-	if says := e.cluster.Here().GetTrouble(); !strings.Contains(says, "end the read-only mode of Postgres") {
+	if says := e.cluster.Here().GetTrouble(); !strings.Contains(says, "turn off read-only mode in Postgres") {
 		t.Errorf("the status says %q", says)
 	}
 	exec(`DO $$ BEGIN EXECUTE format('ALTER DATABASE %I RESET default_transaction_read_only', current_database()); END $$`)

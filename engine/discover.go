@@ -138,7 +138,8 @@ func (e *Engine) claimDatabase(ctx context.Context) error {
 		return err
 	}
 	if !e.cfg.Adopt {
-		return fmt.Errorf("%w; if this database is a copy, or if you have stopped that cluster for good, start once with Adopt: jobs that were running there then run again",
+		return fmt.Errorf("%w; if this database is a copy, or if you have stopped that cluster permanently, "+
+			"start once with Adopt; jobs that were running in that cluster will run again",
 			&takeover.ForeignError{Owner: owner, Cluster: own})
 	}
 	disowned, err := e.store.Disown(ctx, owner)

@@ -221,7 +221,7 @@ func TestReplicasOnIslands(t *testing.T) {
 		t.Errorf("it does not show what it has taken: %v", err)
 	}
 	queues := heddlev1connect.NewQueueServiceClient(island.HTTPClient(), "http://engine")
-	if _, err := queues.Pause(t.Context(), connect.NewRequest(&heddlev1.QueueServicePauseRequest{Queue: "default"})); err == nil || !strings.Contains(err.Error(), "cannot call the leader") {
+	if _, err := queues.Pause(t.Context(), connect.NewRequest(&heddlev1.QueueServicePauseRequest{Queue: "default"})); err == nil || !strings.Contains(err.Error(), "cannot reach the leader") {
 		t.Errorf("a pause where the leader cannot be called: %v", err)
 	}
 	ctx, stop := context.WithCancel(t.Context())

@@ -1,15 +1,12 @@
-// Package engine is Heddle's engine as a library; cmd/engine is a thin program
-// around it. It owns the configuration, the start and the stop of a node, and
-// joins its parts; DESIGN.md lists them.
+// Package engine provides Heddle's engine as a library; cmd/engine is a thin wrapper around it. The package
+// configures, starts and stops a node, and connects the components listed in DESIGN.md.
 //
-// New checks the configuration. Run then runs the engine, and workers and servers
-// beside it, until its context ends, and stops them in the right order. Start and
-// Stop are for programs that do this themselves. An Engine can be started and
-// stopped only once.
+// [New] validates the configuration. [Engine.Run] then runs the engine together with your workers and servers until
+// its context is done, and stops them in the right order. To manage the lifecycle yourself, use [Engine.Start] and
+// [Engine.Stop]. An Engine can be started and stopped only once.
 //
-// A program that runs several times, such as a web server with replicas, can have an
-// engine in each of them: set [Config.Discover]. Without it, a database has one
-// engine, or one cluster whose members are configured.
+// To embed an engine in every replica of a program, such as a web server, set [Config.Discover]. Otherwise, a
+// database is used by either one engine or one Raft cluster.
 package engine
 
 import (
@@ -39,8 +36,7 @@ import (
 // ErrStopped is returned by calls that fail because the engine is stopping.
 var ErrStopped = errors.New("the engine stops")
 
-// Engine is one node. It accepts submissions, hands jobs to workers and records
-// how they ended.
+// Engine is one node. It accepts submissions, dispatches jobs to workers and records their outcomes.
 type Engine struct {
 	cfg Config
 	log *slog.Logger
@@ -96,7 +92,7 @@ const (
 	stateStopped
 )
 
-// New checks the configuration and builds an engine; nothing runs yet.
+// New validates the configuration and creates an engine, without starting it.
 func New(cfg Config) (*Engine, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("engine: configuration: %w", err)
@@ -137,29 +133,25 @@ func New(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
-// Handler returns the handler of the API (Connect, gRPC, gRPC-Web and JSON) and
-// of the admin page. You can mount it in your own server: at the root, under a
-// path that http.StripPrefix removes, or under Config.Prefix. gRPC needs HTTP/2
-// and the root. Until Start has returned, and after Stop, it answers that the
+// Handler returns the handler of the API (Connect, gRPC, gRPC-Web and JSON) and of the admin page. You can mount it
+// in your own server: at the root, under a path that http.StripPrefix removes, or under Config.Prefix. gRPC requires
+// HTTP/2 and a handler mounted at the root. Until Start has returned, and after Stop, the handler responds that the
 // engine is unavailable.
 //
-// Config.Authorize or Config.Tokens decides who may do what. Without them, the
-// programs on this machine that run as your user are admins, and that includes
-// your own one: if it passes on what others send, with an
-// httputil.ReverseProxy for example, set one of the two.
+// Config.Authorize or Config.Tokens decides who may do what. If neither is set, local programs that run as your user
+// are admins, including your own program. So set one of them if your program forwards outside requests, for example
+// with an httputil.ReverseProxy.
 //
-// Do not serve http.DefaultServeMux to others. This package imports Prometheus's
-// client, which puts /debug/vars there, and that shows your program's command line,
-// with any password in it.
+// Do not expose http.DefaultServeMux. This package imports Prometheus's client, which registers /debug/vars on that
+// mux. The endpoint shows your program's command line, including any password in it.
 func (e *Engine) Handler() http.Handler { return &e.server }
 
 // Addr returns the address at which the engine's own API server listens, or ""
 // if it has none.
 func (e *Engine) Addr() string { return e.server.addr() }
 
-// URL returns where workers and other nodes call this engine's API: the address
-// it advertises, or else the one it listens on. It is "" if the engine has no
-// server of its own.
+// URL returns the URL at which workers and other nodes call this engine's API: the address it advertises, or else
+// the one it listens on. It is "" if the engine has no server of its own.
 func (e *Engine) URL() string {
 	if e.server.port == nil {
 		return ""

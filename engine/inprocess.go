@@ -9,10 +9,9 @@ import (
 	"sync/atomic"
 )
 
-// HTTPClient returns a client for programs that the engine is part of. Its calls go to
-// this engine, whatever their address says, and never leave the process. So they need
-// neither a port nor a token, and may do everything: do not pass on through it what
-// others send. Calls wait until the engine has started.
+// HTTPClient returns an in-process client for the program that embeds the engine. Its requests go to this engine
+// regardless of their URL, and never leave the process. They need neither a port nor a token, and have full
+// permissions, so never use this client to forward outside requests. Requests wait until the engine has started.
 //
 //	heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://engine"}, HTTPClient: e.HTTPClient()})
 func (e *Engine) HTTPClient() *http.Client { return e.inProcess.client }

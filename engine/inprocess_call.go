@@ -43,7 +43,7 @@ func (t *inProcessTransport) RoundTrip(req *http.Request) (*http.Response, error
 		return nil, errors.New("the engine has stopped")
 	case panicked := <-done:
 		if panicked != nil {
-			return nil, fmt.Errorf("the engine broke off its answer: %v", panicked)
+			return nil, fmt.Errorf("the engine aborted its response: %v", panicked)
 		}
 		return w.response(req), nil
 	}

@@ -70,14 +70,14 @@ func newEngineMetrics(e *Engine) *engineMetrics {
 		registry: prometheus.NewRegistry(),
 		work:     newWorkCollector(e),
 		flows:    &flowCollector{engine: e},
-		grants:   prometheus.NewCounter(prometheus.CounterOpts{Name: "heddle_grants_total", Help: "Jobs that this node has handed to workers while it was the leader."}),
+		grants:   prometheus.NewCounter(prometheus.CounterOpts{Name: "heddle_grants_total", Help: "Jobs that this node dispatched to workers while it was the leader."}),
 		flushSize: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "heddle_flush_reports", Help: "Finished attempts recorded in one transaction.",
 			Buckets: prometheus.ExponentialBuckets(1, 4, 7)}),
 		flushSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "heddle_flush_seconds", Help: "Duration of a transaction that records finished attempts.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 2, 12)}),
-		flushFailures: prometheus.NewCounter(prometheus.CounterOpts{Name: "heddle_flush_failures_total", Help: "Transactions with finished attempts that failed, or that may or may not have succeeded."}),
-		scheduleTimes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "heddle_schedule_times_total", Help: "Times of schedules about which this node has decided, by what became of them."}, []string{"fate"}),
-		scheduleLateSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "heddle_schedule_late_seconds", Help: "How late runs of schedules started.",
+		flushFailures: prometheus.NewCounter(prometheus.CounterOpts{Name: "heddle_flush_failures_total", Help: "Transactions recording finished attempts that failed or had an unknown outcome."}),
+		scheduleTimes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "heddle_schedule_times_total", Help: "Schedule occurrences that this node processed, by status."}, []string{"fate"}),
+		scheduleLateSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "heddle_schedule_late_seconds", Help: "Delay between the scheduled time of a run and its start.",
 			Buckets: prometheus.ExponentialBuckets(0.1, 4, 10)}),
 	}
 	for fate := heddlev1.Fate_FATE_STARTED; fate <= heddlev1.Fate_FATE_FAILED; fate++ {

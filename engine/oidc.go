@@ -13,30 +13,31 @@ import (
 	"github.com/heddle-io/heddle/internal/loopback"
 )
 
-// OIDC lets people log in through an OpenID Connect provider. Register Config.PublicURL
-// followed by /sso/callback there, as the redirect URI. Give all engines the same values.
+// OIDC lets people log in through an OpenID Connect provider. Register Config.PublicURL followed by /sso/callback
+// with the provider as the redirect URI. Give all engines the same values.
 type OIDC struct {
 	// Issuer is the provider's URL, exactly as in its ID tokens. It needs https, except on loopback.
 	Issuer string
-	// ClientID is the id under which Heddle is registered at the provider.
+	// ClientID is the ID under which Heddle is registered with the provider.
 	ClientID string
-	// ClientSecret belongs to ClientID. It is empty for a public client.
+	// ClientSecret is the secret for ClientID. It is empty for a public client.
 	ClientSecret string
-	// Roles gives groups the role viewer, operator or admin. A person gets the highest role
-	// of their groups. Somebody who is in none of them cannot log in.
+	// Roles maps group names to the role viewer, operator or admin. A user gets the highest role among their groups. A
+	// user who is in none of these groups cannot log in.
 	Roles map[string]Role
-	// GroupScopes limits some of those groups to queues or a tenant, as a token can be. An admin cannot have a scope.
-	// A person gets the scopes of their groups with the highest role, and none if one of those has none.
+	// GroupScopes restricts groups in Roles to certain queues or to a tenant, like the scope of a token. An admin group
+	// cannot have a scope. A user gets the scopes of the groups that grant their highest role. If any of those groups
+	// has no scope, the user is unrestricted.
 	GroupScopes map[string]access.Scope
-	// Scopes are asked for besides "openid". If empty, they are "profile" and "email".
+	// Scopes are the OAuth scopes to request in addition to "openid". If empty, they are "profile" and "email".
 	Scopes []string
-	// NameClaim is the claim that names a person in the audit. If empty, it is "email".
+	// NameClaim is the claim that identifies a user in the audit log. If empty, it is "email".
 	NameClaim string
-	// GroupsClaim is the claim with a person's groups. Dots lead into objects, as in
-	// "realm_access.roles". If empty, it is "groups".
+	// GroupsClaim is the claim that lists a user's groups. Dots select nested fields, as in "realm_access.roles". If
+	// empty, it is "groups".
 	GroupsClaim string
-	// LoginSecret signs logins, so whoever knows it can act as any person. It needs
-	// at least 32 random bytes. A new secret ends all logins.
+	// LoginSecret signs login sessions, so anyone who knows it can impersonate any user. It must have at least 32 random
+	// bytes. Changing it logs out all users.
 	LoginSecret string
 	// LoginTTL is how long a login lasts, from a minute to 7 days. If zero, it is 8 hours.
 	LoginTTL time.Duration
@@ -76,13 +77,13 @@ func (c Config) validateOIDC(fault func(string, ...any)) {
 	if c.PublicURL == "" {
 		fault("PublicURL: empty; single sign-on needs the address of the admin page, such as https://heddle.example.com")
 	} else if !strings.HasSuffix(strings.TrimRight(c.PublicURL, "/"), c.Prefix) {
-		fault("PublicURL: %q is not where the admin page is; end it with the prefix %q", c.PublicURL, c.Prefix)
+		fault("PublicURL: %q is not the URL of the admin page; end it with the prefix %q", c.PublicURL, c.Prefix)
 	}
 	if !isIssuerURL(o.Issuer) {
 		fault("OIDC.Issuer: %q is not an issuer such as https://login.example.com; use https, and leave out /.well-known/openid-configuration", o.Issuer)
 	}
 	if o.ClientID == "" {
-		fault("OIDC.ClientID: empty; register Heddle at the provider, and set the id that it gets")
+		fault("OIDC.ClientID: empty; register Heddle with the identity provider, and set the client ID that it issues")
 	}
 	if len(o.Roles) == 0 {
 		fault("OIDC.Roles: empty, so nobody could log in; give a group a role, such as support=viewer")
@@ -92,7 +93,7 @@ func (c Config) validateOIDC(fault func(string, ...any)) {
 			fault("OIDC.Roles: the group %q must have 1 to %d bytes", group, maxGroupBytes)
 		}
 		if role := o.Roles[group]; role != RoleViewer && role != RoleOperator && role != RoleAdmin {
-			fault("OIDC.Roles: the group %q has the role %s, which is not for people; use viewer, operator or admin", group, role)
+			fault("OIDC.Roles: the group %q has the role %s, which is only for programs; use viewer, operator or admin", group, role)
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(o.GroupScopes)) {

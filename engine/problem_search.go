@@ -56,7 +56,7 @@ func (e *Engine) congestionBefore(due *heddlev1.Job) (congestion model.Congestio
 	}
 	for _, r := range resources {
 		if holders, _ := scheduler.Holders(r.Name, maxHoldersRead); r.Full && len(holders) > 0 {
-			congestion.Cause = "all places at " + r.Name + " are taken"
+			congestion.Cause = "all concurrency slots of " + r.Name + " are taken"
 			for _, holder := range holders {
 				congestion.Holders = append(congestion.Holders, holder.Job)
 			}
@@ -103,7 +103,7 @@ func expiryOfToken(token access.ExpiringToken, now time.Time) (expiry model.Expi
 		if !isShortLived {
 			expiry.WarnFrom = token.Expires.Add(-replacedNotice)
 		}
-		expiry.WayOut = "it has been rotated, but somebody seems to have only the old one; give them the new token, and delete the old line"
+		expiry.WayOut = "the token was rotated, but a client seems to still use the old one; give that client the new token, and delete the old line from the token file"
 		hasOutlastedDeploy := token.LastUsed.After(token.SuccessorFirstUsed.Add(deployTime)) // also if the successor is unused
 		matters = isValid && hasOutlastedDeploy && (!isShortLived || token.LastUsed.After(expiry.WarnFrom))
 	case isShortLived: // it was made to end soon, so only a use near its end counts
@@ -134,6 +134,6 @@ func certificateExpiries(node string, validFrom, validUntil, now time.Time) []mo
 	}
 	return []model.Expiry{{
 		Subject: node, What: "The certificate of " + node, At: validUntil, WarnFrom: warnFrom,
-		WayOut: "replace its files, which the engine reads again by itself",
+		WayOut: "replace the certificate files; the engine reloads them automatically",
 	}}
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 )
 
-// ProblemJob is a job that tells somebody of a problem. See "Being told" in docs/operations/monitoring.md.
+// ProblemJob is a job that sends a notification about a problem. See "Notifications" in docs/operations/monitoring.md.
 type ProblemJob struct {
-	// Kind is required: "http" or "smtp" for the ready-made worker, or a kind of your own.
+	// Kind is required: "http" or "smtp" for the built-in worker, or a kind of your own.
 	Kind string `json:"kind"`
-	// Queue may be empty. It is then the stored default of the kind, or "default".
+	// Queue is the job's queue. If empty, the kind's stored default queue is used, or else "default".
 	Queue string `json:"queue"`
 	// Args are the job's arguments. Their strings may have placeholders, such as
 	// ${problem.title}, ${problem.text} and ${problem.link}. If empty, the arguments are
@@ -33,7 +33,7 @@ func (c Config) validateOnProblem(fault func(format string, args ...any)) {
 		fault("OnProblem: %w", err)
 	}
 	if c.PublicURL == "" && c.Listen == "" {
-		fault("OnProblem: its messages link to the admin page, whose address is not known; set PublicURL")
+		fault("OnProblem: problem notifications link to the admin page, whose address is not known; set PublicURL")
 	}
 }
 

@@ -22,22 +22,19 @@ type runTimeouts struct {
 	engine    time.Duration
 }
 
-// Run starts the engine, unless [Engine.Start] has done so, and calls the given
-// functions beside it, each in a goroutine: the Run of a worker, for example, or
-// a function that runs a web server. When ctx ends, Run ends the functions'
-// contexts, waits until they have returned, and stops the engine last. So
-// workers can still report what they have done.
+// Run starts the engine, unless [Engine.Start] was already called, and runs each of the given functions in its own
+// goroutine. Typical functions are a worker's Run method, or a function that runs a web server. When ctx is done,
+// Run cancels the functions' contexts and waits for them to return. It stops the engine last, so that workers can
+// still report their results.
 //
-// Run returns nil if ctx has ended and everything stopped. If a function
-// returns an error, or the engine fails, Run stops everything and returns the
-// error. A function that returns nil leaves the others running.
+// Run returns nil if ctx is done and everything has stopped. If a function returns an error, or the engine fails,
+// Run stops everything and returns the error. A function that returns nil leaves the others running.
 //
-// Everything stops within 28 seconds. The handlers of a worker get up to 15 of
-// them, even if its StopTimeout is longer, and 3 more after their contexts have
-// ended. "docker stop" and Compose only wait for 10 seconds: use "docker stop -t
-// 30", or stop_grace_period: 30s.
+// Shutdown takes at most 28 seconds. A worker's handlers get up to 15 seconds to finish, even if its StopTimeout is
+// longer, and 3 more seconds after their contexts are cancelled. "docker stop" and Compose wait only 10 seconds by
+// default, so use "docker stop -t 30", or stop_grace_period: 30s.
 //
-// A server that serves the engine's Handler has to outlive Run.
+// A server that serves the engine's Handler must keep running until Run returns.
 func (e *Engine) Run(ctx context.Context, functions ...func(context.Context) error) error {
 	if e.state.Load() != stateStarted {
 		if err := e.Start(ctx); err != nil {
@@ -76,7 +73,7 @@ func (e *Engine) Run(ctx context.Context, functions ...func(context.Context) err
 			running--
 			errs = append(errs, unexpectedErrors(functionsCtx, err)...)
 		case <-timeout.C:
-			errs = append(errs, fmt.Errorf("engine: %d of the functions beside it did not return within %s of being told to stop, and were abandoned", running, e.runTimeouts.functions.Total()))
+			errs = append(errs, fmt.Errorf("engine: %d of the functions passed to Run did not return within %s of being told to stop, and were abandoned", running, e.runTimeouts.functions.Total()))
 			running = 0
 		}
 	}

@@ -67,7 +67,7 @@ func TestRunAbandons(t *testing.T) {
 		<-free
 		return nil
 	})
-	if err == nil || !strings.Contains(err.Error(), "1 of the functions beside it did not return within 10ms") {
+	if err == nil || !strings.Contains(err.Error(), "1 of the functions passed to Run did not return within 10ms") {
 		t.Errorf("%v", err)
 	}
 }

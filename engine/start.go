@@ -15,12 +15,12 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// Start starts the engine. It returns when the engine hands out jobs, or with
-// an error if it cannot. A member of a cluster returns as soon as it accepts
-// calls: submissions and reads need no leader, other calls wait for one, and
-// /readyz reports whether there is one. While Postgres cannot be reached, Start
-// says so in the log and waits until ctx ends. Once Start has returned, ctx has
-// no effect.
+// Start starts the engine. It returns once the engine is dispatching jobs, or returns an error if the engine cannot
+// start. While Postgres is unreachable, Start logs the problem and keeps waiting until ctx is done. After Start
+// returns, ctx has no effect.
+//
+// On a cluster member, Start returns as soon as the node accepts calls, even if there is no leader yet. Submissions
+// and reads work without a leader, and other calls wait for one. /readyz reports whether there is a leader.
 func (e *Engine) Start(ctx context.Context) error {
 	if !e.state.CompareAndSwap(stateNew, stateStarted) {
 		return errors.New("engine: already started or stopped; create another one with New")
@@ -106,7 +106,7 @@ func (e *Engine) openStorage(ctx context.Context) error {
 	}
 	e.warnOfDatabaseSettings(ctx)
 	if err := e.store.PublishLimits(ctx, bounds.Engine{MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes}); err != nil {
-		e.log.Warn("programs that submit in their own transactions do not learn of this engine's limits", "error", err)
+		e.log.Warn("cannot publish this engine's limits to programs that submit in their own transactions", "error", err)
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (e *Engine) waitForFirstReign(ctx context.Context) error {
 		if !errors.Is(err, ErrForeign) {
 			return fmt.Errorf("this node cannot lead: %w", err)
 		}
-		return fmt.Errorf("%w; if the data directory of that cluster is lost for good, start once with Adopt: jobs that were running there then run again", err)
+		return fmt.Errorf("%w; if the data directory of that cluster is lost permanently, start once with Adopt; jobs that were running in that cluster will run again", err)
 	case err := <-e.fatal:
 		return err
 	case <-ctx.Done():

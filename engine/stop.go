@@ -14,12 +14,12 @@ const (
 	handOverTimeout = 5 * time.Second
 )
 
-// Stop stops the engine. It ends long calls, writes the reports that are
-// waiting, closes the scheduler's log and leaves no goroutine behind. Workers
-// keep their jobs until the next start. If ctx ends first, Stop abandons what
-// is still waiting and returns an error that says how much: workers report it
-// again, and a COMMIT that was under way may or may not have succeeded. Stop
-// also aborts a Start in progress. Further calls do nothing.
+// Stop stops the engine. It ends long-running calls, writes pending job reports, closes the scheduler's log and
+// leaves no goroutines running. Workers keep their jobs until the next start. Stop also aborts a Start in progress.
+// Further calls do nothing.
+//
+// If ctx is done first, Stop abandons the pending calls and reports, and returns an error that counts them. Workers
+// resend the abandoned reports. A COMMIT that was in progress may or may not have succeeded.
 func (e *Engine) Stop(ctx context.Context) error {
 	if e.state.Swap(stateStopped) == stateStopped {
 		return nil

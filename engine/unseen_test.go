@@ -209,7 +209,7 @@ var unseenScenes = map[string]func(s *unseenScene){
 		s.ok(s.client.PutLimit(s.t.Context(), heddle.Limit{Match: s.name, Running: 1}))
 		s.serve(2, nil)
 		s.hang(heddle.JobOptions{Uses: []string{s.name}})
-		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_STALLED, "all places at "+s.name)
+		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_STALLED, "all concurrency slots of "+s.name)
 	},
 	"busy within a limit": func(s *unseenScene) {
 		s.serve(1, nil)

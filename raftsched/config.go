@@ -216,7 +216,7 @@ func (c Config) Validate() error {
 		fault("Expect %d: must not be negative", c.Expect)
 	}
 	if c.Expect > 1 && len(c.PeerAddrs) == 0 {
-		fault("Expect %d: needs PeerAddrs to meet the others at", c.Expect)
+		fault("Expect %d: needs PeerAddrs to find the other nodes", c.Expect)
 	}
 	if c.SessionTTL < 100*time.Millisecond {
 		fault("SessionTTL %v: must be at least 100ms", c.SessionTTL)

@@ -89,7 +89,7 @@ func (c *Current) Transfer(ctx context.Context, to string) (string, error) {
 // Remove takes a member out of a configured cluster for good.
 func (c *Current) Remove(ctx context.Context, id string) error {
 	if c.others != nil {
-		return fmt.Errorf("%q: replicas that find each other leave when they stop, and need not be removed", id)
+		return fmt.Errorf("%q: in discovery mode, replicas leave the cluster when they stop, and need not be removed", id)
 	}
 	return c.load().Remove(ctx, id)
 }

@@ -109,7 +109,7 @@ func (n *Node) namedSuccessor(id string) (raft.Server, error) {
 	case s.Suffrage != raft.Voter:
 		return s, fmt.Errorf("node %q is not a voter yet", id)
 	case !n.mayBeAlive(s.ID):
-		return s, fmt.Errorf("node %q does not answer", id)
+		return s, fmt.Errorf("node %q does not respond", id)
 	}
 	return s, n.checkMayLead(s.ID)
 }
@@ -134,7 +134,7 @@ func (n *Node) mostUpToDate(servers []raft.Server) raft.Server {
 	})
 }
 
-var errNoSuccessor = errors.New("no other voter answers")
+var errNoSuccessor = errors.New("no other voter responds")
 
 // transferRaftLeadership asks Raft to make another server the leader. The reign must have ended before.
 func (n *Node) transferRaftLeadership(to raft.Server) error {

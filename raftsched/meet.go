@@ -70,7 +70,7 @@ func (n *Node) notePeer(from Introduction) {
 		return
 	}
 	if err := n.bondStore.releaseIfAbandoned(from); err != nil {
-		n.cfg.Logger.Error("promise not released", "error", err)
+		n.cfg.Logger.Error("cannot withdraw the agreement to form a cluster", "error", err)
 	}
 }
 
@@ -98,7 +98,7 @@ func (n *Node) promiseToFounder(from Introduction, founding []string) bool {
 	}
 	err := n.bondStore.promise(bond{cluster: from.Cluster, founders: founders})
 	if err != nil && !errors.Is(err, errPromised) {
-		n.cfg.Logger.Error("promise not given", "error", err)
+		n.cfg.Logger.Error("cannot store the agreement to form a cluster", "error", err)
 	}
 	return err == nil
 }
@@ -278,7 +278,8 @@ func (n *Node) lostDataError(fresh []Introduction) error {
 	case left > voters/2:
 		return fmt.Errorf("%q lost their data; they can join again once the other nodes have a leader", lostIDs)
 	default:
-		return fmt.Errorf("%q lost their data, and the remaining %d of %d voters are not a majority; restore the data directories or, if they are lost for good, stop all nodes, delete all data directories, start a new cluster and adopt the database",
+		return fmt.Errorf("%q lost their data, and the remaining %d of %d voters are not a majority; restore the data directories or, "+
+			"if they are lost permanently, stop all nodes, delete all data directories, start a new cluster and adopt the database",
 			lostIDs, left, voters)
 	}
 }

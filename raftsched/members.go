@@ -194,7 +194,8 @@ func (r *reign) removeVoterThatLostItsData(ctx context.Context, id string) error
 	n := r.node
 	// The fresh node may instead be another one that was given this id by mistake.
 	if n.isAlive(id) || n.leadershipIsNew() {
-		return fmt.Errorf("node %q has no data, but the id of a voter that may still be running; it can join once that voter has been silent for a while, or right away with another --node-id", id)
+		return fmt.Errorf("node %q has no data, but has the ID of a voter that may still be running; "+
+			"it can join once that voter has been unreachable for a while, or right away with another --node-id", id)
 	}
 	if err := n.checkQuorumWithout(id); err != nil {
 		return fmt.Errorf("node %q has lost its data and cannot be replaced yet: %w", id, err)
@@ -223,7 +224,7 @@ func (n *Node) checkQuorumWithout(id string) error {
 		return fmt.Errorf("%w: %q is the last voter", ErrUnsafe, id)
 	}
 	if alive <= voters/2 {
-		return fmt.Errorf("%w: without %q, only %d of %d voters answer, but %d are needed; start the others first", ErrUnsafe, id, alive, voters, voters/2+1)
+		return fmt.Errorf("%w: without %q, only %d of %d voters are reachable, but %d are needed for a quorum; start the others first", ErrUnsafe, id, alive, voters, voters/2+1)
 	}
 	return nil
 }

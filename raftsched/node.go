@@ -158,7 +158,7 @@ func (n *Node) Stop(ctx context.Context) error {
 var (
 	errStopped   = errors.New("node stops")
 	errDeposed   = errors.New("leadership lost")
-	errHandsOver = errors.New("leadership is handed over")
+	errHandsOver = errors.New("leadership is being transferred")
 )
 
 // watchLeadership runs a reign whenever Raft makes this node the leader, until ctx ends. One reign ends entirely
@@ -219,7 +219,7 @@ func (n *Node) watchLeadership(ctx context.Context) {
 		}
 		if leading {
 			failures++
-			n.setLeadTrouble(fmt.Errorf("this node is the leader but cannot hand out jobs: %w", err))
+			n.setLeadTrouble(fmt.Errorf("this node is the leader but cannot dispatch jobs: %w", err))
 			n.handOverAfterFailure(ctx) // another node may reach what this one does not
 			leading = n.stillLeads(ctx, changes)
 		}

@@ -142,7 +142,7 @@ func (l *loop) recordReadResult(err error) bool {
 	r := &l.reads
 	if err == nil {
 		if r.failures > 0 {
-			l.cfg.Logger.Info("database answers again", "epoch", l.reign.epoch.Load())
+			l.cfg.Logger.Info("database responds again", "epoch", l.reign.epoch.Load())
 			l.node.setReadTrouble(nil)
 		}
 		r.failures = 0
@@ -158,7 +158,7 @@ func (l *loop) recordReadResult(err error) bool {
 			l.node.setReadTrouble(errCannotRead)
 		}
 		if r.failures == 0 {
-			l.cfg.Logger.Warn("database does not answer the dispatcher", "epoch", l.reign.epoch.Load(), "error", err)
+			l.cfg.Logger.Warn("database does not respond to the dispatcher", "epoch", l.reign.epoch.Load(), "error", err)
 		}
 		r.failures++
 		r.retryAt = l.now.Add(backoff(r.failures, minReadBackoff, maxReadBackoff))

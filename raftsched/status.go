@@ -69,9 +69,9 @@ func (n *Node) logMemberContact(id raft.ServerID, silent bool) {
 		return
 	}
 	if silent {
-		n.cfg.Logger.Warn("member does not answer", "member", string(id))
+		n.cfg.Logger.Warn("member does not respond", "member", string(id))
 	} else {
-		n.cfg.Logger.Info("member answers again", "member", string(id))
+		n.cfg.Logger.Info("member responds again", "member", string(id))
 	}
 }
 

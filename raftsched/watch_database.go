@@ -15,7 +15,7 @@ import (
 // silenceCheckInterval is how often the leader checks whether the database is silent.
 const silenceCheckInterval = 100 * time.Millisecond
 
-var errSilentDatabase = errors.New("the database does not answer this node")
+var errSilentDatabase = errors.New("the database does not respond to this node")
 
 // watchDatabase ends the reign if the database responds to another voter but not to this node.
 //
@@ -53,7 +53,7 @@ func (r *reign) watchDatabase() {
 			err := fmt.Errorf("%w: %w; %w", errSilentDatabase, ownErr, othersErr)
 			n.setLeadTrouble(err)
 			if !silentForAll {
-				n.cfg.Logger.Warn("database is silent", "epoch", r.epoch.Load(), "error", err)
+				n.cfg.Logger.Warn("database is not responding", "epoch", r.epoch.Load(), "error", err)
 			}
 			silentForAll = true
 			r.sleep(n.cfg.Timings.Answer)
@@ -81,7 +81,7 @@ func (n *Node) probeDatabase(ctx context.Context) (successor raft.Server, ownErr
 	return successor, ownErr, othersErr
 }
 
-var errNobodyReaches = errors.New("it does not answer any other voter either")
+var errNobodyReaches = errors.New("it does not respond to any other voter either")
 
 // successorWithDatabase returns the most up-to-date of the other voters to which the database responds.
 func (n *Node) successorWithDatabase(ctx context.Context) (raft.Server, error) {

@@ -133,7 +133,7 @@ func (p *proposer) watchForStall(n *Node) {
 		switch {
 		case errors.Is(err, errNotStored):
 			if !reported {
-				n.cfg.Logger.Error("the other members do not store entries", "error", err)
+				n.cfg.Logger.Error("the other members are not storing log entries", "error", err)
 				n.setLeadTrouble(err)
 			}
 			reported = true
@@ -158,11 +158,11 @@ func (n *Node) diagnoseStall(indexAtStart uint64) error {
 		if n.cfg.Dir == "" {
 			return fmt.Errorf("no commit for %v: postgres has not stored the log", stall)
 		}
-		return fmt.Errorf("no commit for %v: the disk of %s does not answer", stall, n.cfg.Dir)
+		return fmt.Errorf("no commit for %v: the disk of %s does not respond", stall, n.cfg.Dir)
 	}
 	commit, last := n.raft.CommitIndex(), n.raft.LastIndex()
 	if last <= commit {
-		return fmt.Errorf("no commit for %v: entry %d is committed, and no further one is taken or applied", stall, commit)
+		return fmt.Errorf("no commit for %v: entry %d is committed, but no later entry is accepted or applied", stall, commit)
 	}
 	next := max(commit, indexAtStart) + 1
 	voters, stored := 0, 0

@@ -19,31 +19,31 @@ import (
 // ErrLoss is returned by DownWithoutLoss if the migrations would drop data.
 var ErrLoss = errors.New("rolling back would drop data")
 
-// Preview says what it would do to take migrations back.
+// Preview describes the effects of rolling back migrations.
 type Preview struct {
 	// Steps are the migrations, newest first.
 	Steps []Migration
-	// Losses are the data that they drop. What engines keep only for themselves is left out.
+	// Losses lists the data that the rollback would drop, apart from the engines' internal state.
 	Losses []Loss
-	// Forbidden says which data do not allow it, and what to do about them. It is nil if
-	// there are none.
+	// Forbidden describes the data that prevents the rollback, and what to do about it. It is nil if there is no such
+	// data.
 	Forbidden error
-	// Connections is the number of connections that engines have. They must stop first.
+	// Connections is the number of open connections from engines. All engines must stop before the rollback.
 	Connections int
 }
 
 // Loss is one kind of data that a migration drops.
 type Loss struct {
-	// What is a plural, such as "schedules".
+	// What names the data in the plural, such as "schedules".
 	What string
-	// Count is above MostCounted if there are more than that.
+	// Count is the number of items. A value above MostCounted means that counting stopped early.
 	Count int64
 }
 
-// MostCounted is where counting ends, so that a long history does not make it slow.
+// MostCounted is the limit at which counting stops, so that a preview stays fast on a large database.
 const MostCounted = 1_000_000
 
-// String returns the loss as in "schedules: 3".
+// String formats the loss, such as "schedules: 3".
 func (l Loss) String() string {
 	if l.Count > MostCounted {
 		return fmt.Sprintf("%s: more than %d", l.What, MostCounted)
@@ -51,7 +51,7 @@ func (l Loss) String() string {
 	return fmt.Sprintf("%s: %d", l.What, l.Count)
 }
 
-// PreviewDown finds out what Down would do. It changes nothing, and engines may be running.
+// PreviewDown reports what Down would do. It changes nothing, and engines may be running.
 func PreviewDown(ctx context.Context, dsn, schema string, n int) (Preview, error) {
 	var p Preview
 	err := inRollback(ctx, target{address: dsn, schema: schema}, func(tx pgx.Tx, steps []Migration, applied int) (err error) {
@@ -70,15 +70,14 @@ func PreviewDown(ctx context.Context, dsn, schema string, n int) (Preview, error
 	return p, err
 }
 
-// Down takes the last n migrations back in one transaction and returns them,
-// newest first. It drops the data that they hold; PreviewDown says which. Taking the
-// first one back removes every table.
-// While engines of this schema are connected, nothing is done: ErrInUse.
+// Down rolls back the last n migrations in one transaction and returns them, newest first. It drops the data that
+// depends on them; use [PreviewDown] to see what would be lost. Rolling back the first migration removes every
+// table. If engines are connected to this schema, Down changes nothing and returns [ErrInUse].
 func Down(ctx context.Context, dsn, schema string, n int) ([]Migration, error) {
 	return down(ctx, target{address: dsn, schema: schema}, n, true)
 }
 
-// DownWithoutLoss is Down, but does nothing and returns ErrLoss if data would be dropped.
+// DownWithoutLoss is like Down, but does nothing and returns ErrLoss if data would be dropped.
 func DownWithoutLoss(ctx context.Context, dsn, schema string, n int) ([]Migration, error) {
 	return down(ctx, target{address: dsn, schema: schema}, n, false)
 }
@@ -145,43 +144,43 @@ var contents = map[string]string{
 	"jobs":                "open jobs",
 	"finished_jobs":       "finished jobs",
 	"submissions":         "submissions that no engine has imported yet",
-	"queues.paused_at":    "pauses of queues",
-	"audit":               "records of who did what",
-	"audit_trail":         "entries of the audit about submissions, reads, refusals and removed runs",
-	"audit.author":        "names in the records of who did what",
-	"operations":          "operations on many jobs",
+	"queues.paused_at":    "queue pauses",
+	"audit":               "audit log entries",
+	"audit_trail":         "audit log entries about submissions, reads, rejected calls and deleted runs",
+	"audit.author":        "caller names in the audit log",
+	"operations":          "bulk operations",
 	"attempts.undone_at":  "times at which somebody retried a finished job",
 	"schedules":           "schedules",
-	"schedule_fires":      "past times of schedules",
-	"removed_schedules":   "removed schedules that could still return",
+	"schedule_fires":      "past schedule occurrences",
+	"removed_schedules":   "removed schedules that could still be restored",
 	"unique_keys":         "unique keys",
 	"unique_keys.next_id": "submissions that wait for a unique key",
-	"keyed.held_until":    "notes that a failure frees a unique key",
+	"keyed.held_until":    "settings that release a unique key on failure",
 	"limits":              "limits",
-	"kinds":               "stored defaults of kinds",
-	"closings":            "closings of resources",
-	"signals":             "signals that no node has taken",
+	"kinds":               "stored kind defaults",
+	"closings":            "resource closures",
+	"signals":             "signals that no node has received",
 	"links":               "approval links",
 	"steps":               "stored steps",
-	"calls":               "calls of flows",
+	"calls":               "flow calls",
 	"messages":            "messages to flows",
 	"outbox":              "messages and detached children that no engine has delivered yet",
 	"flows":               "published states and other records of flows",
 	"done_jobs":           "records of jobs that handlers finished in their own transactions",
-	"job_logs":            "pieces of logs",
-	"job_progress":        "reports of progress",
-	"left_out":            "people who are left out of runs, and whom an earlier release would mail",
+	"job_logs":            "job log chunks",
+	"job_progress":        "progress reports",
+	"left_out":            "people who are excluded from runs, and whom an earlier release would email",
 	"run_owners":          "records of which submitter owns which run",
 	"read_tokens":         "read tokens",
-	"held_limits":         "time limits that are held since a start with --paused",
+	"held_limits":         "timeouts that were suspended by starting with --paused",
 
 	"append_keys.by_node": "", "append_keys.replaced": "", "job_progress.attempt": "", "job_progress.lease": "",
 	"problems": "", "submissions.written_by": "", "submissions.number": "", "closings.since": "", "stats_minutely.times": "",
 	"tags": "", "tag_index": "", "jobs.writes": "", "jobs.members": "", "jobs.listens": "",
 
-	"flows.undo_positions": "records of the undo functions that flows owe",
-	"flows.forgotten":      "counts of forgotten calls, without which later calls of those flows get other idempotency keys",
-	"flows.mark_reason":    "marks of flows that may have left work behind",
+	"flows.undo_positions": "records of the undo functions that flows must run to compensate",
+	"flows.forgotten":      "counts of discarded calls, without which later calls of those flows get different idempotency keys",
+	"flows.mark_reason":    "compensation statuses (marks) of flows whose work may not be undone",
 
 	"jobs.stuck_at": "", "jobs.call_bytes": "", "calls.name": "", "calls.notes": "", "messages.reply_calls": "", "flows.began_with_undo": "", "flows.counted_eras": "",
 	"flows.undos": "", "flows.undos_at_failure": "", "flows.undos_seen": "", "flows.waived": "", "flows.mark": "", "flows.mark_open": "",
@@ -189,11 +188,11 @@ var contents = map[string]string{
 
 	"jobs.stand_call": "", "jobs.stand_for": "", "jobs.stand_undoing": "", "jobs.stand_since": "", "jobs.stand_turn": "", "jobs.stand_writes": "",
 
-	"messages.headers":           "headers of messages",
-	"last_results":               "notes that keep the last results of schedules from retention",
-	"read_tokens.published_path": "rights of read tokens to published states",
+	"messages.headers":           "message headers",
+	"last_results":               "records that exempt the last results of schedules from retention",
+	"read_tokens.published_path": "permissions of read tokens to read published states",
 
-	"finished_jobs.error_codes": "codes of errors, without which open flows may take another path",
+	"finished_jobs.error_codes": "error codes, without which open flows may take another path",
 	"messages.error_codes":      "", "attempts.error_codes": "", "messages.stays_open": "", "flows.tags": "",
 
 	"messages.start_route": "options for the runs that unread messages would start",
@@ -208,7 +207,7 @@ var contents = map[string]string{
 	"batches.details":   "producers, fail-fast and concurrency options of batches, which a retry would ignore",
 	"workflows.details": "records of the producers of workflows", "addition_parts": "", "append_keys.is_part": "",
 	"run_waits":  "targets of waits for other runs, without which those cannot be retried",
-	"audit.args": "former arguments of jobs", "schedules.paused_by": "", "schedules.pause_note": "",
+	"audit.args": "previous job arguments", "schedules.paused_by": "", "schedules.pause_note": "",
 }
 
 // columnsApart are columns that are counted beside their table when that is dropped.
@@ -284,36 +283,36 @@ const addsRunWaits = 48
 var obstacles = map[int]struct{ workflows, what, cure string }{
 	14: {
 		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE route < 0`,
-		what:      "workflows wait for a signal, an approval or a time, which the earlier release does not know",
-		cure:      "let them end, or cancel them on the admin page, while the engines are running",
+		what:      "workflows are waiting for a signal, an approval or a time, which the earlier release does not support",
+		cure:      "let them finish, or cancel them on the admin page, while the engines are running",
 	},
 	addsRunWaits: {
 		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE route = -4`,
-		what:      "workflows wait for other runs, which the earlier release does not know",
-		cure:      "let them end, or cancel them, while the engines are running",
+		what:      "workflows are waiting for other runs, which the earlier release does not support",
+		cure:      "let them finish, or cancel them, while the engines are running",
 	},
 	addsFlows: {
 		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE flags & 4096 <> 0`,
-		what:      "flows have not ended, and the earlier release cannot run them",
-		cure:      "cancel them, or wait until they end, while the engines are running",
+		what:      "flows have not finished, and the earlier release cannot run them",
+		cure:      "cancel them, or wait until they finish, while the engines are running",
 	},
 	53: {
 		workflows: `SELECT w.id AS workflow_id FROM workflows w WHERE w.state <> 2
 			AND (w.details IS NOT NULL OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.details IS NOT NULL))`,
-		what: "workflows use producers, fail-fast batches, concurrency, skips or large additions, which the earlier release does not know",
-		cure: "let them end, or cancel them, while the engines are running",
+		what: "workflows use producers, fail-fast batches, concurrency, skips or large additions, which the earlier release does not support",
+		cure: "let them finish, or cancel them, while the engines are running",
 	},
 	54: {
 		workflows: `SELECT workflow_id FROM cascades
 			UNION SELECT t.workflow_id FROM operation_turns t JOIN operations o ON o.id = t.operation_id WHERE o.finished_at IS NULL
 			UNION SELECT w.id FROM calls c JOIN workflows w ON w.id = c.workflow_id WHERE c.answer IS NOT NULL AND w.state <> 2`,
 		what: "workflows have large batches that are being updated, or are being repaired, which the earlier release cannot continue",
-		cure: "let them end, or cancel them, while the engines are running",
+		cure: "let them finish, or cancel them, while the engines are running",
 	},
 	37: {
 		workflows: `SELECT id AS workflow_id FROM operations WHERE finished_at IS NULL`,
-		what:      "operations have not ended, and the earlier release may take them for others",
-		cure:      "let them end, or stop them on the admin page, while the engines are running",
+		what:      "operations have not finished, and the earlier release may misinterpret them",
+		cure:      "let them finish, or stop them on the admin page, while the engines are running",
 	},
 	49: {
 		workflows: `SELECT workflow_id FROM submissions WHERE part = 0 AND position('"uniqueByArgs": true' IN body) > 0`,
@@ -338,7 +337,7 @@ func forbidden(ctx context.Context, tx pgx.Tx, steps []Migration) (why, err erro
 		var some []string
 		err := tx.QueryRow(ctx, `SELECT count(*), (array_agg(workflow_id::text ORDER BY workflow_id))[:5] FROM (`+o.workflows+`) w`).Scan(&n, &some)
 		if err != nil {
-			return nil, fmt.Errorf("migration %d (%s): look for what forbids the way back: %w", m.Version, m.Name, err)
+			return nil, fmt.Errorf("migration %d (%s): check for data that prevents a rollback: %w", m.Version, m.Name, err)
 		}
 		if n > 0 {
 			why = errors.Join(why, fmt.Errorf("migration %d (%s) cannot be rolled back: %s (%d in all, such as %s); %s",

@@ -59,7 +59,7 @@ func TestWayBackNamesFlows(t *testing.T) {
 	if got, want := fmt.Sprint(preview.Losses), "[schedules whose flows would no longer start (such as flow, graph-with-flow): 2]"; got != want {
 		t.Errorf("losses: %s, want %s", got, want)
 	}
-	if preview.Forbidden == nil || !strings.Contains(preview.Forbidden.Error(), "flows have not ended") {
+	if preview.Forbidden == nil || !strings.Contains(preview.Forbidden.Error(), "flows have not finished") {
 		t.Errorf("forbidden: %v", preview.Forbidden)
 	}
 }

@@ -46,7 +46,7 @@ func checkRights(ctx context.Context, q Querier, create bool) error {
 	if len(grants) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the Postgres role %q lacks rights that an engine needs for schema %q; run this as an administrator of the database: %s;", role, schema, strings.Join(grants, "; "))
+	return fmt.Errorf("the Postgres role %q lacks privileges that an engine needs for schema %q; run this as an administrator of the database: %s;", role, schema, strings.Join(grants, "; "))
 }
 
 // checkEncoding refuses to begin in a database that does not hold all text.

@@ -1,7 +1,6 @@
-// Package schema owns Heddle's tables: the numbered migrations, embedded, and
-// the code that applies them. Every node runs Migrate when it starts; nodes
-// that start at once take turns by an advisory lock of the database. The
-// package starts no goroutine and holds no connection between calls.
+// Package schema manages Heddle's tables. It contains the embedded, numbered migrations and the code that applies
+// them. Every node runs Migrate at startup, and a Postgres advisory lock serializes nodes that start at the same
+// time. The package starts no goroutines and holds no connections between calls.
 package schema
 
 import (
@@ -25,37 +24,37 @@ var files embed.FS
 // Default is the name of the Postgres schema that holds Heddle's tables.
 const Default = "heddle"
 
-// MinServer is the oldest PostgreSQL that works, as server_version_num.
+// MinServer is the oldest supported PostgreSQL version, as server_version_num.
 const MinServer = 150000
 
-// ErrNewer: the database was migrated by a newer program.
+// ErrNewer means that the database was migrated by a newer program.
 var ErrNewer = errors.New("the database is newer than this program")
 
-// ErrOlder: the database lacks migrations that this program needs.
+// ErrOlder means that the database lacks migrations that this program needs.
 var ErrOlder = errors.New("the database is older than this program")
 
-// ErrInUse: engines are connected to the database.
+// ErrInUse means that engines are connected to the database.
 var ErrInUse = errors.New("engines are connected to the database")
 
-// ApplicationName is what the connections of engines that have their tables in a
-// Postgres schema call themselves in pg_stat_activity.
+// ApplicationName returns the application_name that identifies, in pg_stat_activity, the connections of engines that
+// use the given schema.
 func ApplicationName(schema string) string { return dsn.ApplicationName(schema) }
 
-// Migration is one numbered step.
+// Migration is one numbered schema change.
 type Migration struct {
 	Version  int
 	Name     string // imperative, as in "create tables"
 	Up, Down string
 }
 
-// State tells whether a migration has been applied.
+// State reports whether a migration has been applied.
 type State struct {
 	Migration
-	// AppliedAt is zero while it is not.
+	// AppliedAt is zero if the migration has not been applied.
 	AppliedAt time.Time
 }
 
-// Migrations lists the embedded steps in order.
+// Migrations returns the embedded migrations in order.
 func Migrations() ([]Migration, error) {
 	names, err := fs.Glob(files, "*.up.sql")
 	if err != nil {
@@ -82,20 +81,20 @@ func Migrations() ([]Migration, error) {
 	return steps, nil
 }
 
-// Migrate brings the Postgres schema named schema (empty: Default) to this
-// program's version and creates it if it is missing. It is safe to call from
-// several nodes at once, and cheap when there is nothing to do. A database
-// that is newer gives ErrNewer and is left alone. A table that somebody else has
-// locked is waited for, a minute at most, in which engines that run go on.
-// Tables from before release 0.4.0 are not migrated while engines are connected
-// to them: the error is then ErrInUse.
+// Migrate upgrades the given Postgres schema to this program's version, and creates the schema if it is missing. If
+// schema is empty, [Default] is used. Migrate is safe to call from several nodes at once, and cheap when there is
+// nothing to do. If another session has locked a table, Migrate waits for up to a minute, during which running
+// engines keep working.
+//
+// If the database is newer than this program, Migrate changes nothing and returns [ErrNewer]. If the tables predate
+// release 0.4.0 and engines are connected to them, it returns [ErrInUse].
 func Migrate(ctx context.Context, dsn, schema string) error {
 	_, err := Up(ctx, dsn, schema)
 	return err
 }
 
-// MigrateWith is Migrate for a program that has to prepare its connections, as with
-// BeforeConnect in the configuration of an engine.
+// MigrateWith is like Migrate, for a program that has to prepare its connections, as with BeforeConnect in the
+// configuration of an engine.
 func MigrateWith(ctx context.Context, dsn, schema string, beforeConnect func(context.Context, *pgx.ConnConfig) error) error {
 	_, err := up(ctx, target{dsn, schema, beforeConnect})
 	return err
@@ -107,8 +106,8 @@ type target struct {
 	hook            dsn.Hook
 }
 
-// Up applies every missing migration and returns them. Running engines go on meanwhile. If it fails or
-// is interrupted, they still work and start, and the next call finishes the upgrade.
+// Up applies all pending migrations and returns them. Running engines keep working during the upgrade. If Up fails
+// or is interrupted, those engines can still run and restart, and the next call finishes the upgrade.
 func Up(ctx context.Context, dsn, schema string) ([]Migration, error) {
 	return up(ctx, target{address: dsn, schema: schema})
 }
@@ -130,8 +129,8 @@ func asOwner(ctx context.Context, tx pgx.Tx) error {
 	return err
 }
 
-// Status lists all migrations with the time each was applied. It does not wait for an upgrade that is
-// under way. The migrations of an upgrade count as applied once all of them are finished.
+// Status lists all migrations with the time each was applied. It does not wait for an upgrade that is in progress.
+// The migrations of an upgrade count as applied once all of them are finished.
 func Status(ctx context.Context, dsn, schema string) ([]State, error) {
 	var states []State
 	err := inSession(ctx, target{address: dsn, schema: schema}, func(s *session) error {
@@ -157,14 +156,14 @@ func Status(ctx context.Context, dsn, schema string) ([]State, error) {
 	return states, err
 }
 
-// Querier is what Check needs of a connection or pool.
+// Querier is the part of a connection or pool that Check uses.
 type Querier interface {
 	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
 
-// Check compares the version found through q, whose search_path begins with
-// Heddle's schema, with this program's: nil, ErrNewer or ErrOlder. Before that, it
-// looks whether the role has the rights that an engine needs.
+// Check verifies that the Postgres role has the privileges that an engine needs, and then compares the schema
+// version with this program's. It returns nil if the versions match, and [ErrNewer] or [ErrOlder] if they differ.
+// The search_path of q must begin with Heddle's schema.
 func Check(ctx context.Context, q Querier) error {
 	steps, err := Migrations()
 	if err != nil {

@@ -89,8 +89,8 @@ func (s *session) refuseOldEngines(ctx context.Context, tx pgx.Tx, version int) 
 	}
 	err := unused(ctx, tx, s.schema)
 	if errors.Is(err, ErrInUse) {
-		return fmt.Errorf("schema %q is at version %d, so its engines are older than 0.4.0 and cannot run beside this release: %w; "+
-			"stop them all before you upgrade, or first upgrade them all to 0.4.0", s.schema, version, err)
+		return fmt.Errorf("schema %q is at version %d, so its engines are older than 0.4.0 and cannot run "+
+			"alongside this release: %w; stop them all before you upgrade, or first upgrade them all to 0.4.0", s.schema, version, err)
 	}
 	return err
 }
@@ -163,7 +163,7 @@ func refuseUnfinished(ctx context.Context, q Querier) error {
 	if err != nil || begun == 0 {
 		return err
 	}
-	return fmt.Errorf(`an upgrade has stopped at migration %d, and the old engines still start and work; to roll back all the same, finish it first with "migrate up"`, begun)
+	return fmt.Errorf(`an upgrade stopped at migration %d, and the old engines still start and work; to roll back anyway, finish the upgrade first with "migrate up"`, begun)
 }
 
 // These patterns find the statements that begin a line. Those in the bodies of functions are indented.

@@ -1,7 +1,6 @@
-// Package access says who calls and what they may do. The Gate stands before
-// the whole API: it finds out who sent a request, refuses what a foreign web
-// page made a browser send, and hands the Caller on in the request's context.
-// What a role may call is decided where the calls are known, in engine/api.
+// Package access authenticates callers and defines their roles. A [Gate] is middleware in front of the whole API: it
+// identifies the caller, rejects cross-origin browser requests, and stores the [Caller] in the request's context.
+// Package engine/api decides which methods each role may call.
 //
 // Only Gate.WhileValid starts a goroutine. Everything in the package is safe for concurrent use.
 package access
@@ -12,25 +11,25 @@ import (
 	"strings"
 )
 
-// Role says what a caller may do.
+// Role determines what a caller may do.
 type Role uint8
 
-// The roles. Viewer, Operator and Admin include each other in this order; an
-// operator may also do what a worker or a submitter does.
+// These are the roles. Admin includes all permissions of Operator, and Operator includes those of Viewer, Worker and
+// Submitter.
 const (
-	// Nobody may call nothing but what is open to all.
+	// Nobody can call only the methods that need no authentication.
 	Nobody Role = iota
-	// Viewer sees everything but, if so configured, arguments and results.
+	// Viewer can read everything, except arguments and results if Config.HidePayloads is set.
 	Viewer
-	// Operator also submits and steers jobs, workflows, queues and workers.
+	// Operator can also submit and manage jobs, workflows, queues and workers.
 	Operator
-	// Admin also changes the cluster.
+	// Admin can also change the cluster.
 	Admin
-	// Worker speaks the worker protocol, and nothing else.
+	// Worker can use only the worker protocol.
 	Worker
-	// Submitter submits runs, and posts to and waits for those that it has submitted.
+	// Submitter can submit runs. It can also post messages to, and wait for, the runs that it submitted.
 	Submitter
-	// SubmittingWorker is both Worker and Submitter. Its word is "worker+submitter".
+	// SubmittingWorker is both Worker and Submitter. Its name is "worker+submitter".
 	SubmittingWorker
 )
 
@@ -39,7 +38,7 @@ var roleNames = [...]string{
 	Submitter: "submitter", SubmittingWorker: "worker+submitter",
 }
 
-// String gives the role's word.
+// String returns the name of the role.
 func (r Role) String() string {
 	if int(r) < len(roleNames) {
 		return roleNames[r]
@@ -47,7 +46,7 @@ func (r Role) String() string {
 	return fmt.Sprintf("role %d", uint8(r))
 }
 
-// ParseRole reads a role's word. Nobody is none that could be given.
+// ParseRole parses a role name. It does not accept Nobody, which cannot be assigned.
 func ParseRole(word string) (Role, error) {
 	for r := Viewer; r <= SubmittingWorker; r++ {
 		if roleNames[r] == word {
@@ -57,7 +56,7 @@ func ParseRole(word string) (Role, error) {
 	return Nobody, fmt.Errorf("%q is not one of %s", word, strings.Join(roleNames[Viewer:], ", "))
 }
 
-// Includes reports whether the role may do what other may.
+// Includes reports whether r has all the permissions of other.
 func (r Role) Includes(other Role) bool {
 	switch {
 	case other == Nobody || r == other:
@@ -70,22 +69,21 @@ func (r Role) Includes(other Role) bool {
 	return r == Admin
 }
 
-// Anonymous is the name of callers that gave none.
+// Anonymous is the name given to unidentified callers.
 const Anonymous = "anonymous"
 
-// Caller is who sent a request.
+// Caller identifies the sender of a request.
 type Caller struct {
-	// Name of their token, or as Config.Authorize named them; else Anonymous.
+	// Name is the name of the caller's token, or the name that Config.Authorize returned. Otherwise it is Anonymous.
 	Name string
 	Role Role
-	// Peer: another node of the cluster sent it, perhaps on behalf of the one
-	// named.
+	// Peer is true if another node of the cluster sent the request, possibly on behalf of the named caller.
 	Peer bool
-	// Scope is that of their token.
+	// Scope is the scope of the caller's token.
 	Scope Scope
 }
 
-// IsRestricted reports whether the caller is kept to the runs that it has submitted, or to a scope.
+// IsRestricted reports whether the caller is restricted to the runs that it submitted, or to a scope.
 func (c Caller) IsRestricted() bool {
 	return c.Role == Submitter || c.Role == SubmittingWorker || !c.Scope.IsZero()
 }
@@ -98,13 +96,13 @@ type identity struct {
 
 type contextKey struct{}
 
-// With gives a context in which From finds the caller.
+// With returns a context that carries the caller. Use [From] to retrieve it.
 func With(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, contextKey{}, identity{caller: c})
 }
 
-// From gives the caller of a request; the zero Caller where none is known, as in
-// the engine's own work.
+// From returns the caller stored in ctx. It returns the zero Caller if there is none, as in the engine's background
+// work.
 func From(ctx context.Context) Caller {
 	id, _ := ctx.Value(contextKey{}).(identity)
 	return id.caller
@@ -112,19 +110,19 @@ func From(ctx context.Context) Caller {
 
 type noteKey struct{}
 
-// WithNote gives a context in which Note finds why the caller does what they do.
+// WithNote returns a context that carries the caller's reason for a command. Use [Note] to retrieve it.
 func WithNote(ctx context.Context, note string) context.Context {
 	return context.WithValue(ctx, noteKey{}, note)
 }
 
-// Note gives what the caller wrote down about a command; "" if nothing.
+// Note returns the caller's note about a command, or "" if there is none.
 func Note(ctx context.Context) string {
 	note, _ := ctx.Value(noteKey{}).(string)
 	return note
 }
 
-// Refusal is why a caller that showed something to prove itself was not
-// believed; nil if it was, or showed nothing.
+// Refusal returns the reason why the caller's credentials were rejected. It returns nil if they were accepted, or if
+// the caller sent none.
 func Refusal(ctx context.Context) error {
 	id, _ := ctx.Value(contextKey{}).(identity)
 	return id.err

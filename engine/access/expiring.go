@@ -6,24 +6,25 @@ import (
 	"time"
 )
 
-// ExpiringToken is a token that has an end.
+// ExpiringToken is a token that has an expiry time.
 type ExpiringToken struct {
 	Name    string
 	Scope   Scope
 	Expires time.Time
-	// AddedAfter is when this gate has last found the file without the token. It is zero if the token was there at its start.
+	// AddedAfter is the last time this gate saw the token file without this token. It is zero if the token was already
+	// in the file when the gate started.
 	AddedAfter time.Time
-	// LastUsed is when this gate has last been shown the token. It is zero if it never has.
+	// LastUsed is the last time a caller presented the token to this gate, or zero if no caller has.
 	LastUsed time.Time
-	// HasSuccessor is true if a token of the same name is valid for longer. SuccessorFirstUsed is when this gate has first been
-	// shown that one, or zero.
+	// HasSuccessor is true if a token of the same name is valid for longer. SuccessorFirstUsed is when a caller first
+	// presented that successor to this gate, or zero.
 	HasSuccessor       bool
 	SuccessorFirstUsed time.Time
-	// SuccessorAddedAfter is the AddedAfter of that token.
+	// SuccessorAddedAfter is the AddedAfter of the successor.
 	SuccessorAddedAfter time.Time
 }
 
-// ExpiringTokens returns the tokens of the file that have an end, also if that has passed.
+// ExpiringTokens returns the tokens in the file that have an expiry time, including expired tokens.
 func (g *Gate) ExpiringTokens() (expiring []ExpiringToken) {
 	tokens := g.cfg.Tokens
 	if tokens == nil {

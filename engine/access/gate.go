@@ -16,10 +16,9 @@ import (
 	"github.com/heddle-io/heddle/internal/header"
 )
 
-// Headers between the nodes of a cluster.
+// These headers are sent between the nodes of a cluster.
 const (
-	// SecretHeader proves that a node of the cluster sends a call, where there
-	// are no certificates for it.
+	// SecretHeader authenticates calls between nodes that have no certificates.
 	SecretHeader = "Heddle-Cluster-Secret"
 	// callerHeader names on whose behalf a node passes a call on: role and name.
 	// Only other nodes are believed it.
@@ -30,33 +29,31 @@ const (
 // that every node knows it and nothing is kept for it anywhere.
 const cookieName = "heddle_token"
 
-// Config of a Gate. The zero value lets in programs on this machine that run as
-// the engine's user or as root, as admins.
+// Config configures a Gate. The zero value grants the Admin role to local programs that run as the engine's user or
+// as root.
 type Config struct {
-	// Tokens, if set, are demanded of everybody, on this machine too: what comes
-	// from here may have come through a proxy.
+	// Tokens, if set, are required from all callers. This includes local callers, because a local request may have come
+	// through a proxy.
 	Tokens *Tokens
-	// Logins, if set, are accepted beside tokens. Callers on this machine then need one of them too.
+	// Logins, if set, are accepted in addition to tokens. Local callers then also need a login or a token.
 	Logins Logins
-	// Authorize, if set, decides instead of everything above: who sent a
-	// request, and as what. An error is told to the caller, who is refused.
+	// Authorize, if set, replaces Tokens and Logins. It returns the caller's name and role. If it returns an error, the
+	// request is rejected and the caller sees the error.
 	Authorize func(*http.Request) (name string, role Role, err error)
-	// Anonymous is the role of callers that show nothing. Nobody: they are
-	// refused.
+	// Anonymous is the role of callers that send no credentials. If it is Nobody, they are rejected.
 	Anonymous Role
-	// Secret of the cluster, by which nodes know each other. "": none.
+	// Secret is the shared secret with which nodes authenticate each other. If empty, no secret is used.
 	Secret string
-	// PeerCert tells whether a request came over a connection on which a node of
-	// that id, "" any, proved itself by its certificate. Nil: there are no
-	// certificates.
+	// PeerCert reports whether the request's connection was authenticated with the certificate of the node with the
+	// given ID. An empty ID matches any node. If PeerCert is nil, certificates are not used.
 	PeerCert func(r *http.Request, node string) bool
-	// ReadOnly refuses all changes, whoever asks.
+	// ReadOnly rejects all changes, regardless of the caller's role.
 	ReadOnly bool
-	// HidePayloads keeps arguments, headers and results from viewers.
+	// HidePayloads hides arguments, headers and results from viewers.
 	HidePayloads bool
 }
 
-// Gate finds out who sends a request.
+// Gate authenticates requests.
 type Gate struct {
 	cfg    Config
 	origin *http.CrossOriginProtection
@@ -65,7 +62,7 @@ type Gate struct {
 	judge func(*http.Request) error
 }
 
-// NewGate makes a gate.
+// NewGate returns a Gate with the given configuration.
 func NewGate(cfg Config) *Gate {
 	return &Gate{cfg: cfg, origin: http.NewCrossOriginProtection(), judge: judge}
 }
@@ -73,14 +70,13 @@ func NewGate(cfg Config) *Gate {
 // ReadOnly reports whether all changes are refused.
 func (g *Gate) ReadOnly() bool { return g.cfg.ReadOnly }
 
-// Masks reports whether arguments and results are kept from a caller.
+// Masks reports whether arguments and results are hidden from a caller.
 func (g *Gate) Masks(c Caller) bool {
 	return g.cfg.HidePayloads && !c.Role.Includes(Worker) && c.Role != Submitter
 }
 
-// Wrap stands before a handler. It refuses what a page of another origin made a
-// browser send, and else hands on who sent a request: who may do what is the
-// handler's business.
+// Wrap returns middleware that rejects cross-origin browser requests, and passes all other requests to next with the
+// Caller in their context. Authorization is left to next.
 func (g *Gate) Wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
@@ -105,8 +101,8 @@ func asked(r *http.Request) bool {
 	return r.Header.Get("Sec-Fetch-Site") == "" && r.Header.Get(pageHeader) != ""
 }
 
-// Require stands before a handler that is no service, behind Wrap: callers
-// without the role are refused, and so are those with a scope.
+// Require protects a plain HTTP handler that is not an API service. It rejects callers that lack the role or that
+// have a scope. It must run inside [Gate.Wrap].
 func Require(role Role, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller := From(r.Context())
@@ -125,11 +121,11 @@ func Require(role Role, next http.Handler) http.Handler {
 	})
 }
 
-// ErrLogin: a caller has shown nothing, and callers must.
+// ErrLogin means that credentials are required, but the caller sent none.
 var ErrLogin = errors.New(`this call takes a token: send it as "` + errtext.TokenHeader + ` <token>", or log in`)
 
 // errToken: a token is shown that is not one.
-var errToken = errors.New("this engine does not know the token")
+var errToken = errors.New("this engine does not recognize the token")
 
 // identify says who sent a request. An error is why the caller was not believed
 // what it showed; that takes nothing from what anybody may.
@@ -220,8 +216,8 @@ func (g *Gate) proof(r *http.Request, node string, local bool) proof {
 	return unproven
 }
 
-// Vouch readies the header of a request that is passed on to another node: what
-// this node has checked is taken off, and in its place stands who sent it.
+// Vouch prepares the headers of a request that is forwarded to another node. It replaces the credentials that this
+// node has verified with the caller's identity.
 func (g *Gate) Vouch(ctx context.Context, h http.Header) {
 	for _, name := range []string{"Origin", "Sec-Fetch-Site", "Sec-Fetch-Mode", "Sec-Fetch-Dest", callerHeader, SecretHeader} {
 		h.Del(name)
@@ -286,13 +282,12 @@ func same(a, b string) bool {
 	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
 }
 
-// Login checks a token and gives the caller whose it is, with the cookie that
-// browsers show from then on. base is the path under which the engine is
-// mounted, secure whether the browser speaks TLS.
+// Login verifies a token, and returns its caller and the cookie that the browser sends with later requests. base is
+// the path under which the engine is mounted. secure specifies whether the browser uses TLS.
 func (g *Gate) Login(secret, base string, secure bool) (Caller, *http.Cookie, error) {
 	switch {
 	case g.cfg.Authorize != nil:
-		return Caller{}, nil, errors.New("this engine is part of another program, which decides who may use it; there is nothing to log in with")
+		return Caller{}, nil, errors.New("this engine has no login; it is embedded in another program, which handles authentication")
 	case !g.CanLogin():
 		return Caller{}, nil, errors.New("this engine has no tokens to log in with" + toLetIn)
 	}
@@ -305,17 +300,17 @@ func (g *Gate) Login(secret, base string, secure bool) (Caller, *http.Cookie, er
 	return c, set, nil
 }
 
-// Logout gives the cookie that makes a browser forget its token.
+// Logout returns a cookie that clears the token from the browser.
 func (g *Gate) Logout(base string, secure bool) *http.Cookie {
 	return &http.Cookie{Name: cookieName, Path: base + "/", HttpOnly: true, Secure: secure, SameSite: http.SameSiteStrictMode, MaxAge: -1}
 }
 
-// CanLogin reports whether there are tokens to log in with, or single sign-on.
+// CanLogin reports whether users can log in, with either a token or single sign-on.
 func (g *Gate) CanLogin() bool {
 	return g.cfg.Authorize == nil && (g.cfg.Tokens != nil || g.cfg.Logins != nil)
 }
 
-// Secure reports whether a request came over TLS, here or at a proxy before.
+// Secure reports whether a request arrived over TLS, either at this server or at a proxy in front of it.
 func Secure(r *http.Request) bool {
 	return r.TLS != nil || strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "https")
 }
@@ -323,9 +318,8 @@ func Secure(r *http.Request) bool {
 // prefixHeader is where a proxy says which path it has taken off.
 const prefixHeader = "X-Forwarded-Prefix"
 
-// Base gives the path under which browsers see a handler that gets a request
-// under path: what a proxy and a prefix stripped on the way have left of the
-// request's own path. No slash is at its end.
+// Base returns the path under which browsers see the handler, without a trailing slash. It includes any prefix that
+// was stripped before the request reached the handler.
 func Base(r *http.Request) string {
 	asked, err := url.ParseRequestURI(r.RequestURI)
 	if err != nil {

@@ -80,14 +80,14 @@ func indirect(r *http.Request) error {
 	}
 	if origin := r.Header.Get("Origin"); origin != "" {
 		if u, err := url.Parse(origin); err != nil || !loopback(u.Host) {
-			return refusal(errSuspect, "it is from a page at %q, and not at localhost", origin)
+			return refusal(errSuspect, "it comes from a web page at %q, not at localhost", origin)
 		}
 	}
 	switch {
 	case !r.ProtoAtLeast(1, 1):
 		return refusal(errSuspect, "it uses HTTP/1.0, as nginx does")
 	case !loopback(r.Host):
-		return refusal(errSuspect, "it calls the engine %q, and not localhost, 127.0.0.1 or [::1]", r.Host)
+		return refusal(errSuspect, "it addresses the engine as %q, not as localhost, 127.0.0.1 or [::1]", r.Host)
 	}
 	return nil
 }
@@ -112,8 +112,8 @@ type connection struct {
 
 type connectionKey struct{}
 
-// Remember has a server ask only once per connection who is at its other end;
-// it is made for http.Server.ConnContext. Without it, each request is looked at.
+// Remember caches the identity of the local caller for each connection. Use it as http.Server.ConnContext. Without
+// it, the caller is looked up for every request.
 func Remember(ctx context.Context, _ net.Conn) context.Context {
 	return context.WithValue(ctx, connectionKey{}, new(connection))
 }

@@ -7,16 +7,18 @@ import (
 )
 
 const (
-	// LoginPrefix begins every login. A login is what a person gets from single sign-on, and sends like a token.
+	// LoginPrefix is the prefix of every login. A login is the credential that a user gets from single sign-on, and is
+	// sent like a token.
 	LoginPrefix = "heddle_login_"
-	// PersonSuffix ends the name of everybody with a login. It has a space, which the name of a token cannot have.
+	// PersonSuffix is appended to the name of every single sign-on user. It contains a space, which token names cannot
+	// contain.
 	PersonSuffix = " (sso)"
 )
 
-// Logins checks the logins of single sign-on.
+// Logins verifies single sign-on logins.
 type Logins interface {
-	// FindLogin returns whose a login is, and when it expires. The caller is told the error.
-	// Of a login that has expired, it still returns the name.
+	// FindLogin returns the owner of a login and its expiry time. Any error is shown to the client. For an expired
+	// login, FindLogin still returns the owner's name.
 	FindLogin(login string) (Caller, time.Time, error)
 }
 

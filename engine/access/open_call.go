@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// These are the causes with which WhileValid ends a context.
+// These are the causes with which WhileValid cancels a context.
 var (
-	// ErrTokenEnded means that the token of an open call has expired or was withdrawn.
+	// ErrTokenEnded means that the token of an open call has expired or was revoked.
 	ErrTokenEnded = errors.New("the token is no longer valid")
-	// ErrTokenChanged means that the token of an open call has got another name, role or scope.
+	// ErrTokenChanged means that the token of an open call now has a different name, role or scope.
 	ErrTokenChanged = errors.New("the rights of the token have changed; repeat the call")
 )
 
-// WhileValid returns the context for a request that stays open, such as a stream. It ends within two seconds after the
-// request's token has expired, or its line has been changed or deleted. The request must have passed Wrap. Call stop
-// when it has been answered.
+// WhileValid returns a context for a long-lived request, such as a stream. The context is cancelled within two
+// seconds after the request's token expires, or after its line in the token file is changed or deleted. The request
+// must have passed through Wrap. Call stop when the response is complete.
 func (g *Gate) WhileValid(r *http.Request) (ctx context.Context, stop func()) {
 	caller := From(r.Context())
 	secret, owner, hasToken := g.shownToken(r)

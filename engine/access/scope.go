@@ -14,23 +14,23 @@ import (
 // maxQueuesBytes bounds the queues of a scope, with their commas. A scope has to fit into the header of a forwarded call.
 const maxQueuesBytes = 10_000
 
-// Scope limits a caller to the jobs of some queues, of one tenant, or of both. The zero value limits nothing.
+// Scope limits a caller to the jobs of some queues, of one tenant, or of both. The zero value is unrestricted.
 type Scope struct {
 	queues string // separated by commas; a slice would keep Caller from being comparable
 	tenant string
 }
 
-// NewScope returns the scope of these queues and this tenant. A queue that ends with * stands for all queues that
-// begin so. Without queues, the scope has all queues, and with an empty tenant, all tenants.
+// NewScope returns a scope for the given queues and tenant. A queue name that ends with * matches all queues with
+// that prefix. If queues is empty, the scope covers all queues. If tenant is empty, it covers all tenants.
 func NewScope(queues []string, tenant string) (Scope, error) {
 	for _, queue := range queues {
 		if !isName(queue) || strings.ContainsAny(strings.TrimSuffix(queue, "*"), "*,") {
-			return Scope{}, fmt.Errorf("queues: %q is not the name of a queue, or its beginning with * at the end, such as shop-*", queue)
+			return Scope{}, fmt.Errorf("queues: %q is not a queue name, or a prefix followed by *, such as shop-*", queue)
 		}
 	}
 	joined := strings.Join(queues, ",")
 	if len(joined) > maxQueuesBytes {
-		return Scope{}, fmt.Errorf("queues: the %d names take %d bytes, but the limit is %d; name their common beginning, such as shop-*", len(queues), len(joined), maxQueuesBytes)
+		return Scope{}, fmt.Errorf("queues: the %d names take %d bytes, but the limit is %d; use a common prefix, such as shop-*", len(queues), len(joined), maxQueuesBytes)
 	}
 	if tenant != "" && (!isName(tenant) || strings.ContainsAny(tenant, "*,")) {
 		return Scope{}, fmt.Errorf("tenant: %q is not the name of one tenant, such as acme; give each tenant a token of its own", tenant)
@@ -38,7 +38,7 @@ func NewScope(queues []string, tenant string) (Scope, error) {
 	return Scope{queues: joined, tenant: tenant}, nil
 }
 
-// ParseScope reads a scope as String writes it, such as "queues=shop,shop-* tenant=acme".
+// ParseScope parses a scope in the format that String returns, such as "queues=shop,shop-* tenant=acme".
 func ParseScope(text string) (Scope, error) {
 	settings, err := parseSettings(strings.Fields(text), "queues", "tenant")
 	if err != nil {
@@ -51,10 +51,10 @@ func isName(text string) bool {
 	return text != "" && len(text) <= bounds.Text && utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-// IsZero reports whether the scope limits nothing.
+// IsZero reports whether the scope is unrestricted.
 func (s Scope) IsZero() bool { return s == Scope{} }
 
-// Queues returns the queues as NewScope takes them.
+// Queues returns the queues in the format that NewScope accepts.
 func (s Scope) Queues() []string {
 	if s.queues == "" {
 		return nil
@@ -62,7 +62,7 @@ func (s Scope) Queues() []string {
 	return strings.Split(s.queues, ",")
 }
 
-// Tenant returns the tenant. It is empty if the scope has all tenants.
+// Tenant returns the tenant. It is empty if the scope covers all tenants.
 func (s Scope) Tenant() string { return s.tenant }
 
 // HasQueue reports whether a queue is in the scope.
@@ -79,7 +79,7 @@ func (s Scope) HasQueue(queue string) bool {
 	return false
 }
 
-// String returns the scope as a token file has it, such as "queues=shop,shop-* tenant=acme".
+// String returns the scope in token file format, such as "queues=shop,shop-* tenant=acme".
 func (s Scope) String() string {
 	var words []string
 	if s.queues != "" {
@@ -112,9 +112,9 @@ func parseSettings(words []string, names ...string) (map[string]string, error) {
 		value, err := url.PathUnescape(escaped)
 		switch {
 		case !slices.Contains(names, name): // the word may be a token, so it is not shown
-			return nil, fmt.Errorf("each word after the hash must begin with one of %s=; write no spaces inside it", strings.Join(names, "=, "))
+			return nil, fmt.Errorf("each field after the hash must begin with one of %s=; a field cannot contain spaces", strings.Join(names, "=, "))
 		case err != nil:
-			return nil, fmt.Errorf("%s: %q has a lone %%; write it as %%25", name, escaped)
+			return nil, fmt.Errorf("%s: %q has an unescaped %%; write it as %%25", name, escaped)
 		case value == "":
 			return nil, fmt.Errorf("%s: has no value; write it directly after the =", name)
 		case settings[name] != "":

@@ -61,10 +61,10 @@ func TestFaultsOfScopeAndExpiry(t *testing.T) {
 	for rights, says := range map[string]string{
 		"viewer queue=shop":         "queues=, tenant=, expires=",
 		"viewer heddle_plain":       "must begin with",
-		"viewer queues=a, b":        "no spaces",
+		"viewer queues=a, b":        "cannot contain spaces",
 		"viewer queues=":            "has no value",
 		"viewer queues=a,,b":        `queues: ""`,
-		"viewer queues=*-mail":      "* at the end",
+		"viewer queues=*-mail":      "a prefix followed by *",
 		"viewer queues=a queues=b":  "twice",
 		"viewer queues=50%":         "%25",
 		"viewer tenant=a,b":         "one tenant",

@@ -12,7 +12,7 @@ func NewSecret(prefix string) (secret string, hash []byte) {
 	return secret, Hash(secret)
 }
 
-// Hash returns what is stored of a secret.
+// Hash returns the hash that is stored in place of a secret.
 func Hash(secret string) []byte {
 	hash := sha256.Sum256([]byte(secret))
 	return hash[:]

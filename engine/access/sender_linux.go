@@ -26,7 +26,7 @@ const nobody = 65534
 func judge(r *http.Request) error {
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if !ok {
-		return refusal(errUnseen, "the server does not say at which address it arrived")
+		return refusal(errUnseen, "the HTTP server does not report the local address of the connection")
 	}
 	here, err := addressed(local.String())
 	there, err2 := addressed(r.RemoteAddr)
@@ -36,9 +36,9 @@ func judge(r *http.Request) error {
 	s, err := lookUp(there, here)
 	switch {
 	case errors.Is(err, errNoSocket):
-		return refusal(errUnseen, "this kernel has no socket at %s, so the caller has hung up or runs outside it, such as a browser on Windows beside WSL", there)
+		return refusal(errUnseen, "this kernel has no socket at %s, so the caller has disconnected or runs outside it, such as a browser on Windows beside WSL", there)
 	case err != nil:
-		return refusal(errUnseen, "the kernel does not say whose the socket at %s is (%v)", there, err)
+		return refusal(errUnseen, "the kernel does not report who owns the socket at %s (%v)", there, err)
 	case s.inode == 0:
 		// The kernel has forgotten whose it was, and would say root.
 		return refusal(errUnseen, "the caller has closed its socket at %s", there)
@@ -187,7 +187,7 @@ func among(closed map[string]process, uid uint32) error {
 		}
 		found = true
 		if relays[p.name] {
-			return refusal(errSuspect, "the caller runs as user %d, and so does %s (process %s), whose connections the engine may not see", uid, p.name, pid)
+			return refusal(errSuspect, "the caller runs as user %d, and so does %s (process %s), whose connections the engine is not allowed to inspect", uid, p.name, pid)
 		}
 	}
 	if !found {

@@ -17,26 +17,26 @@ const hashPrefix = "sha256:"
 // maxName is the longest name of a token, in bytes.
 const maxName = 100
 
-// Token is what a line of a token file says. It has only a hash of the secret that the token's holder sends.
+// Token is one entry of a token file. It contains only a hash of the secret that the client sends.
 type Token struct {
 	Name  string
 	Role  Role
 	Scope Scope
 	// Expires is the time from which the token is refused. If it is zero, the token never expires.
 	Expires time.Time
-	// LineNumber is where ParseTokens has found the token, counted from 1.
+	// LineNumber is the line on which ParseTokens found the token, starting at 1.
 	LineNumber int
 
 	hash [sha256.Size]byte
 }
 
-// NewToken makes a token and the line of a token file that stands for it. The
-// line does not betray the token.
+// NewToken creates a token, and returns its secret and its line for a token file. The secret cannot be recovered
+// from the line.
 func NewToken(name string, role Role) (secret, line string, err error) {
 	return Token{Name: name, Role: role}.Issue()
 }
 
-// Issue returns a new secret with the name and the rights of t, and its line for a token file.
+// Issue returns a new secret with the name and the permissions of t, and its line for a token file.
 func (t Token) Issue() (secret, line string, err error) {
 	if err := errors.Join(checkName(t.Name), t.checkScope()); err != nil {
 		return "", "", err
@@ -46,8 +46,8 @@ func (t Token) Issue() (secret, line string, err error) {
 	return secret, t.Line(), nil
 }
 
-// Line returns the line of a token that ParseTokens has read, without a line break. The scope and the expiry are further
-// words, so an engine that does not know them refuses the file.
+// Line returns the line of a token that ParseTokens has read, without a line break. The scope and the expiry are
+// extra fields, so an engine that does not support them rejects the file.
 func (t Token) Line() string {
 	line := fmt.Sprintf("%s %s %s%x", t.Name, t.Role, hashPrefix, t.hash)
 	if !t.Scope.IsZero() {
@@ -75,15 +75,15 @@ func (t Token) HasExpired(now time.Time) bool { return !t.Expires.IsZero() && !n
 func (t Token) checkScope() error {
 	switch {
 	case t.Role == Admin && !t.Scope.IsZero():
-		return fmt.Errorf("the role admin is about the whole cluster, so it cannot be limited to %s; use the role operator", t.Scope)
+		return fmt.Errorf("the role admin applies to the whole cluster, so it cannot be limited to %s; use the role operator", t.Scope)
 	case (t.Role == Worker || t.Role == SubmittingWorker) && t.Scope.tenant != "":
-		return fmt.Errorf("a worker gets all jobs of its queues, so it cannot be limited to the tenant %q; give the tenant a queue, and limit the token to that", t.Scope.tenant)
+		return fmt.Errorf("a worker gets all jobs of its queues, so it cannot be limited to the tenant %q; give the tenant a queue, and limit the token to that queue", t.Scope.tenant)
 	}
 	return nil
 }
 
-// MayNameToken reports whether the name of a caller can be that of a token. It is false for the names that the engine
-// gives to people, to roles of Postgres, to its own process and to callers without a token.
+// MayNameToken reports whether a caller name could belong to a token. It is false for the names that the engine
+// gives to people, to Postgres roles, to its own process and to callers without a token.
 func MayNameToken(name string) bool {
 	return name != "" && name != Anonymous && name != ownProcess && !strings.HasSuffix(name, PersonSuffix) && !strings.HasPrefix(name, "postgres:")
 }
@@ -100,8 +100,8 @@ func checkName(name string) error {
 	return nil
 }
 
-// ParseTokens reads the text of a token file, and reports all its faults at once. Empty lines and what follows a # do
-// not count. A name may come again after a line with an expiry, as it does during a rotation.
+// ParseTokens parses a token file and reports all its errors at once. Empty lines and # comments are ignored. A name
+// may be repeated if its earlier line has an expiry time, as happens during token rotation.
 func ParseTokens(text []byte) ([]Token, error) {
 	var list []Token
 	var faults []error
@@ -127,7 +127,7 @@ func ParseTokens(text []byte) ([]Token, error) {
 	return list, errors.Join(faults...)
 }
 
-// CheckTokens tells all faults of the text of a token file.
+// CheckTokens reports all errors in the text of a token file.
 func CheckTokens(text []byte) error {
 	_, err := ParseTokens(text)
 	return err
@@ -177,5 +177,5 @@ func parseExpiry(text string) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("expires: %q is not a day or a time with its zone, such as 2030-01-31 or 2030-01-31T12:00:00Z", text)
+	return time.Time{}, fmt.Errorf("expires: %q is not a date or a timestamp with a time zone, such as 2030-01-31 or 2030-01-31T12:00:00Z", text)
 }

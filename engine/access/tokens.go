@@ -14,7 +14,7 @@ import (
 // reloadEvery is how often a token file is looked at, at most.
 const reloadEvery = time.Second
 
-// Tokens are those of a file, which is read again when it has changed.
+// Tokens holds the tokens from a token file, and reloads the file when it changes.
 type Tokens struct {
 	path string
 	log  *slog.Logger
@@ -34,8 +34,7 @@ type fileMark struct {
 	mtime time.Time
 }
 
-// OpenTokens reads a token file. Nil as logger: what goes wrong with the file
-// later is not said.
+// OpenTokens reads a token file. If the logger is nil, errors during later reloads are not logged.
 func OpenTokens(path string, log *slog.Logger) (*Tokens, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -105,7 +104,7 @@ func (t *Tokens) reloadIfChanged() {
 		return
 	}
 	if err != nil {
-		t.log.Error("cannot read the token file, keeping the tokens read before", "error", err)
+		t.log.Error("cannot read the token file, keeping the previous tokens", "error", err)
 		return
 	}
 	if after := t.list.Load(); after != before {
@@ -133,7 +132,7 @@ func (t *Tokens) find(secret string) (Caller, error) {
 	case found == nil:
 		return Caller{Name: Anonymous}, errToken
 	case found.HasExpired(time.Now()):
-		return Caller{Name: found.Name}, fmt.Errorf("this token of %s expired at %s; \"heddle token rotate\" makes a new one", found.Name, found.Expires.UTC().Format(time.RFC3339))
+		return Caller{Name: found.Name}, fmt.Errorf("this token of %s expired at %s; create a new one with \"heddle token rotate\"", found.Name, found.Expires.UTC().Format(time.RFC3339))
 	}
 	return Caller{Name: found.Name, Role: found.Role, Scope: found.Scope}, nil
 }

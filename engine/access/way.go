@@ -18,14 +18,13 @@ type wayKey struct{}
 // ownProcess is the name of callers in the engine's own process.
 const ownProcess = "in-process"
 
-// OfReplicas marks the connections on which only other replicas can call; it is made
-// for http.Server.ConnContext.
+// OfReplicas marks a connection as one that only other replicas can use. Use it as http.Server.ConnContext.
 func OfReplicas(ctx context.Context, _ net.Conn) context.Context {
 	return context.WithValue(ctx, wayKey{}, ofReplicas)
 }
 
-// OfProcess marks those on which only the engine's own process can. It is an admin: it
-// could as well write the database.
+// OfProcess marks a connection as one that only the engine's own process can use. That process gets the Admin role,
+// because it could write to the database directly anyway.
 func OfProcess(ctx context.Context, _ net.Conn) context.Context {
 	return context.WithValue(ctx, wayKey{}, ofProcess)
 }

@@ -1,10 +1,8 @@
-// Package admin serves the page of the engine: the files that ui is built into,
-// which are committed in dist. The page calls the same services as everyone; of
-// data there is nothing here.
+// Package admin serves the engine's admin page. Its static files are built from the ui directory and committed in
+// dist. The package serves no data itself: the admin page calls the same API as any other client.
 //
-// The handler answers every path below its mount that is no file with the
-// page itself, which reads the path and shows what belongs to it. It keeps the
-// files in memory and may be used by several goroutines.
+// The admin page is a single-page application, so the handler serves it for every path below the mount point that is
+// not a static file. The handler keeps the files in memory and is safe for concurrent use.
 package admin
 
 import (
@@ -27,12 +25,13 @@ import (
 //go:embed dist
 var built embed.FS
 
-// Config of the page.
+// Config configures the admin page.
 type Config struct {
-	// Demo is a SubmitRequest as JSON that the page offers to submit where there
-	// is no workflow yet. Nil: none.
+	// Demo is a SubmitRequest as JSON. The admin page offers to submit it while there are no workflows. If nil, no demo
+	// is offered.
 	Demo []byte
-	// Welcome answers who opens the mount without a browser. Nil: as a browser.
+	// Welcome handles requests for the mount point from clients that are not browsers. If nil, those clients get the
+	// admin page too.
 	Welcome http.Handler
 }
 
@@ -64,7 +63,7 @@ type asset struct {
 	gzip func() []byte
 }
 
-// New gives the handler of the page. Its paths are those below the mount.
+// New returns the handler for the admin page. It expects request paths relative to the mount point.
 func New(cfg Config) (http.Handler, error) {
 	dist, err := fs.Sub(built, "dist")
 	if err != nil {

@@ -256,8 +256,8 @@ func TestHealth(t *testing.T) {
 	}{
 		{"/healthz", errors.New("down"), true, 200, "ok\n"},
 		{"/readyz", nil, false, 200, "ready\n"},
-		{"/readyz", errors.New("dial tcp 10.0.0.1: refused"), true, 503, "postgres cannot be reached\nno leader dispatches\n"},
-		{"/readyz", nil, true, 503, "no leader dispatches\n"},
+		{"/readyz", errors.New("dial tcp 10.0.0.1: refused"), true, 503, "postgres cannot be reached\nno leader is dispatching jobs\n"},
+		{"/readyz", nil, true, 503, "no leader is dispatching jobs\n"},
 	} {
 		s := serve(t, &fake{err: c.err, notReady: c.away}, nil)
 		res, err := s.Client().Get(s.URL + c.path)

@@ -64,7 +64,7 @@ func (s *approvalService) Decide(ctx context.Context, req *connect.Request[heddl
 // Link creates a link with which somebody without an account can decide, once.
 func (s *approvalService) Link(ctx context.Context, req *connect.Request[heddlev1.ApprovalServiceLinkRequest]) (*connect.Response[heddlev1.ApprovalServiceLinkResponse], error) {
 	if s.publicURL == "" {
-		return nil, fmt.Errorf("%w: the engine does not know the address at which people reach it; set --public-url or Config.PublicURL, such as https://heddle.example.com", model.ErrRefused)
+		return nil, fmt.Errorf("%w: the engine has no public URL; set --public-url or Config.PublicURL, such as https://heddle.example.com", model.ErrRefused)
 	}
 	if err := wire.RequiredText("by", req.Msg.GetBy()); err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (s *approvalService) Answer(ctx context.Context, req *connect.Request[heddl
 		return nil, err
 	}
 	if req.Msg.GetDecision().GetBy() != "" {
-		return nil, wire.Invalid("decision.by", "%q: the link says who decides; leave it out", req.Msg.GetDecision().GetBy())
+		return nil, wire.Invalid("decision.by", "%q: the approval link already identifies the approver; omit this field", req.Msg.GetDecision().GetBy())
 	}
 	ctx = access.With(ctx, access.Caller{Name: madeFor, Role: access.Operator})
 	result, err := s.storeDecision(ctx, job, req.Msg.GetDecision(), linkHash)
@@ -130,7 +130,7 @@ func (s *approvalService) storeDecision(ctx context.Context, job uid.Job, decisi
 	}
 	if decision.GetReject() != "" {
 		if decision.GetNote() != "" || decision.GetValuesJson() != "" {
-			return model.Signalled{}, wire.Invalid("decision.reject", "is set, but so is what belongs to a yes, the note or the values; set only one of them")
+			return model.Signalled{}, wire.Invalid("decision.reject", "cannot be combined with a note or values, which apply only when approving; set only one of them")
 		}
 		return s.commander.Signal(ctx, job, model.Signal{Reject: decision.GetReject(), Link: linkHash})
 	}
@@ -157,7 +157,7 @@ func (s *approvalService) readApproval(ctx context.Context, id uid.Job) (*heddle
 		return nil, nil, err
 	}
 	if job.GetKind() != model.KindApproval {
-		return nil, nil, fmt.Errorf("%w: job %s does not wait for a decision", model.ErrRefused, id)
+		return nil, nil, fmt.Errorf("%w: job %s is not waiting for a decision", model.ErrRefused, id)
 	}
 	question, err := approval.Read(job.GetArgs())
 	return job, question, err

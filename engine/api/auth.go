@@ -65,7 +65,7 @@ func checkCanBeLimited(caller access.Caller, procedure string) error {
 		return nil
 	}
 	method := strings.TrimPrefix(procedure, "/heddle.v1.")
-	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s needs a token without %s, but %s is limited to %s; ask the people who run Heddle", method, obstacle, caller.Name, caller.Scope))
+	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s needs a token without %s, but %s is limited to %s; ask your Heddle administrator", method, obstacle, caller.Name, caller.Scope))
 }
 
 // checkReadOnly refuses a method that changes something if the engine is read-only.

@@ -15,7 +15,7 @@ import (
 func (s *workerService) authorizeDeliveries(ctx context.Context, m *heddlev1.Round, report *model.Report) error {
 	for i, sent := range m.GetDeliveries() {
 		if s.flows.Level() < ability.Together {
-			return fmt.Errorf("%w: not all engines know Tell and Detach; upgrade all of them", model.ErrRefused)
+			return fmt.Errorf("%w: not all engines support Tell and Detach; upgrade all of them", model.ErrRefused)
 		}
 		caller := access.From(ctx)
 		delivery := &report.Round.Deliveries[i]
@@ -25,7 +25,8 @@ func (s *workerService) authorizeDeliveries(ctx context.Context, m *heddlev1.Rou
 			continue
 		}
 		if caller.Role == access.Worker {
-			return auditRefusal(ctx, fmt.Errorf("%w: %s has the role %s, so its flows cannot detach a child, or tell a flow by its key or in another run; give its token the role %s",
+			return auditRefusal(ctx, fmt.Errorf("%w: %s has the role %s, so its flows cannot detach a child, "+
+				"or use Tell with a unique key or with a flow in another run; give its token the role %s",
 				model.ErrDenied, caller.Name, caller.Role, access.SubmittingWorker))
 		}
 		delivery.Restriction = restrictionOf(ctx)

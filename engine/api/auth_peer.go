@@ -38,7 +38,7 @@ func checkPeerCertificate(ctx context.Context, node string) error {
 		return nil
 	}
 	if cert == nil {
-		return connect.NewError(connect.CodeUnauthenticated, errors.New("nodes need a certificate that --tls-ca has signed to call each other; this caller has none"))
+		return connect.NewError(connect.CodeUnauthenticated, errors.New("calls between nodes need a certificate signed by the CA in --tls-ca; this caller has none"))
 	}
 	if node == "" {
 		return nil

@@ -17,7 +17,7 @@ import (
 // ReadTokenPrefix is how every read token begins. No other token begins with it.
 const ReadTokenPrefix = "heddle_read_"
 
-var errInvalidReadToken = errors.New("this read token is not valid, or no longer; make a new one with ProgressService/CreateToken")
+var errInvalidReadToken = errors.New("this read token is invalid or has expired; create a new one with ProgressService/CreateToken")
 
 // takesReadTokens reports whether a method may be called with a read token. Its handler checks what the token allows.
 func takesReadTokens(procedure string) bool {

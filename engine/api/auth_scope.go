@@ -47,7 +47,7 @@ func (c scopedCaller) confineJob(work kinds.Work) error {
 	if tenant := c.Scope.Tenant(); tenant != "" {
 		job.Tenant = cmp.Or(job.GetTenant(), tenant)
 		if job.GetTenant() != tenant {
-			return c.deny("so it cannot submit for the tenant %.200q; leave the tenant out, or use that tenant's token", job.GetTenant())
+			return c.deny("so it cannot submit for the tenant %.200q; omit the tenant, or use that tenant's token", job.GetTenant())
 		}
 	}
 	if len(c.Scope.Queues()) == 0 {

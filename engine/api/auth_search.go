@@ -55,7 +55,7 @@ func (g reachGuard) checkSearch(ctx context.Context, required permission, reques
 	}
 	if !caller.Role.Includes(access.Viewer) {
 		if len(runs) == 0 {
-			return fmt.Errorf("%w: %s has the role %s, so it can only list the jobs of a run of its own; name that run", model.ErrDenied, caller.Name, caller.Role)
+			return fmt.Errorf("%w: %s has the role %s, so it can only list the jobs of a run that it submitted; specify that run", model.ErrDenied, caller.Name, caller.Role)
 		}
 		return g.checkRuns(ctx, required, runs...)
 	}
@@ -65,7 +65,7 @@ func (g reachGuard) checkSearch(ctx context.Context, required permission, reques
 		}
 	}
 	if tenant := caller.Scope.Tenant(); tenant != "" && cmp.Or(terms.tenant, tenant) != tenant {
-		return caller.deny("so it cannot search the tenant %.200q; leave the tenant out, or use that tenant's token", terms.tenant)
+		return caller.deny("so it cannot search the tenant %.200q; omit the tenant, or use that tenant's token", terms.tenant)
 	}
 	refusals, err := g.refusalsOfRuns(ctx, required, runs)
 	_, keepsToScope := request.(interface{ GetSelection() *heddlev1.Selection })

@@ -56,7 +56,7 @@ func (s *batchService) Forecast(ctx context.Context, req *connect.Request[heddle
 	}
 	resources, err := s.backlogs.Describe(ctx, backlog.Resources())
 	if errors.Is(err, ErrNotLeader) {
-		return connect.NewResponse(&heddlev1.BatchServiceForecastResponse{Unknown: "no leader is handing out jobs right now"}), nil
+		return connect.NewResponse(&heddlev1.BatchServiceForecastResponse{Unknown: "no leader is dispatching jobs right now"}), nil
 	}
 	if err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func forecastMessage(estimate forecast.Forecast, causes closingCauses, now time.
 		if hold.Full {
 			message.Text = causes.explainResource(hold.Resource, now)
 		} else {
-			message.Text = fmt.Sprintf("%s lets %d jobs start in %v", hold.Name, hold.Limit.Rate, time.Duration(hold.Limit.Per)*time.Microsecond)
+			message.Text = fmt.Sprintf("%s is rate limited to %d jobs per %v", hold.Name, hold.Limit.Rate, time.Duration(hold.Limit.Per)*time.Microsecond)
 		}
 		res.Holds = append(res.Holds, message)
 	}

@@ -66,7 +66,7 @@ var _ heddlev1connect.ClusterServiceHandler = (*clusterService)(nil)
 func (s *clusterService) Status(ctx context.Context, req *connect.Request[heddlev1.ClusterServiceStatusRequest]) (*connect.Response[heddlev1.ClusterServiceStatusResponse], error) {
 	if caller := access.From(ctx); caller.IsRestricted() {
 		if !req.Msg.GetHere() {
-			return nil, fmt.Errorf("%w: the health of the cluster needs the role viewer without a scope, which %s does not have", model.ErrDenied, caller.Name)
+			return nil, fmt.Errorf("%w: reading the cluster's health needs the role viewer without a scope, which %s does not have", model.ErrDenied, caller.Name)
 		}
 		return connect.NewResponse(featuresOnly(s.cluster.Here())), nil
 	}

@@ -154,7 +154,7 @@ func TestReadinessSaysTrouble(t *testing.T) {
 	for _, c := range []struct {
 		away bool
 		want string
-	}{{true, "no leader dispatches\nwaiting for others\n"}, {false, "ready\n"}} {
+	}{{true, "no leader is dispatching jobs\nwaiting for others\n"}, {false, "ready\n"}} {
 		s := serve(t, &fake{notReady: c.away}, func(_ *Config, d *Deps) { d.Cluster = &fakeCluster{trouble: "waiting for others"} })
 		if got := read(t, s, "/readyz"); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)

@@ -184,7 +184,7 @@ var outages = map[sqlstate.Kind]struct {
 	sqlstate.ReadOnly: {connect.CodeUnavailable, "postgres is read-only", time.Second},
 	sqlstate.Full:     {connect.CodeResourceExhausted, "postgres is out of resources", time.Second},
 	sqlstate.Refused:  {connect.CodeUnavailable, "postgres refuses the engine's login", time.Second},
-	sqlstate.Slow:     {connect.CodeDeadlineExceeded, "postgres took too long to answer", 0},
+	sqlstate.Slow:     {connect.CodeDeadlineExceeded, "postgres took too long to respond", 0},
 }
 
 // sqlStateError converts the SQLSTATE of a temporary failure, and returns nil for any other.

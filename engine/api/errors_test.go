@@ -123,7 +123,7 @@ func TestCodes(t *testing.T) {
 		{pgError{"08006"}, connect.CodeUnavailable, "postgres cannot be reached", time.Second},
 		{pgError{"25006"}, connect.CodeUnavailable, "postgres is read-only", time.Second},
 		{pgError{"40P01"}, connect.CodeUnavailable, "postgres reported a conflict; try again", 100 * time.Millisecond},
-		{pgError{"57014"}, connect.CodeDeadlineExceeded, "postgres took too long to answer", 0},
+		{pgError{"57014"}, connect.CodeDeadlineExceeded, "postgres took too long to respond", 0},
 		{pgError{""}, connect.CodeInternal, errInternal.Error(), 0},
 		{fmt.Errorf("submit: %w", &net.OpError{Op: "dial", Err: errors.New("refused")}), connect.CodeUnavailable, "postgres cannot be reached", time.Second},
 		{errors.New("boom"), connect.CodeInternal, errInternal.Error(), 0},

@@ -40,7 +40,7 @@ func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request
 		return nil, err
 	}
 	if m.GetToId() == "" && m.GetToSignal() == "" {
-		return nil, wire.Invalid("to_id", "is empty, and so is to_signal; name the flow or the signal that the messages should have")
+		return nil, wire.Invalid("to_id", "is empty, and so is to_signal; specify the flow or the signal to redirect the messages to")
 	}
 	move, err := convertUnreadSelection(m.GetMessages())
 	if err != nil {

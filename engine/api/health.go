@@ -27,7 +27,7 @@ func readinessHandler(deps Deps) http.HandlerFunc {
 			problems = append(problems, describePostgresError(err))
 		}
 		if !deps.Scheduler.Ready() {
-			problems = append(problems, "no leader dispatches")
+			problems = append(problems, "no leader is dispatching jobs")
 		}
 		var clusterProblem string
 		switch {

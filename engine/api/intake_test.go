@@ -204,7 +204,7 @@ func TestCallerLearnsThatLargeRequestsFillTheMemory(t *testing.T) {
 		select {
 		case <-reading:
 		case answer := <-answers:
-			if want := "overloaded: too many large requests are under way; try again in a moment"; !strings.Contains(answer, want) {
+			if want := "overloaded: too many large requests are in progress; try again in a moment"; !strings.Contains(answer, want) {
 				t.Errorf("the answer is %s, want %q", answer, want)
 			}
 			return

@@ -85,7 +85,7 @@ func (s *jobService) explainRunningJob(id uid.Job, worker string, res *heddlev1.
 	res.Reasons = slices.DeleteFunc(res.Reasons, keepsJobWaiting)
 	addReason(res, "running", "it is running on worker %q", worker)
 	if holder, _, _ := s.scheduler.Holding(id); holder.Overdue { // this fails unless the engine leads, and then nothing is added
-		addReason(res, "overdue", "it has overrun its time limit, but its handler has not returned, so it keeps its place; restart worker %q to end it", worker)
+		addReason(res, "overdue", "the job exceeded its timeout, but still counts as running because its handler has not returned; restart worker %q to stop it", worker)
 	}
 }
 
@@ -93,7 +93,7 @@ func (s *jobService) explainRunningJob(id uid.Job, worker string, res *heddlev1.
 // job is about to start.
 func (s *jobService) explainDueJob(ctx context.Context, id uid.Job, res *heddlev1.JobServiceExplainResponse) error {
 	if !s.scheduler.Ready() {
-		addReason(res, "no leader", "no leader is handing out jobs right now")
+		addReason(res, "no leader", "no leader is dispatching jobs right now")
 		return nil
 	}
 	job, err := s.reader.Job(ctx, id)
@@ -172,12 +172,14 @@ func (s *jobService) explainHolders(id uid.Job, limited dispatch.Resource, res *
 	}
 	switch {
 	case overdueCount == 1:
-		addReason(res, "overdue", "%s has overrun its time limit, and keeps its place at %s until its handler returns; restart that worker to end it", firstOverdue, limited.Name)
+		addReason(res, "overdue", "%s exceeded its timeout, and counts against the limit on %s until its handler returns; restart that worker to stop it", firstOverdue, limited.Name)
 	case overdueCount > 1:
-		addReason(res, "overdue", "%d jobs have overrun their time limits, such as %s, and keep their places at %s until their handlers return; restart their workers to end them", overdueCount, firstOverdue, limited.Name)
+		addReason(res, "overdue", "%d jobs, such as %s, exceeded their timeouts, "+
+			"and count against the limit on %s until their handlers return; restart their workers to stop them", overdueCount, firstOverdue, limited.Name)
 	}
 	if waitingForThis != "" && waitingCount == len(holders) {
-		addReason(res, "deadlock", "each job that has a place at %s is itself waiting for other work, and job %s is waiting for this one; raise the limit, or let such jobs continue with Then instead of waiting", limited.Name, waitingForThis)
+		addReason(res, "deadlock", "the limit on %s is used up by jobs that are themselves waiting for other work, "+
+			"and job %s is waiting for this job; raise the limit, or make those jobs use Then instead of waiting", limited.Name, waitingForThis)
 	}
 	return err
 }
@@ -189,16 +191,17 @@ func (s *jobService) explainIsolation(id uid.Job, job *heddlev1.Job, res *heddle
 	if err != nil && !errors.Is(err, ErrNotLeader) {
 		return err
 	}
-	const whyAlone = "it has lost its worker %d times and may be the cause, so it runs alone"
+	const whyAlone = "the job lost its worker %d times and may be causing the crashes, so it runs alone"
 	switch {
 	case isolation.BesideLongIn > 0:
-		addReason(res, "runs alone", whyAlone+"; it waits up to %v more for a worker that has no other job; start another worker to run it now",
+		addReason(res, "runs alone", whyAlone+"; it waits up to %v more for an idle worker; start another worker to run it now",
 			isolation.Losses, isolation.BesideLongIn.Round(time.Second))
 	case isolation.Losses > 0:
-		addReason(res, "runs alone", whyAlone+"; it starts when a worker has finished its other jobs, or has been given %v for that", isolation.Losses, dispatch.HoldBackTime)
+		addReason(res, "runs alone", whyAlone+"; it starts when a worker has finished its other jobs, or has had %v to finish them", isolation.Losses, dispatch.HoldBackTime)
 	}
 	for _, session := range isolation.HeldBack {
-		addReason(res, "worker held back", "worker %q is kept free for a job that has lost its worker twice or more and runs alone; that lasts at most %v for each such job",
+		addReason(res, "worker held back", "worker %q is reserved for a job that must run alone because "+
+			"it lost its worker at least twice; each reservation lasts at most %v",
 			s.scheduler.Name(session), 2*dispatch.HoldBackTime)
 	}
 	return nil
@@ -221,15 +224,15 @@ func (s *jobService) adviceForUnhandledKind(job *heddlev1.Job) string {
 	name, isFlow := strings.CutPrefix(job.GetKind(), flow.Prefix)
 	switch {
 	case builtin.IsLockKind(job.GetKind()):
-		return "call sdklock.Register in one"
+		return "call sdklock.Register in a worker"
 	case builtin.IsRecord(job.GetKind(), job.GetName()):
-		return "start the ready-made worker or heddle dev"
+		return "start the built-in worker or heddle dev"
 	case isFlow && s.scheduler.Serving(job.GetQueue(), name).Kind:
 		return fmt.Sprintf(`workers have a job called %q, so cancel this run and submit it as "job", not as "flow"`, name)
 	case !isFlow && s.scheduler.Serving(job.GetQueue(), flow.Prefix+name).Kind:
 		return fmt.Sprintf(`workers have a flow called %q, so cancel this run and submit it as "flow", not as "job"`, name)
 	case job.GetKind() == placeholder.RunKind:
-		return "start the ready-made worker or heddle dev with --allow-run and the folder of the file"
+		return "start the built-in worker or heddle dev with --allow-run and the folder of the file"
 	}
 	return "start one that has a handler for it"
 }

@@ -119,8 +119,8 @@ func limitWarnings(l dispatch.Limit) []string {
 	if !isOnFlows || (l.Running <= 0 && l.Rate <= 0) {
 		return nil
 	}
-	return []string{"a limit on a flow's kind does not bound how many flows are under way, because a flow that waits for a job, " +
-		"a message or a timer does not count; to run a few flows at a time, set Concurrency on their batch, or use MapN"}
+	return []string{"a limit on a flow kind does not cap the number of open flows, because a flow is not counted while it waits for a job, " +
+		"a message or a timer; to run a few flows at a time, set Concurrency on their batch, or use MapN"}
 }
 
 // Delete removes a limit.
@@ -142,7 +142,7 @@ func (s *limitService) Close(ctx context.Context, req *connect.Request[heddlev1.
 	}
 	d, err := wire.Duration("for", req.Msg.GetFor(), maxDuration)
 	if err == nil && d <= 0 {
-		err = wire.Invalid("for", "is not set; say for how long, such as 600s")
+		err = wire.Invalid("for", "is not set; specify a duration, such as 600s")
 	}
 	if err != nil {
 		return nil, err

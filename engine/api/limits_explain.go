@@ -19,16 +19,16 @@ func ExplainFullResource(r dispatch.Resource, now time.Time) string {
 	}
 	switch {
 	case !r.Full:
-		return fmt.Sprintf("the next free place at %s is kept for a job that has waited longer", r.Name)
+		return fmt.Sprintf("the next free capacity of %s is reserved for a job that has waited longer", r.Name)
 	case r.Closed:
 		return r.Name + errtext.ClosedUntil + opensAt + "; then jobs start one by one"
 	case r.Crowded:
-		return fmt.Sprintf("rates already count the starts of very many resources; %s has to wait until some of them are over", r.Name)
+		return fmt.Sprintf("the rate limiter is tracking too many resources; %s must wait until some of their rate windows expire", r.Name)
 	case r.OpensIn > 0:
 		return fmt.Sprintf("%d jobs that use %s have started, and %s is %d in %v; the next one can start at %s",
 			r.Started, r.Name, limitName, r.Limit.Rate, time.Duration(r.Limit.Per)*time.Microsecond, opensAt)
 	case r.Trial > 0:
-		return fmt.Sprintf("%s was closed and has just opened: %d of the jobs that use it may run at once, and one more for each that ends", r.Name, r.Trial)
+		return fmt.Sprintf("%s has just reopened and is ramping up: %d of its jobs may run at once, plus one more for each job that finishes", r.Name, r.Trial)
 	}
 	return fmt.Sprintf("%s is full: %d running, and %s is %d", r.Name, r.Running, limitName, r.Limit.Running)
 }

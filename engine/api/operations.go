@@ -75,7 +75,7 @@ func (s *operationService) Start(ctx context.Context, req *connect.Request[heddl
 		return nil, err
 	}
 	if req.Msg.GetTryFirst() > 0 && (req.Msg.GetAction() != heddlev1.Action_ACTION_RETRY || req.Msg.GetDownstream()) {
-		return nil, wire.Invalid("try_first", "is only for a retry without downstream, since what follows the jobs would run twice; leave one of them out")
+		return nil, wire.Invalid("try_first", "cannot be combined with downstream, because the downstream jobs would run twice; omit one of them")
 	}
 	if err := errors.Join(checkFromCall(req.Msg.GetAction(), req.Msg.GetFromCall()), s.checkPostFields(req.Msg)); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func checkFromCall(action heddlev1.Action, call string) error {
 	case action == heddlev1.Action_ACTION_RETRY_FROM:
 		return wire.RequiredText("from_call", call)
 	case call != "":
-		return wire.Invalid("from_call", "is %q, but the action is %v; use ACTION_RETRY_FROM, or leave it out", call, action)
+		return wire.Invalid("from_call", "is %q, but the action is %v; use ACTION_RETRY_FROM, or omit it", call, action)
 	}
 	return nil
 }
@@ -105,9 +105,9 @@ func (s *operationService) checkPostFields(m *heddlev1.OperationServiceStartRequ
 		_, err := s.workflows.limits.Value(nil, m.GetValueJson())
 		return errors.Join(wire.RequiredText("signal", m.GetSignal()), wire.MessageHeaders(m.GetHeaders()), err)
 	case len(m.GetHeaders()) > 0:
-		return wire.Invalid("headers", "are set, but the action is %v; use ACTION_POST, or leave them out", m.GetAction())
+		return wire.Invalid("headers", "are set, but the action is %v; use ACTION_POST, or omit them", m.GetAction())
 	case m.GetSignal() != "" || m.GetValueJson() != "":
-		return wire.Invalid("signal", "or value_json is set, but the action is %v; use ACTION_POST, or leave them out", m.GetAction())
+		return wire.Invalid("signal", "or value_json is set, but the action is %v; use ACTION_POST, or omit them", m.GetAction())
 	}
 	return nil
 }

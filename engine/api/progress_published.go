@@ -40,7 +40,7 @@ func (s *progressService) Published(ctx context.Context, req *connect.Request[he
 	}), nil
 }
 
-var errTokenOfAnotherFlow = fmt.Errorf("%w: this read token is for another flow; leave workflow_id and path out", model.ErrDenied)
+var errTokenOfAnotherFlow = fmt.Errorf("%w: this read token is for another flow; omit workflow_id and path", model.ErrDenied)
 
 // flowToFollow returns the flow that a request names. It refuses a read token that was not made for that flow.
 func (s *progressService) flowToFollow(ctx context.Context, m *heddlev1.ProgressServicePublishedRequest) (uid.Job, error) {

@@ -177,7 +177,7 @@ func (s *scheduleService) Trigger(ctx context.Context, req *connect.Request[hedd
 	}
 	run, err := s.schedules.Trigger(ctx, req.Msg.GetName(), id)
 	if by != nil && errors.Is(err, model.ErrKeyTaken) { // the error names the holder, which may be out of the caller's reach
-		return nil, fmt.Errorf("%w: another run holds the unique key of schedule %q; trigger it again when that run has ended", model.ErrKeyTaken, req.Msg.GetName())
+		return nil, fmt.Errorf("%w: another run holds the unique key of schedule %q; trigger it again when that run has finished", model.ErrKeyTaken, req.Msg.GetName())
 	}
 	if err != nil {
 		return nil, err

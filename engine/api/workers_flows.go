@@ -82,10 +82,10 @@ func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *he
 	}
 	for _, call := range state.GetCalls() {
 		if call.GetUsed() && call.GetNotes().GetFoundTimeout() && !m.GetKnowsErrorCodes() {
-			return nil, fmt.Errorf("%w: the flow has found ErrTimeout in the error of %q, which this worker's SDK would not; upgrade the worker", model.ErrRefused, call.GetName())
+			return nil, fmt.Errorf("%w: the flow matched ErrTimeout in the error of %q, but this worker's SDK would not match it on replay; upgrade the worker", model.ErrRefused, call.GetName())
 		}
 		if call.GetType() == heddlev1.CallType_CALL_TYPE_SINCE && !m.GetKnowsSince() {
-			return nil, fmt.Errorf("%w: the flow has passed %q, which this worker's SDK does not know; upgrade the worker", model.ErrRefused, call.GetName())
+			return nil, fmt.Errorf("%w: the flow has passed %q, which this worker's SDK does not support; upgrade the worker", model.ErrRefused, call.GetName())
 		}
 	}
 	s.announceAbilities(state)
@@ -107,7 +107,7 @@ func callSelectionOf(m *heddlev1.FlowRead) (model.CallSelection, error) {
 	previous := int32(-1)
 	for _, place := range earlier {
 		if place <= previous || place >= m.GetFrom() {
-			return model.CallSelection{}, wire.Invalid("earlier", "the place %d is out of order; list rising places from 0 up to, but not including, from (%d)", place, m.GetFrom())
+			return model.CallSelection{}, wire.Invalid("earlier", "the place %d is out of order; list ascending places from 0 up to, but not including, from (%d)", place, m.GetFrom())
 		}
 		previous = place
 	}

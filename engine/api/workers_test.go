@@ -98,7 +98,7 @@ func TestReportAnswersEach(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"node 1", "reports[1].result: 11 bytes are over the limit of 10", "reports[2].node: 0 is not the number of a job", "node 3", "node 2"}
+	want := []string{"node 1", "reports[1].result: 11 bytes are over the limit of 10", "reports[2].node: 0 is not a job number", "node 3", "node 2"}
 	for i, r := range res.Msg.GetReasons() {
 		if int(r.GetReport()) != i || r.GetText() != want[i] {
 			t.Errorf("report %d: got %q, want %q", r.GetReport(), r.GetText(), want[i])

@@ -66,7 +66,7 @@ func (s *workflowService) findIDsInReach(ctx context.Context, prefix string, lim
 		return nil, err
 	}
 	if len(found) == maxFoundIDs { // one id of the caller's among these would wrongly look like the only one
-		return nil, wire.Invalid("prefix", "too many ids begin with %q; give more of the id", prefix)
+		return nil, wire.Invalid("prefix", "too many ids begin with %q; use a longer prefix", prefix)
 	}
 	var claims []model.Claim
 	for _, id := range found {

@@ -61,7 +61,7 @@ func convertLeaveOut(m *heddlev1.LeaveOutRequest) (model.LeaveOut, error) {
 	var fault error
 	for _, node := range slices.Compact(slices.Sorted(slices.Values(m.GetNodes()))) {
 		if node < 1 {
-			fault = wire.Invalid("nodes", "has %d; the numbers of jobs begin with 1", node)
+			fault = wire.Invalid("nodes", "has %d; job numbers start at 1", node)
 		}
 		leaveOut.Jobs = append(leaveOut.Jobs, dag.ID(node))
 	}

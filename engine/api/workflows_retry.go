@@ -40,7 +40,7 @@ func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddle
 	case len(others) > maxOtherNodes:
 		return nil, wire.Invalid("other_nodes", "has %d nodes, but at most %d are allowed; name their batch instead", len(others), maxOtherNodes)
 	case len(others) > 0 && slices.Min(others) < 1:
-		return nil, wire.Invalid("other_nodes", "has %d, but the numbers of nodes begin at 1", slices.Min(others))
+		return nil, wire.Invalid("other_nodes", "has %d, but node numbers start at 1", slices.Min(others))
 	case len(others) > 0 && len(args) > 0:
 		return nil, wire.Invalid("other_nodes", "is set, but so are the arguments, which are for one job; set only one of them")
 	}

@@ -56,7 +56,7 @@ func checkSeriesRows(name string, rows []string) error {
 	}
 	for _, row := range rows {
 		if !series.IsRow(row) {
-			return wire.Invalid("rows", "has %.80q; the hash of a row has 24 digits and letters from a to f", row)
+			return wire.Invalid("rows", "has %.80q; a row hash has 24 lowercase hexadecimal digits", row)
 		}
 	}
 	return nil

@@ -355,7 +355,7 @@ func (c *Cluster) Join(ctx context.Context, req *heddlev1.PeerServiceJoinRequest
 		return "", fmt.Errorf("%w: cluster_id: %w", model.ErrInvalid, err)
 	}
 	if by := req.GetPassedOnBy(); by != "" && !c.isMember(by) {
-		return "", connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%q passed this call on, but is not a member of the cluster", by))
+		return "", connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%q forwarded this call, but is not a member of the cluster", by))
 	}
 	joined, err := c.node.Join(ctx, raftsched.JoinRequest{Member: memberIn(req.GetMember()), Cluster: id})
 	if err == nil {
@@ -430,7 +430,7 @@ func (c *Cluster) reachable() error {
 	what := fmt.Sprintf("node %q has no address that other nodes can call: start it with --advertise", c.cfg.Node)
 	switch {
 	case c.cfg.Link != nil:
-		what = fmt.Sprintf("engine %q finds others in its database: start this one with --discover", c.cfg.Node)
+		what = fmt.Sprintf("engine %q runs in discovery mode; start this engine with --discover too", c.cfg.Node)
 	case c.cfg.Ephemeral:
 		what = fmt.Sprintf("node %q is ephemeral, so other nodes cannot join it: start it with --data-dir", c.cfg.Node)
 	}

@@ -121,9 +121,9 @@ func (f *foreign) refused(err error) {
 	}
 	f.logged = now
 	if foreign := (*takeover.ForeignError)(nil); errors.As(err, &foreign) {
-		f.log.Error("no jobs are handed out: the database belongs to another cluster", "owner", foreign.Owner.String(), "cluster", foreign.Cluster.String())
+		f.log.Error("no jobs are dispatched: the database belongs to another cluster", "owner", foreign.Owner.String(), "cluster", foreign.Cluster.String())
 	} else {
-		f.log.Error("no jobs are handed out: postgres refuses what the leader needs", "error", store.WithAdvice(err))
+		f.log.Error("no jobs are dispatched: postgres rejects the leader's statements", "error", store.WithAdvice(err))
 	}
 }
 
@@ -145,7 +145,8 @@ func (f *foreign) trouble() string {
 		return ""
 	}
 	if foreign := (*takeover.ForeignError)(nil); errors.As(f.now, &foreign) {
-		return fmt.Sprintf("%v: give this cluster its own database or, if the other cluster is gone for good, run \"engine cluster adopt --owner %s\"; jobs that were running there then run again", foreign, foreign.Owner)
+		return fmt.Sprintf("%v: give this cluster its own database or, if the other cluster is gone permanently, "+
+			"run \"engine cluster adopt --owner %s\"; jobs that were running in that cluster will run again", foreign, foreign.Owner)
 	}
 	return store.WithAdvice(f.now).Error()
 }

@@ -111,7 +111,7 @@ func unusable(err error) string {
 	case err == nil:
 		return ""
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Sprintf("postgres has not answered within %v", examineTime)
+		return fmt.Sprintf("postgres did not respond within %v", examineTime)
 	case refusal != nil && refusal.SQLState() == sqlstate.ReadOnlyTransaction && errors.As(err, new(net.Error)):
 		return "one address of postgres cannot be reached, and another is read-only: " + refusal.Error()
 	case refusal != nil:
@@ -167,7 +167,7 @@ func (c *Cluster) Stalled(ctx context.Context) string {
 	}
 	why, err := c.health.leader.Recent(ctx)
 	if err != nil {
-		return "the leader does not answer"
+		return "the leader does not respond"
 	}
 	return why
 }
@@ -183,7 +183,7 @@ func (c *Cluster) askLeader(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case !leader.GetDispatching():
-		return "the leader hands out no jobs: " + cmp.Or(leader.GetTrouble(), "it is taking over"), nil
+		return "the leader is not dispatching jobs: " + cmp.Or(leader.GetTrouble(), "it is taking over"), nil
 	case leader.GetStalled() != "":
 		return "the leader is not ready: " + leader.GetStalled(), nil
 	}

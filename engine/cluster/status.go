@@ -58,7 +58,7 @@ func (c *Cluster) Answers(ctx context.Context, node string) error {
 // unanswered says why a member gave no answer.
 func unanswered(err error) string {
 	if connect.CodeOf(err) == connect.CodeDeadlineExceeded {
-		return fmt.Sprintf("no answer within %v", describeTime)
+		return fmt.Sprintf("no response within %v", describeTime)
 	}
 	return "no answer: " + err.Error()
 }

@@ -37,7 +37,8 @@ func unreportedEnd(found raftsched.End, now int64) attemptEnd {
 	}
 	if found.Reason == raftsched.EndUnreported {
 		end.Ending = model.EndLost
-		end.Error = fmt.Sprintf("the job was handed out %d times in a row and never reported, last to the worker %q; look in that worker's log for polls or reports that failed", raftsched.Unreported, found.Worker)
+		end.Error = fmt.Sprintf("the job was dispatched %d times in a row and never reported, "+
+			"last to the worker %q; look in that worker's log for polls or reports that failed", raftsched.Unreported, found.Worker)
 		return end
 	}
 	end.Ending, end.Error = model.EndLost, errtext.LostWorker(found.Worker)

@@ -88,7 +88,7 @@ func (c *Completer) postponeBlockingTimeouts(ends []raftsched.End) (rest []rafts
 		}
 		c.leased.markOverrun(e.Lease)
 		if c.overrunLog.News(e.Worker) {
-			c.cfg.Logger.Warn("a handler has overrun its time limit, and keeps other jobs from starting until it returns", "worker", e.Worker, "job", e.Lease.Job.String())
+			c.cfg.Logger.Warn("a handler exceeded its timeout, and blocks other jobs until it returns", "worker", e.Worker, "job", e.Lease.Job.String())
 		}
 	}
 	return rest, nil

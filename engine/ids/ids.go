@@ -66,7 +66,7 @@ func between(prefix string) (first, before uid.Workflow, err error) {
 	digits := strings.ReplaceAll(prefix, "-", "")
 	padded := digits + strings.Repeat("0", max(2*len(first)-len(digits), 0))
 	if _, err := hex.Decode(first[:], []byte(padded[:2*len(first)])); err != nil || len(digits) < fewest || len(digits) > 2*len(first) {
-		return first, before, tables.Invalid("%.40q is not the beginning of an id, which has %d to %d digits or letters from a to f", prefix, fewest, 2*len(first))
+		return first, before, tables.Invalid("%.40q is not an ID prefix, which has %d to %d hexadecimal digits", prefix, fewest, 2*len(first))
 	}
 	before = first
 	step := byte(1) << (len(digits) % 2 * 4) // of the last digit

@@ -38,7 +38,7 @@ func (s storedKinds) Reload(ctx context.Context) error {
 
 // Put implements api.Kinds.
 func (s storedKinds) Put(ctx context.Context, defaults *heddlev1.KindDefaults) (changed bool, err error) {
-	const description = "stored defaults of kinds"
+	const description = "stored kind defaults"
 	// An older member takes submissions even if it may not lead.
 	if err := s.leader.checkMembersAtLevel(ability.Languages, description); err != nil {
 		return false, err

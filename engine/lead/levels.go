@@ -35,7 +35,7 @@ func (l *Leader) RequireLevel(ctx context.Context, level ability.Level, what str
 			return err
 		}
 		if time.Now().After(until) || !pace.Wait(ctx, nil, 50*time.Millisecond) {
-			return model.Explain(api.ErrUnavailable, "the engines do not use "+what+" yet; try again in a moment")
+			return model.Explain(api.ErrUnavailable, "the engines have not enabled "+what+" yet; try again in a moment")
 		}
 	}
 	return nil

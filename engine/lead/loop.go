@@ -173,7 +173,7 @@ func (l *loop) stuckSince() (since time.Time, how string) {
 	}
 	switch {
 	case !l.failingSince.IsZero() && l.lastTryEnded.Sub(l.failingSince) >= failingLimit:
-		return l.failingSince, "it fails again and again; the leader's log has the error"
+		return l.failingSince, "it fails repeatedly; the leader's log has the error"
 	case !l.lastProgress.IsZero() && time.Since(l.lastProgress) >= progressLimit+l.extraTime:
 		return cmp.Or(l.failingSince, l.lastProgress), "it hangs; look for a long statement in pg_stat_activity, or restart this engine"
 	}
@@ -190,7 +190,7 @@ func (l *Leader) Trouble() string {
 	for _, lp := range l.loops.all {
 		if since, how := lp.stuckSince(); how != "" && (trouble == "" || since.Before(first)) {
 			first = since
-			trouble = fmt.Sprintf("the leader's loop %q has made no progress since %s: %s", lp.name, since.UTC().Format(time.RFC3339), how)
+			trouble = fmt.Sprintf("the leader's background loop %q has made no progress since %s: %s", lp.name, since.UTC().Format(time.RFC3339), how)
 		}
 	}
 	return trouble
@@ -217,9 +217,9 @@ func (l *loop) logStuckChange() {
 	l.leader.loops.mu.Unlock()
 	switch {
 	case how != "" && !wasStuck:
-		l.leader.log.Error("a loop of the leader makes no progress", "loop", l.name, "since", since, "error", cmp.Or(err, errors.New(how)))
+		l.leader.log.Error("a background loop of the leader is making no progress", "loop", l.name, "since", since, "error", cmp.Or(err, errors.New(how)))
 	case how == "" && wasStuck:
-		l.leader.log.Info("a loop of the leader makes progress again", "loop", l.name)
+		l.leader.log.Info("a background loop of the leader is making progress again", "loop", l.name)
 	}
 }
 

@@ -41,7 +41,7 @@ func TestStuckLoopIsTrouble(t *testing.T) {
 			pace.Wait(ctx, cured, 24*time.Hour)
 			return nil
 		},
-		"it fails again and again": func(_ context.Context, cured <-chan struct{}) error {
+		"it fails repeatedly": func(_ context.Context, cured <-chan struct{}) error {
 			select {
 			case <-cured:
 				return nil
@@ -58,7 +58,7 @@ func TestStuckLoopIsTrouble(t *testing.T) {
 				t.Errorf("too early: %s", got)
 			}
 			time.Sleep(time.Hour)
-			if got, want := w.Trouble(), `the leader's loop "cascade" has made no progress since 2000-01-01T00:00:00Z: `+how; !strings.HasPrefix(got, want) {
+			if got, want := w.Trouble(), `the leader's background loop "cascade" has made no progress since 2000-01-01T00:00:00Z: `+how; !strings.HasPrefix(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}
 			close(cured)
@@ -66,7 +66,7 @@ func TestStuckLoopIsTrouble(t *testing.T) {
 			if got := w.Trouble(); got != "" {
 				t.Errorf("after the cure: %s", got)
 			}
-			if got := log.String(); strings.Count(got, "makes no progress") != 1 || strings.Count(got, "makes progress again") != 1 {
+			if got := log.String(); strings.Count(got, "is making no progress") != 1 || strings.Count(got, "is making progress again") != 1 {
 				t.Errorf("%s: the log is\n%s", how, got)
 			}
 		})

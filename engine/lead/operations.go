@@ -54,13 +54,13 @@ func (o operations) PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow b
 // Start implements api.Operations.
 func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error) {
 	if req.GetAction() == heddlev1.Action_ACTION_DISMISS_MARK { // an earlier release would take it for a retry
-		if err := o.leader.RequireLevel(ctx, ability.FlowNotes, "the marks of flows"); err != nil {
+		if err := o.leader.RequireLevel(ctx, ability.FlowNotes, "compensation statuses (marks)"); err != nil {
 			return nil, err
 		}
 	}
 	// An earlier release would take these for retries too.
 	if req.GetAction() == heddlev1.Action_ACTION_POST || req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM {
-		if err := o.leader.RequireLevel(ctx, ability.WholeFlows, "posts to many flows, and their retries from a call"); err != nil {
+		if err := o.leader.RequireLevel(ctx, ability.WholeFlows, "bulk posts to flows, or bulk retries from a call"); err != nil {
 			return nil, err
 		}
 	}

@@ -174,7 +174,7 @@ func (l *Leader) cancelReplacedRuns(ctx context.Context, runs []uid.Workflow) {
 	const force = false
 	for _, id := range runs {
 		if err := (commander{l}).Cancel(ctx, id, dag.Root, force); err != nil && ctx.Err() == nil {
-			l.log.Warn("a run that a newer one of its schedule replaces was not cancelled", "workflow", id.String(), "error", err)
+			l.log.Warn("cannot cancel a scheduled run that a newer run replaces", "workflow", id.String(), "error", err)
 		}
 		pace.Progress(ctx)
 	}

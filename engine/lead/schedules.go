@@ -33,11 +33,11 @@ func (l *Leader) runScheduleTx(reign model.Reign, run func() (*schedule.TickResu
 	l.cfg.CountScheduleTimes(result)
 	l.afterSubmit(mark, result.Submitted)
 	for name, why := range result.SetAside {
-		l.log.Error("a schedule cannot start runs; put it again or delete it", "schedule", name, "error", why)
+		l.log.Error("a schedule cannot start runs; save it again or delete it", "schedule", name, "error", why)
 	}
 	for name, why := range result.Blocked {
 		if l.awaitedRuns.blockedLog.News(name) {
-			l.log.Warn("a schedule is blocked by a run that waits to retry", "schedule", name, "reason", why)
+			l.log.Warn("a schedule is blocked by a run that is waiting to retry", "schedule", name, "reason", why)
 		}
 	}
 	return result, l.commandError(reign, err)

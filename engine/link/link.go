@@ -187,7 +187,7 @@ func (l *Link) try(ctx context.Context, address string, key []byte) (net.Conn, e
 		InsecureSkipVerify: true, // there is no name to check, but the certificate itself
 		VerifyPeerCertificate: func(raw [][]byte, _ [][]*x509.Certificate) error {
 			if !bytes.Equal(fingerprint(raw[0]), key) {
-				return errors.New("another program answers")
+				return errors.New("another program responds at its address")
 			}
 			return nil
 		},

@@ -81,7 +81,7 @@ func TestTheKeyTellsTheRightAddress(t *testing.T) {
 		t.Errorf("%q answers, %v", got, err)
 	}
 	all["a"] = row{[]string{near}, a.Key()}
-	if got, err := call(t, b, "a"); err == nil || !strings.Contains(err.Error(), "another program answers") {
+	if got, err := call(t, b, "a"); err == nil || !strings.Contains(err.Error(), "another program responds at its address") {
 		t.Errorf("%q answers, %v", got, err)
 	}
 }

@@ -34,7 +34,7 @@ type scopedNode struct {
 func (n scopedNode) Health() *heddlev1.Health {
 	health := n.Node.Health()
 	if health.GetTrouble() != "" {
-		health.Trouble = "the engines have a problem; ask the people who run Heddle"
+		health.Trouble = "the engines have a problem; ask your Heddle administrator"
 	}
 	return health
 }

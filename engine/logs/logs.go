@@ -149,7 +149,7 @@ func (l *Logs) writeGroup(requests []*writeRequest) {
 	cancel()
 	if err != nil {
 		if l.logThrottle.News("not stored") {
-			l.cfg.Logger.Warn("log lines not stored, workers send them again", "error", err)
+			l.cfg.Logger.Warn("log lines not stored, workers will resend them", "error", err)
 		}
 		err = model.Explain(api.ErrUnavailable, "the database has not confirmed the log lines")
 	}

@@ -307,11 +307,11 @@ func (s *Server) watch() {
 			return
 		case err != nil:
 			if !known {
-				s.log.Warn("postgres does not answer, abandoning the calls that wait for it", "error", err)
+				s.log.Warn("postgres does not respond, abandoning the calls that wait for it", "error", err)
 			}
 			s.Break()
 		case known:
-			s.log.Info("postgres answers again")
+			s.log.Info("postgres responds again")
 		}
 	}
 }

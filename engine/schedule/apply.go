@@ -48,7 +48,7 @@ func (k *Keeper) Apply(ctx context.Context, reign model.Reign, now time.Time, ow
 			return nil, nil, err
 		}
 		if wanted[checked.name] != nil {
-			return nil, nil, wire.Invalid(field+".name", "%q is there twice", checked.name)
+			return nil, nil, wire.Invalid(field+".name", "%q appears twice", checked.name)
 		}
 		wanted[checked.name] = checked
 		names = append(names, checked.name)

@@ -30,7 +30,7 @@ func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time,
 	case heddlev1.Overlap_OVERLAP_ALLOW:
 		asked = recur.Beside
 	default:
-		return 0, nil, wire.Invalid("overlap", "past times run one after the other (queue) or beside each other (allow)")
+		return 0, nil, wire.Invalid("overlap", "backfilled runs can only run sequentially (queue) or concurrently (allow)")
 	}
 	from, err := wire.Timestamp("from", req.GetFrom())
 	if err != nil {
@@ -41,13 +41,13 @@ func (k *Keeper) Backfill(ctx context.Context, reign model.Reign, now time.Time,
 		return 0, nil, err
 	}
 	if from.IsZero() {
-		return 0, nil, wire.Invalid("from", "is missing; say from when on")
+		return 0, nil, wire.Invalid("from", "is missing; specify the start of the range")
 	}
 	if to.IsZero() || to.After(now) {
 		to = now
 	}
 	if !from.Before(to) {
-		return 0, nil, wire.Invalid("from", "%s is not before %s; only past times can be started", from.Format(time.RFC3339), to.Format(time.RFC3339))
+		return 0, nil, wire.Invalid("from", "%s is not before %s; only past occurrences can be backfilled", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
 	result, err = k.runChange(ctx, reign, now, func(c *change) error {
 		times, row, err := c.missingTimes(ctx, req.GetName(), from, to)
@@ -74,7 +74,7 @@ func (c *change) missingTimes(ctx context.Context, name string, from, to time.Ti
 		return nil, nil, err
 	}
 	if knownFrom := row.KeptFrom; knownFrom.Valid && from.Before(knownFrom.Time) {
-		return nil, nil, wire.Invalid("from", "%s is too long ago: what became of times before %s is no longer known", from.Format(time.RFC3339), knownFrom.Time.Format(time.RFC3339))
+		return nil, nil, wire.Invalid("from", "%s is too long ago: the status of occurrences before %s is no longer stored", from.Format(time.RFC3339), knownFrom.Time.Format(time.RFC3339))
 	}
 	if !row.PausedAt.Valid {
 		if err := c.decideUpToNow(ctx, []db.Schedule{*row}); err != nil {
@@ -103,7 +103,7 @@ func (c *change) missingTimes(ctx context.Context, name string, from, to time.Ti
 			continue
 		}
 		if len(times) == maxBackfillTimes {
-			return nil, nil, wire.Invalid("from", "more than %d times did not run since %s; start them in parts", maxBackfillTimes, from.Format(time.RFC3339))
+			return nil, nil, wire.Invalid("from", "more than %d occurrences did not run since %s; backfill a shorter range", maxBackfillTimes, from.Format(time.RFC3339))
 		}
 		times = append(times, at)
 	}
@@ -131,15 +131,15 @@ func checkNoRunIsRepeated(rules *recur.Rules, times []time.Time, replaced map[in
 		}
 		rest = rest[min(safe+1, len(rest)):]
 	}
-	advice := "no time in this range is safe"
+	advice := "no occurrence in this range is safe to backfill"
 	switch {
 	case len(ranges) > maxListedRanges:
 		advice = fmt.Sprintf("it is safe to backfill %s, and %d later ranges", strings.Join(ranges[:maxListedRanges], ", "), len(ranges)-maxListedRanges)
 	case len(ranges) > 0:
 		advice = "it is safe to backfill " + strings.Join(ranges, ", and ")
 	}
-	return fmt.Errorf("%w: the time %s would repeat the time %s of the schedule's earlier expression or zone; "+
-		"%s; to start such a time anyway, backfill a range that contains only that time", model.ErrRefused, format(times[first]), format(replaced[times[first].Unix()]), advice)
+	return fmt.Errorf("%w: the occurrence at %s would duplicate the one at %s from the schedule's previous "+
+		"cron expression or time zone; %s; to run it anyway, backfill a range that contains only that occurrence", model.ErrRefused, format(times[first]), format(replaced[times[first].Unix()]), advice)
 }
 
 // StopBackfill takes the backfilled times that have not started out of the queue, and returns how many there were.

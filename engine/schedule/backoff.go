@@ -34,7 +34,7 @@ func findBackoffs(ctx context.Context, q *db.Queries, runs []uid.Workflow) (map[
 func (b backoff) String() string {
 	due := b.RunAt.Time.UTC().Format(time.DateTime + " UTC")
 	if name, isFlow := strings.CutPrefix(b.Kind, flow.Prefix); isFlow { // a flow has no limit of attempts
-		return fmt.Sprintf("the next round of its flow %s is due at %s", name, due)
+		return fmt.Sprintf("the next replay of its flow %s is due at %s", name, due)
 	}
 	return fmt.Sprintf("attempt %d of %d of its job %s is due at %s", b.Attempt+1, b.MaxAttempts, b.Kind, due)
 }

@@ -134,7 +134,7 @@ func recordCreation(ctx context.Context, q *db.Queries, creation *store.Creation
 		start.Run = created.Run
 		switch {
 		case created.KeyIsChangingHands: // the key may be free in a moment
-			markWaiting(start.Fire, "its unique key was just changing hands")
+			markWaiting(start.Fire, "its unique key was being transferred to another run")
 		case errors.Is(created.Err, model.ErrKeyTaken) && start.waitsForKey:
 			markWaiting(start.Fire, reasonKeyTaken)
 		case created.Err != nil:

@@ -144,7 +144,7 @@ func explainDamage(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("the stored schedule is damaged: %w; delete it and put it again", err)
+	return fmt.Errorf("the stored schedule is damaged: %w; delete it and save it again", err)
 }
 
 // reasonText returns the first line of an error, without the bytes that Postgres refuses in a text.

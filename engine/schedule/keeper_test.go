@@ -445,7 +445,7 @@ func TestRetentionOfFates(t *testing.T) {
 		t.Errorf("%d fates are left, want the last 20", got)
 	}
 	_, _, err := l.Backfill(l.ctx, l.reign, l.now, &heddlev1.ScheduleServiceBackfillRequest{Name: "s", From: timestamppb.New(clock(5, 0))})
-	if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), "no longer known") {
+	if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), "no longer stored") {
 		t.Errorf("times that are forgotten: %v", err)
 	}
 }

@@ -41,7 +41,7 @@ func parseKeysCursor(token string) (keysCursor, error) {
 	microsText, after, _ := strings.Cut(token, "/")
 	micros, err := strconv.ParseInt(microsText, 10, 64)
 	if err != nil {
-		return keysCursor{}, wire.Invalid("page_token", "is not one that this call has returned; begin without it")
+		return keysCursor{}, wire.Invalid("page_token", "is not a token that this method returned; omit it to start from the first page")
 	}
 	return keysCursor{after: after, from: time.UnixMicro(micros)}, tables.CheckText("page_token", after, tables.MaxNameBytes)
 }

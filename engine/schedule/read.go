@@ -254,7 +254,7 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 	if token := req.GetPageToken(); token != "" {
 		at, times, err := parseRunsPageToken(token)
 		if err != nil {
-			return nil, wire.Invalid("page_token", "%q is not one that Runs has returned", token)
+			return nil, wire.Invalid("page_token", "%q is not a token that Runs returned", token)
 		}
 		params.Before = tables.TimeParam(at)
 		params.BeforeTimes = times

@@ -68,7 +68,7 @@ func (c *change) restore(ctx context.Context, owner string, names []string) (map
 				c.countFate(r.Name, rules, &f)
 			}
 		}
-		if err := c.audit(ctx, "put schedule", r.Name, "it is back, as it was when it was removed"); err != nil {
+		if err := c.audit(ctx, "put schedule", r.Name, "restored as it was before its removal"); err != nil {
 			return nil, err
 		}
 	}

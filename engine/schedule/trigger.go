@@ -45,7 +45,7 @@ func (k *Keeper) Trigger(ctx context.Context, reign model.Reign, now time.Time, 
 		}
 		created := c.creation.Results()[0]
 		if created.KeyIsChangingHands {
-			return fmt.Errorf("%w: the run that holds the unique key of schedule %q is about to end; trigger it again when that run has ended", model.ErrRefused, name)
+			return fmt.Errorf("%w: the run that holds the unique key of schedule %q is about to end; trigger it again when that run has finished", model.ErrRefused, name)
 		}
 		if created.Err != nil {
 			return created.Err
@@ -80,6 +80,7 @@ func (c *change) checkIsNotBackfilled(ctx context.Context, name string, holder u
 	if err != nil || len(open) == 0 || recur.Asked(open[0].Filled) == recur.ByClock {
 		return err
 	}
-	return fmt.Errorf("%w: the backfilled run %s holds the unique key of schedule %q; trigger it again when the backfill has ended, or stop the backfill and cancel that run",
+	return fmt.Errorf("%w: the backfilled run %s holds the unique key of schedule %q; "+
+		"trigger it again when the backfill has finished, or stop the backfill and cancel that run",
 		model.ErrRefused, holder, name)
 }

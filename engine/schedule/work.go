@@ -29,24 +29,24 @@ func toAPIError(err error) error {
 func checkWork(work *heddlev1.Submission) (nodes int, err error) {
 	switch {
 	case work == nil:
-		return 0, wire.Invalid("work", "is missing; give the job or workflow that each run does")
+		return 0, wire.Invalid("work", "is missing; specify the job or workflow that the schedule starts")
 	case work.GetId() != "":
-		return 0, wire.Invalid("work.id", "is set, but each run gets an id of its own; leave it out")
+		return 0, wire.Invalid("work.id", "is set, but each run gets an id of its own; omit it")
 	case work.GetRunAt() != nil:
-		return 0, wire.Invalid("work.run_at", "is set, but the schedule says when a run starts; leave it out")
+		return 0, wire.Invalid("work.run_at", "is set, but the schedule determines when a run starts; omit it")
 	case uniquekey.BringsContent(work.GetOnConflict()):
-		return 0, wire.Invalid("work.on_conflict", "replace and run again are not for schedules; use the schedule's overlap")
+		return 0, wire.Invalid("work.on_conflict", "schedules do not support the conflict policies replace and run again; use the schedule's overlap policy")
 	}
 	nodes = len(work.GetGraph().GetNodes())
 	if nodes > maxNodesPerRun {
 		return 0, wire.Invalid("work.graph", "%d nodes are over the limit of %d; let a job of the run add the others", nodes, maxNodesPerRun)
 	}
 	if at := flow.Spec(work).GetRunAt(); at != nil {
-		return 0, wire.Invalid("work.job.run_at", "is set, but the schedule says when a run starts; use the option delay")
+		return 0, wire.Invalid("work.job.run_at", "is set, but the schedule determines when a run starts; use the option delay")
 	}
 	for i, n := range work.GetGraph().GetNodes() {
 		if flow.Spec(n).GetRunAt() != nil {
-			return 0, wire.Invalid("work.graph.nodes["+strconv.Itoa(i)+"].job.run_at", "is set, but the schedule says when a run starts; use the option delay")
+			return 0, wire.Invalid("work.graph.nodes["+strconv.Itoa(i)+"].job.run_at", "is set, but the schedule determines when a run starts; use the option delay")
 		}
 	}
 	return max(nodes, 1), nil

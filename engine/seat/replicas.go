@@ -187,7 +187,7 @@ func (s *Seat) Find(ctx context.Context, name string) (addresses []string, key [
 		}
 		r, known = s.replica(name)
 		if !known {
-			return nil, nil, fmt.Errorf("there is no replica %s any more", name)
+			return nil, nil, fmt.Errorf("replica %s no longer exists", name)
 		}
 	}
 	return r.Addresses, r.Key, nil

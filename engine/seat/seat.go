@@ -46,8 +46,8 @@ const (
 )
 
 var (
-	errTaken = errors.New("another replica has the seat")
-	errGiven = errors.New("the seat goes to another replica")
+	errTaken = errors.New("another replica is the leader")
+	errGiven = errors.New("leadership is moving to another replica")
 )
 
 // Config configures a Seat. All fields must be set.
@@ -220,9 +220,9 @@ func (s *Seat) logPollOutage(err error) {
 	case s.lastPollFailed == (err != nil) || s.ctx.Err() != nil:
 		return
 	case err != nil:
-		s.log.Warn("cannot read from postgres which engine leads", "error", err)
+		s.log.Warn("cannot read from postgres which engine is the leader", "error", err)
 	default:
-		s.log.Info("postgres answers again")
+		s.log.Info("postgres responds again")
 	}
 	s.lastPollFailed = err != nil
 }
@@ -251,7 +251,7 @@ func (s *Seat) checkLogFeatures(features string) bool {
 	s.cannotReadLog = ""
 	for name, level := range needs {
 		if s.cfg.Self.Features[name] < level {
-			s.cannotReadLog = fmt.Sprintf("this version (%s) cannot lead: newer ones have written %q at level %d into the log; upgrade it", s.cfg.Self.Version, name, level)
+			s.cannotReadLog = fmt.Sprintf("this version (%s) cannot be the leader: newer engines wrote %q at level %d to the log; upgrade it", s.cfg.Self.Version, name, level)
 			return false
 		}
 	}
@@ -308,7 +308,7 @@ func (s *Seat) afterReign(r *reign, cause error) {
 	}
 	s.mu.Unlock()
 	if s.ctx.Err() == nil {
-		s.log.Info("this replica no longer has the seat", "term", r.term, "reason", cause)
+		s.log.Info("this replica is no longer the leader", "term", r.term, "reason", cause)
 	}
 	s.cfg.Changed()
 }
@@ -404,13 +404,13 @@ func (s *Seat) Close(ctx context.Context) error {
 		select {
 		case <-r.done:
 		case <-ctx.Done():
-			return fmt.Errorf("the work of the leader has not ended: %w", ctx.Err())
+			return fmt.Errorf("the work of the leader has not finished: %w", ctx.Err())
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if err := s.queries.ForgetReplicas(ctx, s.cfg.Self.Name); err != nil {
-		s.log.Debug("the other replicas do not learn that this one stops", "error", err)
+		s.log.Debug("cannot notify the other replicas that this replica is stopping", "error", err)
 	}
 	return nil
 }
@@ -426,7 +426,7 @@ func Free(ctx context.Context, server *pg.Server) error {
 	}
 	for _, r := range all {
 		if r.Here {
-			return fmt.Errorf("%w: %s is one; stop them and try again after 15 seconds, or use another database or schema", ErrInUse, r.Name)
+			return fmt.Errorf("%w: %s is one of them; stop them and try again after 15 seconds, or use another database or schema", ErrInUse, r.Name)
 		}
 	}
 	return nil

@@ -116,9 +116,9 @@ var errFull = errors.New("no room for another step")
 func (u jobUsage) checkRoomFor(size int) error {
 	switch {
 	case u.steps >= bounds.Steps:
-		return fmt.Errorf("%w: the job has stored %d, and more are not allowed; do several pieces of work in one step, or divide the work among several jobs", errFull, u.steps)
+		return fmt.Errorf("%w: the job has stored %d steps, which is the maximum; do several pieces of work in one step, or divide the work among several jobs", errFull, u.steps)
 	case u.bytes+int64(size) > bounds.StepBytes:
-		return fmt.Errorf("%w: with these %d bytes, the results of the job's steps would have more than %d MiB; keep large results elsewhere, and return where they are",
+		return fmt.Errorf("%w: with these %d bytes, the results of the job's steps would exceed %d MiB; keep large results elsewhere, and return a reference to them",
 			errFull, size, bounds.StepBytes>>20)
 	}
 	return nil

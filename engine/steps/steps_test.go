@@ -372,7 +372,7 @@ func TestStepsHaveBounds(t *testing.T) {
 	if got := l.stores(many, "last", "1"); got.Verdict != model.Written {
 		t.Errorf("the last one that fits: %+v", got)
 	}
-	if got := l.stores(many, "more", "1"); got.Verdict != model.Invalid || !strings.Contains(got.Reason, "has stored 10000, and more are not allowed; do several") {
+	if got := l.stores(many, "more", "1"); got.Verdict != model.Invalid || !strings.Contains(got.Reason, "has stored 10000 steps, which is the maximum; do several") {
 		t.Errorf("one too many: %+v", got)
 	}
 	if found := l.finds(many); len(found) != bounds.Steps {
@@ -386,7 +386,7 @@ func TestStepsHaveBounds(t *testing.T) {
 		}
 	}
 	l.usage = usageCache{} // as after another node has led
-	if got := l.stores(large, "more", "1"); got.Verdict != model.Invalid || !strings.Contains(got.Reason, "more than 16 MiB; keep large results elsewhere") {
+	if got := l.stores(large, "more", "1"); got.Verdict != model.Invalid || !strings.Contains(got.Reason, "exceed 16 MiB; keep large results elsewhere") {
 		t.Errorf("a byte too many: %+v", got)
 	}
 	if found := l.finds(large); len(found) != 16 || found["15"] != mib {

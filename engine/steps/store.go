@@ -255,7 +255,7 @@ func (s *Steps) writeTx(items []*item) error {
 		return err
 	default:
 		if s.logThrottle.News("not stored") {
-			s.cfg.Logger.Warn("steps not stored, workers send them again", "steps", len(items), "error", err)
+			s.cfg.Logger.Warn("steps not stored, workers will resend them", "steps", len(items), "error", err)
 		}
 		s.askToResend(items, "the database has not confirmed it")
 	}
@@ -309,7 +309,7 @@ func (s *Steps) respondToUnstored(ctx context.Context, items []*item) {
 	for _, r := range rows {
 		switch it := items[r.Ord]; {
 		case !r.Running:
-			it.respond(model.Stale, "the job has ended, or another attempt runs it")
+			it.respond(model.Stale, "the job has finished, or another attempt runs it")
 		case r.Result != nil && !slices.Equal(r.Result, it.Result):
 			it.responseCh <- response{it.index, model.StoredStep{Reported: model.Reported{Verdict: model.Written}, Earlier: r.Result}}
 		default:

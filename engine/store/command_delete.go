@@ -18,7 +18,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-var errNotEnded = fmt.Errorf("%w: it has not ended yet; cancel it, or wait until it ends", model.ErrRefused)
+var errNotEnded = fmt.Errorf("%w: it has not finished yet; cancel it, or wait until it finishes", model.ErrRefused)
 
 // Delete removes a workflow or lone job with everything that belongs to it. It returns model.ErrNotFound if there is
 // no such run, and model.ErrRefused if the run has not ended.

@@ -72,7 +72,7 @@ func nextRunsToDelete(ctx context.Context, q *db.Queries, id uid.Workflow) (runs
 	case err != nil:
 		return nil, false, err
 	case len(open) > 0 && chain.Live != id:
-		return nil, false, fmt.Errorf("%w: the flow goes on in run %s; cancel it, or wait until it ends", model.ErrRefused, chain.Live)
+		return nil, false, fmt.Errorf("%w: the flow continues in run %s; cancel it, or wait until it finishes", model.ErrRefused, chain.Live)
 	case len(open) > 0:
 		return nil, false, errNotEnded
 	}

@@ -26,7 +26,7 @@ func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workf
 		case !known:
 			return model.ErrNotFound
 		case !row.before.Flow:
-			return fmt.Errorf("%w: this is not a flow, so it has no mark; name the path of a flow", model.ErrRefused)
+			return fmt.Errorf("%w: this is not a flow, so it has no compensation status (mark); name the path of a flow", model.ErrRefused)
 		}
 		ids := []uid.Workflow{id}
 		nodes := []int32{int32(cmd.node)}
@@ -37,7 +37,7 @@ func (s *Store) DismissMark(ctx context.Context, reign model.Reign, id uid.Workf
 		case err != nil:
 			return err
 		case len(rows) == 0 || rows[0].Mark == 0:
-			return fmt.Errorf("%w: the flow has no mark", model.ErrRefused)
+			return fmt.Errorf("%w: the flow has no compensation status (mark)", model.ErrRefused)
 		}
 		c.skipAudit = !rows[0].MarkOpen // closing a mark that is not open changes nothing
 		cmd.tx.queue(db.CloseMarksSQL, ids, nodes)

@@ -31,7 +31,7 @@ func (s *Store) SetPaused(ctx context.Context, reign model.Reign, id uid.Workflo
 	wasPaused := root.flags&tables.FlagPaused != 0
 	switch {
 	case root.before.State == dag.Ended:
-		return fail(fmt.Errorf("%w: the workflow has ended", model.ErrRefused))
+		return fail(fmt.Errorf("%w: the workflow has finished", model.ErrRefused))
 	case wasPaused == paused:
 		return model.Effects{}, nil
 	}

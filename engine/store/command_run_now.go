@@ -62,13 +62,13 @@ func (s *Store) tryRunNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	case row.rowKind == kindBatch:
 		return effects, fmt.Errorf("%w: node %d is a batch", model.ErrRefused, job.Node)
 	case row.rowKind == kindFinishedJob:
-		return effects, fmt.Errorf("%w: the job has ended", model.ErrRefused)
+		return effects, fmt.Errorf("%w: the job has finished", model.ErrRefused)
 	case row.before.Queued:
-		return effects, fmt.Errorf("%w: the job is waiting for a place under the concurrency of its batch, not for a time", model.ErrRefused)
+		return effects, fmt.Errorf("%w: the job is waiting because of its batch's concurrency limit, not for a scheduled time", model.ErrRefused)
 	case row.before.State == dag.Blocked:
-		return effects, fmt.Errorf("%w: the job is waiting for other jobs, not for a time", model.ErrRefused)
+		return effects, fmt.Errorf("%w: the job is waiting for other jobs, not for a scheduled time", model.ErrRefused)
 	case row.before.Parked && row.before.Cancelled:
-		return effects, fmt.Errorf("%w: the flow was cancelled with force, so it gets no further round", model.ErrRefused)
+		return effects, fmt.Errorf("%w: the flow was cancelled with force, so its function will not run again", model.ErrRefused)
 	case graphs.get(job.Workflow).isRunning(leases, job.Node):
 		return effects, fmt.Errorf("%w: the job is already running", model.ErrRefused)
 	}

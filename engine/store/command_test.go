@@ -169,7 +169,7 @@ func TestCommandsOnLoneJobs(t *testing.T) {
 		t.Fatalf("retry: %d, %+v, %v", n, eff, err)
 	}
 	_, _, err = s.Retry(ctx, reign, sub.ID, 1, false, false, nil)
-	if want := "retry node " + sub.ID.String() + "/1: refused: job 1 has not ended"; !errors.Is(err, model.ErrRefused) || err.Error() != want {
+	if want := "retry node " + sub.ID.String() + "/1: refused: job 1 has not finished"; !errors.Is(err, model.ErrRefused) || err.Error() != want {
 		t.Errorf("retry of an open job: %v, want %s", err, want)
 	}
 	mustFlush(t, s, reign, finish(eff.Ready[0], model.EndFailed))

@@ -128,7 +128,7 @@ func admitRedirected(g *graph, mailbox flow.Mailbox, move *model.UnreadMove, mes
 			return fmt.Errorf("%w: the sender of message %d has posted it as %q too, so the flow would receive it twice; drop it instead", model.ErrRefused, m.Number, signal)
 		}
 		if why := mailbox.Refusal(signal, int(m.Size), row.listensFor(signal)); why != "" {
-			return fmt.Errorf("%w: flow %s has no room for all of them: it then %s; redirect fewer at a time", model.ErrRefused, to, why)
+			return fmt.Errorf("%w: the mailbox of flow %s cannot hold all of the messages: the flow then %s; redirect fewer at a time", model.ErrRefused, to, why)
 		}
 		mailbox.Add(signal, int(m.Size))
 	}

@@ -233,7 +233,7 @@ func checkAddressee(post *model.Post, row db.FindAddresseesView) error {
 	case post.Key != "" && !keyIsHeld:
 		return fmt.Errorf("%w: %s", model.ErrNotFound, uniquekey.NotHeld(post.Key))
 	case post.To.Node == 0 && isPlainGraph:
-		return fmt.Errorf("%w: run %s is a graph; name the path of a flow in it, or send a signal to a node that waits", model.ErrRefused, run)
+		return fmt.Errorf("%w: run %s is a graph; name the path of a flow in it, or send a signal to a wait node", model.ErrRefused, run)
 	case !exists && keyIsHeld && post.OutboxRow != 0: // the run has got its key, and is still in the inbox
 		return model.ErrKeyBusy
 	case !exists:
@@ -241,9 +241,9 @@ func checkAddressee(post *model.Post, row db.FindAddresseesView) error {
 	case !row.Open() && post.OutboxRow != 0: // to a flow, a recipient that has ended is the same as one that retention has removed
 		return fmt.Errorf("%w: %s", model.ErrNotFound, flow.NoOpenFlowText)
 	case row.Flags()&tables.FlagFlow == 0:
-		return fmt.Errorf("%w: that job of run %s is not a flow, so it has no mailbox; to end a node that waits, send it a signal", model.ErrRefused, run)
+		return fmt.Errorf("%w: that job of run %s is not a flow, so it has no mailbox; to complete a wait node, send it a signal", model.ErrRefused, run)
 	case row.Ended():
-		return fmt.Errorf("%w: the flow of run %s has ended, and receives no more messages", model.ErrRefused, run)
+		return fmt.Errorf("%w: the flow of run %s has finished, and receives no more messages", model.ErrRefused, run)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func (cmd *lockedCommand) checkRepairs() error {
 		return err
 	}
 	if liveRun != g.id {
-		return fmt.Errorf("%w: the flow has begun anew as run %s, so nothing of this run can be repeated", model.ErrRefused, liveRun)
+		return fmt.Errorf("%w: the flow continued as new in run %s, so nothing in this run can be repeated", model.ErrRefused, liveRun)
 	}
 	for _, batch := range g.decision.Repairs {
 		for id := batch; id > dag.Root; id = g.rows[id].before.Batch {
@@ -50,7 +50,7 @@ func (cmd *lockedCommand) checkRepairIn(node dag.Node) error {
 		return err
 	}
 	if why := flow.CheckRepair(calls, int32(node.ID)); why != nil {
-		return fmt.Errorf("%w: node %d is a call of flow %d, which has gone on after it; %w", model.ErrRefused, node.ID, node.Batch, why)
+		return fmt.Errorf("%w: node %d is a call of flow %d, which has already continued past that call; %w", model.ErrRefused, node.ID, node.Batch, why)
 	}
 	if cmp.Or(node.Answer, node.Outcome)&(dag.Failed|dag.Cancelled) != 0 {
 		cmd.graph.callsAfterFailure = append(cmd.graph.callsAfterFailure, flow.WorkAfter(calls, int32(node.ID))...)

@@ -124,7 +124,8 @@ func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) (r
 	case !node.Flow:
 		return nil, nil, fmt.Errorf("%w: this is not a flow, so it has no call %q", model.ErrNotFound, request.Call)
 	case isOpen && !request.EvenOpen:
-		return nil, nil, fmt.Errorf("%w: the flow has not ended; to run it again from a call all the same, name the flow and give that call as from_call, as \"heddle retry ID --from CALL\" and Client.RetryFlowsFrom do", model.ErrRefused)
+		return nil, nil, fmt.Errorf("%w: the flow has not finished; to rerun it from a call anyway, "+
+			"specify the flow and set from_call, or use \"heddle retry ID --from CALL\" or Client.RetryFlowsFrom", model.ErrRefused)
 	}
 	calls, err := cmd.readCalls(request.flow)
 	if err != nil {
@@ -135,7 +136,7 @@ func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) (r
 	case first < 0:
 		return nil, nil, fmt.Errorf("%w: the flow has no call %q", model.ErrNotFound, request.Call)
 	case isOpen && slices.ContainsFunc(calls, flow.BeginsUndoing):
-		return nil, nil, fmt.Errorf("%w: the flow is undoing its work; wait until it has ended", model.ErrRefused)
+		return nil, nil, fmt.Errorf("%w: the flow is undoing its work; wait until it has finished", model.ErrRefused)
 	case !flow.CanRewind(calls, first):
 		return nil, nil, cmd.refuseAfterUndoing(request.Call, calls[first].GetNode())
 	}
@@ -149,7 +150,7 @@ func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) (r
 func (cmd *lockedCommand) refuseContinuedRun() error {
 	liveRun, err := db.New(cmd.tx.conn).LastRun(cmd.ctx, cmd.graph.id)
 	if err == nil && liveRun != cmd.graph.id {
-		return fmt.Errorf("%w: the flow has begun anew as run %s; retry that one", model.ErrRefused, liveRun)
+		return fmt.Errorf("%w: the flow continued as new in run %s; retry that run", model.ErrRefused, liveRun)
 	}
 	return err
 }
@@ -161,10 +162,10 @@ func (cmd *lockedCommand) refuseAfterUndoing(callName string, child int32) error
 	if err != nil {
 		return err
 	}
-	advice := "retry it with fresh to run all of it again"
+	advice := "retry it with the fresh option to run all of it again"
 	// The nodes inside a call have higher numbers than the call.
 	if i := slices.IndexFunc(marks, func(m db.OpenMarksOfRow) bool { return child != 0 && m.Node >= child }); i >= 0 {
-		advice = fmt.Sprintf("flow %d has a mark, so %s", marks[i].Node, flow.UndoByHand)
+		advice = fmt.Sprintf("flow %d has a compensation status (mark), so %s", marks[i].Node, flow.UndoByHand)
 	}
 	return fmt.Errorf("%w: %w", model.ErrRefused, flow.ExplainNoRewind(callName, advice))
 }
@@ -176,7 +177,7 @@ func (cmd *lockedCommand) planOpenRewind(id dag.ID, forgotten []*heddlev1.Call) 
 	node := g.rows[id].before
 	switch {
 	case node.Stopping || node.Cancelled:
-		return fmt.Errorf("%w: the flow is stopping; wait until it has ended", model.ErrRefused)
+		return fmt.Errorf("%w: the flow is stopping; wait until it has finished", model.ErrRefused)
 	case g.isRunning(cmd.leases, int32(id)):
 		return fmt.Errorf("%w: %w", model.ErrRefused, flow.ErrRunning)
 	}
@@ -200,7 +201,8 @@ func (cmd *lockedCommand) planOpenRewind(id dag.ID, forgotten []*heddlev1.Call) 
 func (g *graph) checkCallsEnd(calls []*heddlev1.Call) error {
 	for _, call := range calls {
 		if !g.decisionEnds(dag.ID(call.GetNode())) {
-			return fmt.Errorf("%w: its call %q cannot end at once, because it is running, is large, or may have work to undo; wait until that call has ended, or cancel the call first",
+			return fmt.Errorf("%w: its call %q cannot be stopped immediately, because it is running, "+
+				"is large, or may have work to undo; wait until that call has finished, or cancel the call first",
 				model.ErrRefused, call.GetName())
 		}
 	}
@@ -244,13 +246,13 @@ func (cmd *lockedCommand) correctAdvice(refusal error) error {
 	switch {
 	case callHasMark:
 		// To start over would leave the work of that call behind, and do it again.
-		return fmt.Errorf("%w: flow %d is a call of flow %d, which has gone on after it; it has a mark, so %s", model.ErrRefused, goneOn.Call, goneOn.Flow, flow.UndoByHand)
+		return fmt.Errorf("%w: flow %d is a call of flow %d, which has already continued past that call; the child flow has a compensation status (mark), so %s", model.ErrRefused, goneOn.Call, goneOn.Flow, flow.UndoByHand)
 	case liveRun != cmd.graph.id:
-		advice = fmt.Sprintf("the flow has begun anew as run %s, so nothing of this run can be repeated", liveRun)
+		advice = fmt.Sprintf("the flow continued as new in run %s, so nothing in this run can be repeated", liveRun)
 	case callIndex < 0:
-		advice = "the flow has forgotten this call, so there is nothing left to repeat"
+		advice = "the flow no longer stores this call, so there is nothing left to repeat"
 	case !flow.CanRewind(calls, callIndex):
-		advice = "the flow has begun to undo its work, so it can only start over: retry the flow with fresh"
+		advice = "the flow has started compensation, so it can only start over; retry the flow with the fresh option"
 	default:
 		return refusal
 	}

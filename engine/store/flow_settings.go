@@ -79,7 +79,7 @@ func (p *roundPlanner) settingsAfterAgain() (flowSettings, error) {
 	if changes.Queue != "" {
 		current, _ := p.flush.store.routes.Name(settings.route)
 		if current.Kind != changes.Kind {
-			return settings, tables.Invalid("round: again_with: the kind is %q, but a flow can only begin anew as its own kind, %q", changes.Kind, current.Kind)
+			return settings, tables.Invalid("round: again_with: the kind is %q, but a flow can only continue as new with its own kind, %q", changes.Kind, current.Kind)
 		}
 		route, known := p.flush.store.RouteID(changes.Queue, changes.Kind)
 		if !known {
@@ -106,7 +106,7 @@ func (p *roundPlanner) settingsAfterAgain() (flowSettings, error) {
 		return settings, fmt.Errorf("encode the options after Again: %w", err)
 	}
 	if len(opts) > bounds.Options {
-		return settings, tables.Invalid("round: again_with: the options would have %d bytes with those that stay, but at most %d are allowed", len(opts), bounds.Options)
+		return settings, tables.Invalid("round: again_with: the options would have %d bytes including the inherited ones, but at most %d are allowed", len(opts), bounds.Options)
 	}
 	settings.opts = opts
 	return settings, nil

@@ -181,7 +181,7 @@ func readSubmission(ctx context.Context, q *db.Queries, row *db.TakeSubmissionsR
 		}
 		for _, p := range parts {
 			if int(p.Parts) != len(parts) {
-				return model.Submission{}, tables.Invalid("%d of its %d parts are there", len(parts), p.Parts)
+				return model.Submission{}, tables.Invalid("only %d of its %d parts are stored", len(parts), p.Parts)
 			}
 			body = append(body, p.Body...)
 		}

@@ -141,7 +141,7 @@ func (graphs *graphSet) futileJobs(ctx context.Context, tx *pipelinedTx, op *mod
 		cancelled := n.Cancelled || (n.Stopping && !op.Request.GetForce()) // force would still skip the undo functions
 		liftsPause := g.isTopLevelFlow(n.ID) && g.rows[dag.Root].flags&tables.FlagPaused != 0
 		if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && cancelled && !liftsPause {
-			reasons[j] = errors.New("it has already been cancelled, and has yet to end")
+			reasons[j] = errors.New("it was already cancelled, and is still stopping")
 		}
 	}
 	switch op.Request.GetAction() {
@@ -182,7 +182,7 @@ func (graphs *graphSet) decideDroppingRefused(ctx context.Context, tx *pipelined
 }
 
 // errCoveredByEarlierEvent replaces a refusal that only the operation's own work has caused, as for the call of a flow that it has retried.
-var errCoveredByEarlierEvent = model.Explain(model.ErrRefused, "it goes along with another job of its run, such as its flow")
+var errCoveredByEarlierEvent = model.Explain(model.ErrRefused, "it is covered by the same action on another job of its run, such as its flow")
 
 // dropFirstRefusedEvent removes the first event of a graph that the rules refuse, and returns its job with the reason.
 // It finds the event by a binary search for the shortest prefix of the events that is refused.

@@ -90,7 +90,7 @@ func (s *Store) MergeOldDays(ctx context.Context, keep time.Duration) error {
 			remaining = remaining[n-1:] // the next merge adds further days to this partition
 			remaining[0] = merged
 		case ctx.Err() == nil && slices.Contains([]string{codeLockNotAvailable, codeQueryCanceled}, pg.Code(err)):
-			s.log.WarnContext(ctx, "partitions not merged, retention tries again later; if this goes on for days, look for long transactions in pg_stat_activity",
+			s.log.WarnContext(ctx, "partitions not merged, retention tries again later; if this continues for days, look for long transactions in pg_stat_activity",
 				"days", merged.String(), "error", err)
 			return nil
 		default:

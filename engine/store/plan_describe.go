@@ -16,7 +16,8 @@ import (
 )
 
 // reasonAlreadyUndone is why a retry of a flow with the mark "undone" is of no use.
-const reasonAlreadyUndone = "the flow has undone its work, so a retry would only end it as before; to start it over, retry it with fresh, or from its first call"
+const reasonAlreadyUndone = "the flow has undone its work, so a retry would have the same outcome; " +
+	"to start over, retry it with the fresh option, or from its first call"
 
 // describeCommand fills in the plan of a command that the rules have decided.
 func (cmd *lockedCommand) describeCommand(c *command) error {
@@ -33,9 +34,9 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 		case len(cmd.writer.effects.Resumed) > 0: // the flow was paused after an earlier cancel
 			plan.Jobs = 1
 		case cmd.graph.rows[cmd.node].before.State == dag.Ended:
-			plan.WhyNoEffect = "it has already ended"
+			plan.WhyNoEffect = "it has already finished"
 		default:
-			plan.WhyNoEffect = "it has already been cancelled, and ends when its running jobs, its cleanup jobs and its undo functions have"
+			plan.WhyNoEffect = "it was already cancelled, and will finish when its running jobs, cleanup jobs and undo functions have finished"
 		}
 	case nameRetry, nameRerun:
 		plan.Jobs = int64(cmd.writer.revivedJobs)
@@ -44,7 +45,7 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 		}
 	case nameDismissMark:
 		if c.skipAudit { // DismissMark sets that if the mark is not open
-			plan.WhyNoEffect = "the mark is no problem, or has been dismissed"
+			plan.WhyNoEffect = "the compensation status (mark) needs no action, or was already dismissed"
 		} else {
 			plan.Jobs = 1
 		}

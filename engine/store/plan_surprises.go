@@ -170,7 +170,7 @@ func (d *planDescriber) readReadersOfZero(ctx context.Context) error {
 			}
 			parents.add(g.id, event.Node)
 			if batch := g.rows[event.Node].before.Batch; g.isInCall(event.Node) {
-				readers.Add("the flow that has called it")
+				readers.Add("the flow that called it")
 			} else if batch > dag.Root { // what follows a batch can read the results of its members
 				parents.add(g.id, batch)
 			}

@@ -208,7 +208,7 @@ func (s *Store) detachAndDrop(ctx context.Context, parent string, d tables.Day) 
 	}
 	reattached, err := s.dropDetached(ctx, parent, d)
 	if err == nil && reattached {
-		err = fmt.Errorf("a job of the day was retried: its partitions stay")
+		err = fmt.Errorf("a job from that day was retried, so the day's partitions are kept")
 	}
 	return err
 }

@@ -55,7 +55,7 @@ func (s *Store) planSubmission(ctx context.Context, sub *model.Submission, now, 
 // planLone plans a lone job, which gets a row of jobs and none of workflows.
 func (s *Store) planLone(sub *model.Submission, now time.Time) (*create.Plan, error) {
 	if len(sub.Nodes) != 1 || sub.Nodes[0].Job == nil || len(sub.Edges) != 0 {
-		return nil, tables.Invalid("a lone job is one job without edges: got %d nodes and %d edges", len(sub.Nodes), len(sub.Edges))
+		return nil, tables.Invalid("a standalone job is one job without edges: got %d nodes and %d edges", len(sub.Nodes), len(sub.Edges))
 	}
 	planner := &create.Planner{Config: s.plannerConfig(), ID: sub.ID, Now: now}
 	const (
@@ -125,7 +125,8 @@ func checkID(id uid.Workflow, now time.Time) error {
 		return tables.Invalid("id %s is not a UUIDv7", id)
 	}
 	if off := uid.Time(id).Sub(now); off.Abs() > bounds.IDWindow {
-		return tables.Invalid("id %s: its time %s is more than a day off the database's clock, %s; make a new id, and check the clocks of the caller, the engine and Postgres",
+		return tables.Invalid("id %s: its timestamp %s is more than a day off the database's clock, "+
+			"%s; generate a new id, and check the clocks of the caller, the engine and Postgres",
 			id, uid.Time(id).Format(time.RFC3339), now.Format(time.RFC3339))
 	}
 	return nil

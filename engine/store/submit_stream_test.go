@@ -219,7 +219,7 @@ func TestMistakesAreCalledInvalidOnce(t *testing.T) {
 	}{
 		"the store's": {model.Submission{ID: newID(), Lone: true}, "invalid: "},
 		"the rules'":  {graphOf(twins), "invalid: "},
-		"a cycle":     {graphOf(pair, cycle...), "invalid: these wait for each other in a cycle: "},
+		"a cycle":     {graphOf(pair, cycle...), "invalid: these nodes wait for each other in a cycle: "},
 	} {
 		err := s.Submit(t.Context(), []model.Submission{c.sub})[0].Err
 		if !errors.Is(err, model.ErrInvalid) || !strings.HasPrefix(err.Error(), c.want) || strings.Count(err.Error(), "invalid") != 1 {

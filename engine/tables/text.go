@@ -19,7 +19,7 @@ func CheckText(field, text string, maxBytes int) error {
 	case !utf8.ValidString(text):
 		return Invalid("%s %q is not valid UTF-8", field, text)
 	case strings.IndexByte(text, 0) >= 0:
-		return Invalid("%s %q holds a zero byte", field, text)
+		return Invalid("%s %q contains a zero byte", field, text)
 	}
 	return nil
 }

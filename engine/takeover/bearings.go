@@ -147,7 +147,7 @@ func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted Cloc
 	}
 	if moved != "" {
 		r.log.Warn("the database was copied or restored", "how", moved,
-			"advice", "its open jobs and its schedules run from here; if the original is still in use, the engines here need --paused")
+			"advice", "its unfinished jobs and its schedules will run from this copy; if the original is still in use, start the engines of the copy with --paused")
 	}
 	if wentBack {
 		r.log.Warn("the clock of postgres has gone back; jobs that were due stay due", "by", oldClock.Sub(now).Round(time.Second), "jobs", redatedJobs)

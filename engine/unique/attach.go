@@ -133,7 +133,7 @@ func encodeForNextRun(u *model.Unique, holder, run uid.Workflow) ([]byte, error)
 	case u.Message != nil:
 		s = proto.CloneOf(u.Message)
 	case u.SubmittingRun == holder:
-		return nil, fmt.Errorf("%w: the successor of run %s has to wait for its end, which a stream cannot; send it with Submit", model.ErrRefused, holder)
+		return nil, fmt.Errorf("%w: the new run would have to wait for run %s to finish, which a streamed submission cannot do; send it with Submit", model.ErrRefused, holder)
 	default: // the content came in a stream and was not kept, so the client has to send it again
 		return nil, model.ErrKeyBusy
 	}

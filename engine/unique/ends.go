@@ -52,7 +52,7 @@ func (e *Ends) Queue(b *pgx.Batch) {
 // lostKeyError explains that a run cannot be revived, because another run has taken its key.
 func lostKeyError(r db.LostKeysView) error {
 	if r.HolderIsNull() {
-		return fmt.Errorf("%w: another workflow has just held its unique key %q; try again", model.ErrRefused, r.Key())
+		return fmt.Errorf("%w: another workflow held its unique key %q a moment ago; try again", model.ErrRefused, r.Key())
 	}
 	return fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that one, or wait until it ends", model.ErrRefused, r.Holder(), r.Key())
 }

@@ -93,7 +93,7 @@ func (v *Views) FindLink(ctx context.Context, hash []byte) (job uid.Job, madeFor
 	case err != nil:
 		return uid.Job{}, "", fmt.Errorf("find a link: %w", err)
 	case len(rows) == 0:
-		return uid.Job{}, "", fmt.Errorf("%w: this link leads to no question; it may have been asked anew or deleted, so ask for a new link", model.ErrNotFound)
+		return uid.Job{}, "", fmt.Errorf("%w: this approval link is not valid; the approval may have been restarted or deleted, so ask for a new link", model.ErrNotFound)
 	}
 	return uid.Job{Workflow: rows[0].WorkflowID, Node: rows[0].Node}, rows[0].MadeFor, nil
 }

@@ -50,7 +50,7 @@ func newAuditSearch(req *heddlev1.AuditServiceListRequest) (*auditSearch, error)
 	if text := req.GetWorkflowId(); text != "" {
 		run, err := uuid.Parse(text)
 		if err != nil {
-			return nil, tables.Invalid("workflow_id: %q is not the whole id of a run", text)
+			return nil, tables.Invalid("workflow_id: %q is not a full run ID", text)
 		}
 		s.run = (*uid.Workflow)(&run)
 	}

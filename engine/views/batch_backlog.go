@@ -152,7 +152,7 @@ func (v *Views) addToBacklog(ctx context.Context, b *forecast.Backlog, id int32,
 	}
 	if id == model.RouteSleep {
 		if jobs.Blocked > 0 {
-			b.Unknown = cmp.Or(b.Unknown, "it has a pause that has not begun")
+			b.Unknown = cmp.Or(b.Unknown, "it contains a sleep that has not started")
 		}
 		return nil
 	}

@@ -53,7 +53,7 @@ func (v *Views) FlowRuns(ctx context.Context, id uid.Workflow, req *heddlev1.Flo
 	}
 	rows = slices.DeleteFunc(rows, func(w db.Workflow) bool { return w.Flags&tables.FlagFlow == 0 })
 	if len(rows) == 0 && req.GetPageToken() == "" {
-		return nil, fmt.Errorf("%w: there is no flow %s that was submitted alone", model.ErrNotFound, id)
+		return nil, fmt.Errorf("%w: there is no top-level flow %s", model.ErrNotFound, id)
 	}
 	res.Runs, err = v.workflowsFromRows(ctx, rows)
 	if err != nil {
@@ -203,7 +203,7 @@ func (v *Views) explainContinued(ctx context.Context, row *jobRow) ([]*heddlev1.
 	if err != nil || chain.Live == row.WorkflowID {
 		return nil, err
 	}
-	return []*heddlev1.Reason{{Code: "continued", Text: fmt.Sprintf("the flow has begun anew, and goes on in run %s", chain.Live)}}, nil
+	return []*heddlev1.Reason{{Code: "continued", Text: fmt.Sprintf("the flow continued as new in run %s", chain.Live)}}, nil
 }
 
 // notFoundRun returns the error for a run that is not there. If that was the first run of a flow, it says where the flow goes on.
@@ -212,5 +212,5 @@ func (v *Views) notFoundRun(ctx context.Context, id uid.Workflow) error {
 	if err != nil || chain.Live == id {
 		return cmp.Or(err, notFoundWorkflow(id))
 	}
-	return fmt.Errorf("%w; that run has been removed, but its flow has gone on in run %s", notFoundWorkflow(id), chain.Live)
+	return fmt.Errorf("%w; that run was deleted, but its flow continued in run %s", notFoundWorkflow(id), chain.Live)
 }

@@ -84,7 +84,7 @@ func (v *Views) openFlowsFilter(ctx context.Context, asked *heddlev1.JobFilter) 
 		return nil, err
 	}
 	if !f.states.Open() || f.asksForEndTime() {
-		return nil, tables.Invalid("the filter selects only jobs that have ended, but only open flows have a next round; leave out the states and the time of the end")
+		return nil, tables.Invalid("the filter selects only finished jobs, but only open flows can be replayed; omit the states and the finish time from the filter")
 	}
 	routes, err := v.readDB.FlowRoutes(ctx, flow.Prefix)
 	if err != nil {

@@ -96,7 +96,7 @@ func (v *Views) readFlowWait(ctx context.Context, row *jobRow, now time.Time) (*
 	wait.text = "the flow is waiting " + cmp.Or(joinInSentence(parts, "or"), "for a worker to run it")
 	switch {
 	case row.Flags&tables.FlagOverdue != 0:
-		wait.text = "its deadline is over, and " + wait.text
+		wait.text = "its deadline has passed, and " + wait.text
 	case forced || row.Flags&tables.FlagStopping != 0:
 		wait.text = "it was cancelled, and " + wait.text
 	}
@@ -123,9 +123,9 @@ func describeAwaitedCalls(open []db.OpenCallsRow, race bool) []string {
 	case len(open) == 0:
 		return nil
 	case len(open) > maxCallsNamed:
-		return []string{"for " + count + " calls to end"}
+		return []string{"for " + count + " calls to finish"}
 	}
-	return []string{"for " + joinInSentence(names, word) + " to end"}
+	return []string{"for " + joinInSentence(names, word) + " to finish"}
 }
 
 // spanText writes how long something takes for a sentence, as in "40s", "5 minutes" or "30 days".

@@ -52,7 +52,7 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	resp := &heddlev1.JobServiceExplainResponse{State: jobState(row, now)}
 	switch {
 	case row.State == tables.StateEnded:
-		text := fmt.Sprintf("the job has ended: %s", dag.Outcome(row.Outcome))
+		text := fmt.Sprintf("the job has finished: %s", dag.Outcome(row.Outcome))
 		if row.Error != "" {
 			text += ": " + row.Error
 		}
@@ -197,7 +197,7 @@ func (v *Views) explainBlocked(ctx context.Context, row *jobRow) ([]*heddlev1.Re
 			outermost := notStarted[len(notStarted)-1]
 			reasons = append(reasons, &heddlev1.Reason{
 				Code:  "batch",
-				Text:  fmt.Sprintf("the batch around it, %s, has not started yet", name),
+				Text:  fmt.Sprintf("its enclosing batch, %s, has not started yet", name),
 				Nodes: notStarted,
 			})
 			parents, err := v.explainParents(ctx, row.WorkflowID, outermost, fmt.Sprintf("the batch %s", name))
@@ -281,7 +281,7 @@ func (v *Views) describeNodes(ctx context.Context, id uid.Workflow, nodes []int3
 	}
 	name := nodeName(textOrEmpty(batches[0].Name), nodes[0])
 	if b := batches[0]; b.State != tables.StateEnded && b.Flags&tables.FlagOpen != 0 {
-		name += ", an open batch, which does not end before it is sealed"
+		name += ", an open batch, which cannot finish until it is sealed"
 	} else if incoming := decodeDetails(b.Details).Incoming; incoming > 0 {
 		name += fmt.Sprintf(", to which jobs are still being added (%d to go)", incoming)
 	}

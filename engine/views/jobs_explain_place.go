@@ -9,7 +9,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-const stoppedText = "a batch around it has failed fast and stopped it; to let it continue, retry or dismiss the failed jobs of that batch"
+const stoppedText = "an enclosing batch failed fast and stopped this job; to resume it, retry or dismiss the failed jobs of that batch"
 
 // explainPlace says which batch has yet to admit a job, or a batch or flow around the job. It returns nil if there is
 // no such batch. around has the containers of the job, the innermost first.
@@ -37,7 +37,7 @@ func (v *Views) explainPlace(ctx context.Context, job *jobRow, around []db.Batch
 	switch details := decodeDetails(batches[0].Details); {
 	case details.Concurrency > 0:
 		reason.Code = "concurrency"
-		reason.Text = fmt.Sprintf("%s is waiting for a place in the batch %s, which runs %d at a time", subject, name, details.Concurrency)
+		reason.Text = fmt.Sprintf("%s is waiting for its turn in the batch %s, which runs %d at a time", subject, name, details.Concurrency)
 	case details.FailedFast:
 		reason.Code = "failed fast"
 		reason.Text = fmt.Sprintf("the batch %s has failed fast, and is stopping its members", name)

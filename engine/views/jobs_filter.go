@@ -172,7 +172,7 @@ func checkFilter(filter *heddlev1.JobFilter) error {
 		return nil
 	}
 	if len(filter.ProtoReflect().GetUnknown()) > 0 {
-		return tables.Invalid("filter has a condition that this engine does not know; upgrade the engine, or leave the condition out")
+		return tables.Invalid("filter has a condition that this engine does not know; upgrade the engine, or omit the condition")
 	}
 	for _, c := range []struct {
 		field    string
@@ -198,7 +198,7 @@ func checkFilter(filter *heddlev1.JobFilter) error {
 		}
 	}
 	if filter.GetStoredScope() != "" {
-		return tables.Invalid("filter.stored_scope is set, but only the engine may set it; leave it out")
+		return tables.Invalid("filter.stored_scope is set, but only the engine may set it; omit it")
 	}
 	if filter.GetBatch() < anyBatch {
 		return tables.Invalid("filter.batch is %d, which is not the number of a batch", filter.GetBatch())
@@ -220,7 +220,7 @@ func checkCondition(field string, text *string, maxBytes int) error {
 		return nil
 	}
 	if strings.TrimSpace(*text) == "" {
-		return tables.Invalid("%s is empty, which would select every job; give it a value, or leave it out", field)
+		return tables.Invalid("%s is empty, which would select every job; give it a value, or omit it", field)
 	}
 	return tables.CheckText(field, *text, maxBytes)
 }

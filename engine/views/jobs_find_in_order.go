@@ -37,7 +37,7 @@ func readRankToken(token string) (n rankedNode, err error) {
 		return rankedNode{Rank: math.MinInt64}, nil
 	}
 	if _, err := fmt.Sscanf(token, rankTokenFormat, &n.Rank, &n.Node); err != nil || n.token() != token || n.Node < 0 {
-		return n, tables.Invalid("page_token %q does not belong to a list in this order; begin without a token", token)
+		return n, tables.Invalid("page_token %q does not belong to a list in this order; omit it to start from the first page", token)
 	}
 	return n, nil
 }

@@ -53,7 +53,7 @@ func newStandingFilter(asked *heddlev1.JobFilter) standingFilter {
 // checkStanding refuses conditions on where flows stand that no flow can match.
 func checkStanding(asked *heddlev1.JobFilter) error {
 	if asked.WaitingFor != nil && (asked.GetWaitingFor() == 0 || heddlev1.WaitingFor_name[int32(asked.GetWaitingFor())] == "") {
-		return tables.Invalid("filter.waiting_for is %v, which is not something that flows wait for; give one such as WAITING_FOR_MESSAGE, or leave it out", asked.GetWaitingFor())
+		return tables.Invalid("filter.waiting_for is %v, which is not something that flows wait for; give one such as WAITING_FOR_MESSAGE, or omit it", asked.GetWaitingFor())
 	}
 	return errors.Join(tables.CheckText("filter.at", asked.GetAt(), tables.MaxNameBytes),
 		tables.CheckTime("filter.standing_from", asked.GetStandingFrom()), tables.CheckTime("filter.standing_to", asked.GetStandingTo()))

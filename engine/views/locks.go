@@ -142,7 +142,7 @@ func (v *Views) readWaitOfLockFlow(ctx context.Context, row *jobRow) (*flowWait,
 	}
 	wait := &lockWait{lock: builtin.LockOfKeeper(key), keeper: uid.Job{Workflow: row.WorkflowID, Node: row.Node}}
 	err = v.readHolders(ctx, wait, uid.Job{})
-	return &flowWait{text: "this flow grants the places of the lock " + wait.lock + wait.heldBy(), holders: wait.named}, err
+	return &flowWait{text: "this flow manages the lock " + wait.lock + wait.heldBy(), holders: wait.named}, err
 }
 
 // explainEndlessClaim says why a parked claim may never get its place.
@@ -162,7 +162,7 @@ func (v *Views) explainEndlessClaim(ctx context.Context, row *jobRow, wait *lock
 		Last:  wait.keeper.Workflow,
 	})
 	if len(troubles) > 0 && stuckFromRow(&troubles[0]) != nil {
-		text := fmt.Sprintf("the lock %s is stuck, so it grants no place; the overview has the error", wait.lock)
+		text := fmt.Sprintf("the lock %s is stuck, so no flow can acquire it; the admin page's overview shows the error", wait.lock)
 		reasons = append(reasons, &heddlev1.Reason{Code: "stuck", Text: text})
 	}
 	return reasons, err

@@ -103,7 +103,8 @@ func (d *dryRun) withoutSettledCalls(ctx context.Context, rows []jobRow) ([]jobR
 		case unhandled:
 			return false
 		case handled:
-			why = "it is a call of a flow that has gone on after it; if it is in a batch of the flow, retry it or the batch by its id, and otherwise repair the flow"
+			why = "it is a call that its flow has already continued past; " +
+				"if it belongs to a batch of the flow, retry the job or the batch by its ID; otherwise, repair the flow"
 		case undecided:
 			why = "it is a call of a flow that is still running and may have acted on its outcome; wait until the flow ends, or run the flow again from that call"
 		}
@@ -119,7 +120,7 @@ func withoutInapplicable(action heddlev1.Action, rows []jobRow, passOver func(r 
 	return slices.DeleteFunc(rows, func(r jobRow) bool {
 		switch {
 		case action == heddlev1.Action_ACTION_RUN_NOW && r.State == tables.StateBlocked && r.Flags&tables.FlagParked == 0:
-			passOver(&r, "it is waiting for other jobs, not for a time")
+			passOver(&r, "it is waiting for other jobs, not for a scheduled time")
 		case (action == heddlev1.Action_ACTION_POST || action == heddlev1.Action_ACTION_RETRY_FROM) && r.Flags&tables.FlagFlow == 0:
 			passOver(&r, "it is not a flow")
 		default:

@@ -50,10 +50,10 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 		return nil, false, tables.Invalid("action %d is unknown", action)
 	}
 	if len(sel.ProtoReflect().GetUnknown()) > 0 {
-		return nil, false, tables.Invalid("selection " + errtext.UnknownField + "; upgrade the engine, or leave the field out")
+		return nil, false, tables.Invalid("selection " + errtext.UnknownField + "; upgrade the engine, or omit the field")
 	}
 	if sel.GetWholeFlows() && action != heddlev1.Action_ACTION_DELETE {
-		return nil, false, tables.Invalid("selection.whole_flows is only for a delete, since other actions always take the live run; leave it out")
+		return nil, false, tables.Invalid("selection.whole_flows is only for a delete, since other actions always apply to the current run; omit it")
 	}
 	if err := checkTaggedWorkflows(action, sel); err != nil {
 		return nil, false, err
@@ -66,7 +66,7 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	case filtered && sel.GetAll():
 		return nil, false, tables.Invalid("selection has a filter and also all; set only one of them")
 	case ids > maxSelectedIDs:
-		return nil, false, tables.Invalid("selection names %d jobs, the limit is %d; a filter takes any number", ids, maxSelectedIDs)
+		return nil, false, tables.Invalid("selection names %d jobs, the limit is %d; use a filter to select more", ids, maxSelectedIDs)
 	case ids > 0:
 		for i, id := range sel.GetIds() {
 			if _, err := tables.ParseJobID(id); err != nil {
@@ -81,7 +81,7 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 		return nil, false, err
 	}
 	if action == heddlev1.Action_ACTION_DISMISS && sel.GetFilter().GetStuck() {
-		return nil, false, tables.Invalid("filter.stuck is set, but an operation dismisses only jobs that have ended; dismiss each stuck flow by its id")
+		return nil, false, tables.Invalid("filter.stuck is set, but an operation dismisses only jobs that have finished; dismiss each stuck flow by its id")
 	}
 	frozen = proto.CloneOf(sel)
 	if frozen.GetFilter() == nil {
@@ -113,7 +113,7 @@ func (v *Views) checkNoQueuePattern(ctx context.Context, filter *heddlev1.JobFil
 	if err != nil || f.queuePattern == "" || f.matchesNothing {
 		return err
 	}
-	return tables.Invalid("filter.queue is %q, but no queue has that name, and only lists take patterns; name one queue, or leave it out", f.queuePattern)
+	return tables.Invalid("filter.queue is %q, but no queue has that name, and only list methods accept patterns; name one queue, or omit it", f.queuePattern)
 }
 
 // newOperationFilter is newJobFilter for an operation, which takes the name of a queue as it is.

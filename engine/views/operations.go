@@ -23,7 +23,7 @@ func (v *Views) Operation(ctx context.Context, id uid.Workflow) (*heddlev1.Opera
 		return nil, fmt.Errorf("operation %s: %w", id, model.ErrNotFound)
 	}
 	if author := visibleAuthor(ctx); author != "" && author != rows[0].Author {
-		return nil, fmt.Errorf("%w: %s is limited to %s, and has not started operation %s; use the token that has, or one without a scope", model.ErrDenied, author, scopeOf(ctx), id)
+		return nil, fmt.Errorf("%w: %s is limited to %s, and did not start operation %s; use the token that started it, or one without a scope", model.ErrDenied, author, scopeOf(ctx), id)
 	}
 	return operationOf(&rows[0])
 }

@@ -128,7 +128,7 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 			Failures: c.FailureGroup,
 		}
 		if c.onHold != nil {
-			p.Title += fmt.Sprintf(", and holds back run %s", c.onHold.job.Workflow)
+			p.Title += fmt.Sprintf(", and blocks run %s", c.onHold.job.Workflow)
 		}
 		found.All = append(found.All, p)
 		if !p.Ongoing && since < ongoingWithoutSuccess {

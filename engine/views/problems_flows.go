@@ -90,7 +90,7 @@ func (v *Views) addOpenMarkProblems(ctx context.Context, _ model.ProblemSearch, 
 			continue
 		}
 		mark := heddlev1.Mark(r.Mark)
-		title := fmt.Sprintf("%s has the mark %q", route.Kind, flow.MarkText(mark))
+		title := fmt.Sprintf("%s has the compensation status %q", route.Kind, flow.MarkText(mark))
 		p := byTitle[title]
 		if p == nil {
 			p = &heddlev1.Problem{
@@ -146,7 +146,7 @@ func (v *Views) addUnreadFailureProblems(ctx context.Context, _ model.ProblemSea
 				Type:    heddlev1.ProblemType_PROBLEM_TYPE_UNREAD_FAILURE,
 				Subject: route.Kind,
 				Title:   route.Kind + " ignores failed calls",
-				Cause:   fmt.Sprintf("%s has succeeded, although a call had failed that its function never read; call Get, and handle the error", keys.nameOf(run).GetName()),
+				Cause:   fmt.Sprintf("%s succeeded, but its function never checked the result of a call that failed; call Get, and handle the error", keys.nameOf(run).GetName()),
 				Count:   &heddlev1.Count{More: len(rows) == maxUnreadFailuresRead},
 				Last:    tables.ProtoTimeOfColumn(r.At),
 				Ongoing: true,

@@ -257,5 +257,5 @@ func (v *Views) HeldJobs(ctx context.Context, kind string, before time.Time, max
 
 // refusalIn returns the provider's reason from the error of an attempt that was held back.
 func refusalIn(text string) string {
-	return cmp.Or(errtext.WhyTurnedAway(text), "a job was turned away")
+	return cmp.Or(errtext.WhyTurnedAway(text), "a job was rejected or throttled")
 }

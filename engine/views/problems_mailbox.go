@@ -56,15 +56,15 @@ func (v *Views) addMailboxProblems(ctx context.Context, _ model.ProblemSearch, f
 				Type:    heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX,
 				Subject: route.Kind,
 				Title:   route.Kind + " has a mailbox that is filling up",
-				Cause:   fmt.Sprintf("messages of the signal %q are not received as quickly as they come", r.Signal),
+				Cause:   fmt.Sprintf("messages of the signal %q arrive faster than the flow receives them", r.Signal),
 				Count:   &heddlev1.Count{More: more},
 				First:   tables.ProtoTime(found.At),
 				Ongoing: true,
 				Path:    "/jobs?q=" + url.QueryEscape(searchWord("kind", route.Kind)+" problem:mailbox"),
 			}
 			if builtin.IsLockKind(route.Kind) {
-				p.Title = "A lock has a long line"
-				p.Cause = "flows ask for places more quickly than these become free"
+				p.Title = "Many flows are waiting for a lock"
+				p.Cause = "flows request the lock faster than it is released"
 			}
 			byKind[route.Kind] = p
 			found.All = append(found.All, p)

@@ -112,9 +112,9 @@ func (v *Views) anyMayEndByItself(ctx context.Context, running []uid.Job, since,
 }
 
 func stalledProblem(due *heddlev1.Job, congestion model.Congestion) *heddlev1.Problem {
-	cause := congestion.Cause + ", and no attempt ends"
+	cause := congestion.Cause + ", and no attempt is finishing"
 	if len(congestion.Holders) > 0 {
-		cause = fmt.Sprintf("%s by jobs that do not end, such as %s", congestion.Cause, congestion.Holders[0])
+		cause = fmt.Sprintf("%s by jobs that are not finishing, such as %s", congestion.Cause, congestion.Holders[0])
 	}
 	return &heddlev1.Problem{
 		Type:    heddlev1.ProblemType_PROBLEM_TYPE_STALLED,

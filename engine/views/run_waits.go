@@ -168,7 +168,7 @@ func jobsOfNodes(id uid.Workflow, nodes []int32) []uid.Job {
 var phaseWords = map[targets.Phase]string{
 	targets.Missing: ", which does not exist",
 	targets.Coming:  ", which has been submitted, but is still in the inbox or waiting for its unique key",
-	targets.NotYet:  ", which that run does not have so far; the wait fails if the run ends without it",
+	targets.NotYet:  ", which that run does not contain yet; the wait fails if the run ends without it",
 	targets.NoNode:  ", which does not exist",
 	targets.Ended:   ", which has just ended",
 }

@@ -41,7 +41,7 @@ func (v *Views) explainCircle(ctx context.Context, waits []uid.Job) ([]*heddlev1
 	if err != nil || circle == nil {
 		return nil, err
 	}
-	reason := &heddlev1.Reason{Code: "circle", Text: "runs are waiting for each other in a circle"}
+	reason := &heddlev1.Reason{Code: "circle", Text: "runs are waiting for each other in a cycle"}
 	if !access.From(ctx).IsRestricted() { // the other runs may be out of the caller's reach
 		described, err := v.describeCircle(ctx, s, circle)
 		if err != nil {
@@ -50,7 +50,7 @@ func (v *Views) explainCircle(ctx context.Context, waits []uid.Job) ([]*heddlev1
 		reason.Text += ": " + described.text
 		reason.Runs = described.runs
 	}
-	reason.Text += "; unless one of these waits ends in another way, such as by a time limit, somebody has to cancel one"
+	reason.Text += "; unless one of these waits ends in another way, such as by a timeout, you must cancel one"
 	return []*heddlev1.Reason{reason}, nil
 }
 

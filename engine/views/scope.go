@@ -209,7 +209,7 @@ func (v *Views) withoutSharedRuns(ctx context.Context, rows []jobRow, passOver f
 }
 
 // whySharedRunStays is the reason that a dry run gives for what withoutSharedRuns leaves out.
-const whySharedRunStays = "its run has jobs outside your scope; ask somebody with a wider one"
+const whySharedRunStays = "its run has jobs outside your scope; ask somebody with a wider scope"
 
 // inScope returns a context in which the views keep to the scope of the caller that has started the operation.
 func (op *RunningOperation) inScope(ctx context.Context) context.Context {

@@ -181,7 +181,8 @@ func (v *Views) addStartedRuns(ctx context.Context, action heddlev1.Action, sel 
 			return fmt.Errorf("find started runs: %w", err)
 		}
 		if action == heddlev1.Action_ACTION_DELETE && len(others) > 0 {
-			res.Notes = append(res.Notes, fmt.Sprintf("Runs that match and have not ended stay, such as %s. Cancel them, wait for their ends, and delete again.", others.sorted()[0]))
+			res.Notes = append(res.Notes, fmt.Sprintf("Matching runs that have not finished are not deleted, "+
+				"such as %s. Cancel them, wait until they finish, and delete again.", others.sorted()[0]))
 		}
 		isIncomplete = isIncomplete || more
 		maps.Copy(counted, others)

@@ -71,7 +71,7 @@ func readEventToken(token string) (eventKey, error) {
 	}
 	b, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(b) != 21 || int8(b[8]) < 0 || int8(b[8]) >= eventSources {
-		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
+		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the previous page", token)
 	}
 	k := eventKey{
 		at:       time.UnixMicro(int64(binary.BigEndian.Uint64(b))).UTC(),
@@ -80,7 +80,7 @@ func readEventToken(token string) (eventKey, error) {
 		tieBreak: int64(binary.BigEndian.Uint64(b[13:])),
 	}
 	if k.at.Before(time.Unix(0, 0)) || k.at.After(paging.LastEnd.At) {
-		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
+		return eventKey{}, tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the previous page", token)
 	}
 	return k, nil
 }

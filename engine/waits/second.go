@@ -58,5 +58,5 @@ func respondToLate(ctx context.Context, q *db.Queries, job uid.Job, node *locked
 
 // auditNotTaken records that a signal came in vain.
 func auditNotTaken(ctx context.Context, q *db.Queries, job uid.Job) error {
-	return q.AddAudit(ctx, db.AddAuditParams{ID: job.Workflow, Node: &job.Node, Action: "signal not taken", Note: "another one came first", Author: access.From(ctx).Name})
+	return q.AddAudit(ctx, db.AddAuditParams{ID: job.Workflow, Node: &job.Node, Action: "signal not taken", Note: "another signal arrived first", Author: access.From(ctx).Name})
 }

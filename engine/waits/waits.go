@@ -60,7 +60,7 @@ func (ws *Waits) Send(ctx context.Context, reign model.Reign, job uid.Job, s mod
 				return err
 			}
 			if n == 0 {
-				return fmt.Errorf("%w: this link has been used", model.ErrRefused)
+				return fmt.Errorf("%w: this link has already been used", model.ErrRefused)
 			}
 		}
 		counts, err := storeIfFirst(ctx, q, job, wait, answer)
@@ -89,9 +89,9 @@ func (ws *Waits) Link(ctx context.Context, reign model.Reign, job uid.Job, hash 
 		case err != nil:
 			return err
 		case node.Route != model.RouteApproval:
-			return fmt.Errorf("%w: the node does not wait for a decision", model.ErrRefused)
+			return fmt.Errorf("%w: the node is not waiting for a decision", model.ErrRefused)
 		case node.State == tables.StateEnded:
-			return fmt.Errorf("%w: the node has already ended", model.ErrRefused)
+			return fmt.Errorf("%w: the node has already finished", model.ErrRefused)
 		}
 		return q.AddLink(ctx, db.AddLinkParams{ID: job.Workflow, Node: job.Node, Hash: hash, MadeFor: madeFor})
 	})

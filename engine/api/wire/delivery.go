@@ -34,12 +34,12 @@ func (l Limits) convertDeliveries(all []*heddlev1.Delivery, callByPlace map[int3
 func (l Limits) checkDelivery(m *heddlev1.Delivery, call *heddlev1.Call) error {
 	switch {
 	case !flow.IsDelivery(call.GetType()) || call.GetOutcome() != 0:
-		return Invalid("place", "%d is not that of an open tell or detach in this round", m.GetPlace())
+		return Invalid("place", "%d does not identify an open tell or detach call in this round", m.GetPlace())
 	case call.GetType() == heddlev1.CallType_CALL_TYPE_DETACH:
 		_, err := l.DetachedChild(m.GetChild())
 		return Within("child", err)
 	case m.GetMessage().GetPath() != "":
-		return Invalid("message.path", "is set, but a flow names another by its node; set that")
+		return Invalid("message.path", "is set, but a flow must address another flow by its node number; set node instead")
 	}
 	_, err := l.OutboxMessage(m)
 	return Within("message", err)
@@ -54,7 +54,7 @@ func (l Limits) DetachedChild(m *heddlev1.Submission) (*model.Submission, error)
 	case flow.Spec(m) == nil:
 		return nil, Invalid("", "has no job or flow; set one of them")
 	case m.GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_REFUSE:
-		return nil, Invalid("on_conflict", "is %s, but a detached child can only join the holder of its key, or be refused", m.GetOnConflict())
+		return nil, Invalid("on_conflict", "is %s, but a detached child can only join the run that holds its unique key, or be rejected", m.GetOnConflict())
 	}
 	sub, err := l.Submission(m)
 	return &sub, err
@@ -80,7 +80,7 @@ func (l Limits) OutboxMessage(d *heddlev1.Delivery) (*model.Post, error) {
 	case recipients != 1:
 		return nil, Invalid("", "has %d recipients; set one of workflow_id, unique, start and to_parent", recipients)
 	case m.GetWait() != nil:
-		return nil, Invalid("wait", "is set, but only WorkflowService/Post can wait for a reply; leave it out")
+		return nil, Invalid("wait", "is set, but only WorkflowService/Post can wait for a reply; omit it")
 	case m.GetWorkflowId() != "":
 		post.To.Workflow, err = WorkflowID("workflow_id", m.GetWorkflowId())
 		node, nodeErr := Node("node", m.GetNode())
@@ -119,7 +119,7 @@ func (l Limits) FlowToStart(m *heddlev1.Submission, by *model.Restriction) (*mod
 	case m.GetUnique() == "":
 		return nil, Invalid("unique", "is empty; the message goes to the run that holds this key")
 	case m.GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN:
-		return nil, Invalid("on_conflict", "is %s, but the message goes to the run that holds the key; leave it out", m.GetOnConflict())
+		return nil, Invalid("on_conflict", "is %s, but the message goes to the run that holds the key; omit it", m.GetOnConflict())
 	}
 	sub, err := l.Submission(m)
 	sub.By = by

@@ -63,7 +63,7 @@ func (l Limits) Append(graph *heddlev1.Graph, findExisting func(path string) (da
 // depth-first numbers. The child must be new, while the parent may be an existing node.
 func (o *graphOrder) convertAppendedEdge(m *heddlev1.Edge) (dag.Edge, error) {
 	if child := m.GetChild(); child >= 0 {
-		return dag.Edge{}, Invalid("child", "%d is not new: edges lead into new nodes only (-1 to -%d)", child, len(o.depthFirst))
+		return dag.Edge{}, Invalid("child", "%d is not a new node; appended edges must lead to new nodes (-1 to -%d)", child, len(o.depthFirst))
 	}
 	edge, err := convertEdge(m, -int32(len(o.depthFirst)), maxNodeNumber)
 	if err != nil {

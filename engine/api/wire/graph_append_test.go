@@ -66,9 +66,9 @@ func TestAppendByPath(t *testing.T) {
 func TestAppendRefuses(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
 		{`{}`, `nodes: is empty`},
-		{`{"nodes":[{"job":{"kind":"a"},"container":3}]}`, `nodes[0].container: 3 is not a new batch (use -1 to -1, or 0 for the batch that grows)`},
-		{`{"nodes":[{"job":{"kind":"a"},"container":-2}]}`, `nodes[0].container: -2 is not a new batch (use -1 to -1, or 0 for the batch that grows)`},
-		{`{"nodes":[{"job":{"kind":"a"}}],"edges":[{"parent":-1,"child":4}]}`, `edges[0].child: 4 is not new: edges lead into new nodes only (-1 to -1)`},
+		{`{"nodes":[{"job":{"kind":"a"},"container":3}]}`, `nodes[0].container: 3 is not a new batch (use -1 to -1, or 0 for the batch that you are appending to)`},
+		{`{"nodes":[{"job":{"kind":"a"},"container":-2}]}`, `nodes[0].container: -2 is not a new batch (use -1 to -1, or 0 for the batch that you are appending to)`},
+		{`{"nodes":[{"job":{"kind":"a"}}],"edges":[{"parent":-1,"child":4}]}`, `edges[0].child: 4 is not a new node; appended edges must lead to new nodes (-1 to -1)`},
 		{`{"nodes":[{"job":{"kind":"a"}}],"edges":[{"parent":0,"child":-1}]}`, `edges[0].parent: 0 is not a node of the graph`},
 		{`{"nodes":[{"job":{"kind":"a"}}],"edges":[{"parent":-2,"child":-1}]}`, `edges[0].parent: -2 is not a node of the graph`},
 		{`{"nodes":[{"job":{"kind":"a"},"after":[{"path":"old"}]}]}`, `nodes[0].after[0].path: "old" is not the path of a node of the graph`},

@@ -57,7 +57,7 @@ func containerPosition(spec *heddlev1.NodeSpec, nodeCount int32, kind graphKind)
 	}
 	if kind == appendedGraph {
 		if container > 0 || container < -nodeCount {
-			return 0, Invalid("container", "%d is not a new batch (use -1 to -%d, or 0 for the batch that grows)", container, nodeCount)
+			return 0, Invalid("container", "%d is not a new batch (use -1 to -%d, or 0 for the batch that you are appending to)", container, nodeCount)
 		}
 		return -container, nil
 	}

@@ -13,7 +13,7 @@ import (
 // maxJobsPerPart bounds the transaction in which the jobs of a part join their batches.
 const maxJobsPerPart = 10_000
 
-var errPartsOutsideAddition = Invalid("parts", "is set, but only the graph of Append or of a report's then can have parts")
+var errPartsOutsideAddition = Invalid("parts", "is set, but parts are only allowed in the graph of Append and in the then field of a report")
 
 // Part checks and converts a part of a large addition.
 func (l Limits) Part(m *heddlev1.AppendPartRequest) (model.Part, error) {
@@ -55,7 +55,7 @@ func (l Limits) convertJobOfPart(spec *heddlev1.NodeSpec, defaults *jobDefaults,
 	case spec.GetIn() != "":
 		return Invalid("in", "%q is set; in a part, set container to the number of the batch instead", clipForError(spec.GetIn()))
 	case spec.GetContainer() > 0:
-		return Invalid("container", "%d is positive; use 0 for the batch that grows, or -1, -2 and so on for a new batch", spec.GetContainer())
+		return Invalid("container", "%d is positive; use 0 for the batch that you are appending to, or -1, -2 and so on for a new batch", spec.GetContainer())
 	}
 	if err := l.convertNode(spec, defaults, job, out); err != nil {
 		return err
@@ -77,7 +77,7 @@ func convertParts(m *heddlev1.GraphParts, order *graphOrder) (*model.Parts, erro
 	case err != nil:
 		return nil, err
 	case m.GetCount() < 1:
-		return nil, Invalid("count", "%d is not a number of parts; without any, leave out parts", m.GetCount())
+		return nil, Invalid("count", "%d is not a valid number of parts; omit parts if there are none", m.GetCount())
 	case !slices.IsSorted(order.depthFirst):
 		return nil, Invalid("", "is set, but the nodes are not in depth-first order; let the members of each batch follow it directly")
 	}

@@ -64,7 +64,7 @@ func JobFromBytes(id []byte, node int32) (uid.Job, error) {
 		return uid.Job{}, Invalid("workflow_id", "has %d bytes, but an id has 16", len(id))
 	}
 	if node < 1 {
-		return uid.Job{}, Invalid("node", "%d is not the number of a job", node)
+		return uid.Job{}, Invalid("node", "%d is not a job number", node)
 	}
 	return uid.Job{Workflow: uid.Workflow(id), Node: node}, nil
 }

@@ -38,7 +38,7 @@ func TestReport(t *testing.T) {
 	}{
 		{func(r *heddlev1.AttemptReport) {}, ""},
 		{func(r *heddlev1.AttemptReport) { r.WorkflowId = id[:3] }, `workflow_id: has 3 bytes, but an id has 16`},
-		{func(r *heddlev1.AttemptReport) { r.Node = 0 }, `node: 0 is not the number of a job`},
+		{func(r *heddlev1.AttemptReport) { r.Node = 0 }, `node: 0 is not a job number`},
 		{func(r *heddlev1.AttemptReport) { r.Ending = 0 }, `ending: 0 is unknown`},
 		{func(r *heddlev1.AttemptReport) { r.Ending = 99 }, `ending: 99 is unknown`},
 		{func(r *heddlev1.AttemptReport) { r.Result = make([]byte, 11) }, `result: 11 bytes are over the limit of 10`},

@@ -96,10 +96,10 @@ func (l Limits) convertFlowAsSent(spec *heddlev1.JobSpec, defaults *jobDefaults,
 		return err
 	}
 	if strings.HasPrefix(spec.GetKind(), flow.Prefix) {
-		return Invalid("kind", "%q begins with %q, which the engine adds; leave that out", spec.GetKind(), flow.Prefix)
+		return Invalid("kind", "%q begins with %q, which the engine adds; omit that prefix", spec.GetKind(), flow.Prefix)
 	}
 	if len(spec.GetUses()) > 0 {
-		return Invalid("uses", "%q is set, but a flow holds nothing while it waits; give it to the jobs that the flow starts", spec.GetUses())
+		return Invalid("uses", "%q is set, but a flow holds no resources while it waits; set it on the jobs that the flow starts", spec.GetUses())
 	}
 	if err := l.convertJobAsSent(spec, defaults, out); err != nil {
 		return err
@@ -209,7 +209,7 @@ func checkHeaders(headers map[string]string) error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(headers)) {
 		if key == "" {
-			return Invalid("headers", "the name of one of them is empty")
+			return Invalid("headers", "a header has an empty name")
 		}
 		if err := checkText("headers", key, maxTextBytes); err != nil {
 			return err

@@ -10,7 +10,7 @@ import (
 // submission could make a job start too early, or twice. It does not look into nested messages.
 func CheckKnownFields(m proto.Message) error {
 	if len(m.ProtoReflect().GetUnknown()) > 0 {
-		return Invalid("", errtext.UnknownField+"; upgrade all engines of the cluster, or leave out what is new")
+		return Invalid("", errtext.UnknownField+"; upgrade all engines of the cluster, or omit the new field")
 	}
 	return nil
 }

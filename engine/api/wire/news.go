@@ -51,7 +51,7 @@ func encodeLogEntries(chunk *heddlev1.LogChunk, nowUs int64) error {
 	case len(chunk.GetLines()) > 0:
 		return Invalid("entries", "is set, but so is lines; set only one of them")
 	case chunk.GetLast() != 0 && chunk.GetLast() != last:
-		return Invalid("last", "is %d, but the entries end at line %d; leave it out", chunk.GetLast(), last)
+		return Invalid("last", "is %d, but the entries end at line %d; omit it", chunk.GetLast(), last)
 	}
 	var stored heddlev1.LogLines
 	for i, entry := range entries {

@@ -57,7 +57,7 @@ func convertBatch(spec *heddlev1.BatchSpec) (model.NewBatch, error) {
 		return model.NewBatch{}, err
 	}
 	if spec.GetConcurrency() < 0 {
-		return model.NewBatch{}, Invalid("concurrency", "%d is negative; for no limit, leave it out", spec.GetConcurrency())
+		return model.NewBatch{}, Invalid("concurrency", "%d is negative; for no limit, omit it", spec.GetConcurrency())
 	}
 	return model.NewBatch{
 		FailFast: spec.GetFailFast(), Concurrency: spec.GetConcurrency(),

@@ -145,7 +145,7 @@ func checkErrorCodes(codes []string, hasError bool) error {
 		return nil
 	}
 	if !hasError {
-		return Invalid("error_codes", "is set, but there is no error; leave it out")
+		return Invalid("error_codes", "is set, but there is no error; omit it")
 	}
 	if err := errcode.Check(codes...); err != nil {
 		return Invalid("error_codes", "%v", err)

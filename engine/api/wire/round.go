@@ -45,7 +45,7 @@ func (l Limits) Round(m *heddlev1.Round) (*model.Round, error) {
 	for i, message := range m.GetCalls() {
 		call, err := l.convertCall(message)
 		if err == nil && callByPlace[message.GetPlace()] != nil {
-			err = Invalid("place", "%d is there twice", message.GetPlace())
+			err = Invalid("place", "%d appears twice", message.GetPlace())
 		}
 		if err != nil {
 			return nil, withinItem("calls", i, err)
@@ -131,7 +131,7 @@ func checkReadOrders(calls []*heddlev1.Call) error {
 			return withinItem("calls", i, Invalid("notes.read_order", "%d is negative", order))
 		}
 		if other, taken := nameByOrder[order]; taken {
-			return withinItem("calls", i, Invalid("notes.read_order", "%d is also that of the call %q; give each answer the next number", order, clipForError(other)))
+			return withinItem("calls", i, Invalid("notes.read_order", "%d is already used by the call %q; give each result the next number", order, clipForError(other)))
 		}
 		if order > 0 {
 			nameByOrder[order] = call.GetName()
@@ -178,7 +178,7 @@ func (l Limits) checkCall(call *heddlev1.Call) error {
 	}
 	for _, place := range call.GetAfter() {
 		if place < 0 || place >= call.GetPlace() {
-			return Invalid("after", "%d is not the place of a call before this one, which has the place %d", place, call.GetPlace())
+			return Invalid("after", "%d is not the position of an earlier call; this call is at position %d", place, call.GetPlace())
 		}
 	}
 	if err := cmp.Or(checkText("recipient", call.GetRecipient(), flow.RecipientBytes), OptionalText("address", call.GetAddress()), l.checkBodySize("args", len(call.GetArgs()))); err != nil {
@@ -186,7 +186,7 @@ func (l Limits) checkCall(call *heddlev1.Call) error {
 	}
 	hasArgsOfNode := len(call.GetArgs()) > 0 && call.GetType() != heddlev1.CallType_CALL_TYPE_DETACH
 	if hasArgsOfNode || len(call.GetMembers()) > 0 || call.GetCounts() != nil || call.GetMayHaveRun() {
-		return Invalid("", "has args, members, counts or may_have_run, which the engine takes from the call's node; leave them out")
+		return Invalid("", "has args, members, counts or may_have_run, which the engine takes from the call's node; omit them")
 	}
 	return l.checkBodySize("result", len(call.GetResult()))
 }
@@ -201,7 +201,7 @@ func (l Limits) convertCallNodes(m *heddlev1.CallNodes, call *heddlev1.Call, has
 	hasNode := hasNewNode || call.GetNode() > 0
 	switch {
 	case !flow.HasNode(call.GetType()):
-		return out, Invalid("place", "%d is not that of a call in this round that has a node", m.GetPlace())
+		return out, Invalid("place", "%d does not identify a call in this round that has a node", m.GetPlace())
 	case isOwnNode && hasNewNode:
 		return out, Invalid("into", "is not set, but call %d has its node already", m.GetPlace())
 	case !isOwnNode && (m.GetInto() < 0 || !hasNode):
@@ -276,7 +276,7 @@ func checkFlowTags(set *heddlev1.FlowTags) error {
 			return withinItem("tags", i, Invalid("", "%v", err))
 		}
 		if names[tag.GetName()] {
-			return withinItem("tags", i, Invalid("name", "%q is there twice", tag.GetName()))
+			return withinItem("tags", i, Invalid("name", "%q appears twice", tag.GetName()))
 		}
 		names[tag.GetName()] = true
 	}
@@ -294,7 +294,7 @@ func checkAwaited(awaited *heddlev1.Awaited, getsNode map[int32]bool) error {
 	case !awaited.GetAnyCall() && calls+signals > flow.Events:
 		return Invalid("", "%d events are over the limit of %d; set any_call to wait for more calls", calls+signals, flow.Events)
 	case awaited.GetAnyCall() && calls == 0:
-		return Invalid("any_call", "is set, but no call is listed; list those that the round waits for, since one may have ended meanwhile")
+		return Invalid("any_call", "is set, but no call is listed; list those that the round waits for, since one may have finished meanwhile")
 	case calls > maxCalls:
 		return Invalid("", "%d calls are over the limit of %d", calls, maxCalls)
 	}
@@ -305,7 +305,7 @@ func checkAwaited(awaited *heddlev1.Awaited, getsNode map[int32]bool) error {
 	}
 	for _, place := range awaited.GetPlaces() {
 		if !getsNode[place] {
-			return Invalid("places", "%d is not that of a call whose node comes with this round", place)
+			return Invalid("places", "%d does not identify a call whose node is sent with this round", place)
 		}
 	}
 	if until := awaited.GetUntilUs(); until < 0 || until > model.Never.UnixMicro() {

@@ -44,7 +44,7 @@ func TestStreamRefuses(t *testing.T) {
 		{`{"nodes":[{"container":1,"job":{"kind":"a"}}]}`, `nodes[3].container: 1 does not contain this node: the members of a batch must follow it directly`},
 		{`{"nodes":[{"container":4,"job":{"kind":"a"}}]}`, `nodes[3].container: 4 does not contain this node: the members of a batch must follow it directly`},
 		{`{"nodes":[{"job":{"kind":"a"}},{"name":"x","job":{"kind":""}}]}`, `nodes[4].job.kind: is empty (node "x")`},
-		{`{"nodes":[{"job":{"kind":"a"}},{"job":{"kind":"a"}},{"job":{"kind":"a"}}]}`, `nodes: 6 nodes are over the limit of 5; divide the workflow, or start the engine with a larger --max-nodes`},
+		{`{"nodes":[{"job":{"kind":"a"}},{"job":{"kind":"a"}},{"job":{"kind":"a"}}]}`, `nodes: 6 nodes are over the limit of 5; split the workflow, or start the engine with a larger --max-nodes`},
 		{`{"edges":[{"parent":1,"child":2},{"parent":1,"child":9}]}`, `edges[1].child: 9 is not a node of the graph (1 to 3)`},
 	} {
 		s, _, err := Limits{MaxBody: 10, MaxNodes: 5}.DecodeSubmission(&heddlev1.Submission{})

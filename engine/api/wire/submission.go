@@ -85,7 +85,7 @@ func (l Limits) convertHeader(s *heddlev1.Submission) (model.Submission, jobDefa
 	}
 	sub.Root, err = convertBatch(s.GetRoot())
 	if sub.Root.FailFast || sub.Root.Concurrency != 0 {
-		err = Invalid("", "fail_fast or concurrency is set, but only a batch inside the workflow can have them; put the jobs into one")
+		err = Invalid("", "fail_fast or concurrency is set, but only a batch inside the workflow can have them; put the jobs in a batch")
 	}
 	return sub, defaults, Within("root", err)
 }

@@ -36,15 +36,15 @@ func TestSubmissionRefuses(t *testing.T) {
 		{"queue length", `{"job":{"kind":"k","queue":"` + long + `"}}`, `job.queue: 201 bytes are over the limit of 200`},
 		{"priority", `{"job":{"kind":"k","priority":7}}`, `job.priority: 7 is not in 0..4`},
 		{"key", `{"job":{"kind":"k","key":"` + long + `"}}`, `job.key: 201 bytes are over the limit of 200`},
-		{"tenant", `{"job":{"kind":"k","tenant":"tenant/a"}}`, `job.tenant: "tenant/a" begins with "tenant/", which stands for what the job has anyway; choose another name, or set the tenant of the job`},
-		{"uses", `{"job":{"kind":"k","uses":["gpu","smtp/*"]}}`, `job.uses: "smtp/*" has a "*", which only the match of a limit can have; name one thing, such as "smtp/gmail.com"`},
+		{"tenant", `{"job":{"kind":"k","tenant":"tenant/a"}}`, `job.tenant: "tenant/a" begins with "tenant/", a prefix reserved for the resources that every job uses automatically; choose another name, or set the tenant of the job`},
+		{"uses", `{"job":{"kind":"k","uses":["gpu","smtp/*"]}}`, `job.uses: "smtp/*" has a "*", which is allowed only in a limit's match pattern; name a single resource, such as "smtp/gmail.com"`},
 		{"run_at", `{"job":{"kind":"k","runAt":"1969-12-31T23:59:59Z"}}`, `job.run_at: 1969-12-31T23:59:59Z is before 1970`},
 		{"args both", `{"job":{"kind":"k","args":"e30=","argsJson":"{}"}}`, `job.args_json: is set, but so is args; set only one of them`},
 		{"args_json", `{"job":{"kind":"k","argsJson":"{"}}`, `job.args_json: is not JSON; look at byte 1 of its 1`},
 		{"args size", `{"job":{"kind":"k","argsJson":"\"` + strings.Repeat("x", 99) + `\""}}`, `job.args_json: 101 bytes are over the limit of 100`},
 		{"name of a lone job", `{"name":"n","job":{"kind":"k"}}`, `name: "n" is set, but only a graph has a name`},
 		{"root of a lone job", `{"root":{"open":true},"job":{"kind":"k"}}`, `root: is set, but only a graph has options of its own`},
-		{"headers", `{"headers":{"":"x"},"job":{"kind":"k"}}`, `headers: the name of one of them is empty`},
+		{"headers", `{"headers":{"":"x"},"job":{"kind":"k"}}`, `headers: a header has an empty name`},
 		{"attempts", `{"job":{"kind":"k","options":{"retry":{"attempts":1001}}}}`, `job.options.retry.attempts: 1001 is not between 1 and 1000`},
 		{"backoff", `{"job":{"kind":"k","options":{"retry":{"backoff":9}}}}`, `job.options.retry.backoff: 9 is unknown`},
 		{"jitter", `{"job":{"kind":"k","options":{"retry":{"jitter":1.5}}}}`, `job.options.retry.jitter: 1.5 is not between 0 and 1`},
@@ -78,7 +78,7 @@ func TestSubmissionRefuses(t *testing.T) {
 		{"edge child", `{"graph":{"nodes":[{"job":{"kind":"a"}}],"edges":[{"parent":1,"child":2}]}}`, `graph.edges[0].child: 2 is not a node of the graph (1 to 1)`},
 		{"edge of nothing", `{"graph":{"edges":[{"parent":1,"child":2}]}}`, `graph.edges[0].parent: 1 is not a node of the graph, which has none`},
 		{"edge on", `{"graph":{"nodes":[{"job":{"kind":"a"}},{"job":{"kind":"a"}}],"edges":[{"parent":1,"child":2,"on":16}]}}`, `graph.edges[0].on: 16 is not in 1..15`},
-		{"too many", `{"graph":{"nodes":[` + strings.Repeat(`{"job":{"kind":"a"}},`, 9) + `{"job":{"kind":"a"}}]}}`, `graph.nodes: 10 nodes are over the limit of 9; divide the workflow, or start the engine with a larger --max-nodes`},
+		{"too many", `{"graph":{"nodes":[` + strings.Repeat(`{"job":{"kind":"a"}},`, 9) + `{"job":{"kind":"a"}}]}}`, `graph.nodes: 10 nodes are over the limit of 9; split the workflow, or start the engine with a larger --max-nodes`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := Limits{MaxBody: 100, MaxNodes: 9}.Submission(parse(t, c.in))

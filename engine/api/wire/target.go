@@ -25,7 +25,7 @@ func convertTarget(t *heddlev1.Target) (*model.Target, error) {
 	case t.GetId() != "" && !isID:
 		return nil, Invalid("id", "%q is not the id of a run or a job; for a unique key, set unique instead", clipForError(t.GetId()))
 	case t.GetPath() != "" && id.Node != 0:
-		return nil, Invalid("path", "is set, but the id names a node already; give the id of its run")
+		return nil, Invalid("path", "is set, but the ID already identifies a node; use the ID of its run")
 	case t.GetPath() != "" && strings.Contains("/"+t.GetPath()+"/", "//"):
 		return nil, Invalid("path", `%q has an empty name; write it as in "load/orders"`, clipForError(t.GetPath()))
 	}
@@ -36,7 +36,7 @@ func convertTarget(t *heddlev1.Target) (*model.Target, error) {
 	}
 	// A schedule or the inbox may bring any value here. That can only narrow what the wait may read, but Postgres has to take it.
 	if strings.ContainsRune(reach.GetCaller()+reach.GetTenant()+strings.Join(reach.GetQueues(), ""), 0) {
-		return nil, Invalid("reach", "contains a zero byte; leave it out, since the engine sets it")
+		return nil, Invalid("reach", "contains a zero byte; omit it, since the engine sets it")
 	}
 	var err error
 	out.Reach, err = optionsEncoding.Marshal(reach)

@@ -28,7 +28,7 @@ func convertUnique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 		return nil, err
 	}
 	if _, isKnown := heddlev1.OnConflict_name[int32(onConflict)]; !isKnown {
-		return nil, Invalid("on_conflict", "%d is not a way to treat a conflict", int32(onConflict))
+		return nil, Invalid("on_conflict", "%d is not a valid conflict policy", int32(onConflict))
 	}
 	period, err := Duration("unique_for", s.GetUniqueFor(), math.MaxInt64)
 	if err != nil {
@@ -48,7 +48,8 @@ func convertUnique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 		return unique, nil
 	}
 	if n := len(s.GetGraph().GetNodes()); n > maxNodesOfWaitingRun {
-		return nil, Invalid("on_conflict", "the graph has %d nodes, but one that may have to wait for another run can have at most %d; join the run instead, or divide the graph", n, maxNodesOfWaitingRun)
+		return nil, Invalid("on_conflict", "the graph has %d nodes, but a graph that may have to wait for "+
+			"another run can have at most %d; join the run instead, or split the graph", n, maxNodesOfWaitingRun)
 	}
 	s.Id = id // if the engine has chosen the id, the run must get the same one when it starts later
 	unique.Body, err = proto.Marshal(s)

@@ -49,7 +49,7 @@ func convertWait(spec *heddlev1.WaitSpec, defaults *jobDefaults, out *model.Job)
 	case !awaitsEvent && !hasTime:
 		return Invalid("", "waits for nothing; set signal, question, ended, for or until")
 	case awaitsEvent && spec.GetFor() != nil && length == 0:
-		return Invalid("for", "0s leaves no time for it; leave it out to wait without a limit")
+		return Invalid("for", "0s would time out immediately; omit it to wait without a timeout")
 	}
 
 	*out = model.Job{Queue: model.WaitQueue, Priority: model.WaitPriority, RunAt: until, MaxAttempts: 1, Target: target}

@@ -42,7 +42,7 @@ func DefaultLimits() Limits {
 // CheckNodeCount refuses a graph that has more than MaxNodes nodes.
 func (l Limits) CheckNodeCount(nodes int) error {
 	if nodes > l.MaxNodes {
-		return Invalid("nodes", "%d nodes are over the limit of %d; divide the workflow, or start the engine with a larger --max-nodes", nodes, l.MaxNodes)
+		return Invalid("nodes", "%d nodes are over the limit of %d; split the workflow, or start the engine with a larger --max-nodes", nodes, l.MaxNodes)
 	}
 	return nil
 }

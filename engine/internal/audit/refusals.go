@@ -47,7 +47,7 @@ func (c refusalCounter) count(caller string, act Act, now time.Time) (isFirst bo
 			counts[act] = Entry{}
 			return true
 		}
-		act = Act{Type: Refusal, Author: caller, Action: "refused other calls", Note: "there were too many different ones to list"}
+		act = Act{Type: Refusal, Author: caller, Action: "refused other calls", Note: "there were too many different rejected calls to list"}
 	}
 	counts[act] = Entry{Act: act, At: now, Times: counts[act].Times + 1}
 	return false

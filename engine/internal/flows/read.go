@@ -219,7 +219,7 @@ func pathOf(job uid.Job, nameOf func(node int32) ([]db.NodeNameRow, error)) (*st
 		case err != nil:
 			return nil, fmt.Errorf("path of flow %s: %w", job, err)
 		case len(rows) == 0:
-			return nil, fmt.Errorf("%w: flow %s has ended", model.ErrStale, job)
+			return nil, fmt.Errorf("%w: flow %s has finished", model.ErrStale, job)
 		case rows[0].Single:
 		case rows[0].Name == "":
 			return nil, nil
@@ -240,9 +240,9 @@ func (r *Reader) Published(ctx context.Context, job uid.Job) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("published state of %s: %w", job, err)
 	case len(rows) == 0:
-		return nil, fmt.Errorf("%w: no flow is node %d of workflow %s", model.ErrNotFound, max(job.Node, 1), job.Workflow)
+		return nil, fmt.Errorf("%w: node %d of workflow %s is not a flow", model.ErrNotFound, max(job.Node, 1), job.Workflow)
 	case rows[0].Flags&tables.FlagFlow == 0 || job.Node == 0 && !rows[0].Single:
-		return nil, fmt.Errorf("%w: only a flow publishes a state; name the path of one in run %s", model.ErrRefused, job.Workflow)
+		return nil, fmt.Errorf("%w: only a flow publishes a state; specify the path of a flow in run %s", model.ErrRefused, job.Workflow)
 	}
 	return rows[0].Published, nil
 }

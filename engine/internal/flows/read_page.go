@@ -155,7 +155,7 @@ func (p *page) result() (*heddlev1.FlowState, error) {
 	case p.err != nil:
 		return nil, fmt.Errorf("read the calls of flow %s: %w", p.job, p.err)
 	case p.state == nil:
-		return nil, fmt.Errorf("%w: flow %s has ended", model.ErrStale, p.job)
+		return nil, fmt.Errorf("%w: flow %s has finished", model.ErrStale, p.job)
 	}
 	return p.state, nil
 }

@@ -175,7 +175,7 @@ func Of(b *Backlog, resources []dispatch.Resource, due *Due) Forecast {
 				f.Least = max(f.Least, times(need, faster*float64(k.Due)/float64(n)))
 			}
 		case k.Blocked < k.Open || n*negligible > all.Open:
-			f.Unknown = cmp.Or(f.Unknown, fmt.Sprintf("no job of kind %q has ended here in the last minutes", k.Kind))
+			f.Unknown = cmp.Or(f.Unknown, fmt.Sprintf("no job of kind %q has finished here in the last few minutes", k.Kind))
 		}
 	}
 	if f.Unknown == "" {

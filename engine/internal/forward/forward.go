@@ -76,9 +76,9 @@ var ErrOtherLeader = errors.New("another node leads the cluster")
 
 var (
 	errNoLeader          = errors.New("the cluster has no leader right now; try again in a moment")
-	errLeaderUnreachable = errors.New("this engine cannot call the leader, which has to answer this; call another engine")
+	errLeaderUnreachable = errors.New("this engine cannot reach the leader, which must handle this request; call another engine")
 	errConnectionLost    = errors.New("lost the connection to the leader during the call, which may or may not have taken effect")
-	errLeaderTooOld      = errors.New("the leader is of an earlier release")
+	errLeaderTooOld      = errors.New("the leader runs an earlier release")
 	errLeaderChanged     = errors.New("another node has become the leader")
 )
 

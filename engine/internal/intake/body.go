@@ -194,7 +194,7 @@ func (b *limitedBody) readEnvelope() error {
 	size := binary.BigEndian.Uint32(b.message.Bytes()[1:])
 	switch {
 	case flags&^flagCompressed != 0:
-		return connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%#x are not the flags of a message; check the content-type", flags))
+		return connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%#x are not valid message flags; check the content-type", flags))
 	case int64(size) > int64(b.limits.maxMessageBytes):
 		return tooLargeError(b.limits.maxMessageBytes)
 	}

@@ -17,7 +17,7 @@ const memoryWaitTimeout = 5 * time.Second
 // ErrOverloaded means that the engine has more work under way than it takes on.
 var ErrOverloaded = errors.New("overloaded")
 
-var errNoMemory = model.Explain(ErrOverloaded, "too many large requests are under way; try again in a moment")
+var errNoMemory = model.Explain(ErrOverloaded, "too many large requests are in progress; try again in a moment")
 
 // memoryPool is the memory that the calls of a Class share. A message always reserves from
 // reading first and from decoded second, so two calls cannot wait for each other.

@@ -129,7 +129,7 @@ func (j *Joiner) admit(r *http.Request, requestID uuid.UUID) (*methodLimits, err
 		return nil, connect.NewError(connect.CodeUnimplemented, j.UnknownMethodError(r.URL.Path))
 	}
 	if !limits.acceptsParts {
-		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%s takes no request in parts; send a smaller one as a whole", r.URL.Path))
+		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("%s does not accept a request in parts; send a smaller request in one piece", r.URL.Path))
 	}
 	err := j.Intake.config.Admit(r)
 	if errors.Is(err, model.ErrInvalid) {
@@ -192,7 +192,7 @@ func (j *Joiner) dropParts(ctx context.Context, requestID uuid.UUID) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dropPartsTimeout)
 	defer cancel()
 	if err := j.Parts.DropParts(ctx, requestID); err != nil {
-		j.Logger.DebugContext(ctx, "parts of a request stay for an hour", "error", err)
+		j.Logger.DebugContext(ctx, "cannot delete the parts of a request, so they are kept for an hour", "error", err)
 	}
 }
 

@@ -70,7 +70,7 @@ func checkPlace(kind string, path []string, r *placeholder.Ref) error {
 		return fmt.Errorf("%s: %s is not known; use ${problem.NAME} with one of %s", where, r, strings.Join(names, ", "))
 	}
 	if r.Raw {
-		return fmt.Errorf("%s: %s may hold the text of an error, which has to be escaped; remove |raw", where, r)
+		return fmt.Errorf("%s: %s may contain an error message, which must be escaped; remove |raw", where, r)
 	}
 	r.HasOr = true // some problems have no cause or count
 	if err := placeholder.CheckStaysText(kind, path, r); err != nil {

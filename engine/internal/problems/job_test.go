@@ -65,8 +65,8 @@ func TestJobsThatAreRefused(t *testing.T) {
 		{"alert", `{"a": "${problem.title"}`, "no closing }"},
 		{"smtp", `{"html": "${problem.cause|raw}"}`, "remove |raw"},
 		{"smtp", `{"to": ["${problem.subject}@example.com"]}`, "one of subject, text, html"},
-		{"http", `{"body": "{\"text\": \"${problem.text}\"}"}`, "args.body: ${problem.text} would not stay text"},
-		{"http", `{"template": {"args": {"url": "${problem.link}"}}}`, "would not stay text"},
+		{"http", `{"body": "{\"text\": \"${problem.text}\"}"}`, "args.body: ${problem.text} would not be treated as plain text"},
+		{"http", `{"template": {"args": {"url": "${problem.link}"}}}`, "would not be treated as plain text"},
 		{"exec", `{"program": "sh", "args": ["-c", "echo ${problem.cause}"]}`, "one of stdin, env"},
 	} {
 		if _, err := NewJob(c[0], "", []byte(c[1]), wire.DefaultLimits()); err == nil || !strings.Contains(err.Error(), c[2]) {

@@ -111,7 +111,7 @@ func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Prob
 	}
 	if len(others) > 0 {
 		more := &heddlev1.Problem{
-			Title: "More is wrong than can be told one by one", Cause: "such as: " + others[0].GetTitle(),
+			Title: "Too many problems to report individually", Cause: "such as: " + others[0].GetTitle(),
 			Count: &heddlev1.Count{N: int64(len(others))}, First: others[len(others)-1].GetFirst(), Ongoing: true, Path: "/?problems=all",
 		}
 		l.see(keyOf(more), more)

@@ -130,7 +130,7 @@ func TestFloodsShareAMessage(t *testing.T) {
 	for i := range 1000 {
 		all = append(all, failing(fmt.Sprint("kind ", i), "no database", 50))
 	}
-	if said := newScene().pass(time.Minute, all...); len(said) != mostOpen+1 || !strings.HasPrefix(said[mostOpen], "More is wrong") {
+	if said := newScene().pass(time.Minute, all...); len(said) != mostOpen+1 || !strings.HasPrefix(said[mostOpen], "Too many problems to report individually") {
 		t.Errorf("1000 kinds: %q", said)
 	}
 }

@@ -62,7 +62,7 @@ func recording(seconds float64, start func(io.Writer) error, stop func()) http.H
 		}
 		w.Header().Set("Content-Type", "application/octet-stream")
 		if err := start(w); err != nil {
-			refuse(w, http.StatusConflict, "%v; wait until the other recording has ended", err)
+			refuse(w, http.StatusConflict, "%v; wait until the other recording has finished", err)
 			return
 		}
 		defer stop()
@@ -81,7 +81,7 @@ func snapshot(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusNotFound, "%q is not a profile; /debug/pprof/ lists them", r.PathValue("name"))
 		return
 	case r.FormValue("seconds") != "":
-		refuse(w, http.StatusBadRequest, "seconds: %s is taken at one moment; take it twice, and compare the two with go tool pprof -base", p.Name())
+		refuse(w, http.StatusBadRequest, "seconds: %s is a snapshot profile; take it twice, and compare the two with go tool pprof -base", p.Name())
 		return
 	}
 	if gc, _ := strconv.Atoi(r.FormValue("gc")); gc > 0 {

@@ -115,17 +115,17 @@ func (s *scene) countCookies(path string) int {
 
 func TestWrongAnswersLogNobodyIn(t *testing.T) {
 	for logged, spoil := range map[string]func(*scene){
-		"nonce of another login":   func(s *scene) { delete(s.idToken, "nonce") },
-		"expected audience":        func(s *scene) { s.idToken["aud"] = "wiki" },
-		"different provider":       func(s *scene) { s.idToken["iss"] = "https://other.test" },
-		"token is expired":         func(s *scene) { s.idToken["exp"] = 1 },
-		"signature":                func(s *scene) { s.signingKey = must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)) },
-		"this login is over":       func(s *scene) { s.callback.Del("state") },
-		"begun in another browser": func(s *scene) { s.cookies = must(cookiejar.New(nil)) },
-		"refused the login: <b>":   func(s *scene) { s.callback.Set("error", "<b>") },
-		"no group of ada":          func(s *scene) { s.idToken["groups"] = "sales" },
-		"exchange the code":        func(s *scene) { s.echoesRequest = true },
-		"about another person": func(s *scene) {
+		"nonce of another login":        func(s *scene) { delete(s.idToken, "nonce") },
+		"expected audience":             func(s *scene) { s.idToken["aud"] = "wiki" },
+		"different provider":            func(s *scene) { s.idToken["iss"] = "https://other.test" },
+		"token is expired":              func(s *scene) { s.idToken["exp"] = 1 },
+		"signature":                     func(s *scene) { s.signingKey = must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)) },
+		"this login is no longer valid": func(s *scene) { s.callback.Del("state") },
+		"started in another browser":    func(s *scene) { s.cookies = must(cookiejar.New(nil)) },
+		"rejected the login: <b>":       func(s *scene) { s.callback.Set("error", "<b>") },
+		"no group of ada":               func(s *scene) { s.idToken["groups"] = "sales" },
+		"exchange the code":             func(s *scene) { s.echoesRequest = true },
+		"describes a different user": func(s *scene) {
 			delete(s.idToken, "groups")
 			s.userInfo = claims{"sub": "2", "groups": "platform"}
 		},

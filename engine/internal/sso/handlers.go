@@ -51,7 +51,7 @@ func (s *Service) serveCallback(w http.ResponseWriter, r *http.Request, gate *ac
 		return
 	}
 	if query.Has("error") {
-		s.refuse(w, http.StatusBadRequest, fmt.Errorf("the provider has refused the login: %.60s %.300s", query.Get("error"), query.Get("error_description")))
+		s.refuse(w, http.StatusBadRequest, fmt.Errorf("the identity provider rejected the login: %.60s %.300s", query.Get("error"), query.Get("error_description")))
 		return
 	}
 	sources, err := s.provider.exchange(r.Context(), query.Get("code"), pending)
@@ -121,7 +121,8 @@ func (s *Service) refuse(w http.ResponseWriter, status int, reason error) {
 // not 502 or 503, for which a proxy may take the engine out of service.
 func (s *Service) fail(w http.ResponseWriter, err error) {
 	s.logRefusal(http.StatusFailedDependency, err)
-	s.showRefusal(w, http.StatusFailedDependency, "the provider does not answer as expected; try again, or ask the people who run Heddle to look at its log")
+	s.showRefusal(w, http.StatusFailedDependency, "the identity provider did not respond as expected; "+
+		"try again, or ask your Heddle administrator to check the engine's log")
 }
 
 // logRefusal logs only a few refusals of each status in a minute, since anybody can cause them.

@@ -34,7 +34,7 @@ func (s *Service) FindLogin(login string) (access.Caller, time.Time, error) {
 	case errors.Is(err, errExpired):
 		return access.Caller{Name: who.Name + access.PersonSuffix}, expires, errors.New("the login has expired")
 	case err != nil:
-		return access.Caller{}, expires, errors.New("this engine does not know the login")
+		return access.Caller{}, expires, errors.New("this engine does not recognize the login")
 	case role == access.Nobody:
 		return access.Caller{}, expires, fmt.Errorf("the group %q no longer has a role", who.Group)
 	}

@@ -30,11 +30,11 @@ func TestWhichLoginsAreAccepted(t *testing.T) {
 	for _, c := range []struct{ name, login, want string }{
 		{"of another engine", loginAt(pageURL+"/", func(*Config) {}), "ada (sso) admin"},
 		{"expired", loginAt(pageURL, func(c *Config) { c.LoginTTL = 0 }), "has expired"},
-		{"with another secret", loginAt(pageURL, func(c *Config) { c.LoginSecret += "2" }), "does not know"},
-		{"of another installation", loginAt("https://staging.test", func(*Config) {}), "does not know"},
+		{"with another secret", loginAt(pageURL, func(c *Config) { c.LoginSecret += "2" }), "does not recognize"},
+		{"of another installation", loginAt("https://staging.test", func(*Config) {}), "does not recognize"},
 		{"of a removed group", must(service.newLogin(person{Name: "ada", Group: "former"})), "no longer has a role"},
-		{"that is a code", access.LoginPrefix + code, "does not know"},
-		{"that is empty", access.LoginPrefix, "does not know"},
+		{"that is a code", access.LoginPrefix + code, "does not recognize"},
+		{"that is empty", access.LoginPrefix, "does not recognize"},
 	} {
 		caller, _, err := service.FindLogin(c.login)
 		if got := fmt.Sprintln(caller.Name, caller.Role, err); !strings.Contains(got, c.want) {
@@ -79,7 +79,7 @@ func TestClaimsAsProvidersSendThem(t *testing.T) {
 		{"groups", `"groups": "support", "email_verified": "false"`, "not verified"},
 		{"groups", `"groups": ["Support", ""]`, "no group of ada"},
 		{"groups", `"roles": "support"`, `no claim "groups"`},
-		{"groups", `"roles": "support", "iss": "x"`, `the claims that came are "email", "roles"`},
+		{"groups", `"roles": "support", "iss": "x"`, `the claims received are "email", "roles"`},
 		{"groups", `"groups": ["/support", "0760b6cf"]`, `"/support", "0760b6cf"`},
 		{"groups", `"groups": [` + strings.Repeat(`"x", `, 200) + `"y"]`, `"x", and 189 more`},
 		{"groups", `"_claim_names": {"groups": "src1"}`, "too many groups"},

@@ -92,7 +92,7 @@ func (s *Service) takePending(w http.ResponseWriter, r *http.Request, state stri
 	var pending pendingLogin
 	cookie, err := r.Cookie(pendingPrefix + state)
 	if err != nil {
-		return pending, errors.New("this login is over, or was begun in another browser; allow cookies, and log in again")
+		return pending, errors.New("this login is no longer valid, or was started in another browser; allow cookies, and log in again")
 	}
 	http.SetCookie(w, s.pendingCookie(cookie.Name, "", -1))
 	_, err = s.signer.verify(cookie.Name, cookie.Value, &pending)
@@ -100,7 +100,7 @@ func (s *Service) takePending(w http.ResponseWriter, r *http.Request, state stri
 	case errors.Is(err, errExpired):
 		return pending, errors.New("this login has taken too long; log in again")
 	case err != nil:
-		return pending, errors.New("this engine does not know the login; if that happens again, check that all engines have the same --oidc-login-secret")
+		return pending, errors.New("this engine does not recognize the login; if that happens again, check that all engines have the same --oidc-login-secret")
 	}
 	return pending, nil
 }

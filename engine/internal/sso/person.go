@@ -57,31 +57,35 @@ func firstClaim(sources []claims, name string) any {
 func (c Config) personOf(sources []claims) (person, error) {
 	name, _ := firstClaim(sources, c.NameClaim).(string)
 	if strings.TrimSpace(name) == "" {
-		return person{}, fmt.Errorf("the provider has sent no name in the claim %q; ask the people who run Heddle to check --oidc-name-claim and --oidc-scopes", c.NameClaim)
+		return person{}, fmt.Errorf("the identity provider sent no name in the claim %q; ask your Heddle administrator to check --oidc-name-claim and --oidc-scopes", c.NameClaim)
 	}
 	if len(name) > maxNameBytes || strings.ContainsFunc(name, isControl) {
-		return person{}, fmt.Errorf("the name %.60q has more than %d bytes, or a control character; change it at the provider", name, maxNameBytes)
+		return person{}, fmt.Errorf("the name %.60q has more than %d bytes, or a control character; change it at the identity provider", name, maxNameBytes)
 	}
 	// Some providers send this claim as text, and some never send it. An address that decides the role needs it.
 	verified := fmt.Sprint(firstClaim(sources, "email_verified"))
 	if c.GroupsClaim == "email" && verified != "true" {
-		return person{}, fmt.Errorf("the provider has not verified the email address of %s; verify it there", name)
+		return person{}, fmt.Errorf("the identity provider has not verified the email address of %s; verify it there", name)
 	}
 	if c.NameClaim == "email" && verified == "false" {
-		return person{}, fmt.Errorf("the provider has not verified the email address of %s; verify it there, or ask the people who run Heddle to set --oidc-name-claim preferred_username", name)
+		return person{}, fmt.Errorf("the identity provider has not verified the email address of %s; "+
+			"verify it there, or ask your Heddle administrator to set --oidc-name-claim preferred_username", name)
 	}
 	claim := firstClaim(sources, c.GroupsClaim)
 	if referred, _ := firstClaim(sources, "_claim_names").(map[string]any); claim == nil && referred[c.GroupsClaim] != nil {
-		return person{}, fmt.Errorf("%s is in too many groups for the provider to send them; ask the people who run Heddle to use app roles, with --oidc-groups-claim roles", name)
+		return person{}, fmt.Errorf("%s is in too many groups for the identity provider to send them; "+
+			"ask your Heddle administrator to use app roles, with --oidc-groups-claim roles", name)
 	}
 	if claim == nil {
-		return person{}, fmt.Errorf("the provider has sent no claim %q for %s; ask the people who run Heddle to add you to a group, or to check --oidc-groups-claim and --oidc-scopes; the claims that came are %s",
+		return person{}, fmt.Errorf("the identity provider sent no claim %q for %s; ask your Heddle administrator to add you to a group, "+
+			"or to check --oidc-groups-claim and --oidc-scopes; the claims received are %s",
 			c.GroupsClaim, name, firstNames(claimNames(sources)))
 	}
 	groups := groupNames(claim)
 	who := c.withBestGroups(name, groups)
 	if who.Group == "" {
-		return person{}, fmt.Errorf("no group of %s has a role here; ask the people who run Heddle for access, and to compare --oidc-roles with the groups that came in the claim %q: %s",
+		return person{}, fmt.Errorf("no group of %s has a role here; ask your Heddle administrator for access, "+
+			"and to compare --oidc-roles with the groups received in the claim %q: %s",
 			name, c.GroupsClaim, firstNames(groups))
 	}
 	return who, nil

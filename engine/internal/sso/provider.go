@@ -115,7 +115,7 @@ func readUserInfo(ctx context.Context, endpoints *oidc.Provider, tokens *oauth2.
 		return nil, err
 	}
 	if info.Subject != subject {
-		return nil, errors.New("it is about another person")
+		return nil, errors.New("it describes a different user")
 	}
 	var found claims
 	err = info.Claims(&found)

@@ -135,5 +135,5 @@ func ReadEndToken(token string) (EndKey, error) {
 }
 
 func invalidToken(token string) error {
-	return tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the page before", token)
+	return tables.Invalid("page_token %q does not belong to this list; send the next_page_token of the previous page", token)
 }

@@ -150,9 +150,9 @@ func (w *wire) refuse(g greeting) error {
 	case g.to != w.id:
 		return fmt.Errorf("it is meant for node %q", g.to)
 	case mine == uid.Workflow{}:
-		return fmt.Errorf("it speaks for cluster %v, this node belongs to none yet", g.cluster)
+		return fmt.Errorf("it comes from cluster %v, but this node does not belong to a cluster yet", g.cluster)
 	case g.cluster != mine:
-		return fmt.Errorf("it speaks for cluster %v, this node belongs to %v", g.cluster, mine)
+		return fmt.Errorf("it comes from cluster %v, but this node belongs to %v", g.cluster, mine)
 	}
 	return nil
 }

@@ -20,8 +20,8 @@ func TestRefusedConnections(t *testing.T) {
 	}{
 		{greeting{"n2", "n1", mine}, ""},
 		{greeting{"n2", "n3", mine}, `meant for node "n3"`},
-		{greeting{"n2", "n1", uid.Workflow{2}}, "it speaks for cluster"},
-		{greeting{"n2", "n1", uid.Workflow{}}, "it speaks for cluster"},
+		{greeting{"n2", "n1", uid.Workflow{2}}, "it comes from cluster"},
+		{greeting{"n2", "n1", uid.Workflow{}}, "it comes from cluster"},
 	} {
 		got, err := readGreeting(bytes.NewReader(c.g.encode()))
 		if err != nil || got != c.g {
