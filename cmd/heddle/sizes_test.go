@@ -80,7 +80,7 @@ func TestSizesHasTheDefaultsOfAllFlags(t *testing.T) {
 	t.Parallel()
 	page := readSizes(t)
 	withDefault := regexp.MustCompile(`(?m)^  -([\w-]+).*\n.*\(default (.*)\)$`)
-	for section, command := range map[string]string{"The engine": "engine serve", "The ready-made worker": "worker run"} {
+	for section, command := range map[string]string{"The engine": "engine serve", "The built-in worker": "worker run"} {
 		help := call(nil, strings.Fields(command+" --help")...)
 		flags := withDefault.FindAllStringSubmatch(help.out, -1)
 		if len(flags) == 0 {
@@ -105,10 +105,10 @@ func TestSizesHasTheRangesOfTheEngine(t *testing.T) {
 		if m == nil {
 			t.Fatalf("no range of %s in:\n%s", field, refused)
 		}
-		page.want(t, "The engine", "`--"+flag+"`", "least", m[1])
-		page.want(t, "The engine", "`--"+flag+"`", "most", m[2])
+		page.want(t, "The engine", "`--"+flag+"`", "minimum", m[1])
+		page.want(t, "The engine", "`--"+flag+"`", "maximum", m[2])
 	}
-	page.want(t, "The engine", "`--retention`", "least", engine.MinRetention)
+	page.want(t, "The engine", "`--retention`", "minimum", engine.MinRetention)
 }
 
 func TestSizesHasTheConstantsOfTheCode(t *testing.T) {
@@ -118,41 +118,41 @@ func TestSizesHasTheConstantsOfTheCode(t *testing.T) {
 		section, row, column string
 		value                any
 	}{
-		{"Jobs", "a kind, name", "most", bounds.Text},
+		{"Jobs", "a kind, name", "maximum", bounds.Text},
 		{"Jobs", "`Priority`", "default", tables.DefaultPriority},
-		{"Jobs", "`Timeout`", "most", bounds.Duration},
-		{"Jobs", "`Tags`", "most", bounds.Tags},
-		{"Jobs", "`Headers`", "most", bounds.Headers},
-		{"Jobs", "the value of a header", "most", bounds.HeaderValue},
-		{"Jobs", "steps", "most", bounds.Steps},
-		{"Jobs", "the results of its steps", "most", bounds.StepBytes},
-		{"Jobs", "the note", "most", bounds.Note},
-		{"Jobs", "a log line", "most", bounds.LogBytes},
+		{"Jobs", "`Timeout`", "maximum", bounds.Duration},
+		{"Jobs", "`Tags`", "maximum", bounds.Tags},
+		{"Jobs", "`Headers`", "maximum", bounds.Headers},
+		{"Jobs", "the value of a header", "maximum", bounds.HeaderValue},
+		{"Jobs", "steps", "maximum", bounds.Steps},
+		{"Jobs", "total size of a job's step", "maximum", bounds.StepBytes},
+		{"Jobs", "a progress note", "maximum", bounds.Note},
+		{"Jobs", "a log line", "maximum", bounds.LogBytes},
 		{"Retries", "`Attempts`", "default", retry.DefaultAttempts},
-		{"Retries", "`Attempts`", "most", retry.MaxAttempts},
+		{"Retries", "`Attempts`", "maximum", retry.MaxAttempts},
 		{"Retries", "`Initial`", "default", retry.DefaultInitial},
 		{"Retries", "`Factor`", "default", retry.DefaultFactor},
 		{"Retries", "`Max`", "default", retry.DefaultMax},
 		{"Retries", "`Jitter`", "default", retry.DefaultJitter},
-		{"Retries", "entries of `Delays`", "most", retry.MaxDelays},
-		{"Workflows", "edges", "most", dag.DefaultLimits.Edges},
-		{"Workflows", "batches inside", "most", dag.DefaultLimits.Depth},
-		{"Workflows", "how far the time in an id", "most", bounds.IDWindow},
-		{"Flows", "calls", "most", flow.Calls},
-		{"Flows", "their arguments", "most", flow.Bytes},
-		{"Flows", "unread messages of one signal", "most", flow.MaxUnreadMessages},
-		{"Flows", "their values", "most", flow.MaxUnreadBytes},
-		{"Flows", "events", "most", flow.Events},
-		{"Flows", "elements", "most", flow.Calls},
-		{"Flows", "nodes of one `f.Batch`", "most", flow.Calls},
-		{"Limits", "`Per`", "most", resource.MaxPer},
-		{"Clients and workers in Go", "queues", "most", bounds.Queues},
-		{"Clients and workers in Go", "kinds", "most", bounds.Kinds},
-		{"Workflow files", "a file that is read whole", "most", workfile.MaxBytes},
-		{"Workflow files", "the files of one row", "most", workfile.MaxRowFiles},
-		{"Workflow files", "columns of results", "most", account.MostResultColumns},
-		{"The API", "a message", "most", api.DefaultConfig().MaxRequest},
-		{"The API", "jobs of one `LeaveOut`", "most", leftout.MostJobs},
+		{"Retries", "entries of `Delays`", "maximum", retry.MaxDelays},
+		{"Workflows", "edges", "maximum", dag.DefaultLimits.Edges},
+		{"Workflows", "batch nesting", "maximum", dag.DefaultLimits.Depth},
+		{"Workflows", "difference between an ID", "maximum", bounds.IDWindow},
+		{"Flows", "calls", "maximum", flow.Calls},
+		{"Flows", "total size of call", "maximum", flow.Bytes},
+		{"Flows", "unread messages of one signal", "maximum", flow.MaxUnreadMessages},
+		{"Flows", "total size of one signal", "maximum", flow.MaxUnreadBytes},
+		{"Flows", "events", "maximum", flow.Events},
+		{"Flows", "elements", "maximum", flow.Calls},
+		{"Flows", "nodes of one `f.Batch`", "maximum", flow.Calls},
+		{"Limits", "`Per`", "maximum", resource.MaxPer},
+		{"Clients and workers in Go", "queues", "maximum", bounds.Queues},
+		{"Clients and workers in Go", "kinds", "maximum", bounds.Kinds},
+		{"Workflow files", "a file that is read whole", "maximum", workfile.MaxBytes},
+		{"Workflow files", "the files of one row", "maximum", workfile.MaxRowFiles},
+		{"Workflow files", "columns of results", "maximum", account.MostResultColumns},
+		{"The API", "a message", "maximum", api.DefaultConfig().MaxRequest},
+		{"The API", "jobs of one `LeaveOut`", "maximum", leftout.MostJobs},
 	} {
 		page.want(t, c.section, c.row, c.column, c.value)
 	}

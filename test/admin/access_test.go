@@ -56,7 +56,7 @@ func TestLogin(t *testing.T) {
 	p.picture("login")
 	p.accessible()
 	p.logsIn("not a token")
-	p.sees("This engine does not know the token")
+	p.sees("This engine does not recognize the token")
 	p.visit("/workflows/" + r.ID())
 	p.logsIn(secrets[engine.RoleViewer])
 	p.sees("spring campaign", "viewer")

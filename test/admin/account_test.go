@@ -212,10 +212,10 @@ jobs:
 	p.sees("No row goes to exactly this address")
 	p.act("Leave this person out")
 	p.agree("Check its spelling")
-	p.sees("The run remembers to leave bob@example.co out. No row or mail goes")
+	p.sees("The exclusion of bob@example.co is saved for this run. No row or email goes")
 	p.visit("/workflows/" + id + "?view=account&who=2")
 	p.act("Leave this person out")
-	p.sees("This stops remind.", "remind may still mail bob@example.com")
+	p.sees("This stops remind.", "remind may still email bob@example.com")
 	p.click("Back")
 
 	p.visit("/workflows/" + id + "?view=account&who=BOB@example.com")

@@ -117,7 +117,7 @@ func TestJobActions(t *testing.T) {
 	p.visit("/jobs/" + later.ID())
 	p.sees("waiting for a time")
 	p.click("Run now")
-	p.agree("Its time has not come yet")
+	p.agree("It is not due yet")
 	s.ended(later, heddle.Succeeded)
 	p.sees("succeeded")
 

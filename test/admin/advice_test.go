@@ -37,7 +37,7 @@ func TestOneActionIsAdvised(t *testing.T) {
 	p.types(escape)
 	p.misses("Start over")
 	p.act("Resume cancelled work")
-	p.sees("as if nobody had cancelled it")
+	p.sees("as if it had never been cancelled")
 	p.looked("advice-take-back-phone")
 	p.types(escape)
 
@@ -142,5 +142,5 @@ func TestNoAdviceForRefundedOrDeclinedWork(t *testing.T) {
 	p.sees("rent waits for newer code", `the field "Cents"`, "1 flow")
 	p.visit("/workflows/" + rent.ID())
 	p.sees("The flow waits for newer code", "deploy code that knows")
-	p.misses("began to fail", "roll the release back")
+	p.misses("began to fail", "roll back the release")
 }

@@ -278,7 +278,7 @@ func TestCancelAndDeleteAllWithATag(t *testing.T) {
 
 	p := open(t, s.url, "/jobs?q=tag:ada", wide)
 	p.click("Cancel all with this tag")
-	p.sees("This includes 1 workflow with that tag.", "This leaves out 1 run that these have started: "+follower.ID())
+	p.sees("This includes 1 workflow with that tag.", "This does not include 1 run that the selected work started: "+follower.ID())
 	p.agree("Cancel 1 job?")
 	s.ended(tagged, heddle.Cancelled)
 

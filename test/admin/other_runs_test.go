@@ -103,5 +103,5 @@ func TestFlowsTogether(t *testing.T) {
 	s.ended(s.submit(wf), heddle.Failed)
 	p.click("Count as succeeded")
 	p.agree("as succeeded?")
-	p.sees("need a retry of their own: invoice-7")
+	p.sees("so retry them separately: invoice-7")
 }

@@ -66,7 +66,7 @@ func TestEveryPage(t *testing.T) {
 		{"workflow-events", "/workflows/" + done.ID() + "?view=events", []string{"submitted"}},
 		{"recurring", "/recurring", []string{"close-books", "every day at 02:30", "Europe/Berlin", "paused"}},
 		{"recurring-week", "/recurring?view=calendar", []string{"in most hours", "schedules"}},
-		{"recurring-schedule", "/recurring/schedule?name=close-books", []string{"spring campaign", "Next times", "started", "backfill"}},
+		{"recurring-schedule", "/recurring/schedule?name=close-books", []string{"spring campaign", "Next occurrences", "started", "backfill"}},
 		{"recurring-new", "/recurring/new", []string{"New schedule", "Write an expression"}},
 		{"recurring-edit", "/recurring/edit?name=close-books", []string{"Edit close-books", "every day at 02:30"}},
 		{"queues", "/queues", []string{"default", "billing", "unserved", "/s"}},

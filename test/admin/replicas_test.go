@@ -37,7 +37,7 @@ func TestReplicas(t *testing.T) {
 	}
 	await.Until(t, "both are known", func() bool { c := s.cluster(); return c.GetDispatching() && len(c.GetMembers()) == 2 })
 	p := open(t, s.url, "/cluster", wide)
-	p.sees("they find each other in the database", "leads", "answered", "1.0.0")
+	p.sees("in discovery mode", "leads", "answered", "1.0.0")
 	p.settled()
 	p.accessible()
 	to := s.followers()[0]

@@ -57,7 +57,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	}
 
 	p.visit("/")
-	p.sees("flow:sell is stuck", "the flow has to run", "the answer of", `flow:sell has the mark "undo failed"`, "2 flows")
+	p.sees("flow:sell is stuck", "the flow has to run", "the result of", `flow:sell has the compensation status "undo failed"`, "2 flows")
 	p.misses("flow:sell fails")
 	p.picture("stuck-overview")
 	p.visit("/jobs?q=kind:flow:sell")
@@ -67,14 +67,14 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.picture("stuck-list")
 
 	p.visit("/workflows/" + check.ID())
-	p.sees("The flow is stuck", "no VAT number", "three ways out")
+	p.sees("The flow is stuck", "no VAT number", "three options")
 	p.act("Cancel")
 	p.agree("Cancel the flow")
-	p.sees("sell has not ended: the cancel is waiting", "The cancel is waiting", "skip its 1 undo function")
+	p.sees("sell has not ended: the cancellation is pending", "The cancel is waiting", "skip its 1 undo function")
 	p.accessible()
 	p.picture("stuck-cancel-waits")
 	p.act("Undo what it can")
-	p.agree("go on with the undo functions")
+	p.agree("continue with the available undo functions")
 	s.ended(check, heddle.Cancelled)
 	p.sees("Undo skipped:")
 
@@ -85,8 +85,8 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.click("Replace answer")
 	p.until(`document.activeElement.matches("dialog[open] input")`)
 	p.types(`"17.pdf"`)
-	p.agree("Replace the answer of invoice")
-	p.sees("The flow reads the new answer of invoice")
+	p.agree("Replace the result of invoice")
+	p.sees("The flow reads the new result of invoice")
 	s.ended(invoice, heddle.Succeeded)
 
 	p.visit("/workflows/" + marked[0].ID())
@@ -103,10 +103,10 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 
 	p.visit("/")
 	p.misses("flow:sell is stuck", "2 flows")
-	p.click(`flow:sell has the mark "undo failed"`)
+	p.click(`flow:sell has the compensation status "undo failed"`)
 	p.sees("undo: failed", "the bank is closed")
 	p.visit("/")
 	p.remedy("undo failed", "Resolve")
 	p.agree("Resolve 1 flow?")
-	p.until(`document.body.innerText.split("has the mark").length === 2`)
+	p.until(`document.body.innerText.split("has the compensation status").length === 2`)
 }

@@ -95,7 +95,7 @@ func TestLookingAfterOneFlow(t *testing.T) {
 	p.act("Cancel")
 	p.click("Force: skip its undo functions")
 	p.until(`document.querySelector("dialog[open] .notes")?.innerText.includes("undo function")`)
-	p.sees("ends without undoing its work", "Cancel by force")
+	p.sees("finishes without compensation", "Cancel by force")
 	p.misses("Then the flow undoes its work")
 	p.looked("support-force")
 	p.agree("Cancel the flow order-forced?")
@@ -110,7 +110,7 @@ func TestLookingAfterOneFlow(t *testing.T) {
 	declined := s.order("order-card")
 	s.ended(declined, heddle.Succeeded)
 	p.visit("/jobs/" + declined.ID() + "/2")
-	p.sees("the card was declined", "has handled this", "Run again")
+	p.sees("the card was declined", "handled this", "Run again")
 	p.misses("Retry with other arguments", "Count as succeeded")
 }
 

@@ -66,7 +66,7 @@ func TestFindIds(t *testing.T) {
 		code   connect.Code
 		says   string
 	}{
-		{"01a", 0, connect.CodeInvalidArgument, `"01a" is not the beginning of an id`},
+		{"01a", 0, connect.CodeInvalidArgument, `"01a" is not an ID prefix`},
 		{head, 101, connect.CodeInvalidArgument, "limit"},
 		{id("1f0e", "01") + "/emails/lettre", 0, connect.CodeNotFound, "emails/lettre"},
 	} {

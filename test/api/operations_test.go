@@ -239,7 +239,7 @@ func TestRunNowStartsAtOnce(t *testing.T) {
 		}
 	}
 	_, err := c.Jobs.RunNow(t.Context(), connect.NewRequest(&heddlev1.JobServiceRunNowRequest{Id: ids[0]}))
-	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(fmt.Sprint(err), "the job has ended") {
+	if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(fmt.Sprint(err), "the job has finished") {
 		t.Errorf("a job that has ended: %v", err)
 	}
 }

@@ -112,7 +112,7 @@ func TestAStopEndsAHandlerThatOverruns(t *testing.T) {
 	stopped := make(chan error, 1)
 	go func() { stopped <- w.Run(ctx) }()
 	id := submitted(t, c, stuck.Job(1, heddle.JobOptions{Unique: "once"}))
-	await.Until(t, "the engine warns", func() bool { return strings.Contains(log.String(), "a handler has overrun") })
+	await.Until(t, "the engine warns", func() bool { return strings.Contains(log.String(), "a handler exceeded") })
 	stop()
 	t.Log(await.Receive(t, "the handler stops", stopped))
 	if _, err := stuck.ResultOf(t.Context(), c.Run(id), ""); err == nil || !strings.Contains(err.Error(), "overran its time limit") {

@@ -74,7 +74,7 @@ func checkReadOrder(w *jsonWorker) {
 		{"place": 0, "name": "a", "type": "CALL_TYPE_STEP", "outcome": "OUTCOME_SUCCEEDED", "notes": {"readOrder": %d}},
 		{"place": 1, "name": "b", "type": "CALL_TYPE_STEP", "outcome": "OUTCOME_FAILED", "notes": {"readOrder": %d}}]}}]}`
 	const read = `{%s, "lease": {%s}}`
-	w.expect("also that of the call", "StoreCalls", write, w.session, lease, 0, 1, 1)
+	w.expect("already used by the call", "StoreCalls", write, w.session, lease, 0, 1, 1)
 	w.expect("is negative", "StoreCalls", write, w.session, lease, 0, -1, 1)
 	w.expect("DONE", "StoreCalls", write, w.session, lease, 0, 2, 1)
 	w.expect(`"readOrder":2.*"readOrder":1`, "ReadCalls", read, w.session, lease)

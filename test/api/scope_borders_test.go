@@ -209,8 +209,8 @@ func (m *team) repairsOwnWaits(other *team) {
 func (m *team) operatesByNoPattern() {
 	for _, h := range []holder{m.holder, m.as("legacy")} {
 		for _, filter := range []string{`"queue": "*"`, `"queue": "` + m.team + `*"`, `"uses": "queue/*"`} {
-			h.gets("only lists take patterns", "OperationService/Count", `{"action": "ACTION_CANCEL", "selection": {"filter": {%s}}}`, filter)
-			h.gets("only lists take patterns", "OperationService/Start", `{"id": %q, "action": "ACTION_DELETE", "selection": {"filter": {%s}}}`, enginetest.NewID(), filter)
+			h.gets("only list methods accept patterns", "OperationService/Count", `{"action": "ACTION_CANCEL", "selection": {"filter": {%s}}}`, filter)
+			h.gets("only list methods accept patterns", "OperationService/Start", `{"id": %q, "action": "ACTION_DELETE", "selection": {"filter": {%s}}}`, enginetest.NewID(), filter)
 		}
 	}
 	// A queue may have a * in its name.

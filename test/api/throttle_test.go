@@ -139,7 +139,7 @@ func TestThrottledForADay(t *testing.T) {
 	}})
 	id := c.Put(mailTo("a"))[0]
 	end := c.Want(id, "", heddlev1.State_STATE_FAILED)
-	if text := end.GetError(); !strings.HasPrefix(text, "smtp/a has turned the job away 5 times since ") || !strings.HasSuffix(text, "find out why, then retry the job. The last time: 429") {
+	if text := end.GetError(); !strings.HasPrefix(text, "smtp/a has throttled the job 5 times since ") || !strings.HasSuffix(text, "find the cause, then retry the job. Last error: 429") {
 		t.Errorf("error: %s", text)
 	}
 	if j := c.JobOf(id, 1); tries != 10 || j.GetAttempt() != 2 || j.GetAttempts()[0].GetHow() != "snoozed" {

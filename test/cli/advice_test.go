@@ -75,7 +75,7 @@ func TestNoRetryIsAdvisedAfterARefund(t *testing.T) {
 		wf.Add(s.part.Job(refundArgs, refund)).After(parcels.On(on))
 		return s.runToEnd(wf)
 	}
-	const warning = `A retry does not revert what has started after the failure: "refund"`
+	const warning = `A retry does not revert work that started after the failure: "refund"`
 	refunded := order(heddle.Failed, partArgs{})
 	for line, want := range map[string]string{
 		"show " + refunded:                          warning,

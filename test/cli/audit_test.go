@@ -110,7 +110,7 @@ func TestErasingAPersonKeepsTheAudit(t *testing.T) {
 
 	want("audit --type submission --by anonymous --since 1h -o csv", exitDone, id, other, "post")
 	for _, flags := range []string{"--by nobody", "--type refusal", "--type all --until 1h", "--action cancel --run " + other} {
-		want("audit "+flags, exitDone, "no entry of the audit matches")
+		want("audit "+flags, exitDone, "no audit log entry matches")
 	}
 	want("audit --type reads", exitUsage, `--type: "reads" is not one of`)
 	want("audit --since soon", exitUsage, "--since")

@@ -44,7 +44,7 @@ func TestWorkThatWaitsForNewerCode(t *testing.T) {
 		}
 	}
 	s.want(s.line("cancel --unique refund"), exitDone)
-	s.want(s.line("cancel --unique sell"), exitDone, "the cancel is waiting", "newer code")
+	s.want(s.line("cancel --unique sell"), exitDone, "the cancellation is pending", "newer code")
 	s.want(s.line("dismiss --unique sell"), exitRefused, "cannot be dismissed", "with force")
 	s.want(s.line("cancel --unique sell --force --yes"), exitDone)
 	s.until("show sell", "cancelled, undo skipped")

@@ -100,7 +100,7 @@ func TestDev(t *testing.T) {
 	realFlags := []string{"--smtp-addr", server, "--smtp-security", "none", "--smtp-from", "news@example.com"}
 
 	d := startDev(t, dir, "--session-ttl", "1s", "--allow-exec", "echo=/bin/echo")
-	wantSaid(t, d.url, mail+"--wait", exitDone, "catches these mails and does not send them")
+	wantSaid(t, d.url, mail+"--wait", exitDone, "catches these emails and does not send them")
 	wantSaid(t, d.url, `submit exec program=echo args:=["passed"] --wait`, exitDone, "passed")
 	wantSaid(t, d.url, "run ../../examples/files/offer.yaml", exitUsage, "start heddle dev with --allow-run /", "nothing was submitted")
 	trial := strings.TrimSpace(wantSaid(t, d.url, mail+"--at 1h --unique spring -q", exitDone).out)
@@ -109,7 +109,7 @@ func TestDev(t *testing.T) {
 	// Its Postgres stays behind.
 	d.stop(t, syscall.SIGKILL)
 	d = startDev(t, dir, "--listen", porttest.Addrs(t, 1)[0])
-	d.wantCaught(t, "1 mail caught")
+	d.wantCaught(t, "1 email caught")
 
 	pid, err := os.ReadFile(filepath.Join(dir, "caught", "postgres", "data", "postmaster.pid"))
 	if err != nil {
@@ -123,7 +123,7 @@ func TestDev(t *testing.T) {
 	}
 	d.await(t, "postgres has crashed; starting it again")
 	d.stop(t, syscall.SIGHUP)
-	watching.await(t, "the engine does not answer")
+	watching.await(t, "the engine is not responding")
 	caughtURL := d.url
 
 	// The trial neither goes to the real server, nor holds the key of the real mail.
@@ -137,14 +137,14 @@ func TestDev(t *testing.T) {
 	d.stop(t, syscall.SIGTERM)
 
 	// The real work does not continue into the catcher.
-	wantSaid(t, "", "dev --listen 127.0.0.1:0 --data-dir "+dir, exitRefused, "real mails were sent", "start with --smtp-addr "+server, "--catch-mail")
+	wantSaid(t, "", "dev --listen 127.0.0.1:0 --data-dir "+dir, exitRefused, "was used to send real emails", "start with --smtp-addr "+server, "--catch-mail")
 	d = startDev(t, dir, append(realFlags, "--catch-mail", "--listen", strings.TrimPrefix(caughtURL, "http://"))...)
 	wantSaid(t, d.url, "show "+halfSent, exitRefused, "not found")
 	wantSaid(t, d.url, "trigger "+trial, exitDone)
 	if code := await.Receive(t, "the end of watch", watched); code != exitDone || sent.count() != 1 {
 		t.Errorf("%d mails were sent; exit code of watch: %d\n%s", sent.count(), code, watching)
 	}
-	d.wantCaught(t, "2 mails caught")
+	d.wantCaught(t, "2 emails caught")
 }
 
 // A wrong command line starts nothing.

@@ -53,11 +53,11 @@ func TestAFlowIsOneThingInTheTerminal(t *testing.T) {
 		{"show plans/ann", 0, `state +waiting\n`, false},
 		{"show " + first[len(first)-8:], 0, `(?s)job +` + first + `.*state +continued\n.*an earlier run; the flow's state is "waiting"`, false},
 		{"show " + first + " --runs", 0, `(?s)waiting.*continued.*` + first + `[^\n]*continued[^\n]*\n$`, false},
-		{"show deadbeef", 1, `no id begins with deadbeef, and no recent one ends with it`, false},
-		{"post trip:7 next", 0, `"stay" inside it is\nto give it to that one: heddle mailbox redirect ` + ids[1] + ` next --to ` + ids[1] + `/2\n`, false},
+		{"show deadbeef", 1, `no ID begins with deadbeef, and no recent ID ends with it`, false},
+		{"post trip:7 next", 0, `its child flow "stay" is\nto redirect the message to the child: heddle mailbox redirect ` + ids[1] + ` next --to ` + ids[1] + `/2\n`, false},
 		{"mailbox redirect " + ids[1] + " next --to " + ids[1] + "/2 -y", 0, `redirected 1 message`, false},
 		{"watch trip:7", 0, `succeeded`, false},
-		{"delete " + first + " -y", 1, `has not ended`, false},
+		{"delete " + first + " -y", 1, `has not finished`, false},
 		{"pause plans/ann", 0, `paused`, false},
 		{"show plans/ann", 0, `state +paused\n`, false},
 		{"cancel " + first + "/1", 0, `asked to stop`, false},
@@ -69,7 +69,7 @@ func TestAFlowIsOneThingInTheTerminal(t *testing.T) {
 		{"delete " + first + " -y", 0, `deleted 3 runs`, false},
 		{"delete unique:" + uuidKey + " -y", 0, `deleted 2 jobs`, false},
 		{"operation list -o json", 0, `\(erased\)`, false},
-		{"cancel plans/ann", 1, `found no id, unique key or kind`, false},
+		{"cancel plans/ann", 1, `found no ID, unique key or kind`, false},
 	} {
 		err := await.PollFor(await.Patience, func() error {
 			got := call(t, []string{"HEDDLE_ENGINE=" + url}, strings.Fields(s.args)...)

@@ -93,17 +93,17 @@ func TestPostToAFlowAndShowIt(t *testing.T) {
 		says string
 	}{
 		{"post " + id + " item sku=A-1 --id one", 0, `^posted item to ` + id},
-		{"post --unique cart-7 item sku=A-1 --id one", 0, `^cart-7 already has the message item with the id one`},
+		{"post --unique cart-7 item sku=A-1 --id one", 0, `^cart-7 already has the message item with the ID one`},
 		{"post " + id + " item sku=A-1 --id one --wait 1m", 0, `^1\n$`},
-		{"post " + id + " coupon 5 --wait 1ms --id two", 1, `coupon is posted, but has no reply after 1ms; .* --id two`},
-		{"post --unique cart-7 item {} --wait 1m", 1, `the flow has rejected item: no sku`}, // the reply comes when the flow is parked again
+		{"post " + id + " coupon 5 --wait 1ms --id two", 1, `coupon was posted, but has no reply after 1ms; .* --id two`},
+		{"post --unique cart-7 item {} --wait 1m", 1, `the flow rejected item: no sku`}, // the reply comes when the flow is parked again
 		{"explain " + id, 0, `^the flow is waiting for the message "item"\n$`},
 		{"show " + id, 0, `(?s)why +the flow is waiting for the message "item".*published +\["A-1"\].*mailbox +1 unread.*` +
 			`\nitem +message +succeeded .*\nitem#3 +message +waiting.*\nitem +\d+ +rejected [^\n]*no sku\ncoupon +\d+ +unread[^\n]*\nitem +\d+ +replied [^\n]*\{"sku":"A-1"\} +1\n$`},
 		{"signal " + id + " 5", 2, `heddle post`},
 		{"signal " + id + "/1 5", 1, `heddle post`},
 		{"post " + id + " item sku=last --wait 1m", 0, `^"bye"\n$`},
-		{"explain " + id, 0, `^the flow is waiting for "ship" to end\n"ship": no connected worker handles kind "ship"`},
+		{"explain " + id, 0, `^the flow is waiting for "ship" to finish\n"ship": no connected worker handles kind "ship"`},
 		{"show " + id, 0, `\nship +job +available`},
 		{"show " + id + "/ship", 0, `kind +ship`},
 		{"show " + id + " -o json", 0, `"totalCalls": +4`},
@@ -140,7 +140,7 @@ func TestExportFlows(t *testing.T) {
 		{"export --flows cart", 0, `^` + cart + `$`},
 		{"export --flows " + id + " -o json", 0, `^` + cart + `$`},
 		{"export --flows", 0, `^\{.*"flow:other".*\}\n` + cart + `$`},
-		{"export --flows --limit 1", 0, `^\{.*\}\n.*more than these 1; raise --limit`},
+		{"export --flows --limit 1", 0, `^\{.*\}\n.*only the first 1 flows were exported; raise --limit`},
 		{"export --flows kind:card", 1, `no open flow matches`},
 		{"export --flows ended:1h", 1, `only open flows`},
 		{"export --flows --limit 0", 2, `at least 1`},

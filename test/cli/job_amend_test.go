@@ -23,9 +23,9 @@ func TestRepairsAndTheirRecord(t *testing.T) {
 
 	id := strings.TrimSpace(want("submit ship order:=12345678901234567890 postcode=5O667 --tag vip --key ada -q", exitDone).out)
 	c.Want(id, "", heddlev1.State_STATE_FAILED)
-	want("retry kind:ship --set postcode=1", exitUsage, "need the id of one job")
+	want("retry kind:ship --set postcode=1", exitUsage, "need the ID of one job")
 	want("retry "+id+" --args {", exitRefused, "is not JSON")
-	want("retry "+id+" --set postcode=50667 --note typo --wait", exitDone, "retried with other arguments", "succeeded")
+	want("retry "+id+" --set postcode=50667 --note typo --wait", exitDone, "retried with new arguments", "succeeded")
 	want("show "+id, exitDone, `{"order":12345678901234567890,"postcode":"50667"}`, `anonymous: typo  {"order":12345678901234567890,"postcode":"5O667"}`)
 
 	again := strings.TrimSpace(want("submit --like "+id+" order:=2 --at 1h -q", exitDone).out)

@@ -71,18 +71,18 @@ func TestChanges(t *testing.T) {
 			in("mails", Batch("late")), in("mails/late", Job("d", "unsure")), Job("e", "unsure"), Job("report", "good", After("mails")),
 		))[0]
 		c.Want(id, "", heddlev1.State_STATE_FAILED)
-		want("retry "+id+" --dry-run", exitDone, "would retry 5 jobs", "3 of these mails may have been delivered already")
-		want("retry "+id+"/mails --dry-run", exitDone, "would retry 4 jobs", "2 of these mails")
-		want("retry kind:unsure name:d --dry-run", exitDone, "would retry 1 job\n", "1 of these mails")
-		want("retry "+id, exitUsage, "3 of these mails", "Retry 5 jobs? Nobody can answer without a terminal; add --yes")
+		want("retry "+id+" --dry-run", exitDone, "would retry 5 jobs", "3 of these emails may have been delivered already")
+		want("retry "+id+"/mails --dry-run", exitDone, "would retry 4 jobs", "2 of these emails")
+		want("retry kind:unsure name:d --dry-run", exitDone, "would retry 1 job\n", "1 of these emails")
+		want("retry "+id, exitUsage, "3 of these emails", "Retry 5 jobs? Cannot ask for confirmation without a terminal; add --yes")
 		if got := typed(t, at, "n\n", true, "retry "+id); got.code != exitRefused || !strings.Contains(got.err, "Retry 5 jobs? [y/N] ") {
 			t.Errorf("answered with no: %+v", got)
 		}
-		want("retry "+id+" --skip-delivered --yes --wait", exitFailed, "they are left out", "retried 2 jobs", "3 failed, 2 succeeded")
+		want("retry "+id+" --skip-delivered --yes --wait", exitFailed, "they are not retried", "retried 2 jobs", "3 failed, 2 succeeded")
 		if n := mails.count("unsure"); n != 3 {
 			t.Errorf("the 3 mails that may have been delivered were sent %d times", n)
 		}
-		want("retry "+id+" --yes --wait", exitDone, "3 of these mails", "retried 3 jobs", "6 succeeded")
+		want("retry "+id+" --yes --wait", exitDone, "3 of these emails", "retried 3 jobs", "6 succeeded")
 		want("retry "+id, exitRefused, "nothing in the workflow failed")
 	})
 
@@ -96,15 +96,15 @@ func TestChanges(t *testing.T) {
 		defer w.Stop()
 		id := c.Put(Lone("smtp", "", &heddlev1.JobOptions{Retry: &heddlev1.RetryPolicy{Backoff: heddlev1.Backoff_BACKOFF_FIXED, Initial: durationpb.New(time.Millisecond)}}))[0]
 		c.Want(id, "", heddlev1.State_STATE_FAILED)
-		want("retry "+id, exitUsage, "1 of these mails")
-		want("retry kind:smtp --skip-delivered -y", exitDone, "1 of these mails", "nothing was changed")
+		want("retry "+id, exitUsage, "1 of these emails")
+		want("retry kind:smtp --skip-delivered -y", exitDone, "1 of these emails", "nothing was changed")
 	})
 
 	t.Run("an id is changed at once", func(t *testing.T) {
 		id := c.Put(Lone("full", "", nil))[0]
 		c.Want(id, "", heddlev1.State_STATE_FAILED)
 		want("retry "+id[:30]+" --wait", exitDone, "retried 1 job", "succeeded in")
-		want("cancel "+id, exitRefused, "already ended: succeeded")
+		want("cancel "+id, exitRefused, "already finished: succeeded")
 		later := inAnHour(c)
 		want("trigger "+later, exitDone, "due now")
 		c.Want(later, "", heddlev1.State_STATE_SUCCEEDED)
@@ -115,7 +115,7 @@ func TestChanges(t *testing.T) {
 		for line, says := range map[string]string{
 			"cancel": "add --all", "cancel --all queue:a": "not both", "cancel queue: -y": "queue: is empty", "cancel '' -y": "kind: is empty",
 			"cancel queu:a -y": "is not a filter", "cancel queue:a queue:b -y": "both set queue:", "cancel queue:a -s failed -y": "failed jobs cannot be cancelled",
-			"cancel queue:a -s faild": `"faild" is not one of`, "cancel queue:a": "Cancel 2 jobs? Nobody can answer", "retry queue:a --wait": "--wait needs one id",
+			"cancel queue:a -s faild": `"faild" is not one of`, "cancel queue:a": "Cancel 2 jobs? Cannot ask for confirmation", "retry queue:a --wait": "--wait needs exactly one ID",
 		} {
 			want(line, exitUsage, says)
 		}
@@ -133,7 +133,7 @@ func TestChanges(t *testing.T) {
 			t.Errorf("available:\n%s", left)
 		}
 		got, answers := typed(t, at, left+ids[0]+"\r\n", false, "cancel - -o json"), []any{}
-		if json.Unmarshal([]byte(got.out), &answers) != nil || len(answers) != 2 || got.code != exitRefused || !strings.Contains(got.err, ids[0]+": it has already ended") {
+		if json.Unmarshal([]byte(got.out), &answers) != nil || len(answers) != 2 || got.code != exitRefused || !strings.Contains(got.err, ids[0]+": it has already finished") {
 			t.Errorf("done in part: %+v", got)
 		}
 		c.Want(ids[3], "", heddlev1.State_STATE_CANCELLED)
@@ -163,7 +163,7 @@ func TestChanges(t *testing.T) {
 		want("give-up "+id+"/publish", exitRefused)
 		want("give-up "+id, exitDone, "given up")
 		c.Want(id, "publish", heddlev1.State_STATE_SKIPPED)
-		want("delete "+id+" -y", exitRefused, "has not ended; cancel it first")
+		want("delete "+id+" -y", exitRefused, "has not finished; cancel it first")
 		want("pause "+id+"/uploads", exitUsage, "only a whole workflow can pause")
 		want("pause "+id, exitDone)
 		want("list --by workflow -s running", exitDone, "paused")
@@ -174,8 +174,8 @@ func TestChanges(t *testing.T) {
 		want("list "+id+"/tests -o csv", exitDone, "id,workflow,name,kind,queue,state,attempts,created,ended,error,unique,key,tenant,uses,tags", "\n"+id+"/2,", ",'=1+1 no such user,")
 		want("list "+id[:30]+" --by state", exitDone, "1     failed", "1     skipped")
 		want("list workflow:"+id+" --by batch", exitDone, id+"/1", "uploads")
-		want("list kind:bad --by workflow", exitUsage, "takes only the words")
-		want("list -n 1", exitDone, "there are more")
+		want("list kind:bad --by workflow", exitUsage, "supports only the search terms")
+		want("list -n 1", exitDone, "showing only the first")
 		want("list kind:none -o json", exitDone, `"jobs": []`)
 		if status := want("status", exitDone, "workers    1", "mailbox full"); strings.Contains(fmt.Sprint(status), "no such user") {
 			t.Errorf("the failure that was given up is still a problem: %v", status)
@@ -223,6 +223,6 @@ func TestChanges(t *testing.T) {
 		want("__complete list error:x queue:", exitDone, "queue:default\n")
 		want("__complete cancel ta", exitDone, "tag:\n")
 		want("__complete submit g", exitDone, "good\n")
-		want("worker drain "+strings.TrimSpace(want("worker list -q", exitDone).out), exitDone, "takes no more jobs")
+		want("worker drain "+strings.TrimSpace(want("worker list -q", exitDone).out), exitDone, "accepts no more jobs")
 	})
 }

@@ -11,7 +11,7 @@ import (
 func TestARetryNamesTheAlarmsThatHaveRun(t *testing.T) {
 	t.Parallel()
 	o := chainOffice(t)
-	const warning = "has already run, and will not run at the next one: alarm"
+	const warning = "have already run, and will not run again at the next failure: alarm"
 
 	t.Run("in a series, downstream lets the alarm wait again and repeats no letter", func(t *testing.T) {
 		o.t = t
@@ -26,7 +26,7 @@ func TestARetryNamesTheAlarmsThatHaveRun(t *testing.T) {
 		o.wantMails("ann", "team")
 		job := o.table("two", "heddle_job")[1]
 		run, _, _ := strings.Cut(job, "/")
-		o.want(o.heddle("", "retry", run, "--dry-run"), exitDone, warning, "repeat nothing else", " --downstream\n")
+		o.want(o.heddle("", "retry", run, "--dry-run"), exitDone, warning, "repeats nothing else", " --downstream\n")
 		o.want(o.heddle("", "retry", job, "--dry-run"), exitDone, warning, job[strings.Index(job, "/"):]+" --downstream\n")
 		o.want(o.heddle("", "retry", "kind:smtp", "--dry-run"), exitDone, warning, "heddle status")
 		o.want(o.heddle("no\n", "retry", run), exitRefused, "Retry without --downstream?")
@@ -43,8 +43,8 @@ func TestARetryNamesTheAlarmsThatHaveRun(t *testing.T) {
 			alarm: {after: {offer: failed, remind: failed}, need: 1, kind: smtp, args: {to: team@example.com, text: Hello}}}}`)
 		o.reads("", file, exitFailed)
 		o.wantMails("ann", "ann", "team")
-		o.want(o.heddle("", "retry", "some", "--dry-run"), exitDone, warning, "--downstream may repeat other work")
-		o.want(o.heddle("", "retry", "some/remind", "--dry-run"), exitDone, warning, "repeat nothing else")
+		o.want(o.heddle("", "retry", "some", "--dry-run"), exitDone, warning, "--downstream resets on-failure jobs, but may repeat other work")
+		o.want(o.heddle("", "retry", "some/remind", "--dry-run"), exitDone, warning, "repeats nothing else")
 		o.want(o.heddle("", "retry", "some/remind", "--downstream", "--wait"), exitFailed)
 		o.settle()
 		o.wantMails("team")
@@ -54,7 +54,7 @@ func TestARetryNamesTheAlarmsThatHaveRun(t *testing.T) {
 func TestEachCommandThatLetsARunGoOnNamesItsAlarm(t *testing.T) {
 	t.Parallel()
 	o := newOffice(t)
-	const spent = "has already run, and will not run at the next one: alarm"
+	const spent = "have already run, and will not run again at the next failure: alarm"
 	// start runs a file whose offer fails, and whose alarm goes to this address.
 	start := func(name, team string) string {
 		o.write(name+".csv", people("gone"))
@@ -72,7 +72,7 @@ func TestEachCommandThatLetsARunGoOnNamesItsAlarm(t *testing.T) {
 		want []string
 	}{
 		{"retry RUN --dry-run", "team", []string{spent, "--downstream"}},
-		{"retry RUN --dry-run", "gone", []string{spent, "it has failed too", "repeat nothing else"}},
+		{"retry RUN --dry-run", "gone", []string{spent, "the on-failure job also failed", "repeats nothing else"}},
 		{"retry RUN --state failed --dry-run", "team", []string{spent, "heddle status"}},
 		{"dismiss RUN --yes", "team", []string{spent, "heddle status"}},
 		{"dismiss RUN/offer --dry-run", "team", []string{spent, "heddle status"}},
@@ -110,7 +110,7 @@ func TestExportsContinueARun(t *testing.T) {
 			mails: {after: wait, each: {file: two.csv, id: email}, `+mail("Offer")+`},
 			bill: {after: mails, each: {file: two.csv, id: email}, `+mail("Invoice")+`}}}`))
 		o.want(o.heddle("", "leave-out", id+"/mails", "bob@example.com"), exitDone)
-		o.want(o.heddle("", "export", id+"/bill"), exitDone, "the run has not ended, and can still send", "heddle cancel")
+		o.want(o.heddle("", "export", id+"/bill"), exitDone, "the run is unfinished and can still send", "heddle cancel")
 		cancel(id)
 		for _, entry := range []string{"mails", "bill"} {
 			got := o.heddle("", "export", id+"/"+entry)
@@ -134,7 +134,7 @@ func TestExportsContinueARun(t *testing.T) {
 			remind: {after: mails, run: later.yaml}}}`))
 		o.want(o.heddle("", "leave-out", id, "bob@example.com"), exitDone)
 		cancel(id)
-		o.want(o.heddle("", "export", id+"/mails"), exitDone, "add them to except in the files that it runs")
+		o.want(o.heddle("", "export", id+"/mails"), exitDone, "add them to the suppression list (`except`) of any other files that it runs")
 	})
 }
 
@@ -149,10 +149,10 @@ func TestTheAdviceForTheRestNamesWhatItWouldRepeat(t *testing.T) {
 	id := o.id(o.write("coupons.yaml", text))
 	o.client.Want(id, "coupon", heddlev1.State_STATE_SUCCEEDED)
 	file := o.write("coupons.yaml", strings.Replace(text, "Wrong", "Right", 1))
-	const repeats = "coupon would run again for 2 rows for which it has succeeded"
+	const repeats = "coupon would run again for 2 rows that already succeeded"
 	o.want(o.heddle("", "run", file, "--replace"), exitRefused, "heddle pause")
 	o.write("coupons.yaml", strings.NewReplacer("Wrong", "Right", "1d", "2d").Replace(text)) // A new template cannot change the sleep.
-	o.want(o.heddle("", "run", file, "--replace"), exitRefused, "rest.csv", repeats, "that can take two runs")
+	o.want(o.heddle("", "run", file, "--replace"), exitRefused, "rest.csv", repeats, "you may need two runs")
 	o.want(o.heddle("", "cancel", id), exitDone)
 	o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)
 	o.want(o.heddle("", "retry", id, "--dry-run"), exitDone, "/mails > rest.csv", repeats)

@@ -29,7 +29,7 @@ func TestCancelAndDeleteByTag(t *testing.T) {
 		unsealed := tagged("ada")
 		unsealed.Root = &heddlev1.BatchSpec{Open: true}
 		ids := c.Put(tagged("ada", Job("a", "mail"), taggedToo), unsealed, Lone("mail", "1", &heddlev1.JobOptions{Tags: []string{"ada"}}), tagged("bob", Job("a", "mail")))
-		o.want(run("delete tag:ada --dry-run"), exitDone, "would delete 0 jobs", "Runs that match and have not ended stay")
+		o.want(run("delete tag:ada --dry-run"), exitDone, "would delete 0 jobs", "Matching runs that have not finished are not deleted")
 		o.want(run("cancel tag:ada --dry-run"), exitDone, "would cancel 3 jobs, including 2 workflows with that tag")
 		o.want(run("cancel tag:ada --yes --note erasure"), exitDone, "cancelled 4 jobs") // the empty workflow counts as one
 		for _, id := range ids[:3] {
@@ -86,10 +86,10 @@ func TestCancelAndDeleteByTag(t *testing.T) {
 		}
 		own, shared := detached[0], detached[1]
 		o.want(run("show "+own), exitDone, "started by", started.ID())
-		o.want(run("cancel tag:dee --yes"), exitDone, "this leaves out 2 runs that these have started",
-			"to include them: heddle cancel "+own+"\n", `with the unique key "ledger"`, "all the same: heddle cancel "+shared+"\n")
+		o.want(run("cancel tag:dee --yes"), exitDone, "this does not include 2 runs started by the selected work",
+			"to include them: heddle cancel "+own+"\n", `with the unique key "ledger"`, "anyway: heddle cancel "+shared+"\n")
 		o.want(run("cancel "+own), exitDone)
-		o.want(run("cancel tag:dee --yes"), exitDone, "this leaves out 1 run that")
+		o.want(run("cancel tag:dee --yes"), exitDone, "this does not include 1 run started")
 		o.want(run("delete "+started.ID()+" --dry-run"), exitDone, "to include them: heddle delete "+own+"\n", "cancel those first")
 		o.want(run("delete tag:dee --yes"), exitDone, "to include them: heddle delete "+own+"\n")
 		o.want(run("show "+shared), exitDone, "available", started.ID())

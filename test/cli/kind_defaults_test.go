@@ -50,7 +50,7 @@ func TestKindDefaults(t *testing.T) {
 		}
 	}
 	want(2, "--yes", "kind", "reset", "charge")
-	want(0, "are removed", "kind", "reset", "charge", "--yes")
+	want(0, "were removed", "kind", "reset", "charge", "--yes")
 	want(1, "has no stored defaults", "kind", "reset", "charge", "--yes")
 	want(0, "no kind has stored defaults", "kind", "defaults")
 }

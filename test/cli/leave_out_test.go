@@ -31,11 +31,11 @@ func TestLeaveOut(t *testing.T) {
 		o.want(o.heddle("", "leave-out", id, "--file", list), exitDone, "left out: mails/stage-1/Bob@example.com", "matched nobody: zed@example.com")
 		o.want(o.heddle("", "run", file, "--replace", "--no-wait"), exitDone)
 		o.write("news.yaml", staged("plain", byEmail, " again"))
-		o.want(o.heddle("", "run", file, "--replace"), exitRefused, "a new run would mail them")
+		o.want(o.heddle("", "run", file, "--replace"), exitRefused, "a new run would email them")
 
 		o.want(o.heddle("", "cancel", id), exitDone)
 		o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)
-		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run", "or --add-rows and later runs may mail them")
+		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run", "or --add-rows and later runs may email them")
 		o.want(o.heddle("", "retry", id), exitDone, "this retry sends 1 cancelled row (ann@example.com)")
 		o.want(o.heddle("yes\n", "run", file), exitDone, "5 rows read = 4 left out + 1 succeeded + 0 failed + 0 cancelled + 0 skipped", "left out: 4 later")
 		o.wantMails("ann")
@@ -59,8 +59,8 @@ func TestLeaveOut(t *testing.T) {
 		file := o.write("news.yaml", staged("held", "{file: people.csv, id: customer}", ""))
 		id := o.id(file)
 		o.want(o.heddle("yes\n", "run", file), exitFailed, "2 failed")
-		o.want(o.heddle("", "leave-out", id, "1", "dee@example.com"), exitDone, "no longer holds its stage back", "left out: mails/stage-2/4")
-		o.want(o.heddle("", "retry", id+"/mails/stage-1/2", "--set", "email=Dee@example.com"), exitRefused, "dee@example.com was left out")
+		o.want(o.heddle("", "leave-out", id, "1", "dee@example.com"), exitDone, "no longer blocks its stage", "left out: mails/stage-2/4")
+		o.want(o.heddle("", "retry", id+"/mails/stage-1/2", "--set", "email=Dee@example.com"), exitRefused, "dee@example.com was excluded")
 		o.want(o.heddle("", "retry", id+"/mails/stage-1/2", "--set", "email=gone3@example.com"), exitDone)
 		o.client.Want(id, "mails/stage-1/2", heddlev1.State_STATE_FAILED)
 		o.want(o.heddle("", "leave-out", id, "gone3@example.com"), exitDone, "left out: mails/stage-1/2")
@@ -76,7 +76,7 @@ func TestLeaveOut(t *testing.T) {
 			"  hello: {after: ok, kind: smtp, args: {to: 'Bob <Bob@example.com>', text: Hi}}\n"+
 			"  report: {after: [hello, remind], kind: smtp, args: {to: team@example.com, text: Done}}\n")
 		id := o.id(file)
-		o.want(o.heddle("", "leave-out", id, "bob@example.com", "new@example.com"), exitDone, "left out: hello", "remind has yet to read its file", "matched nobody yet: new@")
+		o.want(o.heddle("", "leave-out", id, "bob@example.com", "new@example.com"), exitDone, "left out: hello", "remind has not read its file yet", "matched nobody yet: new@")
 		got := o.heddle("", "leave-out", id+"/remind", "cy@example.com", "-o", "json")
 		var result struct {
 			Runs []struct{ Jobs, Unread []json.RawMessage }
@@ -100,7 +100,7 @@ func TestLeaveOut(t *testing.T) {
 		id := o.id(file)
 		o.client.Want(id, "", heddlev1.State_STATE_FAILED)
 		o.want(o.heddle("", "leave-out", id+"/next", "bob@example.com"), exitDone)
-		o.want(o.heddle("", "retry", id+"/next/thanks", "--set", "to=bob@example.com"), exitRefused, "bob@example.com was left out")
+		o.want(o.heddle("", "retry", id+"/next/thanks", "--set", "to=bob@example.com"), exitRefused, "bob@example.com was excluded")
 		o.wantMails()
 	})
 
@@ -119,9 +119,9 @@ func TestLeaveOut(t *testing.T) {
 		file := o.write("news.yaml", staged("set", "{file: people.csv, id: email, except: except.csv}", ""))
 		gone := o.id(file) + "/mails/stage-1/gone@example.com"
 		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 failed")
-		o.want(o.heddle("", "retry", gone, "--set", "email=Una@example.com"), exitRefused, "una@example.com was left out")
-		o.want(o.heddle("no\n", "retry", gone, "--set", "email=ann@example.com"), exitRefused, "would get the mail twice", "all the same?")
-		o.want(o.heddle("", "retry", gone, "--set", "email=zed@example.com", "--dry-run"), exitDone, "that except does not have zed@")
+		o.want(o.heddle("", "retry", gone, "--set", "email=Una@example.com"), exitRefused, "una@example.com was excluded")
+		o.want(o.heddle("no\n", "retry", gone, "--set", "email=ann@example.com"), exitRefused, "would get the email twice", "Send it anyway?")
+		o.want(o.heddle("", "retry", gone, "--set", "email=zed@example.com", "--dry-run"), exitDone, "(`except`) does not contain zed@")
 		o.want(o.heddle("", "dismiss", gone), exitDone)
 		o.wantMails("ann")
 	})
@@ -131,8 +131,8 @@ func TestLeaveOut(t *testing.T) {
 		o.write("people.csv", "customer,email\n0042,ann@example.com\n07,bob@example.com\n007,cy@example.com\n")
 		o.write("later.yaml", letter("Later", byEmail))
 		id := o.id(o.write("news.yaml", staged("zeros", "{file: people.csv, id: customer}", "")+"  remind: {after: mails, run: later.yaml}\n"))
-		o.want(o.heddle("", "leave-out", id, "42"), exitDone, "left out: mails/stage-1/0042", "may still mail ann@example.com", "give the address as well")
-		o.want(o.heddle("", "leave-out", id, "7"), exitRefused, "the run has the ids 07 and 007")
+		o.want(o.heddle("", "leave-out", id, "42"), exitDone, "left out: mails/stage-1/0042", "may still email ann@example.com", "pass the address as well")
+		o.want(o.heddle("", "leave-out", id, "7"), exitRefused, "it matches the row IDs 07 and 007")
 		o.wantTable(o.table(id, "heddle_status"), "left out", "open", "open")
 	})
 
@@ -144,8 +144,8 @@ func TestLeaveOut(t *testing.T) {
 		o.want(o.heddle("", "cancel", id+"/mails/stage-1/ann@example.com"), exitDone)
 		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 cancelled + 1 skipped")
 		o.want(o.heddle("", "leave-out", id, "ann@example.com"), exitDone)
-		o.want(o.heddle("", "retry", id, "--dry-run"), exitDone, "1 left-out row (ann@example.com), but it starts all that was skipped")
-		o.want(o.heddle("", "retry", id, "--wait"), exitDone, "it starts all that was skipped")
+		o.want(o.heddle("", "retry", id, "--dry-run"), exitDone, "1 excluded row (ann@example.com), but it starts all jobs that were skipped")
+		o.want(o.heddle("", "retry", id, "--wait"), exitDone, "it starts all jobs that were skipped")
 		o.wantMails("bob", "cy")
 	})
 
@@ -169,16 +169,16 @@ func TestLeaveOut(t *testing.T) {
 		o.t = t
 		o.write("people.csv", people("ann", "bob"))
 		id := o.id(o.write("news.yaml", staged("copy", byEmail, ", bcc: boss@example.com")))
-		o.want(o.heddle("", "leave-out", id, "boss@example.com"), exitRefused, "boss@example.com is not left out", "the mail of every row")
+		o.want(o.heddle("", "leave-out", id, "boss@example.com"), exitRefused, "boss@example.com was not excluded", "every row's email")
 		o.wantTable(o.table(id, "heddle_status"), "open", "open")
-		o.want(o.heddle("", "leave-out", "--all", "42"), exitUsage, "--all takes no ids")
-		o.want(o.heddle("", "leave-out", id, "ann@example.com, bob@example.com"), exitUsage, "is not one address")
+		o.want(o.heddle("", "leave-out", "--all", "42"), exitUsage, "--all does not accept row IDs")
+		o.want(o.heddle("", "leave-out", id, "ann@example.com, bob@example.com"), exitUsage, "is not a single address")
 		o.want(o.heddle("", "leave-out", "ann@example.com", "bob@example.com"), exitUsage, "name the run first")
 		o.want(o.heddle("", "leave-out", id, "--file", o.write("none.txt", "")), exitUsage, "no address")
 
 		toAnswer := "{after: ok, kind: smtp, args: {to: '${ok.values.to}', text: Hi}}"
 		id = o.id(o.write("answer.yaml", "name: answer\njobs:\n  ok: {ask: Who, form: {to: text}}\n  a: "+toAnswer+"\n  b: "+toAnswer+"\n  c: "+toAnswer+"\n"))
-		o.want(o.heddle("", "leave-out", id, "ann@example.com"), exitRefused, "/a and 2 more go to")
+		o.want(o.heddle("", "leave-out", id, "ann@example.com"), exitRefused, "/a and 2 more, because")
 	})
 
 	t.Run("a retry asks before it sends cancelled rows", func(t *testing.T) {
@@ -186,7 +186,7 @@ func TestLeaveOut(t *testing.T) {
 		o.write("people.csv", people("gone", "bob", "cy"))
 		file := o.write("news.yaml", staged("ask", byEmail, ""))
 		id := o.id(file)
-		o.want(o.heddle("", "cancel", id+"/mails/stage-1/bob@example.com"), exitDone, "to take somebody out for good")
+		o.want(o.heddle("", "cancel", id+"/mails/stage-1/bob@example.com"), exitDone, "to exclude a recipient permanently")
 		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 failed + 1 cancelled")
 		for _, words := range [][]string{{id}, {id + "/mails"}, {"workflow:" + id}, {id, "--try-first", "1"}, {id + "/ok", "--downstream"}} {
 			o.want(o.heddle("no\nno\n", append([]string{"retry"}, words...)...), exitRefused, "1 cancelled row (bob@example.com)", "Send the cancelled rows?")
@@ -260,7 +260,7 @@ func TestDropRows(t *testing.T) {
 		file := o.write("news.yaml", staged("no id", "people.csv", ""))
 		o.id(file)
 		o.write("people.csv", people("anne", "bob", "cy"))
-		o.want(o.heddle("", "run", file, "--drop-rows"), exitUsage, "have no id", "no row was dropped")
+		o.want(o.heddle("", "run", file, "--drop-rows"), exitUsage, "have no `id` key", "no row was dropped")
 		o.write("people.csv", people("bob", "cy"))
 		o.want(o.heddle("yes\n", "run", file, "--drop-rows"), exitDone, "left out 1 row")
 		o.wantMails("bob", "cy")
@@ -290,7 +290,7 @@ func TestDropRows(t *testing.T) {
 		id := o.id(file)
 		o.client.Want(id, "next/large.yaml", heddlev1.State_STATE_SUCCEEDED)
 		o.want(o.heddle("", "leave-out", id, "zoe@example.com"), exitDone, "next/add.rows has not added all its rows yet", "matched nobody yet")
-		o.want(o.heddle("", "export", id), exitRefused, "next/add.rows has yet to add 250 of the rows")
+		o.want(o.heddle("", "export", id), exitRefused, "next/add.rows has not yet added 250 of the rows")
 		o.want(o.heddle("", "run", file, "--drop-rows", "--no-wait"), exitRefused, "next/add.rows has not added all its rows yet")
 	})
 }

@@ -39,7 +39,7 @@ func TestMailbox(t *testing.T) {
 		{"post cart-7 checkout --id pay --wait 1m", 0, `^"paid"\n$`},
 		{"post cart-7 chekout --id pay --wait 1m", 1, `redirected as "checkout"`},
 		{"retry cart-7 --from=", 2, `--from is empty`},
-		{"cancel cart-7/1", 1, `found no id, unique key or kind`},
+		{"cancel cart-7/1", 1, `found no ID, unique key or kind`},
 		{"audit", 0, `(?s)redirect messages.*drop messages.*outdated`},
 	} {
 		got := call(t, []string{"HEDDLE_ENGINE=" + url}, strings.Fields(s.args)...)

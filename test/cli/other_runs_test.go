@@ -33,7 +33,7 @@ jobs:
 	o.want(o.heddle("", "run", report, "--dry-run"), 0, `waits for "load" of the run with the unique key "orders"`)
 	reportID := o.id(report)
 	o.want(run("submit count --unique counted --tag daily --after orders/load --after report"), 0, "was submitted")
-	o.want(run("submit count --after ordres"), 1, `--after: "ordres" is not an id`)
+	o.want(run("submit count --after ordres"), 1, `--after: "ordres" is not an ID`)
 	if _, err := c.Submit(t.Context(), audit.Job(orders, heddle.JobOptions{Unique: "audit"})); err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func TestRepairsOfFlows(t *testing.T) {
 			{"retry RUN/label --downstream", 0, `runs again from there`},
 			{"retry RUN --from label", 0, `runs again from label`},
 			{"retry RUN --from lable", 1, `has no call "lable"`},
-			{"retry RUN --from label --fresh", 2, `without --fresh`},
+			{"retry RUN --from label --fresh", 2, `cannot be combined with --fresh`},
 		}, "label:3 pay:1"},
 		"again while it waits": {"waiting", []line{
 			{"retry RUN/pay --downstream", 1, `--from CALL.*RetryFlowsFrom`},
@@ -50,7 +50,7 @@ func TestRepairsOfFlows(t *testing.T) {
 			{"retry workflow:RUN at:label --from pay -y", 0, `retried 1 flow`},
 			{"post workflow:RUN at:label packed -y", 0, `(?s)posted packed to 1 flow.*would stay unread`},
 			{"post workflow:RUN at:label", 2, `needs a signal`},
-			{"post workflow:RUN at:label packed --wait 1s", 2, `need one flow`},
+			{"post workflow:RUN at:label packed --wait 1s", 2, `need a single flow`},
 		}, "pay:2"},
 		"again inside a graph": {"graph with a flow", []line{
 			{"retry RUN/order --from pay", 0, `runs again`},
@@ -62,20 +62,20 @@ func TestRepairsOfFlows(t *testing.T) {
 			{"list workflow:RUN kind:work", 0, `(?s)retryable.*cancelled.*succeeded`},
 		}, "pay:1"},
 		"not again above a flow that has begun": {"around failing", []line{
-			{"retry RUN --from pay", 1, `its call "pay" cannot end at once`},
+			{"retry RUN --from pay", 1, `its call "pay" cannot be stopped immediately`},
 			{"trigger RUN", 0, `its failing calls are due now`},
 			{"show RUN/pay/label", 0, `attempts +2 of 3`},
 		}, "pay:1"},
 		"a sleep is not cut short": {"sleeping", []line{
 			{"trigger RUN --dry-run", 0, `would only wake`},
-			{"trigger RUN", 0, `a sleep is not cut short`},
+			{"trigger RUN", 0, `sleeps are not shortened`},
 		}, "pay:1"},
 		"the advice for a saga works": {"undone", []line{
-			{"retry RUN", 1, `would only end it as before; .* fresh`},
+			{"retry RUN", 1, `would have the same outcome; .* fresh`},
 			{"show RUN/label", 0, `state +failed, handled`},
-			{"retry RUN/label", 1, `can only start over: retry the flow with fresh`},
-			{"dismiss RUN/label", 1, `retry the flow with fresh`},
-			{"retry workflow:RUN -y", 1, `(?s)would only end it as before.*nothing was retried`},
+			{"retry RUN/label", 1, `can only start over; retry the flow with the fresh`},
+			{"dismiss RUN/label", 1, `retry the flow with the fresh option`},
+			{"retry workflow:RUN -y", 1, `(?s)would have the same outcome.*nothing was retried`},
 			{"retry RUN --fresh", 0, `made again: "pay"\.`},
 		}, "pay:2 refund:2"},
 		"the advice for a call in a call works": {"around handled", []line{
@@ -89,7 +89,7 @@ func TestRepairsOfFlows(t *testing.T) {
 		"force on a flow": {"waiting", []line{
 			{"cancel RUN --dry-run", 0, `1 flow would end only after running the undo functions`},
 			{"cancel RUN --force --note fraud", 0, `Force skips the undo functions of 1 flow`},
-			{"cancel RUN", 1, `already ended`},
+			{"cancel RUN", 1, `already finished`},
 			{"show RUN", 0, `cancelled by +anonymous: fraud \(with force`},
 			{"audit", 0, `force cancel[^\n]*fraud`},
 		}, "pay:1"},
@@ -158,7 +158,7 @@ func TestRepairsOfFlows(t *testing.T) {
 			"use ACTION_RETRY_FROM":          {Action: heddlev1.Action_ACTION_RETRY, FromCall: "pay"},
 			"signal":                         {Action: heddlev1.Action_ACTION_POST},
 			"value_json":                     {Action: heddlev1.Action_ACTION_POST, Signal: "packed", ValueJson: "{"},
-			"use ACTION_POST, or leave them": {Action: heddlev1.Action_ACTION_CANCEL, Signal: "packed"},
+			"use ACTION_POST, or omit them": {Action: heddlev1.Action_ACTION_CANCEL, Signal: "packed"},
 		} {
 			req.Id, req.Selection = uuid.Must(uuid.NewV7()).String(), &heddlev1.Selection{Filter: &heddlev1.JobFilter{Kind: new("none")}}
 			if _, err := s.e.Operations.Start(t.Context(), connect.NewRequest(req)); connect.CodeOf(err) != connect.CodeInvalidArgument || !strings.Contains(err.Error(), says) {

@@ -134,7 +134,7 @@ func (s *scene) hold(c trial) {
 	}
 	changed := looks(after) != looks(before) || !maps.Equal(work, workBefore) || s.calls() != callsBefore
 	changed = changed || c.onlyWakes && s.roundsOf(s.key) > roundsBefore || c.onlyRecords && err == nil
-	switch futile := strings.Contains(dry.notes, "would only end it as before"); {
+	switch futile := strings.Contains(dry.notes, "would have the same outcome"); {
 	case futile && dry.jobs == 0:
 		if !maps.Equal(work, workBefore) || after[1].GetState() != before[1].GetState() {
 			s.t.Errorf("the retry was to be of no use, but the work is %v and the flow %v", work, after[1].GetState())

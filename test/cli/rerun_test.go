@@ -89,11 +89,11 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	s.want(run("give-up RUN/parts/part4"), exitDone)
 	s.want(run("show RUN/parts/part4"), exitDone, "given up by")
 	s.want(run("retry RUN --downstream --dry-run"), exitDone, "keep their idempotency keys")
-	s.want(run("show RUN"), exitDone, "retry the failures that nobody has resolved: heddle retry workflow:", " resolved:no\n")
+	s.want(run("show RUN"), exitDone, "retry the unresolved failures: heddle retry workflow:", " resolved:no\n")
 	s.want(run("retry RUN --dry-run"), exitDone, "1 job that somebody has given up", `out of date: "report"`)
 	s.limit.Store(4)
 	s.want(run("retry workflow:RUN resolved:no -y"), exitDone, "retried 1 job")
-	s.until("show "+id, "report (its input was repeated after it ran; if it is safe to repeat: heddle rerun ")
+	s.until("show "+id, "report (an upstream job ran again after this one; if this one is safe to repeat: heddle rerun ")
 	s.want(run("watch RUN"), exitFailed)
 	s.want(run("show RUN/report"), exitDone, "succeeded, out of date")
 
@@ -116,19 +116,19 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	follower.Add(s.parts(1)[0]).After(follower.Add(heddle.Ended(id, heddle.EndedOptions{Name: "sum"})))
 	followerID := s.runToEnd(follower)
 	s.want(run("rerun RUN/report --wait"), exitDone)
-	s.want(run("show "+followerID), exitDone, "sum (its input was repeated")
-	s.want(run("rerun "+followerID+"/part1 --dry-run"), exitDone, "the wait sum still has the result from before")
+	s.want(run("show "+followerID), exitDone, "sum (an upstream job ran again")
+	s.want(run("rerun "+followerID+"/part1 --dry-run"), exitDone, "the wait sum still has the old result")
 	s.want(run("rerun "+followerID+"/sum --wait"), exitDone)
 	if shown := run("show " + followerID).out; strings.Contains(shown, "out of date") {
 		t.Errorf("the wait is still out of date:\n%s", shown)
 	}
 
 	for line, complaint := range map[string]string{
-		"rerun":                            "needs an id",
-		"rerun RUN --state failed":         "--state needs search words",
-		"rerun RUN/parts --set number:=1":  "need the id of one job",
+		"rerun":                            "needs an ID",
+		"rerun RUN --state failed":         "--state needs search terms",
+		"rerun RUN/parts --set number:=1":  "need the ID of one job",
 		"rerun kind:unknown":               "nothing to rerun",
-		"rerun kind:part --wait":           "--wait needs one id",
+		"rerun kind:part --wait":           "--wait needs exactly one ID",
 		"rerun RUN/report --timeout 1s":    "--timeout needs --wait",
 		"retry workflow:RUN resolved:sure": "neither yes nor no",
 	} {
@@ -206,7 +206,7 @@ func TestScheduledRunsAreRerunInTurn(t *testing.T) {
 	s.want(s.line("show "+latest), exitDone, "yearly, for ")
 	printed, _, exitCode := background(t, "-e", s.url, "rerun", "kind:load", "-y")
 	printed.await(t, "2 runs of the schedule yearly, for ")
-	printed.await(t, "waits for its turn")
+	printed.await(t, "must wait until")
 	wantYears(first+1, first, first)
 	gate <- struct{}{}
 	wantYears(first+1, first, first, first+1)
@@ -243,6 +243,6 @@ jobs:
 	o.want(o.heddle("", "run", o.write("offer.yaml", fmt.Sprintf(file, "Helo"))), exitDone)
 	o.wantMails("ann", "bob")
 	o.write("offer.yaml", fmt.Sprintf(file, "Hello"))
-	o.want(o.heddle("n\n", "rerun", "offer/mails"), exitRefused, "a rerun uses what the run has", "they run as they were")
+	o.want(o.heddle("n\n", "rerun", "offer/mails"), exitRefused, "a rerun uses the version stored in the run", "they run as they were")
 	o.wantMails()
 }

@@ -39,6 +39,6 @@ func TestResultsAndInputsThatABodyDoesNotEscapeBringAWarning(t *testing.T) {
 		sms: {after: order, kind: http, args: {url: '%[1]s', headers: {Content-Type: application/x-www-form-urlencoded},
 		body: 'From=${input.from}&Body=${order.body}'}}}}`, server.URL))
 	for _, args := range [][]string{{"run", file, "--check"}, {"run", file}} {
-		o.want(o.heddle("", args...), exitDone, "${input.from} is not escaped", "${order.body} is not escaped", "add |url in a form")
+		o.want(o.heddle("", args...), exitDone, "${input.from} is not escaped", "${order.body} is not escaped", "add |url for form data")
 	}
 }

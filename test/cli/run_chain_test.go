@@ -201,7 +201,7 @@ func TestAChainIsCheckedBeforeItIsSubmitted(t *testing.T) {
 		{"{a: {run: fine.yaml, inputs: {x: '${secret.a}'}}}", exitUsage, "an input cannot be a secret"},
 		{"{a: {run: timed.yaml}}", exitUsage, "cannot have a schedule"},
 		{"{a: {run: back.yaml}}", exitUsage, "leads back to"},
-		{"{a: {run: fine.yaml}}\nlimits: {smtp/a: {running: 2}}", exitUsage, "set the limit smtp/a in different ways"},
+		{"{a: {run: fine.yaml}}\nlimits: {smtp/a: {running: 2}}", exitUsage, "set the limit smtp/a differently"},
 		{"{a: {run: fine.yaml}, b: {ask: '${a.rows}'}}", exitUsage, "before a reads its file"},
 		{"{a: {kind: run, args: {file: fine.yaml}}}", exitDone, "write run: fine.yaml"},
 	} {

@@ -20,7 +20,7 @@ jobs:
     kind: smtp
     args: {to: '${row.email}', text: Hello, headers: {List-Unsubscribe: '<${row.link}>'}}
 `)
-	const matched = "except left.csv: 2 ids, 1 in the list, by its column email"
+	const matched = "except left.csv: 2 ids, 1 in the list, matched by the column email"
 	for _, flag := range []string{"--check", "--dry-run"} {
 		o.want(o.heddle("", "run", file, flag), exitDone, matched)
 	}

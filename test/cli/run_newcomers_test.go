@@ -25,13 +25,13 @@ func TestAddedRowsFollowTheChain(t *testing.T) {
 	approve("seen")
 	watch("reminder", exitDone)
 	o.wantMails("ada", "ada")
-	o.want(o.heddle("", "run", file, "--no-wait"), exitDone, "nothing has changed", "last has not read last.yaml yet, and will read it and its lists as they are then")
+	o.want(o.heddle("", "run", file, "--no-wait"), exitDone, "nothing has changed", "last has not read last.yaml yet, and will use the latest version of that file and its lists when it starts")
 
 	// Bob is new in both lists, and Cy only in the second.
 	o.write("people.csv", people("ada", "bob"))
 	o.write("later.csv", people("ada", "bob", "cy"))
-	o.want(o.heddle("", "run", file, "--add-rows", "--no-wait"), exitDone, "waits for its own job there", "last does not wait for the rows that are added",
-		"is sent before somebody says yes: heddle approve "+id+"/mails.2.ok")
+	o.want(o.heddle("", "run", file, "--add-rows", "--no-wait"), exitDone, "waits for its job there", "last does not wait for the rows added",
+		"are not sent until someone approves them: heddle approve "+id+"/mails.2.ok")
 	o.want(o.heddle("", "show", id+"/reminder.3"), exitDone, "waiting")
 	approve("mails.2.ok")
 	watch("reminder.3", exitDone)

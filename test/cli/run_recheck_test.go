@@ -121,7 +121,7 @@ func TestRecheck(t *testing.T) {
 			o.wantTable(o.table(c.name, "email", "heddle_status", "heddle_error"), "ann@example.com|succeeded|", "bob@example.com|left out|the row is listed in except",
 				"cy@example.com|left out|the row is no longer kept by where", "dan@example.com|succeeded|")
 			if c.form == "list" {
-				wantNotIn(t, o.must("run "+file, "4 rows read = 2 left out + 2 succeeded", "1 by where, 1 by except"), "now leaves out")
+				wantNotIn(t, o.must("run "+file, "4 rows read = 2 left out + 2 succeeded", "1 by where, 1 by except"), "now excludes")
 				o.must("watch list/mails", "2 succeeded", "2 skipped")
 			}
 		})
@@ -152,7 +152,7 @@ func TestRecheck(t *testing.T) {
 		o.awaitEmails(3, heddlev1.State_STATE_AVAILABLE)
 		o.must("cancel " + id + "/mails/rows/ann@example.com")
 		o.write("added-left.csv", people("bob", "anne"))
-		wantNotIn(t, o.must("retry "+id+"/mails/rows/ann@example.com --set email=anne@example.com"), "see for yourself", "does not read it again")
+		wantNotIn(t, o.must("retry "+id+"/mails/rows/ann@example.com --set email=anne@example.com"), "check that the suppression list", "does not read that list again")
 		o.must("limit open smtp/added")
 		o.client.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
 		o.wantMails("cy")
@@ -249,7 +249,7 @@ func TestCorrectingACampaign(t *testing.T) {
 		o.must("run "+edit("19 off")+" --replace --dry-run", "would replace the template of 2 unsent rows")
 		o.must("run "+file+" --replace", "mails: replaced the template of 2 unsent rows", "heddle resume")
 		o.must("run "+edit(`9 off ${row.tea|or "tea"}`)+" --replace", "replaced the template")
-		o.must("run "+file+" --replace", "already have the templates")
+		o.must("run "+file+" --replace", "already use the current templates")
 		o.write("sale.csv", list+"dan@example.com,Oolong\n")
 		o.must("run " + file + " --add-rows --no-wait")
 		o.must("limit set smtp/sale --rate 100/1s")
@@ -281,7 +281,7 @@ func TestCorrectingACampaign(t *testing.T) {
 		o.want(o.heddle("", "run", inner, "--replace"), exitRefused, "is not paused") // It must not become a second run.
 		o.must("pause outer")
 		o.write("inner.yaml", gatedList("inner", "{file: inner.csv, id: email, except: last.csv, recheck: true}", "9 off"))
-		o.want(o.heddle("", "run", file, "--replace"), exitUsage, "keeps the recheck")
+		o.want(o.heddle("", "run", file, "--replace"), exitUsage, "cannot change after the run has started")
 		for _, discount := range []string{"19", "9"} { // The second edit changes only the default of an input.
 			o.write("inner.yaml", strings.Replace(gatedList("inner", "{file: inner.csv, id: email}", "${input.n} off"), "once: inner", "inputs: {n: "+discount+"}", 1))
 			o.must("run "+inner+" --replace", "remind/mails: replaced the template of 2 unsent rows")

@@ -23,13 +23,13 @@ func TestRepairsOfACampaign(t *testing.T) {
 	o.want(o.heddle("", "list", "gone@example.com"), exitDone, "tag:gone@example.com")
 
 	o.want(o.heddle("", "submit", "--like", gone), exitRefused, "a row of a list")
-	o.want(o.heddle("", "retry", gone, "--set", "to=here@example.com"), exitRefused, `no cell "to"`, "email")
+	o.want(o.heddle("", "retry", gone, "--set", "to=here@example.com"), exitRefused, `does not use a column "to"`, "email")
 	o.want(o.heddle("", "cancel", id), exitDone)
 	o.want(o.heddle("", "watch", id), exitFailed)
-	o.want(o.heddle("", "retry", "kind:smtp", "error:such", "--yes"), exitRefused, "retry that by its id")
+	o.want(o.heddle("", "retry", "kind:smtp", "error:such", "--yes"), exitRefused, "retry the workflow or batch by its ID")
 
 	// The first stage fails again, with one job more than it tolerates, until the address is corrected.
-	o.want(o.heddle("", "retry", id, "--skip-delivered", "--yes"), exitDone, "they are left out")
+	o.want(o.heddle("", "retry", id, "--skip-delivered", "--yes"), exitDone, "they are not retried")
 	o.want(o.heddle("", "watch", gone), exitFailed)
 	o.want(o.heddle("", "retry", gone, "--set", "Email=here@example.com"), exitDone)
 	o.want(o.heddle("", "run", file), exitDone, "3 succeeded + 0 failed + 1 cancelled", "1 may have been delivered")
@@ -54,7 +54,7 @@ func TestAMailThatIsCancelledAndRetriedMayHaveGoneTwice(t *testing.T) {
 	o.want(o.heddle("", "cancel", id), exitDone)
 	o.want(o.heddle("", "watch", id), exitFailed)
 	o.wantTable(o.table(id, "heddle_status", "heddle_doubt"), "cancelled|may have been delivered")
-	o.want(o.heddle("", "retry", id, "--yes", "--wait"), exitDone, "1 of these mails")
+	o.want(o.heddle("", "retry", id, "--yes", "--wait"), exitDone, "1 of these emails")
 	o.wantTable(o.table(id, "heddle_status", "heddle_attempts", "heddle_doubt"), "succeeded|1|may have gone twice")
 	if copies := len(o.take()["slow@example.com"]); copies != 2 {
 		t.Errorf("%d copies have arrived", copies)

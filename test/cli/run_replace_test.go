@@ -25,15 +25,15 @@ func TestRunningAgainSaysWhatHasChanged(t *testing.T) {
 	o.write("left.csv", people("dan"))
 	o.write("news.yaml", asking("edits", "9% off")+"limits: {smtp/a: {running: 2}}\n")
 	differences := []string{
-		`mails: the letter's subject is "90% off" in the run, but "9% off" in the file`,
-		"1 new id; only --add-rows adds them to the run (eve@example.com)",
-		"people.csv no longer has 1 row (bob@example.com); the run keeps them, unless --drop-rows",
-		"except now leaves out 1 row (dan@example.com)", "1 changed row (cy@example.com)", "--replace can start it anew", "heddle limit set smtp/a --running 2",
+		`mails: the email's subject is "90% off" in the run, but "9% off" in the file`,
+		"1 new ID; use --add-rows to add them to the run (eve@example.com)",
+		"people.csv no longer has 1 row (bob@example.com); the run keeps them, unless you use --drop-rows",
+		"except now excludes 1 row (dan@example.com)", "1 changed row (cy@example.com)", "--replace can restart it", "heddle limit set smtp/a --running 2",
 	}
 	o.want(o.heddle("", "run", file, "--no-wait"), exitDone, append(differences, first)...)
-	o.want(o.heddle("", "run", file, "--dry-run"), exitDone, append(differences, "row 2 (from the files, not from the run")...)
+	o.want(o.heddle("", "run", file, "--dry-run"), exitDone, append(differences, "row 2 (from the current files, not from the existing run")...)
 	o.want(o.heddle("", "run", file, "--dry-run", "--replace"), exitDone, "--replace would delete it", "row 2:")
-	o.want(o.heddle("", "run", file, "--try", "me@example.com"), exitDone, "the run that exists may send others")
+	o.want(o.heddle("", "run", file, "--try", "me@example.com"), exitDone, "the existing run may send different ones")
 	o.wantMails("me", "me", "me")
 	o.want(o.heddle("no\n", "run", file, "--no-wait"), exitDone, "Replace the run", first)
 
@@ -43,7 +43,7 @@ func TestRunningAgainSaysWhatHasChanged(t *testing.T) {
 	}
 	o.want(o.heddle("", "run", file, "--replace"), exitDone, "nothing has changed")
 	o.write("news.yaml", asking("edits", "8% off"))
-	o.want(o.heddle("", "run", file, "--replace"), exitRefused, "has begun its work (smtp ada@example.com)")
+	o.want(o.heddle("", "run", file, "--replace"), exitRefused, "has already started (smtp ada@example.com)")
 	o.wantMails()
 }
 
@@ -64,7 +64,7 @@ func TestReplacingARunLosesNothing(t *testing.T) {
 	o.write("people.csv", people("ada"))
 	o.write("large.pdf", strings.Repeat("x", 1<<20))
 	o.write("news.yaml", strings.Replace(asking("bad", "new"), "text: Hello", "text: Hello\n      attachments: [!file large.pdf]", 1))
-	o.want(o.heddle("", "run", file, "--replace"), exitUsage, "bytes of arguments")
+	o.want(o.heddle("", "run", file, "--replace"), exitUsage, "bytes including its files")
 	o.want(o.heddle("", "approve", id+"/ok"), exitDone)
 	o.want(o.heddle("", "watch", id), exitDone)
 	o.wantMails("ada")
@@ -78,8 +78,8 @@ func TestReplacingARunLosesNothing(t *testing.T) {
 	o.heddle("", "approve", id+"/ok")
 	o.heddle("", "watch", id+"/mails")
 	fmt.Fprintln(keyboard, "yes")
-	o.want(replacing.wait(), exitRefused, "has begun its work")
-	if got := o.heddle("", "run", file, "--no-wait"); got.out != id+"\n" || strings.Contains(got.err, "paused") || strings.Contains(got.err, "has ended") {
+	o.want(replacing.wait(), exitRefused, "has already started")
+	if got := o.heddle("", "run", file, "--no-wait"); got.out != id+"\n" || strings.Contains(got.err, "paused") || strings.Contains(got.err, "finished") {
 		t.Errorf("the run does not go on: %v", got)
 	}
 	o.wantMails("ada")
@@ -89,7 +89,7 @@ func TestReplacingARunLosesNothing(t *testing.T) {
 	file = o.write("chain.yaml", "name: chain\nonce: chain\njobs: {next: {run: news.yaml}}")
 	o.want(o.heddle("", "watch", o.id(file)+"/next/news.yaml"), exitDone)
 	o.write("news.yaml", asking("inner", "new")+"limits: {smtp/a: {running: 2}}\n")
-	o.want(o.heddle("", "run", file, "--dry-run"), exitDone, "not from the run that exists", "next has read news.yaml", "they are not compared")
+	o.want(o.heddle("", "run", file, "--dry-run"), exitDone, "not from the existing run", "next already read news.yaml", "they are not compared")
 	o.want(o.heddle("yes\n", "run", file, "--replace"), exitDone, "created the limit smtp/a", "deleted the run")
 	o.wantIn(o.wantMails("ada"), "ada", "Subject: new")
 
@@ -121,7 +121,7 @@ func TestRunningAgainTellsListsOfOneNameApart(t *testing.T) {
 	file := o.write("news.yaml", campaign("twins", "")+"  remind: {after: mails, run: later.yaml}\n")
 	o.want(o.heddle("", "run", file), exitDone, "remind/mails: 1 row read")
 	o.wantMails("ada", "bob")
-	o.want(o.heddle("", "run", file), exitDone, "what can be compared has not changed")
+	o.want(o.heddle("", "run", file), exitDone, "no changes were found, but the comparison is incomplete")
 	o.write("people.csv", people("ada", "bob"))
-	o.want(o.heddle("", "run", file), exitDone, "1 new id; only --add-rows adds them to the run (bob@example.com)")
+	o.want(o.heddle("", "run", file), exitDone, "1 new ID; use --add-rows to add them to the run (bob@example.com)")
 }

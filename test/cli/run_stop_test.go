@@ -34,9 +34,9 @@ func TestCampaignsStopWhenTold(t *testing.T) {
 		o.t = t
 		const stillStarts = `would still start: "wait", "remind".`
 		file := o.write("held.yaml", chain("held", "people.csv", "    stages: {sizes: 1}\n", "{mails: finished}"))
-		o.want(o.heddle("", "run", file), exitFailed, "warning: remind is sent even if mails has failed", "to skip what follows", stillStarts)
+		o.want(o.heddle("", "run", file), exitFailed, "warning: remind is sent even if mails failed", "to skip downstream jobs", stillStarts)
 		id := o.id(file)
-		o.want(o.heddle("", "status"), exitDone, "smtp fails, and holds back run "+id)
+		o.want(o.heddle("", "status"), exitDone, "smtp fails, and blocks run "+id)
 		o.want(o.heddle("", "cancel", id+"/mails", "--dry-run"), exitDone, stillStarts)
 		o.want(o.heddle("", "give-up", id), exitDone, stillStarts)
 		o.want(o.heddle("", "cancel", id), exitDone)
@@ -54,15 +54,15 @@ func TestCampaignsStopWhenTold(t *testing.T) {
 		o.t = t
 		file := o.write("good.yaml", chain("good", "people.csv", "    tolerance: 1\n", "mails"))
 		id := offered(file)
-		o.want(o.heddle("", "run", filepath.Join(o.dir, "reminder.yaml"), "--try", "me@example.com"), exitDone, "sending 3 mails")
+		o.want(o.heddle("", "run", filepath.Join(o.dir, "reminder.yaml"), "--try", "me@example.com"), exitDone, "sending 3 emails")
 		o.wantMails("me", "me", "me")
 		o.write("reminder.yaml", "once: early\n"+letter("Reminder", "{file: people.csv, id: email}"))
-		o.want(o.heddle("no\n", "run", filepath.Join(o.dir, "reminder.yaml")), exitRefused, "so the list would get it twice", "nothing was changed")
+		o.want(o.heddle("no\n", "run", filepath.Join(o.dir, "reminder.yaml")), exitRefused, "so the recipients would be emailed twice", "nothing was changed")
 
 		asking := o.id(o.write("asks.yaml", "once: asks\n"+letter("News", "{file: people.csv, id: email}")+"    after: ok\n  ok: {ask: Go}\n"))
 		o.want(o.heddle("", "leave-out", id, "Bob@example.com"), exitDone,
-			"will still mail Bob@example.com (mails/rows/bob@example.com)", "heddle leave-out --all Bob@example.com")
-		o.want(o.heddle("", "leave-out", asking, "ann@example.com"), exitDone, "may still mail them: remind has yet to read its list")
+			"will still email Bob@example.com (mails/rows/bob@example.com)", "heddle leave-out --all Bob@example.com")
+		o.want(o.heddle("", "leave-out", asking, "ann@example.com"), exitDone, "may still email them: remind has not read its list yet")
 		o.want(o.heddle("", "cancel", asking), exitDone)
 
 		o.want(o.heddle("", "trigger", id+"/wait"), exitDone)
@@ -113,7 +113,7 @@ func TestCampaignsStopWhenTold(t *testing.T) {
 		file := offer("Right")
 		const where = "where: {heddle_status: {not: succeeded}}"
 		o.want(o.heddle("no\n", "retry", id), exitRefused, `subject is "Wrong" in the run, but "Right" in the file`, where,
-			"except now has 1 unsent row (cy@example.com)", "without these changes?", "nothing was changed")
+			"(`except`) now matches 1 unsent row (cy@example.com)", "without these changes?", "nothing was changed")
 		got := o.heddle("", "run", file, "--no-wait")
 		o.want(got, exitDone, "heddle export "+id+"/mails > rest.csv", where)
 		if strings.Contains(got.err, "heddle retry") {
@@ -185,7 +185,7 @@ func TestAFileThatNoWorkerMayReadIsNamedBeforeItIsDue(t *testing.T) {
 	o.write("inner.yaml", "name: inner\njobs: {a: {sleep: 1s}}\n")
 	file := o.write("outer.yaml", "name: outer\nonce: outer\njobs: {wait: {sleep: 1d}, next: {after: wait, run: inner.yaml}}\n")
 	submit := func() (warning string) {
-		return "the run " + o.id(file) + " has yet to read inner.yaml, but no worker may read files; start heddle dev or a worker with --allow-run " + o.dir
+		return "the run " + o.id(file) + " still needs to read inner.yaml, but no worker is allowed to read files; start heddle dev or a worker with --allow-run " + o.dir
 	}
 	warning := submit()
 	o.want(o.heddle("", "status"), exitDone, warning)

@@ -137,11 +137,11 @@ func opened(t *testing.T, raw string) (mail.Header, map[string]string) {
 func TestRunTheExampleCampaign(t *testing.T) {
 	t.Parallel()
 	o, file := newOffice(t, "--allow-run", examplesFolder), "../../examples/files/spring-news.yaml"
-	o.want(call(t, nil, "run", file, "--check"), exitDone, "people.xlsx has 8 rows = 1 left out (1 by except) + 7 jobs", "has no mistakes")
+	o.want(call(t, nil, "run", file, "--check"), exitDone, "people.xlsx has 8 rows = 1 left out (1 by except) + 7 jobs", "is valid")
 	o.want(o.heddle("", "run", file, "--dry-run"), exitDone,
 		"asks: Send the spring letter to 7 people?", `"Zoë" <zoe@example.com>`, "$19.90", "[mails.succeeded] sent", "smtp/shop would be created", "nothing was submitted")
 	o.wantMails()
-	o.want(o.heddle("", "run", file, "--try", "me@example.com"), exitDone, "sending 3 mails")
+	o.want(o.heddle("", "run", file, "--try", "me@example.com"), exitDone, "sending 3 emails")
 	o.wantMails("me", "me", "me")
 
 	o.want(o.heddle("maybe\nyes\n", "run", file), exitDone, "Send the spring letter to 7 people? [yes/no]", "type yes or no",
@@ -293,9 +293,9 @@ func TestRunInStagesAndAddRows(t *testing.T) {
 	o.write("people.csv", people("ada", "gone", "bob", "silent", "ADA", "a b", "cy"))
 	file := o.write("news.yaml", campaign("stages", "    stages: {sizes: [2, 2], pause: ask}\n"))
 	o.want(o.heddle("", "run", file), exitUsage, "has 2 bad rows, so nothing was submitted",
-		`line 6: the id "ADA@example.com" is also on line 2`, `line 7: to: "a b@example.com" is not one mail address`)
+		`line 6: the id "ADA@example.com" is also on line 2`, `line 7: to: "a b@example.com" is not a single email address`)
 
-	o.want(o.heddle("", "run", file, "--skip-bad-rows"), exitFailed, "mails/stage-1 has failed, and holds back",
+	o.want(o.heddle("", "run", file, "--skip-bad-rows"), exitFailed, "mails/stage-1 has failed, and is blocking",
 		"7 rows read = 2 left out + 1 succeeded + 1 failed + 0 cancelled + 0 skipped + 3 open", "    gone@example.com: mail server")
 	o.wantMails("ada")
 	id := o.id(file)
@@ -308,7 +308,7 @@ func TestRunInStagesAndAddRows(t *testing.T) {
 	// The new rows get the first run's letter. The bad rows of the first run need no second --skip-bad-rows.
 	o.write("people.csv", people("dan", "Bob", "ada", "gone", "silent", "a b", "cy", "eve"))
 	o.write("news.yaml", strings.Replace(campaign("stages", ""), "First", "Second", 1))
-	o.want(o.heddle("", "run", file), exitFailed, "people.csv has 2 new ids; only --add-rows")
+	o.want(o.heddle("", "run", file), exitFailed, "people.csv has 2 new IDs; use --add-rows")
 	o.want(o.heddle("yes\n", "run", file, "--add-rows"), exitFailed, "Add 2 new rows to mails?",
 		"9 rows read = 2 left out + 4 succeeded + 1 dismissed + 1 failed + 0 cancelled + 1 skipped + 0 open")
 	if header, _ := opened(t, o.wantMails("dan", "eve")["eve@example.com"][0]); header.Get("Subject") != "First" {

@@ -69,7 +69,7 @@ func TestRunSurvivesLostAnswers(t *testing.T) {
 	defer proxy.Close()
 	o.write("people.csv", people("ada", "bob"))
 	got := o.heddle("", "-e", proxy.URL, "run", o.write("f.yaml", "{name: n, once: false, jobs: {m: {kind: mine, each: people.csv}}}"))
-	o.want(got, exitDone, "the engine answers again", "2 rows read = 0 left out + 2 succeeded")
+	o.want(got, exitDone, "the engine is responding again", "2 rows read = 0 left out + 2 succeeded")
 	if ran.Load() != 2 {
 		t.Errorf("%d jobs ran", ran.Load())
 	}

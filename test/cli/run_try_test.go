@@ -24,12 +24,12 @@ func TestTrialIsSentNowOrNever(t *testing.T) {
 
 	// No worker serves this queue yet.
 	file := letter("unreachable")
-	o.want(o.heddle("", "run", file, "--try", "me@example.com", "--timeout", "100ms"), exitTimeout, "the trial is cancelled")
+	o.want(o.heddle("", "run", file, "--try", "me@example.com", "--timeout", "100ms"), exitTimeout, "the test send was cancelled")
 	printed, interrupt, code := background(t, "-e", o.url, "run", file, "--try", "me@example.com")
-	printed.await(t, "sending 1 mail")
+	printed.await(t, "sending 1 email")
 	interrupt()
 	await.Receive(t, "the exit after Ctrl+C", code)
-	if text := printed.String(); !strings.Contains(text, "the trial is cancelled") || strings.Contains(text, "continues") {
+	if text := printed.String(); !strings.Contains(text, "the test send was cancelled") || strings.Contains(text, "continues") {
 		t.Errorf("after Ctrl+C: %s", text)
 	}
 	wantNothingOpen()

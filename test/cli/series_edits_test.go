@@ -26,7 +26,7 @@ func TestEditsOfASeries(t *testing.T) {
 		o.newSeries("ids", list)
 		o.reads("yes\nold\n", byColumn("ids", "n"), exitDone)
 		for _, column := range []string{"email", "m"} { // One id in m is known by chance.
-			o.reads("yes\nold\n", byColumn("ids", column), exitDone, "is new as the id")
+			o.reads("yes\nold\n", byColumn("ids", column), exitDone, "The ID column changed to")
 			o.wantMails()
 		}
 	})
@@ -63,11 +63,11 @@ func TestEditsOfASeries(t *testing.T) {
 		o.t = t
 		const list = "email,n\nann@example.com,1\n"
 		o.reads("yes\nold\n", o.newSeries("back", list), exitDone)
-		o.reads("yes\nold\n", byColumn("back", "n"), exitDone, "is new as the id")
+		o.reads("yes\nold\n", byColumn("back", "n"), exitDone, "The ID column changed to")
 		o.write("back.csv", list+"bob@example.com,2\n")
 		o.reads("", byColumn("back", "n"), exitDone, "started 1 row")
 		o.wantMails("bob")
-		o.reads("yes\nold\n", byColumn("back", "email"), exitDone, "is new as the id")
+		o.reads("yes\nold\n", byColumn("back", "email"), exitDone, "The ID column changed to")
 		o.write("back.csv", list+"cy@example.com,3\n")
 		o.reads("", byColumn("back", "email"), exitDone, "started 1 row")
 		o.wantMails("cy")
@@ -96,7 +96,7 @@ func TestEditsOfASeries(t *testing.T) {
 		o.reads("yes\nold\n", file, exitDone)
 		o.reads("", file, exitDone)
 		o.write("two-gone.csv", "\n")
-		o.reads("", file, exitFailed, "two-gone.csv now has only empty lines")
+		o.reads("", file, exitFailed, "two-gone.csv is now empty")
 		o.wantMails()
 	})
 
@@ -105,7 +105,7 @@ func TestEditsOfASeries(t *testing.T) {
 		o.newSeries("numbers", "email,n\nann@example.com,1\nann@example.com,2\nbob@example.com,3\n")
 		o.reads("yes\nnew\n", byColumn("numbers", "n"), exitDone)
 		o.wantMails("ann", "ann", "bob")
-		o.want(o.heddle("", "leave-out", "numbers", "Ann@example.com"), exitDone, "second has yet to read its file", "add the address to except")
+		o.want(o.heddle("", "leave-out", "numbers", "Ann@example.com"), exitDone, "second has not read its file yet", "add the address to the suppression list")
 		o.nextDay()
 		o.wantMails("bob")
 	})
@@ -117,7 +117,7 @@ func TestEditsOfASeries(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.reads("", o.newSeries("older", "email,n\nann@example.com,1\nbob@example.com,2\n"), exitDone, "started 1 row")
-		o.reads("yes\nold\n", byColumn("older", "n"), exitDone, "is new as the id")
+		o.reads("yes\nold\n", byColumn("older", "n"), exitDone, "The ID column changed to")
 		o.wantMails("bob")
 		stop("older")
 	})
@@ -134,7 +134,7 @@ func TestEditsOfASeries(t *testing.T) {
 		o.reads("", file, exitDone)
 		o.wantMails("bob")
 		o.write("cut-left.csv", "\n")
-		o.reads("", file, exitFailed, "give it the header line email")
+		o.reads("", file, exitFailed, "add the header row email")
 		o.nextDay()
 		o.wantMails()
 		o.write("cut-left.csv", "email\n")
@@ -154,7 +154,7 @@ func TestEditsOfASeries(t *testing.T) {
 		o.write("bounce-left.csv", people("typo", "ann"))
 		o.reads("", file, exitDone, "started 1 row")
 		o.wantMails("bob")
-		o.want(o.heddle("", "free", "bounce", "6"), exitDone, "is new to bounce again")
+		o.want(o.heddle("", "free", "bounce", "6"), exitDone, "was freed in the series bounce")
 		stop("bounce")
 	})
 

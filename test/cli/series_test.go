@@ -140,8 +140,8 @@ func TestASeries(t *testing.T) {
 		o.write("once.yaml", seriesFile("once", "Your ${row.tea}")) // Ann has started without that column.
 		o.write("once-left.csv", people("early", "BOB"))
 		o.want(o.heddle("", "leave-out", "--all", "dan@example.com", "--dry-run"), exitDone, "searched 1 run")
-		o.want(o.heddle("", "leave-out", "once", "dan@example.com"), exitDone, "already sent", "second has yet to read its file")
-		o.want(o.heddle("", "leave-out", "once", "eve@example.com"), exitRefused, "add it to except")
+		o.want(o.heddle("", "leave-out", "once", "dan@example.com"), exitDone, "already sent", "second has not read its file yet")
+		o.want(o.heddle("", "leave-out", "once", "eve@example.com"), exitRefused, "add the ID to the suppression list")
 		o.nextDay()
 		mails := o.wantMails("ann", "cy")
 		o.wantIn(mails, "ann", "Subject: Your Assam")
@@ -169,7 +169,7 @@ func TestASeries(t *testing.T) {
 			return len(open) == 4 && !slices.ContainsFunc(open, func(job *heddlev1.Job) bool { return job.GetQueue() != "nobody" })
 		})
 		asked := o.heddle("no\n", "leave-out", "--all", "gone8@example.com")
-		o.want(asked, exitRefused, "looks like invoices", "/invoice\n", "Stop those too?")
+		o.want(asked, exitRefused, "look like invoices", "/invoice\n", "Stop those emails too?")
 		byID := o.heddle("", "leave-out", "due", "1001")
 		o.want(byID, exitDone, "left out: invoice/01001", "left out: offer/01001", "left out: book/01001")
 		if all := asked.err + byID.out + byID.err; strings.Contains(all, "/offer") || strings.Contains(byID.out+byID.err, "warning") || strings.Contains(all, "alarm") {
@@ -197,7 +197,7 @@ func TestASeries(t *testing.T) {
 		o.wantMails("late")
 
 		o.write("asks.csv", list+manyPeople("pasted", 101))
-		o.reads("yes\nold\n", file, exitDone, "unusually many", "remembers 101 rows as old")
+		o.reads("yes\nold\n", file, exitDone, "unusually many", "recorded 101 rows as old")
 		o.nextDay()
 		o.wantMails("late")
 	})
@@ -255,7 +255,7 @@ func TestASeries(t *testing.T) {
 		await.Until(t, "the problem", func() bool { return strings.Contains(o.heddle("", "status").out, "no such user") })
 
 		o.write("bad.csv", "email,tea\nann@example.com,\n,Assam\ncy@example.com,Assam\n")
-		o.reads("", file, exitFailed, "1 bad row; the other rows have started")
+		o.reads("", file, exitFailed, "1 bad row; the valid rows have started")
 		o.wantMails("cy")
 		o.remove("bad-left.csv")
 		o.reads("", file, exitFailed, "bad-left.csv")
@@ -282,7 +282,7 @@ func TestASeries(t *testing.T) {
 		o.want(o.heddle("", "export", "erase"), exitDone, "the runs of 0 rows")
 		o.reads("", file, exitDone, "1 known + 0 more")
 		o.want(o.heddle("", "free", "eraze", "eve@example.com"), exitRefused, "no series")
-		o.want(o.heddle("", "free", "erase", "Eve <EVE@example.com>"), exitDone, "new to erase again")
+		o.want(o.heddle("", "free", "erase", "Eve <EVE@example.com>"), exitDone, "was freed in the series erase")
 		o.want(o.heddle("", "free", "erase", "eve@example.com"), exitRefused, "nothing to free")
 		o.reads("", file, exitDone, "started 1 row")
 		after, _ := opened(t, o.wantMails("eve")["eve@example.com"][0])
@@ -332,7 +332,7 @@ func TestASeries(t *testing.T) {
 		o.reads("", file, exitFailed, "1 bad row", "a spreadsheet has rounded")
 		o.wantMails()
 		job := o.table("receipts", "heddle_job")[0]
-		o.want(o.heddle("", "retry", job, "--dry-run"), exitDone, "retried with the cells and the template that they have", job+" --set")
+		o.want(o.heddle("", "retry", job, "--dry-run"), exitDone, "retried with their stored row values and template", job+" --set")
 		o.want(o.heddle("", "retry", job, "--set", "email=here@example.com", "--wait"), exitDone)
 		o.wantMails("here")
 		o.wantTable(o.table("receipts", "heddle_status", "heddle_error"), `succeeded|retried with other values: {"email":"here@example.com"}`)

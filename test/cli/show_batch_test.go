@@ -28,10 +28,10 @@ func TestShowAndExplainBatchOptions(t *testing.T) {
 			}
 		}
 	}
-	says("show", "/files", "producers 1 of the members", "concurrency 1 at a time; 2 waiting for a place", "fail fast yes")
+	says("show", "/files", "producers 1 of the members", "concurrency 1 at a time; 2 waiting to start", "fail fast yes")
 	says("show", "/files/list", "producer yes")
-	says("explain", "/files/b", `the job is waiting for a place in the batch "files", which runs 1 at a time`)
-	says("explain", "/files/inner/c", `"inner", which contains the job, is waiting for a place in the batch "files"`)
+	says("explain", "/files/b", `the job is waiting for its turn in the batch "files", which runs 1 at a time`)
+	says("explain", "/files/inner/c", `"inner", which contains the job, is waiting for its turn in the batch "files"`)
 
 	c.Work(1, map[string]Handler{"list": func(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport {
 		return &heddlev1.AttemptReport{Ending: heddlev1.Ending_ENDING_FAILED_NO_RETRY, Error: "no directory"}
@@ -40,6 +40,6 @@ func TestShowAndExplainBatchOptions(t *testing.T) {
 	says("show", "", "files failed, stopped early, a producer did not succeed")
 	says("show", "/files", "1 failed or cancelled, which the tolerance does not cover", "fail fast stopped 3 of the members")
 	says("show", "/files/b", "state cancelled, stopped by its batch")
-	says("explain", "/files/inner/c", "has failed fast and stopped it")
-	says("explain", "", `the batch "files" has failed fast, and has stopped 3 of its members`)
+	says("explain", "/files/inner/c", "failed fast and stopped this job")
+	says("explain", "", `the batch "files" has failed fast and stopped 3 of its members`)
 }

@@ -41,7 +41,7 @@ func TestMailsThatAreHeldBack(t *testing.T) {
 
 	want("logs welcome-7")
 	want("export welcome-7")
-	want("list welcome-7", "a word without a colon is a kind", "show welcome-7")
+	want("list welcome-7", "a search term without a colon is treated as a job kind", "show welcome-7")
 	want("cancel welcome-7 --dry-run", "would cancel 1 job")
 	want("cancel welcome-7", ": cancelled")
 }

@@ -55,7 +55,7 @@ func TestTokenRotation(t *testing.T) {
 
 	url, _ := startEngine(t, func(c *engine.Config) { c.Tokens = path })
 	submit := "submit good --queue shop --unique " + NewID() + " --engine " + url + " --token "
-	run(submit+leaked, exitRefused, "does not know the token")
+	run(submit+leaked, exitRefused, "does not recognize the token")
 	run(submit+old, exitDone, "was submitted")
 	run(submit+current, exitDone, "already holds the unique key")
 	run(submit+current+" --queue billing", exitRefused, "web is limited to queues=shop,shop-*")
@@ -94,9 +94,9 @@ func TestWorkflowFilesWithRestrictedTokens(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "tokens")
 	callers := []struct{ nameAndRights, adviceOnLimits, noteOnWorkers, secret string }{
-		{nameAndRights: "web submitter", adviceOnLimits: `take "limits" out of the file`, noteOnWorkers: "does not see the workers"},
-		{nameAndRights: "acme operator --tenant acme", adviceOnLimits: `take "limits" out of the file`, noteOnWorkers: "does not see the workers"},
-		{nameAndRights: "shop operator --queues default", adviceOnLimits: "limit set bank --running 3", noteOnWorkers: "no worker may read files"},
+		{nameAndRights: "web submitter", adviceOnLimits: `remove "limits" from the file`, noteOnWorkers: "cannot list workers"},
+		{nameAndRights: "acme operator --tenant acme", adviceOnLimits: `remove "limits" from the file`, noteOnWorkers: "cannot list workers"},
+		{nameAndRights: "shop operator --queues default", adviceOnLimits: "limit set bank --running 3", noteOnWorkers: "no worker is allowed to read files"},
 	}
 	for i, caller := range callers {
 		args := append(strings.Fields("token create -q "+caller.nameAndRights), "--file", path)

@@ -79,14 +79,14 @@ func TestWatch(t *testing.T) {
 		ask := &heddlev1.NodeSpec{Name: "ok", Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Question: &heddlev1.Question{Title: "Send?"}}}}
 		id := c.Put(Graph(ask, Job("mail", "later", After("ok"))))[0]
 		all, _, code := background(t, "watch", id, "-e", front.URL)
-		all.await(t, "ok is waiting for somebody to decide: \"Send?\"\n  to say yes:  heddle -e "+front.URL+" approve "+id+"/1\n")
+		all.await(t, "ok is waiting for somebody to decide: \"Send?\"\n  to approve:  heddle -e "+front.URL+" approve "+id+"/1\n")
 		down.Store(true)
-		all.await(t, "the engine does not answer; trying again")
+		all.await(t, "the engine is not responding; trying again")
 		wantSaid(t, at, "approve "+id+"/ok", exitDone)
 		down.Store(false)
 		all.await(t, `no connected worker handles kind "later"`)
 		c.Work(1, map[string]Handler{"later": accept})
-		if got := <-code; got != exitDone || strings.Count(all.String(), "Send?") != 1 || !strings.Contains(all.String(), "the engine answers again") {
+		if got := <-code; got != exitDone || strings.Count(all.String(), "Send?") != 1 || !strings.Contains(all.String(), "the engine is responding again") {
 			t.Errorf("exit code %d:\n%s", got, all)
 		}
 	})

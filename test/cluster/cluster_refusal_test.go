@@ -131,7 +131,7 @@ func TestStartsAlone(t *testing.T) {
 		t.Errorf("it belongs to %q with %d members, not to %q", s.GetClusterId(), len(s.GetMembers()), cluster)
 	}
 	for _, m := range s.GetMembers() {
-		if m.GetId() != "a" && !strings.Contains(m.GetTrouble(), "no answer") {
+		if m.GetId() != "a" && !strings.Contains(m.GetTrouble(), "no response") {
 			t.Errorf("%s: %q", m.GetId(), m.GetTrouble())
 		}
 	}

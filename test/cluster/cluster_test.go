@@ -59,7 +59,7 @@ func TestThreeNodes(t *testing.T) {
 	r.Stop(first)
 	second := r.Leader()
 	for _, m := range r.Status(second).GetMembers() {
-		if m.GetId() == first && (m.GetState() != "" || !strings.Contains(m.GetTrouble(), "no answer")) {
+		if m.GetId() == first && (m.GetState() != "" || !strings.Contains(m.GetTrouble(), "no response")) {
 			t.Errorf("a stopped member: %v", m)
 		}
 	}

@@ -83,7 +83,7 @@ const (
 The package passes the same [conformance suite](../../test/conformance/README.md) as the Go SDK, apart from these features.
 Workers in both languages can share a run, so you can also write a single job or flow in Go.
 
-Neither SDK has a retry policy for one step: all steps of a flow share its policy. Make such work a child, which has its own.
+Neither SDK supports a retry policy per step: all steps use the flow's policy. If work needs its own policy, run it as a child job.
 
 | only in Go | in TypeScript |
 |---|---|

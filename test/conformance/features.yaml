@@ -14,7 +14,7 @@
 - {name: preview, within: flows, words: [preview], what: "[The preview](../changing-flows.md#see-it-before-you-deploy)"}
 - {name: tags, within: flows, words: [tag], what: Tags that a flow sets itself, instead: Tag the flow when you submit it.}
 - {name: take, within: flows, words: [take], what: "[Keeping several messages open](../flows-together.md#answering-later)", instead: Reply before you receive the next one.}
-- {name: tell, within: flows, words: [tell], what: "[Telling another flow](../flows-together.md#telling-another-flow)", instead: "Post in a step, with the step's key as the id."}
+- {name: tell, within: flows, words: [tell], what: "[Telling another flow](../flows-together.md#telling-another-flow)", instead: "Post the message in a step, with the step's idempotency key as the message ID."}
 - {name: detach, within: flows, words: [detach], what: "[A child that outlives its flow](../flows-together.md#a-child-that-outlives-its-flow)", instead: "Submit it in a step, with a unique key."}
 - {name: await, within: flows, words: [await], what: "[Waiting for another run in a flow](../other-runs.md#in-a-flow)", instead: Let that run post a message.}
 - {name: flow-batch, within: flows, words: [batch], what: "[A graph or a large batch in a flow](../flows.md#a-million-jobs)", instead: "Use `map`."}
@@ -26,5 +26,5 @@
 - {name: finish-in-transaction, within: client, what: "[Finishing a job in your transaction](../transactions.md#finishing-a-job-in-your-transaction)", instead: Store the job's idempotency key in a unique column.}
 - {name: administration, within: client, what: "Methods for lists, queues and operations on many jobs", instead: "Use `client.raw`, or the [command line](../cli.md)."}
 - {name: tables, within: client, what: "[Reading tables](../tables.md)", instead: "Use a package from npm, or a [workflow file](../files.md)."}
-- {name: embedded-engine, within: client, what: An engine inside your program, instead: Run the engine beside it.}
+- {name: embedded-engine, within: client, what: An engine inside your program, instead: Run the engine as a separate process.}
 - {name: handle-many, what: "[Many jobs in one call of a handler](../workers.md#many-jobs-in-one-call)", instead: Put several items into the arguments of one job.}

@@ -267,7 +267,7 @@ func TestErrorCodesTakeAndTagAcrossUpgrades(t *testing.T) {
 				fn(f)
 				return nil
 			})
-			s.sticks("needs engines that know " + feature)
+			s.sticks("needs engines that support " + feature)
 			s.release.Add(1)
 			s.ends(run, heddle.Succeeded)
 		}
@@ -294,7 +294,7 @@ func TestErrorCodesTakeAndTagAcrossUpgrades(t *testing.T) {
 			s.deploy(run)
 			s.endsWith(run, heddle.Succeeded, "[][attempt timed out]")
 		},
-		"an older worker gets a flow until that has found ErrTimeout": func(s *scene) {
+		"an older worker gets a flow until that matched ErrTimeout": func(s *scene) {
 			s.intercept = func(next connect.UnaryFunc) connect.UnaryFunc {
 				return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 					if m, reads := req.Any().(*heddlev1.ReadCallsRequest); reads {
@@ -312,7 +312,7 @@ func TestErrorCodesTakeAndTagAcrossUpgrades(t *testing.T) {
 				late := errorOf(unservedJob.Run(f, 1, heddle.JobOptions{WaitTimeout: tooShort}))
 				return errors.Join(s.do(f, "before"), s.do(f, foundIn(late)))
 			})
-			s.sticks("has found ErrTimeout")
+			s.sticks("matched ErrTimeout")
 			s.is(s.t, "before [attempt timed out]")
 			s.release.Add(1)
 			s.ends(run, heddle.Succeeded)

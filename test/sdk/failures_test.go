@@ -73,7 +73,7 @@ func TestWaitSaysWhy(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if len(p.log.with("WARN", "waiting for a job that no worker takes", "m.nobody")) == 0 {
+	if len(p.log.with("WARN", "waiting for a job that no worker handles", "m.nobody")) == 0 {
 		t.Error("a job without a worker is not logged")
 	}
 
@@ -121,8 +121,8 @@ func TestWaitForWhatIsOpen(t *testing.T) {
 			t.Errorf("%q: %+v, %v", path, why, err)
 		}
 	}
-	explain("files", "open", `the batch "files" is open; to let it end, call Run.Seal`)
-	explain("", "parents", `the job is waiting for "files", an open batch, which does not end before it is sealed`)
+	explain("files", "open", `the batch "files" is open; to let it finish, call Run.Seal`)
+	explain("", "parents", `the job is waiting for "files", an open batch, which cannot finish until it is sealed`)
 	if err := run.Seal(p.ctx, "files"); err != nil {
 		t.Fatal(err)
 	}
@@ -130,7 +130,7 @@ func TestWaitForWhatIsOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	explain("files", "ended", `the batch "files" has ended: succeeded`)
-	explain("", "open", "the workflow is open; to let it end, call Run.Seal")
+	explain("", "open", "the workflow is open; to let it finish, call Run.Seal")
 	if err := run.Seal(p.ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -45,12 +45,12 @@ func TestDeploysInTheMiddleOfFlows(t *testing.T) {
 			}
 		},
 		"a child is renamed": func(s *scene) {
-			mended(s, "if it was renamed", "pay", func(f *heddle.Flow, wrong bool) {
+			mended(s, "if you renamed", "pay", func(f *heddle.Flow, wrong bool) {
 				must(s.job.Run(f, "pay", heddle.JobOptions{Name: fmt.Sprint("pay-", wrong)}))
 			})
 		},
 		"numbered children change their order": func(s *scene) {
-			mended(s, "was started with other arguments", "a b", func(f *heddle.Flow, wrong bool) {
+			mended(s, "was started with different arguments", "a b", func(f *heddle.Flow, wrong bool) {
 				for _, what := range map[bool][]string{false: {"a", "b"}, true: {"b", "a"}}[wrong] {
 					must(s.job.Run(f, what))
 				}
@@ -113,7 +113,7 @@ func TestDeploysInTheMiddleOfFlows(t *testing.T) {
 			s.until("the flow to rest", func() bool {
 				err := run.Dismiss(s.ctx, "first", "other", "")
 				s.refuses(heddle.ErrRefused, err)
-				return err == nil || strings.Contains(err.Error(), "has read this answer")
+				return err == nil || strings.Contains(err.Error(), "already read this result")
 			})
 			s.ok(run.Dismiss(s.ctx, "count", 7, ""))
 			s.ends(run, heddle.Succeeded)

@@ -295,7 +295,7 @@ func TestOptionsOfTheNextRun(t *testing.T) {
 		}),
 		"AgainWith refuses what belongs to the whole flow": func(s *scene) {
 			s.start(func(*heddle.Flow) error { return s.flow.AgainWith(1, heddle.JobOptions{Deadline: time.Hour}) })
-			s.sticks("stay as they were submitted")
+			s.sticks("cannot be changed after submission")
 		},
 	})
 }

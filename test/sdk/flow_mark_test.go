@@ -102,7 +102,7 @@ func TestAMarkNamesTheWayOut(t *testing.T) {
 		"it has no parent": func(s *scene) {
 			s.refundFails()
 			run := s.cancelled(s.flow.Job(0))
-			s.says(must(run.Explain(s.ctx, "")), "retry it, which continues the undoing")
+			s.says(must(run.Explain(s.ctx, "")), "retry the flow, which resumes compensation")
 		},
 		"its parent has undone its work": func(s *scene) {
 			s.serve(func(f *heddle.Flow, depth int) (int, error) {
@@ -121,7 +121,7 @@ func TestAMarkNamesTheWayOut(t *testing.T) {
 				errorOf(run.Retry(s.ctx, heddle.RetryOptions{Path: "inner"})),
 				errorOf(run.Retry(s.ctx, heddle.RetryOptions{Path: "inner", Downstream: true})),
 			} {
-				s.says(answer, "by hand", "then dismiss the mark")
+				s.says(answer, "manually", "then dismiss the mark")
 				if strings.Contains(fmt.Sprint(answer), "fresh") {
 					s.t.Errorf("%v points to a fresh retry", answer)
 				}

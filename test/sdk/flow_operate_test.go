@@ -106,7 +106,7 @@ func TestOperatorsAndOptionsMeetFlows(t *testing.T) {
 					return errors.Join(sdkpgx.Done(ctx, tx, 1), tx.Commit(ctx))
 				})
 			})
-			s.failsWith(run, "this would act for all of it")
+			s.failsWith(run, "it would apply to the whole flow")
 			shownAs(s.t, "finished jobs", s.count(`SELECT count(*) FROM done_jobs WHERE workflow_id = $1`, run.ID()), "0")
 		},
 		"a flow that is submitted as a job is told so": func(s *scene) {

@@ -90,7 +90,7 @@ var probes = map[string][]probe{
 	"JobService/List":              {{request: byRun, answers: `"id":"$ID/1"$GOESON`}, {request: `{"filter": {"unique": "$KEY"}}`, answers: `"id":"$ID/1"`}},
 	"LiveService/Look":             {{request: `{"view": {"workflowId": "$ID"}}`, answers: `"id":"$ID"$GOESON`}},
 	"LiveService/Watch":            {{request: `{"view": {"workflowId": "$ID"}}`, answers: `"id":"$ID"$GOESON`}},
-	"JobService/Explain":           {{request: byJob, answers: `is waiting for|goes on in run $LIVE`}},
+	"JobService/Explain":           {{request: byJob, answers: `is waiting for|continued as new in run $LIVE`}},
 	"JobService/Keys":              {{request: `{"filter": {"workflowId": "$ID"}}`, answers: `^\{\}$|"jobId":"$ID/2"`}},
 	"JobService/Groups":            {{request: `{"filter": {"workflowId": "$ID"}, "by": "kind"}`, answers: `$ID`}},
 	"WorkflowService/FindIds":      {{request: `{"prefix": "$ID"}`, answers: `\["$ID"\]`}, {request: `{"prefix": "$ENDING"}`, answers: `\["$ID"\]`}},

@@ -35,7 +35,7 @@ func TestAMessageOfTheWrongTypeIsRejected(t *testing.T) {
 	if got, err := list.ResultOf(p.ctx, run, ""); got != "tea" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
-	if len(p.log.with("has rejected a message")) < 3 {
+	if len(p.log.with("rejected a message")) < 3 {
 		t.Error("the worker does not warn of each")
 	}
 }

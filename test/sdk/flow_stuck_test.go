@@ -144,7 +144,7 @@ func TestMarksAreSeenAndDismissed(t *testing.T) {
 			if undo := calls[len(calls)-2]; undo.GetName() != "undo" || undo.GetState() != heddlev1.State_STATE_FAILED || !strings.Contains(undo.GetError(), "broken") {
 				s.t.Errorf("the undoing is %v", undo)
 			}
-			s.says(must(url.QueryUnescape(s.problems(`has the mark "undo failed": 1`)[0].GetPath())), "undo:failed problem:mark")
+			s.says(must(url.QueryUnescape(s.problems(`has the compensation status "undo failed": 1`)[0].GetPath())), "undo:failed problem:mark")
 
 			s.release.Add(1)
 			s.retry(run, heddle.RetryOptions{})
@@ -158,7 +158,7 @@ func TestMarksAreSeenAndDismissed(t *testing.T) {
 			kind := "flow:" + s.name
 			first, nested := s.cancelled(s.flow.Job(0)), s.cancelled(s.flow.Job(1))
 			s.cancelled(s.flow.Job(0))
-			s.problems(`has the mark "undo failed": 3`)
+			s.problems(`has the compensation status "undo failed": 3`)
 			if c := s.flowView(nested).GetCalls()[0]; c.GetMark() != heddlev1.Mark_MARK_UNDO_FAILED {
 				s.t.Errorf("the child is %v", c)
 			}
@@ -224,9 +224,9 @@ func TestMarksAreSeenAndDismissed(t *testing.T) {
 				if st := must(run.Get(s.ctx)); st.State != heddle.StateSucceeded || st.Mark != heddle.MarkUndoFailed || !st.MarkOpen {
 					s.t.Errorf("status %+v", st)
 				}
-				s.says(must(run.Explain(s.ctx, "")), "undo by hand")
+				s.says(must(run.Explain(s.ctx, "")), "undo the remaining work manually")
 			}
-			s.problems(`has the mark "undo failed": 2`)
+			s.problems(`has the compensation status "undo failed": 2`)
 		},
 		"a delete counts the marks, and leaves them in the audit": func(s *scene) {
 			s.refundFails()
@@ -282,9 +282,9 @@ func TestWaysOutOfBeingStuck(t *testing.T) {
 			run := s.submit(s.flow.Job(depth))
 			s.stuckOn(run, "")
 			around := strings.Repeat("order/", depth)
-			s.says(s.dismisses(run, around+"early3", nil), `has made the call "early4" after it`)
+			s.says(s.dismisses(run, around+"early3", nil), `then made the call "early4"`)
 			s.refuses(heddle.ErrNotFound, run.Dismiss(s.ctx, path+"0", "small", ""))
-			s.says(run.Dismiss(s.ctx, strings.TrimSuffix(around, "/"), nil, ""), "nothing to waive", "dismiss a call whose answer it cannot read")
+			s.says(run.Dismiss(s.ctx, strings.TrimSuffix(around, "/"), nil, ""), "dismissing it would not help", "dismiss that call with a replacement result")
 			s.ok(s.dismisses(run, path, "small"))
 			s.ends(run, heddle.Succeeded)
 			if n := must(s.flow.ResultOf(s.ctx, run, "")); n != len("small") {
@@ -312,7 +312,7 @@ func TestWaysOutOfBeingStuck(t *testing.T) {
 			}
 			s.sticks("no VAT number")
 			s.problems("is stuck: 1")
-			s.says(run.Dismiss(s.ctx, "", 7, ""), "takes no result")
+			s.says(run.Dismiss(s.ctx, "", 7, ""), "you cannot set its result")
 			s.ok(run.Dismiss(s.ctx, "", nil, "never paid"))
 			s.endsWith(run, heddle.Failed, "release")
 			s.audited(run, "waive undo", "never paid", 1)
@@ -334,10 +334,10 @@ func TestWaysOutOfBeingStuck(t *testing.T) {
 		"a cancel waits for a panic above an Undo": func(s *scene) {
 			run := owing(s, func() error { panic("nil map") })
 			s.stuckOn(run, "nil map")
-			s.says(must(run.Explain(s.ctx, "")), "the flow is stuck", "nil map", "correct its code", "dismiss", "force")
-			s.says(run.Dismiss(s.ctx, "", nil, ""), "nothing to waive")
-			const waits = "the cancel is waiting, because the flow is stuck where it has registered 1 of the 2 undo functions that it has to run; " +
-				"a cancel with force would end it and skip its 2 undo functions"
+			s.says(must(run.Explain(s.ctx, "")), "the flow is stuck", "nil map", "fix the flow's code", "dismiss", "force")
+			s.says(run.Dismiss(s.ctx, "", nil, ""), "dismissing it would not help")
+			const waits = "the cancellation is pending, because the flow is stuck after registering only 1 of the 2 undo functions that it has to run; " +
+				"cancelling with force would end the flow and skip its 2 undo functions"
 			if answer := cancel(s, run, ""); answer.GetWaiting() != waits || answer.GetStoppingFlows() != 1 {
 				s.t.Errorf("the answer is %v", answer)
 			}
@@ -368,13 +368,13 @@ func TestWaysOutOfBeingStuck(t *testing.T) {
 				s.t.Errorf("the answer is %v", answer)
 			}
 			s.stuckOn(run, "nil map")
-			s.says(cancel(s, run, "").GetWaiting(), `"ada": the cancel is waiting`)
+			s.says(cancel(s, run, "").GetWaiting(), `"ada": the cancellation is pending`)
 			if answer, st := cancel(s, run, "mails"), must(run.Get(s.ctx)); answer.GetWaiting() != "" || answer.GetStoppingFlows() != 0 || st.StuckFlows != 1 {
 				s.t.Errorf("the answer is %v, and the status %+v", answer, st)
 			}
 			s.ok(run.Dismiss(s.ctx, "orders/ada", nil, ""))
 			s.ends(run, heddle.Cancelled)
-			s.problems(`has the mark "undo skipped": 1`)
+			s.problems(`has the compensation status "undo skipped": 1`)
 		},
 		"the undoing has begun with another number of functions": func(s *scene) {
 			run := s.start(func(f *heddle.Flow) error {
@@ -385,7 +385,7 @@ func TestWaysOutOfBeingStuck(t *testing.T) {
 				return errors.New("out of stock")
 			})
 			s.deploy(run)
-			s.stuckOn(run, "has begun to undo")
+			s.stuckOn(run, "started compensation")
 			if undo := s.flowView(run).GetCalls()[0]; undo.GetState() != heddlev1.State_STATE_RETRYABLE {
 				s.t.Errorf("the undoing is %v", undo)
 			}
@@ -396,7 +396,7 @@ func TestWaysOutOfBeingStuck(t *testing.T) {
 			run := s.start(func(f *heddle.Flow) error { item.Receive(f); return nil })
 			s.listens(run)
 			s.says(run.Dismiss(s.ctx, "", nil, ""), "is not stuck", "cancel it")
-			s.says(run.DismissMark(s.ctx, "", ""), "has no mark")
+			s.says(run.DismissMark(s.ctx, "", ""), "has no compensation status (mark")
 			s.says(run.Dismiss(s.ctx, item.Name(), "x", ""), "is not a step or a job")
 		},
 	})

@@ -252,7 +252,7 @@ func TestFailuresInFlows(t *testing.T) {
 				return try(f, "outer", func(ctx context.Context) error {
 					return errorOf(heddle.Step(ctx, "inner", func(context.Context) (int, error) { return 0, nil }))
 				})
-			}), "the job is a flow")
+			}), "not available inside a flow")
 		},
 	})
 }

@@ -135,7 +135,7 @@ func TestViewsTakeAFlowAsOneJob(t *testing.T) {
 	shownAs(t, "approvals", len(viewed(p, c.Approvals.List, &heddlev1.ApprovalServiceListRequest{}).GetApprovals()), "3")
 	shownAs(t, "an approval", must(run.Explain(p.ctx, "orders/o1/ship?"))[0].Code, "approval")
 	viewed(p, c.Events, &heddlev1.EventsRequest{WorkflowId: id})
-	shownAs(t, "a call", must(run.Explain(p.ctx, "orders/o1/decline")), "[the job has ended: failed: handled]")
+	shownAs(t, "a call", must(run.Explain(p.ctx, "orders/o1/decline")), "[the job has finished: failed: handled]")
 
 	// Nodes that are appended now have numbers behind those of the calls.
 	must(0, run.Append(p.ctx, "orders", func(g *heddle.Group) { g.Add(record.Job("late", heddle.JobOptions{Name: "late"})) }))
@@ -203,7 +203,7 @@ func TestAFlowShowsItsCallsAndWhatItWaitsFor(t *testing.T) {
 	if f.GetFirstRun() != first.ID() || f.GetPreviousRun() != old.GetNextRun() || f.GetNextRun() != "" || id == old.GetNextRun() {
 		t.Errorf("runs: first %v, last %v", old, f)
 	}
-	const waiting = `the flow is waiting for "unserved" to end, for the message "leave" or until 2999-01-01T00:00:00Z`
+	const waiting = `the flow is waiting for "unserved" to finish, for the message "leave" or until 2999-01-01T00:00:00Z`
 	why := must(first.Explain(p.ctx, ""))
 	if !strings.HasPrefix(f.GetWaiting(), waiting) || len(why) != 2 || !strings.HasPrefix(why[0].Text, waiting) || why[1].Code != "no worker for this kind" {
 		t.Errorf("waiting: %q; explained: %v", f.GetWaiting(), why)

@@ -187,7 +187,7 @@ func TestRetryAndCancelJobs(t *testing.T) {
 		"try first 101": func() (*heddle.Operation, error) {
 			return p.c.RetryJobs(p.ctx, acme, heddle.RetryJobsOptions{TryFirst: 101})
 		},
-		"without downstream": func() (*heddle.Operation, error) {
+		"cannot be combined with downstream": func() (*heddle.Operation, error) {
 			return p.c.RetryJobs(p.ctx, acme, heddle.RetryJobsOptions{TryFirst: 1, Downstream: true})
 		},
 	} {

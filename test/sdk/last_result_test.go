@@ -193,7 +193,7 @@ func TestLastResult(t *testing.T) {
 	if _, afterDelete := trigger("renamed"); withRenamedField != heddle.Failed || afterDelete != heddle.Succeeded {
 		t.Errorf("with a renamed field: %v; after the delete of that result: %v", withRenamedField, afterDelete)
 	}
-	if _, err := nightJob.Call(p.ctx, p.c, ""); err == nil || !strings.Contains(err.Error(), "belongs to no schedule") {
+	if _, err := nightJob.Call(p.ctx, p.c, ""); err == nil || !strings.Contains(err.Error(), "was not started by a schedule") {
 		t.Errorf("without a schedule: %v", err)
 	}
 	if _, err := nightJob.LastResult(p.ctx); !errors.Is(err, heddle.ErrNotInHandler) {

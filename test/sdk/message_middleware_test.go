@@ -138,7 +138,7 @@ func TestEveryMessagePassesMiddleware(t *testing.T) {
 	}
 	for name, way := range ways {
 		run := p.submit(reader(name))
-		for value, want := range map[string]string{"refuse": "censored", "swallow": "has not passed the message on", "bloat": "over the limit of 32768"} {
+		for value, want := range map[string]string{"refuse": "censored", "swallow": "returned nil without sending the message", "bloat": "over the limit of 32768"} {
 			if err := way.send(order{name, run.ID(), value}); !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%s, %s: %v", name, value, err)
 			}

@@ -60,7 +60,7 @@ func TestMistakesSayWhatToDo(t *testing.T) {
 		{"type of the arguments", func() error {
 			_, err := heddle.NewKind[string, heddle.None]("shop.order").Call(p.ctx, p.c, "7", heddle.JobOptions{Retry: &heddle.Retry{Attempts: 1}})
 			return err
-		}(), []string{`arguments of kind "shop.order"`, "cannot unmarshal string", "; use the same type for them where the jobs are submitted and where they run"}},
+		}(), []string{`arguments of kind "shop.order"`, "cannot unmarshal string", "; use the same argument type in the submitting program and in the worker"}},
 		{"continuation of another workflow", submit(p.c, func(wf *heddle.Workflow) { wf.Add(price.Job(2, heddle.JobOptions{Name: "b"})).After(job) }),
 			[]string{"invalid: b: parent a belongs to another graph; to continue a workflow that was submitted, use Run.Append and Existing"}},
 		{"huge argument", submit(p.c, func(wf *heddle.Workflow) {

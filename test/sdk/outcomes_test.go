@@ -316,7 +316,7 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 			count := must(s.operationAPI().Count(s.ctx, connect.NewRequest(&heddlev1.OperationServiceCountRequest{
 				Action: heddlev1.Action_ACTION_RETRY, Selection: &heddlev1.Selection{Filter: &heddlev1.JobFilter{WorkflowId: new(run.ID())}},
 			}))).Msg
-			if said := count.String(); strings.Contains(said, "still running") || !strings.Contains(said, "goes along") {
+			if said := count.String(); strings.Contains(said, "still running") || !strings.Contains(said, "is covered by the same action on") {
 				s.t.Errorf("the dry run says %s", said)
 			}
 		},
@@ -539,7 +539,7 @@ func (s *periodScene) reportTakes(report *heddle.Run, run string) {
 
 // A scheduled wait follows the fate of the other schedule's latest time.
 func TestScheduledWaitsFollowEveryFate(t *testing.T) {
-	const lost = "has skipped or missed the time"
+	const lost = "skipped or missed the occurrence at"
 	scenes := map[string]func(*scene){
 		"FATE_UNSPECIFIED": func(host *scene) {
 			s := beginImports(host, heddle.Schedule{})
@@ -604,7 +604,7 @@ func TestScheduledWaitsFollowEveryFate(t *testing.T) {
 			reach := must(proto.Marshal(&heddlev1.TargetReach{Caller: "team", Queues: []string{"team"}, SeesScope: true}))
 			must(s.db.Exec(s.ctx, `UPDATE run_waits SET reach = $2 WHERE workflow_id = $1`, report.ID(), reach))
 			s.retry(report, heddle.RetryOptions{})
-			s.waitEnds(report, heddle.Failed, "out of the reach of team")
+			s.waitEnds(report, heddle.Failed, "team is not allowed to access")
 		},
 		"a pause": func(host *scene) {
 			s := beginImports(host, heddle.Schedule{})

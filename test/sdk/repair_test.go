@@ -81,7 +81,7 @@ func TestRetryWithOtherArguments(t *testing.T) {
 	run := p.submit(order.Job("O"))
 	p.ends(run, heddle.Failed)
 	refused(retry(run.ID()+"/2", "1", false), "a call of a flow")
-	refused(retry(run.ID(), "1", false), "retry it with fresh")
+	refused(retry(run.ID(), "1", false), "retry it with the fresh option")
 	p.ok(retry(run.ID(), "123", true))
 	p.ends(run, heddle.Succeeded)
 	shownAs(t, "the flow's result", must(order.ResultOf(p.ctx, run, "")), "3")

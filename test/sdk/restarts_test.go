@@ -27,7 +27,7 @@ func TestOperatorsLimitSurvivesARestart(t *testing.T) {
 			t.Errorf("put %d, %+v: %+v, %v", i, c, all, err)
 		}
 	}
-	if said := p.log.with("their change stays", "running=3"); len(said) != 2 {
+	if said := p.log.with("an operator changed it manually", "running=3"); len(said) != 2 {
 		t.Errorf("the client said %q", said)
 	}
 }

@@ -73,13 +73,13 @@ func TestRunWaitsKeepToTheReachOfSubmitters(t *testing.T) {
 		own := way.by.submit(workflowOfJobs(heddle.WorkflowOptions{Unique: name}))
 		way.by.waitEnds(way.submit(heddle.Ended(own.ID(), asOther)), heddle.Succeeded, "")
 		way.by.waitEnds(way.submit(heddle.EndedKey(name, asOther)), heddle.Succeeded, "")
-		way.by.waitEnds(way.submit(heddle.Ended(foreign.ID(), asOther)), heddle.Failed, "out of the reach")
+		way.by.waitEnds(way.submit(heddle.Ended(foreign.ID(), asOther)), heddle.Failed, "not allowed to access")
 		way.by.waitEnds(way.submit(heddle.EndedKey("foreign", asOther)), heddle.Failed, `may not wait for the run with the unique key "foreign"`)
 	}
 
 	early := shop.submitWait(heddle.EndedKey("later", asOther))
 	ops.submit(gatedWorkflow(heddle.WorkflowOptions{Unique: "later"}))
-	shop.waitEnds(early, heddle.Failed, "out of the reach")
+	shop.waitEnds(early, heddle.Failed, "not allowed to access")
 
 	nightly := heddle.Schedule{Name: "nightly", Cron: "0 0 29 2 *", Work: workflowOfJobs(heddle.WorkflowOptions{}, heddle.EndedKey("foreign", asOther))}
 	team.refuses(heddle.ErrDenied, team.c.PutSchedule(team.ctx, nightly))
@@ -135,7 +135,7 @@ func TestRunWaitsKeepToTheReachOfWorkers(t *testing.T) {
 		ops.ends(ops.submit(job(inScope.ID(), heddle.JobOptions{Queue: "scoped"})), heddle.Succeeded)
 		denied := ops.submit(job(outside.ID(), heddle.JobOptions{Queue: "scoped"}))
 		ops.ends(denied, heddle.Failed)
-		ops.waitEnds(denied, heddle.Failed, "out of the reach of scoped")
+		ops.waitEnds(denied, heddle.Failed, "scoped is not allowed to access")
 		refused := ops.submit(job(outside.ID(), heddle.JobOptions{Queue: "plain"}))
 		ops.until("the refusal of "+job("").Kind(), func() bool {
 			return strings.Contains(fmt.Sprint(refused.Explain(ops.ctx, "")), "give its token the role worker+submitter")

@@ -184,7 +184,7 @@ func TestRunWaitsEndWithTheirTargets(t *testing.T) {
 			s.waitEnds(s.submitWait(heddle.Ended(target.ID()+"/99", asOther)), heddle.Failed, "no such node")
 			s.ok(target.Append(s.ctx, "", func(g *heddle.Group) { g.Add(s.job.Job("late", heddle.JobOptions{Name: "added"})) }))
 			s.waitEnds(waiters["added"], heddle.Succeeded, "late")
-			s.stillWaits(waiters["typo"], "other", "does not have so far")
+			s.stillWaits(waiters["typo"], "other", "does not contain yet")
 			s.ok(target.Seal(s.ctx))
 			s.waitEnds(waiters["typo"], heddle.Failed, "no such node")
 		},
@@ -296,8 +296,8 @@ func TestRunWaitsAreShown(t *testing.T) {
 			id := enginetest.NewID()
 			a := must(s.c.SubmitAfter(s.ctx, s.job.Job(""), id))
 			b := s.submit(workflowOfJobs(heddle.WorkflowOptions{ID: id}, heddle.Ended(a.ID()+"/1", asOther)))
-			s.stillWaits(b, "other", fmt.Sprintf("in a circle: %[1]s/1 waits for node %[2]s/1, and %[2]s/2 waits for run %[1]s;", id, a.ID()))
-			s.stillWaits(a, "", "in a circle")
+			s.stillWaits(b, "other", fmt.Sprintf("in a cycle: %[1]s/1 waits for node %[2]s/1, and %[2]s/2 waits for run %[1]s;", id, a.ID()))
+			s.stillWaits(a, "", "in a cycle")
 			s.ok(a.Cancel(s.ctx))
 			s.waitEnds(b, heddle.Cancelled, "")
 		},
@@ -312,7 +312,7 @@ func TestRunWaitsAreShown(t *testing.T) {
 			s.ends(b, heddle.Succeeded)
 		},
 		"a run waits for itself": func(s *scene) {
-			s.waitEnds(s.submit(workflowOfJobs(heddle.WorkflowOptions{Unique: s.name}, heddle.EndedKey(s.name, asOther))), heddle.Failed, "its own end")
+			s.waitEnds(s.submit(workflowOfJobs(heddle.WorkflowOptions{Unique: s.name}, heddle.EndedKey(s.name, asOther))), heddle.Failed, "its own completion")
 		},
 		"both sides name each other": func(s *scene) {
 			target := s.submit(gatedWorkflow(heddle.WorkflowOptions{Unique: s.name}))
@@ -331,7 +331,7 @@ func TestRunWaitsAreShown(t *testing.T) {
 			if got := waiters(); len(got) != 1 || got[0].GetWorkflowId() != waiter.ID() || got[0].GetName() != "other" {
 				s.t.Errorf("the waiters are %v", got)
 			}
-			if _, err := api.Jobs.RunNow(s.ctx, connect.NewRequest(&heddlev1.JobServiceRunNowRequest{Id: waiter.ID()})); !strings.Contains(fmt.Sprint(err), "cancel the node and dismiss it") {
+			if _, err := api.Jobs.RunNow(s.ctx, connect.NewRequest(&heddlev1.JobServiceRunNowRequest{Id: waiter.ID()})); !strings.Contains(fmt.Sprint(err), "cancel the node and then dismiss it") {
 				s.t.Errorf("run now: %v", err)
 			}
 			s.ok(waiter.Cancel(s.ctx, "other"))
@@ -372,7 +372,7 @@ func TestRunWaitsFromJSONAndSQL(t *testing.T) {
 			`{"id": "ID", "unique": "import"}`:     "wait.ended: set exactly one of id, unique",
 			`{"id": "order-7"}`:                    `wait.ended.id: "order-7" is not the id of a run or a job`,
 			`{"id": "ID/0"}`:                       "is not the id of a run or a job",
-			`{"id": "ID/1", "path": "gate"}`:       "wait.ended.path: is set, but the id names a node already",
+			`{"id": "ID/1", "path": "gate"}`:       "wait.ended.path: is set, but the ID already identifies a node",
 			`{"id": "ID", "path": "/gate"}`:        `wait.ended.path: "/gate" has an empty name`,
 			`{"id": "ID"}, "signal": "paid"`:       "wait.ended: is set, but so is signal",
 		} {

@@ -178,7 +178,7 @@ func TestMistakesInSchedules(t *testing.T) {
 		{heddle.Schedule{Name: "n", Cron: "0 H * * *", Work: task.Job("x")}, []string{"jitter"}},
 		{heddle.Schedule{Name: "n", Cron: "@daily", Zone: "Berlin", Work: task.Job("x")}, []string{"zone", "Berlin"}},
 		{heddle.Schedule{Name: "n", Cron: "@daily"}, []string{"work"}},
-		{heddle.Schedule{Name: "n", Cron: "@daily", Work: wf}, []string{"run_at", "schedule says when"}},
+		{heddle.Schedule{Name: "n", Cron: "@daily", Work: wf}, []string{"run_at", "schedule determines when"}},
 		{heddle.Schedule{Name: "n", Cron: "@daily", Missed: heddle.MissedAll, Work: task.Job("x")}, []string{"missed", "allow or queue"}},
 	} {
 		err := p.c.PutSchedule(p.ctx, c.s)

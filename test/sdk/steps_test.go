@@ -118,11 +118,11 @@ func TestStepMistakes(t *testing.T) {
 			}
 			_, err := heddle.Step(ctx, "page", never)
 			return err
-		}, `step "page": this attempt has used the name already; give each step a name of its own, in a loop with the item, such as "page/7"`},
+		}, `step "page": this attempt already used the step name; give each step a unique name (in a loop, include the item, such as "page/7")`},
 		{"at once", func(ctx context.Context) error {
 			_, err := heddle.Step(ctx, "outer", func(ctx context.Context) (int, error) { return heddle.Step(ctx, "outer", never) })
 			return err
-		}, "this attempt has used the name already"},
+		}, "this attempt already used the step name"},
 		{"cannot be written", func(ctx context.Context) error {
 			_, err := heddle.Step(ctx, "f", func(context.Context) (func(), error) { return func() {}, nil })
 			return err
@@ -164,7 +164,7 @@ func TestStepOfAnotherType(t *testing.T) {
 			return err
 		})
 	})
-	const want = `step "charge": what an earlier attempt has stored does not fit the type int: json: cannot unmarshal string into Go value of type int; change the type back, or give the step another name to run it again`
+	const want = `step "charge": the result stored by an earlier attempt does not fit the type int: json: cannot unmarshal string into Go value of type int; change the type back, or give the step another name to run it again`
 	if _, err := kind.Call(p.ctx, p.c, heddle.None{}); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want %s", err, want)
 	}

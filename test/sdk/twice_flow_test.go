@@ -367,10 +367,10 @@ var twiceFlowCases = []twiceCase{
 			r.published(""), r.post(bell, 1, withReply("x")), r.post(bell, -1, withReply("")), r.post(bell, 5, withReply("x")), r.post(bell, 2, withReply("")), r.published(""),
 			r.post(bell, 0, withReply("")), r.post(bell, 1, plainly), r.post(bell, 1, heddle.PostOptions{ID: "x"}),
 		}
-	}), "nothing, 1, post bell: rejected: too small, 1, 3, 3, post bell: no result: the flow has received the message, and has gone on without a reply, refused, ok, = 3 | "},
+	}), "nothing, 1, post bell: rejected: too small, 1, 3, 3, post bell: no result: the flow received the message but continued without a reply, refused, ok, = 3 | "},
 	{"a message that is left unread", single(takesOne, func(_ stage, _ *actor, r staged) []string {
 		return []string{r.post(bell, 1, plainly), r.post(bell, 2, heddle.PostOptions{ID: "x"}), r.post(bell, 2, withReply("x"))}
-	}), "ok, ok, post bell: no result: the flow has ended without receiving the message, = 1 | 0:1"},
+	}), "ok, ok, post bell: no result: the flow finished without receiving the message, = 1 | 0:1"},
 	{"Again takes the mail along", single(adder, rung(1, 2, 3, 4, 5, 0)), "= 15 | "},
 	{"a cancel follows Again", single(adder, func(s stage, a *actor, r staged) []string {
 		rung(1, 2)(s, a, r)
@@ -414,7 +414,7 @@ var twiceFlowCases = []twiceCase{
 			s.postOrStart(job(2), 2, heddle.PostOptions{ID: "x"})
 			_, reply := s.postOrStart(job(2), 2, withReply("x"))
 			return []string{reply}
-		}), "post bell: no result: the flow has ended without receiving the message | 1 2"},
+		}), "post bell: no result: the flow finished without receiving the message | 1 2"},
 	{"a failed run leaves its first message to the next one", keyed(takesAllOrFails, func(s stage, a *actor, job func(int, ...heddle.JobOptions) heddle.Job) []string {
 		first, _ := s.postOrStart(job(0), 1, plainly)
 		first.end("")

@@ -32,7 +32,7 @@ func offer[T any](to waitSender, signal heddle.Signal[T], value T) string {
 	if err == nil {
 		return fmt.Sprint(counts)
 	}
-	for _, why := range []string{"already ended as failed: no", "has taken another value", `not for "knock"`, "waits for a decision"} {
+	for _, why := range []string{"already ended as failed: no", "already received a different value", `not for "knock"`, "waits for a decision"} {
 		if errors.Is(err, heddle.ErrRefused) && strings.Contains(err.Error(), why) {
 			return why
 		}
@@ -73,7 +73,7 @@ var twiceWaitCases = []twiceCase{
 	{"a second signal", func(s stage, a *actor) []string {
 		to, r := newWaitSender(s, a, bell.Wait(0, theWait))
 		return []string{offer(to, bell, 1), offer(to, bell, 1), offer(to, bell, 2), offer(to, knock, 1), to.reject(), r.end(""), offer(to, bell, 1), offer(to, bell, 2), to.reject()}
-	}, `true, true, false, not for "knock", ok, succeeded, true, has taken another value, refused | a#1/3`},
+	}, `true, true, false, not for "knock", ok, succeeded, true, already received a different value, refused | a#1/3`},
 	{"a signal after a rejection", func(s stage, a *actor) []string {
 		ping := heddle.NewSignal[heddle.None]("ping")
 		to, r := newWaitSender(s, a, ping.Wait(0, theWait))
@@ -89,6 +89,6 @@ var twiceWaitCases = []twiceCase{
 	{"a wait for a run that is cancelled", awaiting(heddle.EndedOptions{}, "ok", staged.cancel), "cancelled | "},
 	{"a wait for a node that is skipped", awaiting(heddle.EndedOptions{Path: "b"}, "final", nil), "cancelled | a#1/3"},
 	{"a wait for a node that does not exist", awaiting(heddle.EndedOptions{Path: "c"}, "ok", nil), `failed: "c" of run ID does not exist; the run has no such node | a#1/3 b#1/3`},
-	{"a wait for its own run", awaitingKey("", 0), "failed: a run cannot wait for its own end; name another run, or the path of a node | "},
+	{"a wait for its own run", awaitingKey("", 0), "failed: a run cannot wait for its own completion; name another run, or the path of a node | "},
 	{"a wait with a limit", awaitingKey("/missing", 50*time.Millisecond), "failed: the other run did not end in time | "},
 }

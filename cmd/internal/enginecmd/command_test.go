@@ -163,7 +163,7 @@ func TestUsage(t *testing.T) {
 		{name: "a rule without an outcome", args: []string{"dev", "--data-dir", "/dev/null/x", "--retention-rules", "billing=9d"}, code: 1, says: `--retention-rules: "billing" is not an outcome`},
 		{name: "a rule that is too short", args: []string{"dev", "--data-dir", "/dev/null/x", "--retention-rules", "failed=9d, any@mail-*=1d"}, code: 1, says: `24h0m0s for any@mail-* is less`},
 		{name: "a rule twice", args: []string{"dev", "--data-dir", "/dev/null/x", "--retention-rules", "failed=9d,failed@*=0"}, code: 1, says: `two rules for failed@*`},
-		{name: "a rule with a pattern", args: []string{"dev", "--data-dir", "/dev/null/x", "--retention-rules", "any@*-eu=9d"}, code: 1, says: `has a * before its end`},
+		{name: "a rule with a pattern", args: []string{"dev", "--data-dir", "/dev/null/x", "--retention-rules", "any@*-eu=9d"}, code: 1, says: `has a * that is not at the end`},
 		{name: "a short audit", args: []string{"dev", "--data-dir", "/dev/null/x", "--audit-retention", "1d"}, code: 1, says: `--audit-retention: 24h0m0s`},
 		{name: "a password with an @", args: []string{"serve", "--postgres", "postgres://u:a@b@127.0.0.1/db", "--data-dir", "y"}, code: 1, says: "write @ as %40"},
 		{name: "a database address that is none", args: []string{"serve", "--postgres", "x", "--data-dir", "y"}, code: 1, says: "postgres://user@host/database"},

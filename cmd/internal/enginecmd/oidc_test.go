@@ -25,9 +25,9 @@ func TestMistakesInSingleSignOnNameTheirFlag(t *testing.T) {
 		"--oidc-roles=admin":                      `"admin" is not a group with a role`,
 		"--oidc-roles=a=boss,b=admin":             `"a=boss" is not a group with a role`,
 		"--oidc-roles==admin":                     `--oidc-roles: the group ""`,
-		"--oidc-roles=a=worker":                   "not for people",
+		"--oidc-roles=a=worker":                   "only for programs",
 		"--oidc-roles=a=admin,a=viewer":           "keep one",
-		"--oidc-client-id=a --peers=[::1]:1":      "this engine checks who calls it",
+		"--oidc-client-id=a --peers=[::1]:1":      "this engine authenticates its callers",
 	} {
 		code, _, err := call(nil, append(strings.Fields("serve --postgres postgres://127.0.0.1/db --data-dir x"), strings.Split(strings.ReplaceAll(flags, " --", "\n--"), "\n")...)...)
 		if code == 0 || !strings.Contains(err, says) {

@@ -42,7 +42,7 @@ test("every wait says why nothing can go on", async () => {
   const run = await t.submit(Main.job(undefined, { unique: "key" }));
   const waits = [run.result(), run.wait(), signal("other").request(run), run.watchPublished()[Symbol.asyncIterator]().next()];
   await Promise.all(waits.map((wait) => assert.rejects(wait, /the flow is waiting for a message of the signal "go"/)));
-  await assert.rejects(Work.call(t.client, "late", { delay: "1h" }), /nothing can go on.* in 1h0m0s; advance the clock/);
+  await assert.rejects(Work.call(t.client, "late", { delay: "1h" }), /nothing can continue.* in 1h0m0s; advance the clock/);
   await assert.rejects(Main.call(t.client, undefined, { unique: "key", onConflict: "runAgain" }), /holds its unique key/);
   await Go.post(run, "now");
   assert.equal(await run.result(), "now");
@@ -74,7 +74,7 @@ for (const allowStuck of [false, true]) {
     const run = await t.submit(Main.job());
     await (allowStuck ? t.drain() : assert.rejects(t.drain(), /is stuck.*a bug/s));
     assert.match((await run.status()).stuck ?? "", /a bug/);
-    await assert.rejects(run.result(), /nothing can go on.*a bug/s);
+    await assert.rejects(run.result(), /nothing can continue.*a bug/s);
     await t.release([Main.stub("mended")]);
     assert.equal(await run.result(), "mended");
   });

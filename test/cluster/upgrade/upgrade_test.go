@@ -80,7 +80,7 @@ func checkMarks(t *testing.T, url string, mixed bool) {
 			t.Fatal(err)
 		}
 		// If a new worker has counted the undo functions and an old one has begun to run them, the counts cannot be compared.
-		uncounted := mixed && want == heddle.MarkUndone && strings.Contains(status.MarkReason, "has not counted them")
+		uncounted := mixed && want == heddle.MarkUndone && strings.Contains(status.MarkReason, "but did not report how many")
 		if status.Mark != want && !uncounted {
 			t.Errorf("%q has the mark %q (%s), want %q", name, status.Mark, status.MarkReason, want)
 		}
