@@ -38,7 +38,8 @@ RACE_FLAGS := -race -gcflags=all=-dwarf=false $(TEST_FLAGS)
 COSTLY_MODULES := bench test/drivers test/newest
 OTHER_MODULES := . test examples/shop flowcheck tools
 # The inputs and outputs of the generators.
-GENERATED := proto queries schema/*.sql sqlc.yaml tools/go.mod tools/rowgen tools/tsgen tools/verify-generated.sh internal/gen \
+GENERATED := proto queries schema/*.sql sqlc.yaml tools/go.mod tools/rowgen tools/sqlflags engine/tables/flags.go engine/model/flow.go \
+	tools/tsgen tools/verify-generated.sh internal/gen \
 	engine/admin/ui/src/gen/api.ts sdk/typescript/buf.gen.yaml sdk/typescript/package-lock.json sdk/typescript/src/gen
 # "make -n" would run a line that names $(MAKE) directly, and tools/if-changed.sh would record the dry run as a success.
 SUBMAKE := $(MAKE)
@@ -132,12 +133,13 @@ lint: node-modules ## run the linters of Go, TypeScript and Python, and flowchec
 tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
 	cd tools && GOGC=400 CGO_CFLAGS=-O0 $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o $(BIN)/ \
 		github.com/sqlc-dev/sqlc/cmd/sqlc github.com/bufbuild/buf/cmd/buf \
-		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen ./rowgen
+		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen ./rowgen ./sqlflags
 
 generate: tools node-modules ## regenerate internal/gen and sdk/typescript/src/gen from proto/, schema/ and queries/
 	cd proto && PATH=$(BIN):$$PATH $(BIN)/buf generate
 	cd $(TYPESCRIPT) && $(BIN)/buf generate
 	$(BIN)/sqlc generate
+	$(BIN)/sqlflags internal/gen/db
 	$(BIN)/rowgen internal/gen/db
 	$(GO) test ./engine/admin -run TestThePageHasTheTables -update
 	$(GO) test ./cmd/heddle -run TestTheReferenceIsFresh -update

@@ -42,7 +42,7 @@ SELECT f.route, count(*) AS jobs, min(f.started_at)::timestamptz AS first,
  GROUP BY 1;
 
 -- name: HasOpenBatch :one
-SELECT EXISTS (SELECT FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.state <> 2 AND b.flags & 16 <> 0);
+SELECT EXISTS (SELECT FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.state <> 2 AND b.flags & FlagOpen() <> 0);
 
 -- name: DueByStream :many
 -- Due jobs by stream, leased ones among them: of @most_streams streams, and up to @max_rows of each.

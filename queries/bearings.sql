@@ -19,7 +19,7 @@ UPDATE bearings SET seen_at = clock_timestamp(), seen_xid = pg_snapshot_xmax(pg_
 RETURNING seen_at;
 
 -- The clock has gone back from "was". Jobs that were due then are due again, in their order, and blocked ones will be
--- when they are released. A job that was submitted with a time (flag 2048) must have been due by "truly_was", which
+-- when they are released. A job that was submitted with a time must have been due by "truly_was", which
 -- leaves out that the clock had been set forward before.
 -- A row that was written since the leader last looked may be dated by either clock. It stays if it was submitted with a
 -- time, or if it waits for an attempt that the old clock cannot have planned. The engines that submit learn of the new
@@ -27,7 +27,7 @@ RETURNING seen_at;
 -- name: TakeBackJobs :execrows
 UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), run_at = least(j.run_at, sqlc.arg(was)::timestamptz) - (sqlc.arg(was)::timestamptz - now())
  WHERE j.run_at > now() AND (j.state + 0 = 0 OR j.route >= 0)
-   AND CASE WHEN j.turn = 0 AND coalesce(j.flags, 0) & 2048 <> 0
+   AND CASE WHEN j.turn = 0 AND coalesce(j.flags, 0) & FlagTimed() <> 0
             THEN j.run_at <= sqlc.arg(truly_was)::timestamptz AND age(j.xmin) > age(((sqlc.arg(seen_xid)::int8) & 4294967295)::text::xid)
             WHEN age(j.xmin) > age(((sqlc.arg(seen_xid)::int8) & 4294967295)::text::xid) THEN j.run_at <= sqlc.arg(was)::timestamptz
             WHEN j.turn > 0 THEN j.run_at BETWEEN sqlc.arg(seen_at)::timestamptz - interval '1 min' AND sqlc.arg(was)::timestamptz
@@ -50,7 +50,7 @@ WITH q AS (
 ), h AS (
     INSERT INTO held_limits (workflow_id, node, since, deadline_at)
     SELECT j.workflow_id, j.node, (SELECT least(b.seen_at, now()) FROM bearings b WHERE b.one), j.deadline_at FROM jobs j
-     WHERE j.flags & 4096 <> 0 AND (j.state = 1 OR j.expires_at IS NOT NULL) OR j.route IN (-1, -3, -4) AND j.expires_at IS NOT NULL
+     WHERE j.flags & FlagFlow() <> 0 AND (j.state = 1 OR j.expires_at IS NOT NULL) OR j.route IN (-1, -3, -4) AND j.expires_at IS NOT NULL
      ORDER BY j.workflow_id, j.node
     ON CONFLICT DO NOTHING
 ), f AS (

@@ -39,10 +39,10 @@ SELECT m.node FROM (
       ORDER BY j.node LIMIT @lim)
     UNION ALL
     (SELECT f.node FROM finished_jobs f
-      WHERE f.workflow_id = @id AND f.node BETWEEN @low AND @high AND f.batch = @batch::int4 AND f.flags & 131072 <> 0
+      WHERE f.workflow_id = @id AND f.node BETWEEN @low AND @high AND f.batch = @batch::int4 AND f.flags & FlagStopped() <> 0
       ORDER BY f.node LIMIT @lim)
     UNION ALL
     (SELECT b.node FROM batches b
-      WHERE b.workflow_id = @id AND b.node BETWEEN @low AND @high AND b.parent = @batch::int4 AND (b.state <> 2 OR b.flags & 1048576 <> 0)
+      WHERE b.workflow_id = @id AND b.node BETWEEN @low AND @high AND b.parent = @batch::int4 AND (b.state <> 2 OR b.flags & FlagBatchStopped() <> 0)
       ORDER BY b.node LIMIT @lim)
 ) m ORDER BY m.node LIMIT @lim;

@@ -1,4 +1,4 @@
--- A flow as one thing: the runs of its chain, and lists that have it once. See engine/tables/flags.go for the bits.
+-- A flow as one thing: the runs of its chain, and lists that have it once.
 
 -- name: ResolveRuns :many
 SELECT (r.id)::uuid AS id, heddle_first_run(r.id)::uuid AS first_run, heddle_last_run(r.id)::uuid AS live_run
@@ -37,27 +37,27 @@ SELECT * FROM workflows WHERE id = ANY(@ids::uuid[]);
 
 -- name: OpenLoneFlowsBound :many
 -- The conditions of this query and the next three are those of the indexes jobs_lone_flows and finished_lone_flows.
-SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 AND j.workflow_id < @id
+SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & FlagFlow() <> 0 AND j.workflow_id < @id
  ORDER BY j.workflow_id DESC OFFSET @rows LIMIT 1;
 
 -- name: OpenLoneFlowsBetween :many
-SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 AND j.workflow_id < @id AND j.workflow_id >= @low_id
+SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & FlagFlow() <> 0 AND j.workflow_id < @id AND j.workflow_id >= @low_id
    AND j.route + 0 = ANY(@routes::int4[])
  ORDER BY j.workflow_id DESC LIMIT @max_rows;
 
 -- name: EndedLoneFlowsBound :many
-SELECT f.workflow_id FROM finished_jobs f WHERE f.batch IS NULL AND f.flags & 4096 <> 0 AND f.outcome = @outcome AND f.workflow_id < @id
+SELECT f.workflow_id FROM finished_jobs f WHERE f.batch IS NULL AND f.flags & FlagFlow() <> 0 AND f.outcome = @outcome AND f.workflow_id < @id
  ORDER BY f.workflow_id DESC OFFSET @rows LIMIT 1;
 
 -- name: EndedLoneFlowsBetween :many
 -- Without the runs that Again has ended.
-SELECT f.workflow_id FROM finished_jobs f WHERE f.batch IS NULL AND f.flags & 4096 <> 0 AND f.outcome = @outcome
+SELECT f.workflow_id FROM finished_jobs f WHERE f.batch IS NULL AND f.flags & FlagFlow() <> 0 AND f.outcome = @outcome
    AND f.workflow_id < @id AND f.workflow_id >= @low_id AND f.route = ANY(@routes::int4[])
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.node = 1 AND x.continued_by IS NOT NULL OFFSET 0)
  ORDER BY f.workflow_id DESC LIMIT @max_rows;
 
 -- name: CountOpenLoneFlows :one
-SELECT count(*) FROM (SELECT FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 ORDER BY j.workflow_id DESC LIMIT @max_rows) x;
+SELECT count(*) FROM (SELECT FROM jobs j WHERE j.batch IS NULL AND j.flags & FlagFlow() <> 0 ORDER BY j.workflow_id DESC LIMIT @max_rows) x;
 
 -- name: TaggedFlowsBound :many
 SELECT t.workflow_id FROM tags t WHERE t.hash = @hash AND t.workflow_id < @id ORDER BY t.workflow_id DESC OFFSET @rows LIMIT 1;
@@ -67,9 +67,9 @@ SELECT t.workflow_id FROM tags t WHERE t.hash = @hash AND t.workflow_id < @id OR
 SELECT t.workflow_id FROM tags t
  WHERE t.hash = @hash AND t.workflow_id < @id AND t.workflow_id >= @low_id AND t.node = 1
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = t.workflow_id AND x.node = 1 AND x.continued_by IS NOT NULL OFFSET 0)
-   AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.workflow_id AND j.node = 1 AND j.flags & 4096 <> 0
+   AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = t.workflow_id AND j.node = 1 AND j.flags & FlagFlow() <> 0
                UNION ALL
-               SELECT FROM finished_jobs f WHERE f.workflow_id = t.workflow_id AND f.node = 1 AND f.flags & 4096 <> 0 OFFSET 0)
+               SELECT FROM finished_jobs f WHERE f.workflow_id = t.workflow_id AND f.node = 1 AND f.flags & FlagFlow() <> 0 OFFSET 0)
  ORDER BY t.workflow_id DESC LIMIT @max_rows;
 
 -- name: LastRunsOfKey :many
@@ -100,7 +100,7 @@ SELECT (r.id)::uuid AS id, n.node, n.holder, n.is_batch, n.flags, n.error
               WHERE o.workflow_id = r.id) failed
       CROSS JOIN LATERAL (SELECT i.node, i.batch, i.flags, i.error, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = failed.node
                              AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f
-      ORDER BY f.flags & 4096 = 0, f.finished_at, f.node LIMIT @max_rows::int4)) n
+      ORDER BY f.flags & FlagFlow() = 0, f.finished_at, f.node LIMIT @max_rows::int4)) n
  ORDER BY n.finished_at, n.node;
 
 -- name: ListeningFlows :many
@@ -108,7 +108,7 @@ SELECT (r.id)::uuid AS id, n.node, n.holder, n.is_batch, n.flags, n.error
 -- are waiting for that one.
 SELECT j.node, j.route, j.listens
   FROM (SELECT i.node, i.route, i.listens, i.flags FROM jobs i WHERE i.workflow_id = @id AND i.node > @node ORDER BY i.node LIMIT @max_read::int4) j
- WHERE j.flags & 8192 <> 0 AND length(j.listens) > 0 AND position(@signal::bytea IN '\x00'::bytea || j.listens) > 0
+ WHERE j.flags & FlagParked() <> 0 AND length(j.listens) > 0 AND position(@signal::bytea IN '\x00'::bytea || j.listens) > 0
  ORDER BY j.node LIMIT @max_rows::int4;
 
 -- name: OtherRunsOfEndedChains :many

@@ -1,15 +1,15 @@
--- Work that may have been done twice, or half. See engine/tables/flags.go for the bits, and engine/model for "how".
+-- Work that may have been done twice, or half. See engine/model for "how".
 
 -- name: CutOffCandidates :many
 -- The jobs between two positions that have had more than one attempt, have not succeeded, or are flows.
 SELECT j.workflow_id, j.node FROM jobs j
  WHERE (j.workflow_id, j.node) < (@workflow_id, @node::int4) AND (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
-   AND (j.turn > 0 OR j.flags & 4096 <> 0)
+   AND (j.turn > 0 OR j.flags & FlagFlow() <> 0)
 UNION ALL
 SELECT f.workflow_id, f.node FROM finished_jobs f
  WHERE (f.workflow_id, f.node) < (@workflow_id, @node::int4) AND (f.workflow_id, f.node) >= (@low_workflow_id, @low_node::int4)
    AND f.workflow_id BETWEEN @low_workflow_id AND @workflow_id
-   AND (f.turn > 1 OR f.outcome <> 1 OR f.flags & 4096 <> 0);
+   AND (f.turn > 1 OR f.outcome <> 1 OR f.flags & FlagFlow() <> 0);
 
 -- name: CutOffAttempts :many
 -- The attempts of some jobs that were cut off. ord counts from 1. A flow keeps no flag, so it also counts a round that
@@ -28,14 +28,14 @@ SELECT r.ord::int4 AS ord, a.finished_at::timestamptz AS finished_at
   FROM r CROSS JOIN LATERAL (
        SELECT i.finished_at FROM attempts i
         WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
-          AND (i.how IN (2, 5) OR i.how = 4 AND (r.flags < 0 OR r.flags & 4096 <> 0) OR i.error LIKE 'the worker %was lost'
-               OR r.flags & 4096 <> 0 AND i.error LIKE '%attempt timed out%')
+          AND (i.how IN (2, 5) OR i.how = 4 AND (HasFlagCutOff(r.flags) OR r.flags & FlagFlow() <> 0) OR i.error LIKE 'the worker %was lost'
+               OR r.flags & FlagFlow() <> 0 AND i.error LIKE '%attempt timed out%')
         ORDER BY i.turn LIMIT 1000) a
 UNION ALL
-SELECT r.ord::int4, NULL::timestamptz FROM r WHERE r.flags < 0 OR r.error LIKE 'the worker %was lost'
+SELECT r.ord::int4, NULL::timestamptz FROM r WHERE HasFlagCutOff(r.flags) OR r.error LIKE 'the worker %was lost'
 UNION ALL
 SELECT r.ord::int4, NULL::timestamptz FROM r
- WHERE r.flags & 4096 <> 0 AND EXISTS (SELECT FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.child IS NULL
+ WHERE r.flags & FlagFlow() <> 0 AND EXISTS (SELECT FROM calls c WHERE c.workflow_id = r.id AND c.node = r.node AND c.child IS NULL
                                           AND (substr(c.notes, 1, 2) = '\x1001'::bytea OR substr(c.notes, 1, 4) = '\x08011001'::bytea) OFFSET 0);
 
 -- name: StepTimes :many

@@ -53,15 +53,15 @@ SELECT (up.id)::uuid AS id, (up.node)::int4 AS node, (up.holder)::int4 AS holder
   FROM up WHERE up.node > 0;
 
 -- name: FlowsFailedByCalls :many
--- Those of some flows that have a call which has failed, and which they have not used (33554432) to go on.
+-- Those of some flows that have a call which has failed, and which they have not used to go on.
 SELECT (r.id)::uuid AS id, (r.node)::int4 AS node
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  CROSS JOIN LATERAL (
     SELECT FROM calls c
      WHERE c.workflow_id = r.id AND c.node = r.node AND c.child IS NOT NULL
        AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2
-                       AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND f.flags & 33554432 = 0 OFFSET 0)
-         OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 AND b.failed > 0 AND b.flags & 33554432 = 0 OFFSET 0))
+                       AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND f.flags & FlagUsed() = 0 OFFSET 0)
+         OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 AND b.failed > 0 AND b.flags & FlagUsed() = 0 OFFSET 0))
      ORDER BY c.place DESC LIMIT 1) cause;
 
 -- name: OwingFlows :many

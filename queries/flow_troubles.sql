@@ -1,5 +1,5 @@
--- Stuck flows and marks, as people see and change them. See engine/tables/flags.go for the bits. A flow that was
--- cancelled with force (32) gets no further round, so it does not count as stuck.
+-- Stuck flows and marks, as people see and change them. A flow that was
+-- cancelled with force gets no further round, so it does not count as stuck.
 
 -- name: FlowTroubles :many
 -- Those of some flows that are stuck or have a mark. ord counts from 1. error: that of the last failed round.
@@ -12,7 +12,7 @@ SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_re
          ORDER BY c.place DESC LIMIT 1)::bytea AS undoing
   FROM (SELECT generate_subscripts(@nodes::int4[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
-  LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.stuck_at IS NOT NULL AND j.flags & 32 = 0
+  LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.stuck_at IS NOT NULL AND j.flags & FlagCancelled() = 0
   LEFT JOIN LATERAL (SELECT i.error, i.error_codes FROM attempts i WHERE j.stuck_at IS NOT NULL AND i.workflow_id = r.id AND i.node = r.node AND i.how = 1
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 1) a ON true
  WHERE x.mark <> 0 OR j.stuck_at IS NOT NULL;
@@ -20,7 +20,7 @@ SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_re
 -- name: TroublesOfWorkflows :many
 -- How many flows of each workflow are stuck, and how many have an open mark. ord counts from 1.
 SELECT r.ord::int4 AS ord,
-       (SELECT count(*) FROM (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.stuck_at IS NOT NULL AND j.flags & 32 = 0 LIMIT @max_rows::int4) s)::int4 AS stuck,
+       (SELECT count(*) FROM (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.stuck_at IS NOT NULL AND j.flags & FlagCancelled() = 0 LIMIT @max_rows::int4) s)::int4 AS stuck,
        (SELECT count(*) FROM (SELECT FROM flows x WHERE x.workflow_id = r.id AND x.mark_open LIMIT @max_rows::int4) m)::int4 AS open_marks
   FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id) r;
 
@@ -44,7 +44,7 @@ SELECT x.workflow_id, x.node FROM flows x
 -- The newest stuck flows, with their last failed rounds.
 SELECT j.workflow_id, j.node, j.route, j.key, j.stuck_at, a.finished_at, left(coalesce(a.error, ''), 1000)::text AS error,
        heddle_is_declined(a.error_codes)::bool AS declined
-  FROM (SELECT i.workflow_id, i.node, i.route, i.key, i.stuck_at FROM jobs i WHERE i.stuck_at IS NOT NULL AND i.flags & 32 = 0
+  FROM (SELECT i.workflow_id, i.node, i.route, i.key, i.stuck_at FROM jobs i WHERE i.stuck_at IS NOT NULL AND i.flags & FlagCancelled() = 0
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @max_rows) j
   LEFT JOIN LATERAL (SELECT i.error, i.error_codes, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node AND i.how = 1 ORDER BY i.turn DESC LIMIT 1) a ON true;
 
@@ -71,7 +71,7 @@ SELECT j.workflow_id, j.node, coalesce(j.name, '')::text AS name
          ORDER BY i.node
          LIMIT CASE WHEN EXISTS (SELECT FROM calls c WHERE c.workflow_id = (SELECT id FROM run))
                       OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = (SELECT id FROM run)) THEN @max_read::int4 ELSE 1 END) j
- WHERE j.flags & (16384 | 32) = 16384 ORDER BY j.node LIMIT @max_rows;
+ WHERE j.flags & (FlagStopping() | FlagCancelled()) = FlagStopping() ORDER BY j.node LIMIT @max_rows;
 
 -- name: CountOpenMarks :one
 SELECT count(*) FROM flows x WHERE x.mark_open AND x.workflow_id = ANY(@ids::uuid[]);

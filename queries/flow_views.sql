@@ -1,4 +1,4 @@
--- What people see of flows. See engine/tables/flags.go for the bits.
+-- What people see of flows.
 
 -- name: WorkflowsWithCalls :many
 -- Those of some workflows in which a flow has made calls, also if it has forgotten them since.
@@ -104,7 +104,7 @@ SELECT c.body, c.notes, coalesce(c.child, 0)::int4 AS child, coalesce(f.flags, 0
        (CASE WHEN octet_length(coalesce(p.body, f.result)) <= @bytes::int4 THEN coalesce(p.body, f.result) END)::bytea AS result, coalesce(f.error_codes, '')::text AS error_codes
   FROM (SELECT i.place, i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = @id AND i.node = @node AND i.place < @before::int4 ORDER BY i.place DESC LIMIT @max_rows) c
   LEFT JOIN LATERAL (SELECT i.flags, i.result, i.error, i.error_codes FROM finished_jobs i WHERE c.child IS NOT NULL AND i.workflow_id = @id AND i.node = c.child LIMIT 1) f ON true
-  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true
+  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & FlagResultInPayloads() <> 0 AND i.workflow_id = @id AND i.node = c.child AND i.slot = 1 LIMIT 1) p ON true
  ORDER BY c.place;
 
 -- name: ViewMessages :many

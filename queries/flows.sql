@@ -1,5 +1,5 @@
 -- What the rounds of flows write. Whoever writes has locked the flow's workflow, or the flow itself if it is a lone
--- job. See flush.sql for "ANY(ARRAY[...])" and "+ 0", and engine/tables/flags.go for the bits.
+-- job. See flush.sql for "ANY(ARRAY[...])" and "+ 0".
 
 -- name: FlowRows :many
 -- Open jobs in the shape of region.sql, with what else a flow has. The batch of a lone one is NULL.
@@ -17,14 +17,14 @@ WITH r AS (
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@flows::int4[]) AS flow, unnest(@troubled::bool[]) AS troubled) a
       JOIN calls c ON c.workflow_id = ANY(ARRAY[a.id]) AND c.node = a.flow AND c.child IS NOT NULL
 )
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN FlagWait() ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
  WHERE NOT r.troubled
 UNION ALL
-SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
+SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN FlagWait() ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
   FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
@@ -39,7 +39,7 @@ SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.
 -- Parked flows wake at these times, unless they have an earlier one. Their timers stay in run_at.
 UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), expires_at = r.at
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@times::timestamptz[]) AS at) r
- WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.flags & 8192 <> 0 AND coalesce(j.expires_at > r.at, true);
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.flags & FlagParked() <> 0 AND coalesce(j.expires_at > r.at, true);
 
 -- name: SetFlows :many
 -- Released flows, as a round and the rules leave them. how: 1 the flow parks until a time, which may be NULL; 2 it is
@@ -48,19 +48,19 @@ UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), expires_at = r.at
 -- For a lone flow that gets its first children, it does the work of AdoptJobs.
 WITH u AS (
     UPDATE jobs j
-       SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & (8192 | 262144) = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
+       SET entered = coalesce(j.entered, j.xmin), state = CASE WHEN r.flags & (FlagParked() | FlagQueued()) = 0 THEN 1 ELSE 0 END, flags = r.flags, life = nullif(r.life, 0),
            batch = CASE WHEN r.members > 0 THEN coalesce(j.batch, 0) ELSE j.batch END,
            need = nullif(r.awaits, 0), members = nullif(r.members, 0), writes = coalesce(j.writes, 0) + r.writes, turn = j.turn + r.turns,
            attempt = CASE WHEN r.advanced THEN 0 ELSE j.attempt END, losses = CASE WHEN r.advanced THEN 0 ELSE j.losses END,
            stuck_at = CASE WHEN r.stuck THEN coalesce(j.stuck_at, now()) WHEN NOT r.advanced AND r.writes = 0 THEN j.stuck_at END,
            call_bytes = greatest(coalesce(j.call_bytes, 0) + r.grown, 0),
            run_at = CASE r.how WHEN 1 THEN coalesce(r.until, now()) WHEN 2 THEN now() ELSE j.run_at END,
-           deadline_at = CASE WHEN r.flags & (32 | 16384) = 0 THEN j.deadline_at END,
-           expires_at = CASE WHEN r.flags & (32 | 16384 | 524288) = 0 THEN j.expires_at
-                             WHEN r.flags & 32 <> 0 THEN NULL
-                             WHEN r.how = 0 AND r.flags & 8192 <> 0 THEN j.expires_at
-                             ELSE least(CASE WHEN r.how = 1 THEN r.until END, CASE WHEN r.flags & 16384 = 0 THEN j.deadline_at END) END,
-           listens = CASE WHEN r.how = 1 THEN r.listens WHEN r.flags & 8192 <> 0 THEN j.listens END,
+           deadline_at = CASE WHEN r.flags & (FlagCancelled() | FlagStopping()) = 0 THEN j.deadline_at END,
+           expires_at = CASE WHEN r.flags & (FlagCancelled() | FlagStopping() | FlagBegun()) = 0 THEN j.expires_at
+                             WHEN r.flags & FlagCancelled() <> 0 THEN NULL
+                             WHEN r.how = 0 AND r.flags & FlagParked() <> 0 THEN j.expires_at
+                             ELSE least(CASE WHEN r.how = 1 THEN r.until END, CASE WHEN r.flags & FlagStopping() = 0 THEN j.deadline_at END) END,
+           listens = CASE WHEN r.how = 1 THEN r.listens WHEN r.flags & FlagParked() <> 0 THEN j.listens END,
            stand_turn = CASE WHEN r.stand_for > 0 OR j.stand_turn = j.turn AND (r.turns = 0 OR j.stand_writes = coalesce(j.writes, 0) + r.writes) THEN j.turn + r.turns END,
            stand_writes = CASE WHEN r.stand_for > 0 THEN coalesce(j.writes, 0) + r.writes ELSE j.stand_writes END,
            stand_for = CASE WHEN r.stand_for > 0 THEN r.stand_for ELSE j.stand_for END,
@@ -108,13 +108,13 @@ SELECT r.id, r.node, r.place, nullif(r.child, 0), r.body, nullif(r.name, ''), r.
 -- It omits a flow that was cut off, and one whose row is not as the caller expects.
 WITH u AS (
     UPDATE jobs j
-       SET entered = coalesce(j.entered, j.xmin), flags = j.flags | 524288, writes = r.writes + 1, attempt = 0, losses = 0, stuck_at = NULL,
+       SET entered = coalesce(j.entered, j.xmin), flags = j.flags | FlagBegun(), writes = r.writes + 1, attempt = 0, losses = 0, stuck_at = NULL,
            call_bytes = greatest(r.call_bytes + r.grown, 0), expires_at = j.deadline_at
       FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn,
                    unnest(@lone::bool[]) AS lone, unnest(@writes::int4[]) AS writes, unnest(@call_bytes::int4[]) AS call_bytes, unnest(@grown::int4[]) AS grown,
                    unnest(@changed_places::int4[]) AS changed_place, unnest(@changed_bodies::bytea[]) AS changed_body, unnest(@changed_notes::bytea[]) AS changed_notes,
                    unnest(@places::int4[]) AS place, unnest(@bodies::bytea[]) AS body, unnest(@notes::bytea[]) AS notes, unnest(@names::text[]) AS name) r
-     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0 AND j.flags >= 0
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & FlagFlow() <> 0 AND NOT HasFlagCutOff(j.flags)
        AND (j.batch IS NULL) = r.lone AND coalesce(j.writes, 0) = r.writes AND coalesce(j.call_bytes, 0) = r.call_bytes
     RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags,
               (r.changed_place)::int4 AS changed_place, (r.changed_body)::bytea AS changed_body, (r.changed_notes)::bytea AS changed_notes,
@@ -201,10 +201,10 @@ WITH r AS (
 ), unsent AS (
     DELETE FROM outbox o USING r WHERE o.workflow_id = ANY(ARRAY[r.id]) AND o.node = r.node AND o.place >= r.place
 ), ended AS (
-    UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), name = left(f.name, 45) || '~' || f.node, flags = f.flags | 33554432
+    UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), name = left(f.name, 45) || '~' || f.node, flags = f.flags | FlagUsed()
       FROM gone g WHERE f.workflow_id = ANY(ARRAY[g.id]) AND f.node = g.child
 ), whole AS (
-    UPDATE batches b SET name = left(b.name, 45) || '~' || b.node, flags = b.flags | 33554432
+    UPDATE batches b SET name = left(b.name, 45) || '~' || b.node, flags = b.flags | FlagUsed()
       FROM gone g WHERE b.workflow_id = ANY(ARRAY[g.id]) AND b.node = g.child
 ), mail AS (
     UPDATE messages m SET workflow_id = CASE WHEN r.keep THEN r.id ELSE heddle_mailbox(r.id, r.node) END, taken_by = CASE WHEN r.keep THEN -1 END,
@@ -312,7 +312,7 @@ SELECT r.next, r.next, d.key, d.work, d.held_until FROM r JOIN keyed d ON d.work
 SELECT heddle_last_run(@id::uuid)::uuid;
 
 -- name: MarkOverdue :exec
-UPDATE jobs SET entered = coalesce(entered, xmin), flags = flags | 134217728 WHERE workflow_id = @id AND node = @node AND flags & 16384 <> 0;
+UPDATE jobs SET entered = coalesce(entered, xmin), flags = flags | FlagOverdue() WHERE workflow_id = @id AND node = @node AND flags & FlagStopping() <> 0;
 
 -- The marks of ends.
 
@@ -329,13 +329,13 @@ SELECT (r.ord)::int4 AS ord, c.body, c.notes,
        (c.child IS NOT NULL AND EXISTS (
             SELECT FROM finished_jobs f
              WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
-               AND f.outcome + 0 <> 1 AND (f.flags < 0 OR f.error LIKE 'the worker %was lost') AND f.flags & 4096 = 0
-               AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS cut_off,
+               AND f.outcome + 0 <> 1 AND (HasFlagCutOff(f.flags) OR f.error LIKE 'the worker %was lost') AND f.flags & FlagFlow() = 0
+               AND (b.lo IS NULL OR f.flags & FlagCall() = 0) OFFSET 0))::bool AS cut_off,
        (c.child IS NOT NULL AND EXISTS (
             SELECT FROM finished_jobs f
              WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
-               AND f.outcome + 0 <> 1 AND f.flags & (32 | 4096) = 32 AND f.worker IS NOT NULL
-               AND (b.lo IS NULL OR f.flags & 268435456 = 0) OFFSET 0))::bool AS interrupted
+               AND f.outcome + 0 <> 1 AND f.flags & (FlagCancelled() | FlagFlow()) = FlagCancelled() AND f.worker IS NOT NULL
+               AND (b.lo IS NULL OR f.flags & FlagCall() = 0) OFFSET 0))::bool AS interrupted
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.notes FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place OFFSET 0) c
   LEFT JOIN LATERAL (SELECT i.lo, i.hi FROM batches i WHERE c.child IS NOT NULL AND i.workflow_id = r.id AND i.node = c.child AND i.outcome + 0 <> 1 LIMIT 1) b ON true;
@@ -396,8 +396,8 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
           FROM (SELECT w.ord, c.place, c.child, c.body, coalesce(j.flags, f.flags, b.flags) AS flags, coalesce(f.outcome, b.outcome) AS outcome,
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
                        b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes, c.answer, f.error_codes,
-                       (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
-                             THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
+                       (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & FlagFlow() = 0
+                             THEN HasFlagCutOff(f.flags) OR f.flags & FlagCancelled() <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0)
@@ -412,39 +412,39 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                                       WHERE c.child IS NOT NULL AND f.outcome IS NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) j ON true
                   LEFT JOIN LATERAL (SELECT i.* FROM batches i WHERE c.child IS NOT NULL AND j.node IS NULL AND f.outcome IS NULL AND i.workflow_id = w.id AND i.node = c.child LIMIT 1) b ON true
                   LEFT JOIN LATERAL (SELECT p.body FROM payloads p
-                                      WHERE coalesce(j.flags, f.flags) & 64 <> 0 AND p.workflow_id = w.id AND p.node = c.child AND p.slot = 0
+                                      WHERE coalesce(j.flags, f.flags) & FlagArgsInPayloads() <> 0 AND p.workflow_id = w.id AND p.node = c.child AND p.slot = 0
                                         AND p.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) a ON true
-                  LEFT JOIN LATERAL (SELECT p.body FROM payloads p WHERE f.flags & 128 <> 0 AND p.workflow_id = w.id AND p.node = c.child AND p.slot = 1
+                  LEFT JOIN LATERAL (SELECT p.body FROM payloads p WHERE f.flags & FlagResultInPayloads() <> 0 AND p.workflow_id = w.id AND p.node = c.child AND p.slot = 1
                                         AND p.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) p ON true) s) r
  WHERE r.before < @bytes::int8 ORDER BY r.ord, r.place;
 
 -- name: MapMembers :many
--- The jobs of a batch that has ended, as many as end within so many bytes. It returns none if the batch has been repaired (4194304).
+-- The jobs of a batch that has ended, as many as end within so many bytes. It returns none if the batch has been repaired.
 SELECT r.outcome, r.args, r.result, r.error, r.may_have_run, r.error_codes
   FROM (SELECT s.*, sum(coalesce(octet_length(s.args), 0) + coalesce(octet_length(s.result), 0) + octet_length(s.error)) OVER (ORDER BY s.node) AS bytes
           FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error,
                        coalesce(f.error_codes, '')::text AS error_codes,
-                       (CASE WHEN f.outcome = 1 THEN false WHEN f.flags & 4096 = 0
-                             THEN f.flags < 0 OR f.flags & 32 <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
+                       (CASE WHEN f.outcome = 1 THEN false WHEN f.flags & FlagFlow() = 0
+                             THEN HasFlagCutOff(f.flags) OR f.flags & FlagCancelled() <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = f.node AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run
                   FROM batches b
                   JOIN finished_jobs f ON f.workflow_id = @id AND f.node BETWEEN b.lo AND b.hi AND f.batch = b.node
-                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 64 <> 0 AND i.workflow_id = @id AND i.node = f.node AND i.slot = 0 LIMIT 1) a ON true
-                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = @id AND i.node = f.node AND i.slot = 1 LIMIT 1) p ON true
-                 WHERE b.workflow_id = @id AND b.node = @node AND b.flags & 4194304 = 0) s) r
+                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & FlagArgsInPayloads() <> 0 AND i.workflow_id = @id AND i.node = f.node AND i.slot = 0 LIMIT 1) a ON true
+                  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & FlagResultInPayloads() <> 0 AND i.workflow_id = @id AND i.node = f.node AND i.slot = 1 LIMIT 1) p ON true
+                 WHERE b.workflow_id = @id AND b.node = @node AND b.flags & FlagBatchDetached() = 0) s) r
  WHERE r.bytes <= @bytes::int8 ORDER BY r.node;
 
 -- name: NodeName :many
 -- The name of an open job or a batch, and what holds it. single: it is a flow that was submitted alone.
 SELECT coalesce(j.name, '')::text AS name, coalesce(j.batch, 0)::int4 AS holder,
-       (j.node = 1 AND (j.batch IS NULL OR EXISTS (SELECT FROM workflows w WHERE w.id = @id AND w.flags & 4096 <> 0)))::bool AS single
+       (j.node = 1 AND (j.batch IS NULL OR EXISTS (SELECT FROM workflows w WHERE w.id = @id AND w.flags & FlagFlow() <> 0)))::bool AS single
   FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
 UNION ALL
 SELECT coalesce(b.name, ''), b.parent, false FROM batches b WHERE b.workflow_id = @id AND b.node = @node;
 
 -- name: PublishedState :many
 -- Of a flow that is open or has ended.
-SELECT n.flags, (n.lone OR EXISTS (SELECT FROM workflows w WHERE w.id = @id AND w.flags & 4096 <> 0) OR heddle_is_job_after_run(@id::uuid))::bool AS single, x.published
+SELECT n.flags, (n.lone OR EXISTS (SELECT FROM workflows w WHERE w.id = @id AND w.flags & FlagFlow() <> 0) OR heddle_is_job_after_run(@id::uuid))::bool AS single, x.published
   FROM (SELECT coalesce(j.flags, 0)::int4 AS flags, (j.batch IS NULL)::bool AS lone FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
         UNION ALL
         SELECT coalesce(f.flags, 0), f.batch IS NULL FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = @node) n

@@ -29,7 +29,7 @@ WITH d AS (
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, flags, life, outcome, priority, attempt, max_attempts,
                            key, name, worker, args, opts, result, error, error_codes)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
-       nullif(coalesce(d.flags, 0) | d.f, 0), d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END, d.priority, least(d.attempt::int4 + d.c, 32767),
+       nullif(coalesce(d.flags, 0) | d.f, 0), d.life, CASE WHEN d.o <> 1 AND d.flags & FlagCancelled() <> 0 THEN 4 ELSE d.o END, d.priority, least(d.attempt::int4 + d.c, 32767),
        d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), nullif(d.error_codes, '')
   FROM d;
 
@@ -49,14 +49,14 @@ WITH d AS (
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority,
                            attempt, max_attempts, key, name, worker, args, opts, result, error, error_codes)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
-       d.batch, d.released_by, coalesce(d.flags, 0) | d.f | 256, d.join_k, d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END,
+       d.batch, d.released_by, coalesce(d.flags, 0) | d.f | FlagReleased(), d.join_k, d.life, CASE WHEN d.o <> 1 AND d.flags & FlagCancelled() <> 0 THEN 4 ELSE d.o END,
        d.priority, least(d.attempt::int4 + d.c, 32767), d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), nullif(d.error_codes, '')
   FROM d
 RETURNING workflow_id, node, batch, outcome, flags, join_k, life, released_by, turn;
 
 -- What FinishNodes will return if these jobs succeed with results that fit into their rows.
 -- name: NodesAfterSuccess :many
-SELECT j.workflow_id, j.node, j.batch, 1::int2 AS outcome, (coalesce(j.flags, 0) | 256)::int4 AS flags, j.join_k, j.life, j.released_by, (j.turn + 1)::int4 AS turn
+SELECT j.workflow_id, j.node, j.batch, 1::int2 AS outcome, (coalesce(j.flags, 0) | FlagReleased())::int4 AS flags, j.join_k, j.life, j.released_by, (j.turn + 1)::int4 AS turn
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NOT NULL;
 
@@ -71,7 +71,7 @@ WITH u AS (
        SET entered = coalesce(j.entered, j.xmin), turn = j.turn + 1, attempt = least(j.attempt::int4 + r.counted, 32766),
            losses = CASE WHEN r.how = 2 THEN least(abs(j.losses::int4) + 1, 32767) * CASE WHEN r.delayed THEN -1 ELSE 1 END ELSE j.losses END,
            stand_turn = CASE WHEN j.stand_turn = j.turn THEN j.turn + 1 END,
-           flags = CASE WHEN r.cut_off THEN coalesce(j.flags, 0) | (1 << 31) ELSE j.flags END,
+           flags = CASE WHEN r.cut_off THEN coalesce(j.flags, 0) | FlagCutOff() ELSE j.flags END,
            run_at = CASE WHEN r.how = 4 THEN j.run_at ELSE now() + r.delay * interval '1 microsecond' END,
            expires_at = least(CASE WHEN r.wait > 0 THEN now() + (r.delay + r.wait) * interval '1 microsecond' END, j.deadline_at)
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@lone::bool[]) AS lone,
@@ -79,7 +79,7 @@ WITH u AS (
                    unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran, unnest(@workers::text[]) AS worker, unnest(@errors::text[]) AS error,
                    unnest(@cut_offs::bool[]) AS cut_off, unnest(@delayeds::bool[]) AS delayed, unnest(@error_codes::text[]) AS error_codes) r
      WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND (j.batch IS NULL) = r.lone
-       AND coalesce(j.flags, 0) & (32 | 131072) = 0
+       AND coalesce(j.flags, 0) & (FlagCancelled() | FlagStopped()) = 0
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.counted)::int2 AS counted, (r.how)::int2 AS how,
               (r.ago)::int8 AS ago, (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.error)::text AS error, (r.error_codes)::text AS error_codes
@@ -98,7 +98,7 @@ SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_
 INSERT INTO payloads (workflow_id, node, slot, body)
 SELECT r.id, r.node, 1, r.body
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@bodies::bytea[]) AS body) r
-  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND f.turn = r.turn + 1 AND f.flags & 128 <> 0
+  JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND f.turn = r.turn + 1 AND f.flags & FlagResultInPayloads() <> 0
 ON CONFLICT (workflow_id, node, slot) DO UPDATE SET body = excluded.body;
 
 -- Every writer of a graph takes this lock first, in the order of the ids.

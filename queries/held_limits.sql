@@ -21,14 +21,14 @@ WITH released AS (
     UPDATE jobs j
        SET entered = coalesce(j.entered, j.xmin), deadline_at = j.deadline_at + h.held_for,
            expires_at = CASE WHEN j.expires_at < j.deadline_at THEN j.expires_at
-                             ELSE least(CASE WHEN j.flags & 8192 <> 0 AND j.run_at >= j.deadline_at THEN j.run_at END, j.deadline_at + h.held_for) END
+                             ELSE least(CASE WHEN j.flags & FlagParked() <> 0 AND j.run_at >= j.deadline_at THEN j.run_at END, j.deadline_at + h.held_for) END
       FROM released h
-     WHERE j.workflow_id = ANY(ARRAY[h.workflow_id]) AND j.node = h.node AND j.flags & 4096 <> 0 AND j.deadline_at = h.deadline_at
+     WHERE j.workflow_id = ANY(ARRAY[h.workflow_id]) AND j.node = h.node AND j.flags & FlagFlow() <> 0 AND j.deadline_at = h.deadline_at
 )
 SELECT h.workflow_id, h.node, h.since, statement_timestamp()::timestamptz AS now, c.place, c.body
   FROM released h
- CROSS JOIN LATERAL (SELECT 1 FROM jobs j WHERE j.workflow_id = h.workflow_id AND j.node = h.node AND j.flags & 4096 <> 0
-                        AND (j.flags & 8192 = 0 OR j.expires_at <= statement_timestamp()) OFFSET 0) due
+ CROSS JOIN LATERAL (SELECT 1 FROM jobs j WHERE j.workflow_id = h.workflow_id AND j.node = h.node AND j.flags & FlagFlow() <> 0
+                        AND (j.flags & FlagParked() = 0 OR j.expires_at <= statement_timestamp()) OFFSET 0) due
  CROSS JOIN LATERAL (SELECT i.place, i.body FROM calls i WHERE i.workflow_id = h.workflow_id AND i.node = h.node AND i.child IS NULL OFFSET 0) c;
 
 -- name: SetCallBodies :exec

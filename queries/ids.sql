@@ -22,7 +22,7 @@ SELECT found.id FROM found WHERE found.step > 0 ORDER BY found.step;
 SELECT DISTINCT (x.id)::uuid AS id FROM (
     (SELECT w.id FROM workflows w ORDER BY w.id DESC LIMIT @max_read::int4)
     UNION ALL
-    (SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & 4096 <> 0 ORDER BY j.workflow_id DESC LIMIT @max_read::int4)
+    (SELECT j.workflow_id FROM jobs j WHERE j.batch IS NULL AND j.flags & FlagFlow() <> 0 ORDER BY j.workflow_id DESC LIMIT @max_read::int4)
     UNION ALL
     (SELECT j.workflow_id FROM jobs j ORDER BY j.workflow_id DESC LIMIT @max_read::int4)
     UNION ALL

@@ -96,7 +96,7 @@ SELECT name FROM queues WHERE paused_at IS NOT NULL ORDER BY name;
 
 -- name: PausedWorkflows :many
 -- With them the runs of schedules that may be too late to begin, until the leader has looked.
-SELECT id FROM workflows WHERE flags & 1 <> 0 UNION SELECT run FROM timely_runs WHERE start_by <= now() ORDER BY 1;
+SELECT id FROM workflows WHERE flags & FlagPaused() <> 0 UNION SELECT run FROM timely_runs WHERE start_by <= now() ORDER BY 1;
 
 -- Jobs whose time is over, leased or not. A wait in the queue of a paused
 -- workflow does not end; its deadline does. The leader reads at least every ten seconds, so the look ahead ends soon
@@ -109,8 +109,8 @@ SELECT j.expires_at, now()::timestamptz AS now FROM jobs j
 -- name: ExpiredJobs :many
 SELECT j.workflow_id, j.node, j.route, j.turn, j.batch, j.flags, j.key, j.priority, (j.deadline_at IS NOT NULL AND j.deadline_at <= now())::bool AS deadline
   FROM jobs j
- WHERE j.expires_at BETWEEN @first::timestamptz AND now() AND (j.state + 0 = 1 OR j.flags & 8192 <> 0)
-   AND (j.deadline_at <= now() OR j.flags & 8192 <> 0 OR NOT EXISTS (SELECT 1 FROM workflows w WHERE w.id = j.workflow_id AND w.flags & 1 <> 0))
+ WHERE j.expires_at BETWEEN @first::timestamptz AND now() AND (j.state + 0 = 1 OR j.flags & FlagParked() <> 0)
+   AND (j.deadline_at <= now() OR j.flags & FlagParked() <> 0 OR NOT EXISTS (SELECT 1 FROM workflows w WHERE w.id = j.workflow_id AND w.flags & FlagPaused() <> 0))
    AND NOT EXISTS (SELECT FROM held_limits h WHERE h.workflow_id = j.workflow_id AND h.node = j.node OFFSET 0)
  ORDER BY j.expires_at LIMIT @lim;
 

@@ -17,7 +17,7 @@ SELECT j.workflow_id, j.node, coalesce(p.body, j.result)::bytea AS result
                       WHERE f.workflow_id = s.id AND f.outcome = 1 AND @name::text IN ('', f.name)
                         AND f.route = ANY(ARRAY(SELECT r.id FROM routes r WHERE r.kind = @kind::text))
                       ORDER BY f.node LIMIT 2) j
-  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE j.flags & 128 <> 0 AND i.workflow_id = j.workflow_id AND i.node = j.node AND i.slot = 1 LIMIT 1) p ON true
+  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE j.flags & FlagResultInPayloads() <> 0 AND i.workflow_id = j.workflow_id AND i.node = j.node AND i.slot = 1 LIMIT 1) p ON true
  ORDER BY j.node;
 
 -- name: CountOvertakenRuns :one

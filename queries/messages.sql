@@ -5,13 +5,13 @@
 
 -- name: FindAddressees :many
 -- Whom messages are for, by a run or by a unique key, and whether they were posted before. Node 0 is a flow that was
--- submitted alone, or with SubmitAfter; graph_flags then has 4096. holds: the run has the key, perhaps before it is created.
+-- submitted alone, or with SubmitAfter; graph_flags then has FlagFlow. holds: the run has the key, perhaps before it is created.
 -- Both flags have no other bit, so that the row stays the same from one message to the next.
 SELECT a.ord, t.id AS run, s.scope, k.work,
        (k.workflow_id IS NOT NULL AND (k.expires_at IS NULL OR k.expires_at > now() OR j.flags IS NOT NULL))::bool AS holds,
-       (coalesce(j.flags, f.flags, 0) & 4096)::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
+       (coalesce(j.flags, f.flags, 0) & FlagFlow())::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
        (w.id IS NOT NULL)::bool AS graph,
-       (CASE WHEN a.node = 0 AND w.flags & 4096 = 0 AND heddle_is_job_after_run(t.id) THEN 4096 ELSE coalesce(w.flags, 0) & 4096 END)::int4 AS graph_flags,
+       (CASE WHEN a.node = 0 AND w.flags & FlagFlow() = 0 AND heddle_is_job_after_run(t.id) THEN FlagFlow() ELSE coalesce(w.flags, 0) & FlagFlow() END)::int4 AS graph_flags,
        heddle_mailbox_run(m.workflow_id)::uuid AS posted_to
   FROM (SELECT unnest(@ords::int4[])::int4 AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@keys::text[]) AS key,
                unnest(@signals::text[]) AS signal, unnest(@messages::text[]) AS message) a
@@ -38,7 +38,7 @@ SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, b.signal, b.messages, b.bytes
 SELECT (r.id)::uuid AS id FROM (SELECT unnest(@ids::uuid[]) AS id) r
  WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
        AND NOT EXISTS (SELECT FROM workflows w WHERE w.id = r.id FOR UPDATE SKIP LOCKED)
-    OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.flags & 4096 <> 0 OFFSET 0)
+    OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.flags & FlagFlow() <> 0 OFFSET 0)
        AND NOT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 FOR UPDATE SKIP LOCKED);
 
 -- name: PutMessages :exec
@@ -163,7 +163,7 @@ SELECT (r.id)::uuid AS id, previous.workflow_id AS failed
  CROSS JOIN LATERAL (SELECT sum(b.messages) AS messages, sum(b.bytes) AS bytes
                        FROM mailboxes b WHERE b.workflow_id = heddle_mailbox(previous.workflow_id, 1) AND b.node = 1) unread
  WHERE previous.work = own.work AND unread.messages < @max_messages::int8 AND unread.bytes < @max_bytes::int8
-   AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = previous.workflow_id AND f.node = 1 AND f.outcome + 0 = 2 AND f.flags & 134217728 = 0 OFFSET 0);
+   AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = previous.workflow_id AND f.node = 1 AND f.outcome + 0 = 2 AND f.flags & FlagOverdue() = 0 OFFSET 0);
 
 -- name: ReadMail :many
 -- For each flow, the oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.

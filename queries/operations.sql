@@ -21,13 +21,13 @@ SELECT * FROM operations WHERE finished_at IS NULL AND id < @before AND (@author
 
 -- name: OldestOperations :many
 -- Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others,
--- unless it is a parked flow (8192) or only waits for a place in its batch (262144). Also without those whose remaining jobs wait for their turn.
+-- unless it is a parked flow or only waits for a place in its batch. Also without those whose remaining jobs wait for their turn.
 SELECT o.* FROM operations o
  WHERE o.finished_at IS NULL
    AND (o.stop OR o.changed > coalesce(cardinality(o.tried_ids), 0) OR NOT EXISTS (
         SELECT FROM (SELECT unnest(o.tried_ids) AS id, unnest(o.tried_nodes) AS node) r
          CROSS JOIN LATERAL (SELECT j.state, j.flags FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node LIMIT 1) x
-         WHERE x.state = 1 OR x.flags & (8192 | 262144) <> 0))
+         WHERE x.state = 1 OR x.flags & (FlagParked() | FlagQueued()) <> 0))
    AND (o.stop OR o.cursor <> 'in turn' OR EXISTS (SELECT FROM due_turns t WHERE t.operation_id = o.id OFFSET 0))
  ORDER BY o.id LIMIT @max_rows;
 
@@ -128,12 +128,12 @@ SELECT r.id, r.node, @action, nullif(@note::text, ''), nullif(@author::text, '')
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r;
 
 -- name: CleanupContainers :many
--- Which of these batches and open flows are marked as cleanup (flag 8), or lie in one that is. The walk ends before the node top.
+-- Which of these batches and open flows are marked as cleanup, or lie in one that is. The walk ends before the node top.
 WITH RECURSIVE up AS (
     SELECT r.id, r.node AS asked, r.node AS next, false AS cleanup
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
     UNION ALL
-    SELECT up.id, up.asked, c.parent, c.flags & 8 <> 0
+    SELECT up.id, up.asked, c.parent, c.flags & FlagCleanup() <> 0
       FROM up CROSS JOIN LATERAL (
         SELECT b.parent, b.flags FROM batches b WHERE b.workflow_id = up.id AND b.node = up.next
         UNION ALL

@@ -22,12 +22,12 @@ SELECT (r.ord)::int4 AS ord
 
 -- name: DueDeliveries :many
 -- The oldest rows that are not delayed, from a number on: as many as begin within so many bytes. behind: an earlier row of the lane is delayed.
--- gives_up: the sender no longer waits for room. Its flags say that it was cancelled with force (32), or is stopping (16384).
+-- gives_up: the sender no longer waits for room. Its flags say that it was cancelled with force, or is stopping.
 SELECT o.number, o.lane, o.workflow_id, coalesce(o.node, 0)::int4 AS node, coalesce(o.parent, 0)::int4 AS parent,
        coalesce(o.delivered_to, '')::text AS delivered_to, o.author, o.restriction, o.body,
        coalesce((SELECT e.number FROM outbox e WHERE e.delayed AND e.lane >= o.lane AND e.lane <= o.lane ORDER BY e.lane, e.number LIMIT 1) < o.number, false)::bool AS behind,
        (o.workflow_id IS NOT NULL AND (o.cancelled OR NOT EXISTS (
-            SELECT FROM jobs j WHERE j.workflow_id = o.workflow_id AND j.node = o.node AND j.flags & 32 = 0 AND (o.undo OR j.flags & 16384 = 0) OFFSET 0)))::bool AS gives_up,
+            SELECT FROM jobs j WHERE j.workflow_id = o.workflow_id AND j.node = o.node AND j.flags & FlagCancelled() = 0 AND (o.undo OR j.flags & FlagStopping() = 0) OFFSET 0)))::bool AS gives_up,
        ((SELECT s.number FROM submissions s WHERE s.part = 0 AND s.number >= @inbox_first::int8 ORDER BY s.number LIMIT 1) IS NOT NULL)::bool AS inbox_has_rows
   FROM (SELECT d.*, sum(octet_length(d.body)) OVER (ORDER BY d.number) - octet_length(d.body) AS before
           FROM (SELECT * FROM outbox i WHERE NOT i.delayed AND i.number >= @first::int8 ORDER BY i.number LIMIT @max_rows) d) o
@@ -71,7 +71,7 @@ UPDATE outbox SET delayed = false
  WHERE number = ANY((SELECT heddle_first_delayed()) || ARRAY(
         SELECT o.number FROM outbox o
          WHERE o.delayed AND o.workflow_id IS NOT NULL AND (o.cancelled OR NOT EXISTS (
-                SELECT FROM jobs j WHERE j.workflow_id = o.workflow_id AND j.node = o.node AND j.flags & 32 = 0 AND (o.undo OR j.flags & 16384 = 0) OFFSET 0))));
+                SELECT FROM jobs j WHERE j.workflow_id = o.workflow_id AND j.node = o.node AND j.flags & FlagCancelled() = 0 AND (o.undo OR j.flags & FlagStopping() = 0) OFFSET 0))));
 
 -- name: UsedRunIDs :many
 SELECT (r.id)::uuid AS id FROM (SELECT unnest(@ids::uuid[]) AS id) r

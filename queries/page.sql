@@ -45,9 +45,9 @@ SELECT chain.node FROM chain ORDER BY chain.step;
 
 -- name: LastEndedMember :many
 -- The direct member of a batch that ended last. What was skipped ended with the
--- one because of which it was, and comes only where there is nothing else. A job that has skipped itself (67108864) did run.
+-- one because of which it was, and comes only where there is nothing else. A job that has skipped itself did run.
 SELECT x.node FROM (
-    (SELECT f.node, f.finished_at, (f.outcome <> 8 OR coalesce(f.flags, 0) & 67108864 <> 0) AS came FROM finished_jobs f
+    (SELECT f.node, f.finished_at, (f.outcome <> 8 OR coalesce(f.flags, 0) & FlagSelfSkipped() <> 0) AS came FROM finished_jobs f
       WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND COALESCE(f.batch, 0) = @batch::int4
       ORDER BY came DESC, f.finished_at DESC, f.node DESC LIMIT 1)
     UNION ALL
@@ -59,7 +59,7 @@ SELECT x.node FROM (
 -- name: LastReleased :many
 -- The open job that became due last; one whose time has not come, if there is no
 -- other; a parked flow, if there is none of those.
-SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND (j.state = 1 OR j.flags & 8192 <> 0)
+SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND (j.state = 1 OR j.flags & FlagParked() <> 0)
  ORDER BY j.state DESC, (j.run_at <= @now::timestamptz) DESC, j.run_at DESC, j.node DESC LIMIT 1;
 
 -- name: EdgesUp :many
@@ -192,7 +192,7 @@ WITH RECURSIVE up AS (
      WHERE up.parent <> 0
 )
 SELECT up.workflow_id::uuid AS workflow_id, up.node::int4 AS node, up.parent::int4 AS parent, up.name::text AS name,
-       (up.node = 1 AND (SELECT w.flags & 4096 <> 0 FROM workflows w WHERE w.id = up.workflow_id) IS TRUE)::bool AS single
+       (up.node = 1 AND (SELECT w.flags & FlagFlow() <> 0 FROM workflows w WHERE w.id = up.workflow_id) IS TRUE)::bool AS single
   FROM up WHERE up.node <> 0;
 
 -- name: MemberCounts :many
@@ -250,7 +250,7 @@ WITH RECURSIVE inside AS (
         SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
 )
 SELECT j.node FROM jobs j
- WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND (j.state = 1 OR j.flags & 8192 <> 0)
+ WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND (j.state = 1 OR j.flags & FlagParked() <> 0)
    AND (j.batch = @batch::int4 OR j.batch IN (SELECT inside.node FROM inside))
  ORDER BY j.state DESC, j.run_at, j.node LIMIT @max_rows;
 

@@ -1,4 +1,4 @@
--- What commands read to say what they would do. See engine/tables/flags.go for the bits.
+-- What commands read to say what they would do.
 
 -- name: SetStatementTimeout :exec
 SELECT set_config('statement_timeout', @millis::text, true);
@@ -14,7 +14,7 @@ SELECT count(*) FROM (
     SELECT FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi,
                         unnest(@forces::bool[]) AS forced) r
       JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node BETWEEN r.lo AND r.hi AND j.batch = r.node
-     WHERE r.forced OR coalesce(j.flags, 0) & 8 = 0 LIMIT @max_rows::int4) reached;
+     WHERE r.forced OR coalesce(j.flags, 0) & FlagCleanup() = 0 LIMIT @max_rows::int4) reached;
 
 -- name: FlowsWithUndos :many
 -- Those of some flows that have registered an undo function.
@@ -25,10 +25,10 @@ SELECT x.workflow_id, x.node
 
 -- name: CallsFrom :many
 -- The calls of flows from a place on. child_has_worked: the node of the call, or one of its members, has succeeded, or
--- it is a flow that has begun (524288). Large bodies are left out.
+-- it is a flow that has begun. Large bodies are left out.
 SELECT (CASE WHEN octet_length(c.body) <= 8192 THEN c.body END)::bytea AS body, coalesce(c.name, '')::text AS name,
        (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child
-                   AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND (f.outcome = 1 OR f.flags & 524288 <> 0) OFFSET 0)
+                   AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND (f.outcome = 1 OR f.flags & FlagBegun() <> 0) OFFSET 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.succeeded > 0 OFFSET 0))::bool AS child_has_worked
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.name FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c;
@@ -58,7 +58,7 @@ SELECT j.workflow_id, j.node
  WHERE j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3, -4);
 
 -- name: FailingInside :many
--- The jobs inside flows (4096), at any depth, that wait for another attempt. flow is the one that was asked for.
+-- The jobs inside flows, at any depth, that wait for another attempt. flow is the one that was asked for.
 WITH RECURSIVE inside AS (
     SELECT r.id, r.node AS flow, r.node, true AS is_flow, 0 AS lo, -1 AS hi, false AS failing
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
@@ -70,9 +70,9 @@ WITH RECURSIVE inside AS (
         UNION ALL
         SELECT i.lo, i.hi WHERE i.lo <= i.hi) span
      CROSS JOIN LATERAL (
-        SELECT j.node, coalesce(j.flags, 0) & 4096 <> 0 AS is_flow, 0 AS lo, -1 AS hi, j.state = 1 AND j.attempt > 0 AND j.run_at > now() AS failing
+        SELECT j.node, coalesce(j.flags, 0) & FlagFlow() <> 0 AS is_flow, 0 AS lo, -1 AS hi, j.state = 1 AND j.attempt > 0 AND j.run_at > now() AS failing
           FROM jobs j
-         WHERE j.workflow_id = ANY(ARRAY[i.id]) AND j.node BETWEEN span.lo AND span.hi AND j.batch = i.node AND (j.attempt + 0 > 0 OR j.flags & 4096 <> 0)
+         WHERE j.workflow_id = ANY(ARRAY[i.id]) AND j.node BETWEEN span.lo AND span.hi AND j.batch = i.node AND (j.attempt + 0 > 0 OR j.flags & FlagFlow() <> 0)
         UNION ALL
         SELECT b.node, false, b.lo, b.hi, false FROM batches b
          WHERE b.workflow_id = i.id AND b.node BETWEEN span.lo AND span.hi AND b.parent = i.node AND b.state + 0 = 1) m

@@ -1,6 +1,6 @@
 -- What the rules need of a graph, and what they change in it. Every node is
 -- read in one shape: kind 0 is an open job, 1 a finished one, 2 a batch. Its flags
--- have bit 30, which no row has, if it is a wait. The column opts has the details of a batch.
+-- have FlagWait if it is a wait. The column opts has the details of a batch.
 
 -- Edges out of nodes that have ended, and out of the batches that end if none
 -- but lim of their members were open; each with its child, unless that has
@@ -21,7 +21,7 @@ WITH RECURSIVE up AS (
     SELECT up.workflow_id, up.node FROM up
 )
 SELECT CASE WHEN j.node IS NOT NULL THEN 0 WHEN b.node IS NOT NULL THEN 2 ELSE -1 END::int2 AS kind, e.workflow_id, e.child AS node,
-       coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, (coalesce(j.flags, b.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+       coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, (coalesce(j.flags, b.flags, 0) | CASE WHEN j.route < 0 THEN FlagWait() ELSE 0 END)::int4 AS flags,
        coalesce(j.need, b.need) AS need, coalesce(j.slack, b.slack) AS slack, coalesce(j.join_k, b.join_k) AS join_k, coalesce(j.life, b.life) AS life,
        coalesce(j.released_by, b.released_by) AS released_by, j.turn, b.lo, b.hi, coalesce(j.members, b.total) AS total, b.succeeded, b.failed, b.cancelled, b.skipped,
        b.tolerance_count, b.tolerance_percent, b.priority, coalesce(j.opts, b.details)::bytea AS opts, j.attempt, e.parent, e.on_set
@@ -46,13 +46,13 @@ SELECT 2::int2 AS kind, b.workflow_id, b.node, b.parent AS batch, b.state, b.out
 
 -- name: NodesByNumber :many
 WITH r AS (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node)
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN FlagWait() ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 UNION ALL
-SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
+SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN FlagWait() ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
   FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
@@ -75,14 +75,14 @@ SELECT e.workflow_id, e.parent, e.child, e.on_set
 -- other than succeeded.
 -- name: MembersOf :many
 WITH r AS (SELECT unnest(@ids::uuid[]) AS id, unnest(@batches::int4[]) AS batch, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi, unnest(@troubled::bool[]) AS troubled)
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN FlagWait() ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node BETWEEN r.lo AND r.hi AND j.batch = r.batch
  WHERE NOT r.troubled
 UNION ALL
-SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
+SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN FlagWait() ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
   FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node BETWEEN r.lo AND r.hi AND f.batch = r.batch
@@ -95,17 +95,17 @@ SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.
 -- The first members of batches that wait for a place: up to lim jobs, and as many batches.
 -- name: QueuedMembers :many
 WITH r AS (SELECT unnest(@ids::uuid[]) AS id, unnest(@batches::int4[]) AS batch, unnest(@los::int4[]) AS lo, unnest(@lims::int4[]) AS lim)
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN FlagWait() ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r CROSS JOIN LATERAL (
-    SELECT * FROM jobs i WHERE i.workflow_id = r.id AND i.batch = r.batch AND i.node >= r.lo AND i.flags & 262144 <> 0 ORDER BY i.node LIMIT r.lim) j
+    SELECT * FROM jobs i WHERE i.workflow_id = r.id AND i.batch = r.batch AND i.node >= r.lo AND i.flags & FlagQueued() <> 0 ORDER BY i.node LIMIT r.lim) j
 UNION ALL
 SELECT 2::int2, b.workflow_id, b.node, b.parent, b.state, b.outcome, b.flags, b.need, b.slack, b.join_k, b.life, b.released_by,
        0, b.lo, b.hi, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.priority, b.details, 0::int2
   FROM r CROSS JOIN LATERAL (
-    SELECT * FROM batches i WHERE i.workflow_id = r.id AND i.parent = r.batch AND i.node >= r.lo AND i.flags & 2097152 <> 0 ORDER BY i.node LIMIT r.lim) b;
+    SELECT * FROM batches i WHERE i.workflow_id = r.id AND i.parent = r.batch AND i.node >= r.lo AND i.flags & FlagBatchQueued() <> 0 ORDER BY i.node LIMIT r.lim) b;
 
 -- Sets jobs free. A job with a delay, a wait timeout or a deadline has them in
 -- its options; they come in microseconds, 0 for none.
@@ -152,7 +152,7 @@ SELECT d.workflow_id, d.run_at, now(), d.node, d.route, d.turn + 1, d.batch, nul
 -- attempts the new life has. One that never ran still waits for its time, and what waits
 -- for a signal or a time does so anew. A flow counts its attempts anew, and so its delays. One that has begun is due
 -- at once: its run_at may be the timer of the wait in which force has ended it. A job that is released, but waits for
--- a place, is blocked with the flag 256. Its time limits begin when ReleaseJobs gives it the place.
+-- a place, is blocked with FlagReleased. Its time limits begin when ReleaseJobs gives it the place.
 -- name: ReviveJobs :many
 WITH d AS (
     DELETE FROM finished_jobs f
@@ -160,9 +160,9 @@ WITH d AS (
                    unnest(@slacks::int4[]) AS slack, unnest(@flags::int4[]) AS flags, unnest(@lives::int4[]) AS life, unnest(@released_bys::int4[]) AS released_by,
                    unnest(@budgets::int4[]) AS budget, unnest(@delays::int8[]) AS delay, unnest(@waits::int8[]) AS wait, unnest(@deadlines::int8[]) AS deadline) r
      WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
-    RETURNING f.workflow_id, (CASE WHEN r.state <> 1 AND r.flags & 256 = 0 THEN f.run_at WHEN f.route < 0 THEN greatest(f.run_at, now() + r.delay * interval '1 microsecond')
-                                   WHEN f.attempt > 0 OR r.flags & 524288 <> 0 THEN now() ELSE greatest(f.run_at, now()) END)::timestamptz AS run_at,
-              f.node, f.route, f.turn, f.batch, f.join_k, f.priority, (CASE WHEN r.flags & 4096 = 0 THEN f.attempt ELSE 0 END)::int2 AS attempt,
+    RETURNING f.workflow_id, (CASE WHEN r.state <> 1 AND r.flags & FlagReleased() = 0 THEN f.run_at WHEN f.route < 0 THEN greatest(f.run_at, now() + r.delay * interval '1 microsecond')
+                                   WHEN f.attempt > 0 OR r.flags & FlagBegun() <> 0 THEN now() ELSE greatest(f.run_at, now()) END)::timestamptz AS run_at,
+              f.node, f.route, f.turn, f.batch, f.join_k, f.priority, (CASE WHEN r.flags & FlagFlow() = 0 THEN f.attempt ELSE 0 END)::int2 AS attempt,
               f.key, f.name, f.args, f.opts, (r.state)::int2 AS state, (r.need)::int4 AS need, (r.slack)::int4 AS slack, (r.flags)::int4 AS flags, (r.life)::int4 AS life,
               (r.released_by)::int4 AS released_by, (r.budget)::int4 AS budget, (r.wait)::int8 AS wait, (r.deadline)::int8 AS deadline
 ), i AS (
@@ -197,21 +197,21 @@ UPDATE finished_jobs f
 -- The results of nodes that have succeeded without running.
 -- name: SetResults :exec
 UPDATE finished_jobs f
-   SET entered = coalesce(f.entered, f.xmin), result = r.result, flags = nullif(coalesce(f.flags, 0) & ~128 | r.flags, 0)
+   SET entered = coalesce(f.entered, f.xmin), result = r.result, flags = nullif(coalesce(f.flags, 0) & ~FlagResultInPayloads() | r.flags, 0)
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@results::bytea[]) AS result, unnest(@flags::int4[]) AS flags) r
  WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node;
 
 -- SetResults for one node. With a custom plan, it locks only that node's partition.
 -- name: SetResult :exec
 UPDATE finished_jobs f
-   SET entered = coalesce(f.entered, f.xmin), result = sqlc.narg(result), flags = nullif(coalesce(f.flags, 0) & ~128 | @flags::int4, 0)
+   SET entered = coalesce(f.entered, f.xmin), result = sqlc.narg(result), flags = nullif(coalesce(f.flags, 0) & ~FlagResultInPayloads() | @flags::int4, 0)
  WHERE f.workflow_id = @id AND f.node = @node;
 
 -- name: SetBatches :exec
 UPDATE batches b
    SET state = r.state, outcome = r.outcome, flags = r.flags, need = r.need, slack = r.slack, life = r.life, released_by = nullif(r.released_by, 0),
        lo = r.lo, hi = r.hi, total = r.total, succeeded = r.succeeded, failed = r.failed, cancelled = r.cancelled, skipped = r.skipped, details = r.details,
-       started_at = CASE WHEN r.flags & 256 = 0 THEN NULL WHEN b.flags & 256 = 0 OR b.life <> r.life THEN now() ELSE b.started_at END,
+       started_at = CASE WHEN r.flags & FlagReleased() = 0 THEN NULL WHEN b.flags & FlagReleased() = 0 OR b.life <> r.life THEN now() ELSE b.started_at END,
        finished_at = CASE WHEN r.state <> 2 THEN NULL WHEN b.state <> 2 OR b.life <> r.life THEN now() ELSE b.finished_at END
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@states::int2[]) AS state, unnest(@outcomes::int2[]) AS outcome,
                unnest(@flags::int4[]) AS flags, unnest(@needs::int4[]) AS need, unnest(@slacks::int4[]) AS slack, unnest(@lives::int4[]) AS life,
@@ -251,7 +251,7 @@ INSERT INTO workflows (id, created_at, finished_at, next_node, flags, total, suc
 SELECT r.id, r.created_at, CASE WHEN r.job_outcome <> 0 THEN now() END, r.next_node, r.flags, 1,
        (r.job_outcome = 1)::int4, (r.job_outcome = 2)::int4, (r.job_outcome = 4)::int4, (r.job_outcome = 8)::int4, r.details,
        CASE WHEN r.job_outcome = 0 THEN 1 ELSE 2 END, r.outcome,
-       (SELECT substr(k.kind, 6) FROM routes k WHERE k.id = (SELECT j.route FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.flags & 4096 <> 0))
+       (SELECT substr(k.kind, 6) FROM routes k WHERE k.id = (SELECT j.route FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 AND j.flags & FlagFlow() <> 0))
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@created_ats::timestamptz[]) AS created_at, unnest(@next_nodes::int4[]) AS next_node, unnest(@flags::int4[]) AS flags,
                unnest(@job_outcomes::int2[]) AS job_outcome, unnest(@outcomes::int2[]) AS outcome, unnest(@details::bytea[]) AS details) r;
 
@@ -259,7 +259,7 @@ SELECT r.id, r.created_at, CASE WHEN r.job_outcome <> 0 THEN now() END, r.next_n
 UPDATE jobs SET entered = coalesce(entered, xmin), batch = 0 WHERE workflow_id = ANY(@ids::uuid[]) AND node = 1 AND batch IS NULL;
 
 -- name: AdoptFinishedJobs :exec
-UPDATE finished_jobs SET entered = coalesce(entered, xmin), batch = 0, flags = coalesce(flags, 0) | 256
+UPDATE finished_jobs SET entered = coalesce(entered, xmin), batch = 0, flags = coalesce(flags, 0) | FlagReleased()
  WHERE workflow_id = ANY(@ids::uuid[]) AND workflow_id BETWEEN @first::uuid AND @last::uuid AND node = 1 AND batch IS NULL;
 
 -- name: SetNextNodes :exec
@@ -304,7 +304,7 @@ INSERT INTO append_keys (workflow_id, key, first_node, nodes) VALUES (@id, @key,
 -- Jobs of a workflow that wait with a limit, to begin their wait anew.
 -- name: WaitingJobs :many
 SELECT j.node, j.run_at, j.deadline_at, j.opts FROM jobs j WHERE j.workflow_id = @id AND j.state + 0 = 1 AND j.expires_at IS NOT NULL
-   AND coalesce(j.flags, 0) & 524288 = 0;
+   AND coalesce(j.flags, 0) & FlagBegun() = 0;
 
 -- name: SetWaits :exec
 UPDATE jobs j

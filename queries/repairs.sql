@@ -1,5 +1,4 @@
 -- Retries and reruns of large batches, and repairs of the batches of flows. dag.PendingReset explains independent and connected members.
--- The flags of jobs in this file: 1 left out, 16 replaced, 4096 flow, 131072 stopped. Of batches: 4194304 detached.
 
 -- name: ConnectedNodes :many
 -- The connected nodes in some ranges of numbers, with their batches. A node may be listed more than once.
@@ -31,11 +30,11 @@ SELECT n.node, n.batch FROM r CROSS JOIN LATERAL (
 -- under_way is one of those that is released, or 0.
 SELECT n.batch::int4 AS batch, n.outcome::int2 AS outcome, count(*)::int4 AS jobs, coalesce(min(n.node) FILTER (WHERE n.is_under_way), 0)::int4 AS under_way
   FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r CROSS JOIN LATERAL (
-    SELECT j.node, j.batch, 0::int2 AS outcome, j.route + 0 > 0 AND (j.state + 0 = 1 OR coalesce(j.flags, 0) & (256 | 8192) <> 0) AS is_under_way
+    SELECT j.node, j.batch, 0::int2 AS outcome, j.route + 0 > 0 AND (j.state + 0 = 1 OR coalesce(j.flags, 0) & (FlagReleased() | FlagParked()) <> 0) AS is_under_way
       FROM jobs j WHERE j.workflow_id = @id AND j.node BETWEEN r.lo AND r.hi
     UNION ALL
     SELECT f.node, f.batch, f.outcome, false FROM finished_jobs f
-     WHERE f.workflow_id = @id AND f.node BETWEEN r.lo AND r.hi AND coalesce(f.flags, 0) & 16 = 0
+     WHERE f.workflow_id = @id AND f.node BETWEEN r.lo AND r.hi AND coalesce(f.flags, 0) & FlagReplaced() = 0
     OFFSET 0) n
  GROUP BY 1, 2 ORDER BY 1, 2;
 
@@ -50,16 +49,16 @@ UPDATE cascades c SET retried_at = clock_timestamp(), excepted = @excepted::int4
 WITH c AS (SELECT x.retried_at, coalesce(x.excepted, '{}') AS excepted FROM cascades x WHERE x.workflow_id = @id AND x.node = @batch::int4)
 SELECT m.node::int4 AS node, m.is_due::bool AS is_due, (
            EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.child = m.node OFFSET 0)
-        OR m.flags & 2 <> 0 AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.parent = m.node AND e.child <= @last_child::int4 OFFSET 0)
+        OR m.flags & FlagChildren() <> 0 AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.parent = m.node AND e.child <= @last_child::int4 OFFSET 0)
         OR EXISTS (SELECT FROM append_keys a WHERE a.workflow_id = @id AND a.by_node = m.node OFFSET 0))::bool AS is_connected,
        (SELECT m.node = ANY(c.excepted) FROM c)::bool AS is_excepted
   FROM (
     (SELECT d.node, d.flags, d.is_due FROM (
         SELECT f.node, coalesce(f.flags, 0) AS flags,
-               f.node BETWEEN @restart_from::int4 AND @restart_to::int4 OR f.outcome + 0 = 8 OR coalesce(f.flags, 0) & 131072 <> 0
+               f.node BETWEEN @restart_from::int4 AND @restart_to::int4 OR f.outcome + 0 = 8 OR coalesce(f.flags, 0) & FlagStopped() <> 0
                    OR f.outcome + 0 <> 1 AND coalesce(f.finished_at <= (SELECT c.retried_at FROM c), false) AS is_due
           FROM finished_jobs f
-         WHERE f.workflow_id = @id AND f.node BETWEEN @low::int4 AND @high::int4 AND f.batch = @batch::int4 AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0) d
+         WHERE f.workflow_id = @id AND f.node BETWEEN @low::int4 AND @high::int4 AND f.batch = @batch::int4 AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0) d
       WHERE d.node <= @last_replaced::int4 OR d.is_due ORDER BY d.node LIMIT @lim)
     UNION ALL
     (SELECT j.node, coalesce(j.flags, 0), false FROM jobs j
@@ -105,7 +104,7 @@ WITH RECURSIVE inside AS (
     SELECT f.route, count(DISTINCT f.node) AS jobs FROM ranges r CROSS JOIN LATERAL (
         SELECT i.node, i.route FROM finished_jobs i
          WHERE i.workflow_id = @id AND i.node BETWEEN r.lo AND r.hi AND (r.batch IS NULL OR i.batch = r.batch)
-           AND i.outcome + 0 = 1 AND i.route > 0 AND coalesce(i.flags, 0) & (1 | 16 | 4096) = 0 OFFSET 0) f
+           AND i.outcome + 0 = 1 AND i.route > 0 AND coalesce(i.flags, 0) & (FlagLeftOut() | FlagReplaced() | FlagFlow()) = 0 OFFSET 0) f
      GROUP BY f.route
 )
 SELECT (SELECT t.kind FROM routes t WHERE t.id = c.route)::text AS kind, c.jobs::int8 AS jobs FROM counted c;
@@ -118,7 +117,7 @@ SELECT b.workflow_id, b.node, b.lo, b.hi
  CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = r.id AND i.node = c.child LIMIT 1) b;
 
 -- name: OpenRepairs :many
-SELECT node FROM batches WHERE workflow_id = @id AND flags & 4194304 <> 0 AND state + 0 <> 2;
+SELECT node FROM batches WHERE workflow_id = @id AND flags & FlagBatchDetached() <> 0 AND state + 0 <> 2;
 
 -- name: SetAnswer :exec
 UPDATE calls SET answer = @answer WHERE workflow_id = @id AND node = @flow AND child = @batch::int4;
@@ -146,10 +145,10 @@ SELECT DISTINCT e.child AS node
     LIMIT 1) p
  CROSS JOIN LATERAL (
     SELECT f.join_k, f.released_by, least(f.finished_at, f.started_at + interval '1 second') AS started_at FROM finished_jobs f
-     WHERE p.life > 0 AND f.workflow_id = @id AND f.node = e.child AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & 16 = 0
+     WHERE p.life > 0 AND f.workflow_id = @id AND f.node = e.child AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & FlagReplaced() = 0
     UNION ALL
     SELECT b.join_k, b.released_by, b.started_at FROM batches b
-     WHERE p.life > 0 AND b.workflow_id = @id AND b.node = e.child AND b.outcome = 1 AND b.flags & 8388608 = 0
+     WHERE p.life > 0 AND b.workflow_id = @id AND b.node = e.child AND b.outcome = 1 AND b.flags & FlagBatchReplaced() = 0
     LIMIT 1) c
  WHERE (coalesce(c.join_k, 0) = 0 OR c.released_by = e.parent) AND (p.finished_at IS NULL OR p.finished_at > c.started_at)
 UNION
@@ -157,7 +156,7 @@ UNION
 SELECT w.node
   FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = @id AND i.node BETWEEN @low::int4 AND @high::int4 LIMIT @max_edges) w
  CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
-                      WHERE f.workflow_id = @id AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (16 + 268435456) = 0 LIMIT 1) ended
+                      WHERE f.workflow_id = @id AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (FlagReplaced() | FlagCall()) = 0 LIMIT 1) ended
  WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun') AND a.at > ended.finished_at OFFSET 0)
  ORDER BY 1 LIMIT @max_rows;
 

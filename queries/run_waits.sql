@@ -69,17 +69,17 @@ SELECT workflow_id, node FROM run_waits
 -- How some targets stand, in their order. One statement reads all, so a job that ends or is retried meanwhile is seen once.
 -- anchor is the id under which waits for the target are stored, and live is the run that decides. node is -1 if the path leads nowhere.
 -- A row counts only if live is between first and last.
--- The flag 512 marks a refusal, which a submission in the inbox replaces, and 128 a result in the table payloads.
--- 67108864 marks a job that has skipped itself. A run that stands for such a job counts as skipped, although its graph has succeeded.
+-- A submission in the inbox replaces a refusal.
+-- A run that stands for a job which has skipped itself counts as skipped, although its graph has succeeded.
 SELECT c.anchor, c.live, n.node,
        (w.state IS NOT NULL OR lone.state IS NOT NULL)::bool AS is_stored,
-       (CASE WHEN w.state IS NULL AND coalesce(lone.flags, 512) & 512 <> 0
+       (CASE WHEN w.state IS NULL AND coalesce(lone.flags, FlagRefused()) & FlagRefused() <> 0
              THEN EXISTS (SELECT FROM submissions s WHERE s.workflow_id = c.live OFFSET 0) OR EXISTS (SELECT FROM unique_keys k WHERE k.next_id = c.live OFFSET 0)
              ELSE false END)::bool AS is_coming,
        coalesce(w.state = 2, lone.state = 2, false)::bool AS run_has_ended,
        (n.node = 0 OR b.outcome IS NOT NULL OR f.outcome IS NOT NULL
         OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = c.live AND j.node = n.node OFFSET 0))::bool AS has_node,
-       coalesce(CASE WHEN n.node = 0 AND w.outcome = 1 AND f.flags & 67108864 <> 0 THEN f.outcome WHEN n.node = 0 THEN w.outcome END, b.outcome, f.outcome, 0)::int2 AS outcome,
+       coalesce(CASE WHEN n.node = 0 AND w.outcome = 1 AND f.flags & FlagSelfSkipped() <> 0 THEN f.outcome WHEN n.node = 0 THEN w.outcome END, b.outcome, f.outcome, 0)::int2 AS outcome,
        coalesce(f.outcome, 0)::int2 AS job_outcome,
        coalesce(f.error, '')::text AS error, coalesce(f.error_codes, '')::text AS error_codes,
        coalesce(octet_length(p.body), octet_length(f.result), 0)::int4 AS result_size,
@@ -99,7 +99,7 @@ SELECT c.anchor, c.live, n.node,
   LEFT JOIN LATERAL (SELECT CASE WHEN i.state = 2 THEN i.outcome ELSE 0 END AS outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = n.node OFFSET 0) b ON true
  CROSS JOIN LATERAL (SELECT (CASE WHEN n.node <> 0 THEN n.node WHEN w.digest IS NULL THEN 1
                                   WHEN w.state = 2 AND heddle_is_job_after_run(c.live) -- if its job was skipped, the wait says why
-                                  THEN (SELECT CASE WHEN e.outcome = 8 AND coalesce(e.flags, 0) & 67108864 = 0 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1
+                                  THEN (SELECT CASE WHEN e.outcome = 8 AND coalesce(e.flags, 0) & FlagSelfSkipped() = 0 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1
                                            AND e.workflow_id BETWEEN @first::uuid AND @last::uuid)
                                   WHEN w.outcome = 2 AND @with_results::bool -- the first failure that no flow has handled and no batch has tolerated
                                   THEN (SELECT e.node FROM finished_jobs e
@@ -110,7 +110,7 @@ SELECT c.anchor, c.live, n.node,
                              END)::int4 AS node OFFSET 0) job
   LEFT JOIN LATERAL (SELECT e.outcome, e.error, e.error_codes, e.result, e.flags FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = job.node
                         AND e.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) f ON true
-  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & 128 <> 0 AND i.workflow_id = c.live AND i.node = job.node AND i.slot = 1
+  LEFT JOIN LATERAL (SELECT i.body FROM payloads i WHERE f.flags & FlagResultInPayloads() <> 0 AND i.workflow_id = c.live AND i.node = job.node AND i.slot = 1
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) p ON true
  ORDER BY r.ord;
 
@@ -132,8 +132,8 @@ SELECT w.node FROM run_waits w
  ORDER BY w.node LIMIT @max_rows;
 
 -- name: IsBlocked :one
--- A parked flow (8192) is blocked too, but has begun.
-SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = @node AND j.state + 0 = 0 AND coalesce(j.flags, 0) & 8192 = 0)
+-- A parked flow is blocked too, but has begun.
+SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = @node AND j.state + 0 = 0 AND coalesce(j.flags, 0) & FlagParked() = 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = @id AND b.node = @node AND b.state = 0))::bool;
 
 -- name: ProgressOfTargetSchedules :many
@@ -178,14 +178,14 @@ SELECT r.ord::int4 AS ord, heddle_last_run(later.run)::uuid AS run
 
 -- name: EndlessRunWaits :many
 -- Among the oldest open waits, those that only their targets can end: they are released and have no limit. If one is a
--- call (268435456), its flow waits for nothing else. target is the live run.
+-- call, its flow waits for nothing else. target is the live run.
 -- The claims and keepers of locks also listen for messages. But those come only from the flows that they are waiting for, so
 -- their one wait counts too, once no such message can be on its way.
 SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
   FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node LIMIT @max_rows) w
  CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.flags, i.batch FROM jobs i WHERE i.workflow_id = w.workflow_id AND i.node = w.node OFFSET 0) j
  WHERE w.found AND j.state = 1 AND j.run_at >= '9999-01-01'
-   AND (coalesce(j.flags, 0) & 268435456 = 0 OR EXISTS (
+   AND (coalesce(j.flags, 0) & FlagCall() = 0 OR EXISTS (
         SELECT FROM jobs f WHERE f.workflow_id = w.workflow_id AND f.node = j.batch AND f.state + 0 = 0 AND f.expires_at IS NULL
            AND (f.need = w.node AND coalesce(length(f.listens), 0) = 0
                 OR f.members = 1 AND f.stand_since < now() - interval '1 minute'

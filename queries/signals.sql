@@ -36,7 +36,7 @@ SELECT rejected, body FROM signals WHERE workflow_id = @id AND node = @node;
 -- What a node that has succeeded was sent.
 -- name: TakenSignal :one
 SELECT coalesce(p.body, f.result, '')::bytea FROM finished_jobs f
-  LEFT JOIN payloads p ON f.flags & 128 <> 0 AND p.workflow_id = @id AND p.node = @node AND p.slot = 1
+  LEFT JOIN payloads p ON f.flags & FlagResultInPayloads() <> 0 AND p.workflow_id = @id AND p.node = @node AND p.slot = 1
  WHERE f.workflow_id = @id AND f.node = @node;
 
 -- Nodes begin a new life: what was kept for the one before goes, and the record says so.

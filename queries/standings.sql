@@ -111,9 +111,9 @@ SELECT f.workflow_id, f.node
 WITH RECURSIVE failing AS MATERIALIZED (
     SELECT j.workflow_id, j.batch, j.flags FROM jobs j WHERE j.state = 1 AND j.attempt > 0 ORDER BY j.workflow_id DESC, j.node DESC LIMIT @max_rows::int4
 ), up AS (
-    SELECT f.workflow_id, f.batch AS holder, coalesce(f.flags, 0) & 268435456 <> 0 AS is_call FROM failing f WHERE f.batch > 0
+    SELECT f.workflow_id, f.batch AS holder, coalesce(f.flags, 0) & FlagCall() <> 0 AS is_call FROM failing f WHERE f.batch > 0
     UNION
-    SELECT up.workflow_id, b.parent, b.flags & 268435456 <> 0
+    SELECT up.workflow_id, b.parent, b.flags & FlagCall() <> 0
       FROM up CROSS JOIN LATERAL (SELECT i.parent, i.flags FROM batches i WHERE i.workflow_id = up.workflow_id AND i.node = up.holder LIMIT 1) b
      WHERE NOT up.is_call AND b.parent > 0
 )

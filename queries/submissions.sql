@@ -24,17 +24,17 @@ DELETE FROM submissions WHERE workflow_id = ANY(@ids::uuid[]);
 SELECT part FROM submissions WHERE workflow_id = @workflow_id AND part = 0 FOR KEY SHARE;
 
 -- name: KeepRefusals :exec
--- As lone jobs that have failed: outcome 2, flags 512. An id that is taken keeps
+-- As lone jobs that have failed: outcome 2, with FlagRefused. An id that is taken keeps
 -- what is there, unless that is a refusal, too.
 INSERT INTO finished_jobs (workflow_id, run_at, finished_at, node, route, turn, flags, outcome, priority, attempt, max_attempts, key, error)
-SELECT r.id, now(), now(), 1, @route::int4, 0, 512, 2, 2, 0, 1, '', r.error
+SELECT r.id, now(), now(), 1, @route::int4, 0, FlagRefused(), 2, 2, 0, 1, '', r.error
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@errors::text[]) AS error) r
  WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = r.id) AND NOT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1)
-ON CONFLICT (workflow_id, node) DO UPDATE SET error = excluded.error, finished_at = excluded.finished_at WHERE finished_jobs.flags & 512 <> 0;
+ON CONFLICT (workflow_id, node) DO UPDATE SET error = excluded.error, finished_at = excluded.finished_at WHERE finished_jobs.flags & FlagRefused() <> 0;
 
 -- name: ForgetRefusals :many
 DELETE FROM finished_jobs f USING (SELECT unnest(@ids::uuid[]) AS id) r
- WHERE f.workflow_id = r.id AND f.node = 1 AND f.flags & 512 <> 0 AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
+ WHERE f.workflow_id = r.id AND f.node = 1 AND f.flags & FlagRefused() <> 0 AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
 RETURNING f.workflow_id;
 
 -- name: SubmissionLimits :one

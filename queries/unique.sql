@@ -73,11 +73,11 @@ WITH dropped AS (UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_bod
 UPDATE keyed SET run = @holder WHERE run = @next_id;
 
 -- name: HasStarted :one
--- Whether a job of a run has ended, or begun in vain, or a flow has made a call. A flow has also begun (flag 524288) if it has
+-- Whether a job of a run has ended, or begun in vain, or a flow has made a call. A flow has also begun if it has
 -- stored anything else, or if Again has started its run; earlier releases do not set the flag then.
 SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = @id)
         OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = @id)
-        OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[@id::uuid]) AND j.flags & 524288 <> 0)
+        OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[@id::uuid]) AND j.flags & FlagBegun() <> 0)
         OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.origin IS NOT NULL))::bool;
 
 -- name: HasMessages :one
@@ -97,8 +97,8 @@ WITH ended AS (
            coalesce((SELECT d.work FROM keyed d WHERE d.workflow_id = k.next_id), k.work) AS next_work
       FROM unique_keys k
      WHERE k.workflow_id = ANY(@ids::uuid[]) AND k.next_id IS NOT NULL
-       AND (heddle_ended(k.workflow_id) OR EXISTS ( -- or it is a flow (4096) that has ended, and only a repair keeps its run open
-            SELECT FROM workflows w WHERE w.id = k.workflow_id AND w.flags & 4096 <> 0 AND w.succeeded + w.failed + w.cancelled = w.total OFFSET 0))
+       AND (heddle_ended(k.workflow_id) OR EXISTS ( -- or it is a flow that has ended, and only a repair keeps its run open
+            SELECT FROM workflows w WHERE w.id = k.workflow_id AND w.flags & FlagFlow() <> 0 AND w.succeeded + w.failed + w.cancelled = w.total OFFSET 0))
 ), passed AS (
     UPDATE unique_keys k SET workflow_id = e.next_id, expires_at = NULL, next_id = NULL, next_at = NULL, next_body = NULL, work = e.next_work
       FROM ended e WHERE k.key = e.key
@@ -113,8 +113,8 @@ SELECT pg_notify('heddle_submissions', '') FROM put;
 -- name: FreeKeys :exec
 DELETE FROM unique_keys k
  WHERE k.workflow_id = ANY(@ids::uuid[])
-   AND (heddle_ended(k.workflow_id) OR EXISTS ( -- or it is a flow (4096) that has ended, and only a repair keeps its run open
-        SELECT FROM workflows w WHERE w.id = k.workflow_id AND w.flags & 4096 <> 0 AND w.succeeded + w.failed + w.cancelled = w.total OFFSET 0))
+   AND (heddle_ended(k.workflow_id) OR EXISTS ( -- or it is a flow that has ended, and only a repair keeps its run open
+        SELECT FROM workflows w WHERE w.id = k.workflow_id AND w.flags & FlagFlow() <> 0 AND w.succeeded + w.failed + w.cancelled = w.total OFFSET 0))
    AND CASE WHEN k.expires_at IS NULL OR k.expires_at <= now() THEN true
             WHEN EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY(@ids::uuid[]) AND d.workflow_id = k.workflow_id AND d.held_until IS NOT NULL) THEN heddle_failed(k.workflow_id)
             ELSE false END;

@@ -79,7 +79,7 @@ SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COA
    AND (@any_route::bool OR j.route = ANY(@routes::int4[])) AND (@any_batch::bool OR COALESCE(j.batch, 0) = @batch::int4)
    AND (@name::text = '' OR j.name = @name::text) AND (@tag::bytea = ''::bytea OR position(@tag::bytea IN j.opts) > 0)
    AND (@lane::text = '' OR strpos(j.key, @lane::text) > 0)
-   AND (@args::text = '' OR j.flags & 64 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), @args::text) > 0)
+   AND (@args::text = '' OR j.flags & FlagArgsInPayloads() <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), @args::text) > 0)
    AND (j.state = 0 AND @blocked::bool
      OR j.state = 1 AND (j.run_at <= @now::timestamptz AND @available::bool
                       OR j.run_at > @now::timestamptz AND j.attempt = 0 AND @scheduled::bool
@@ -101,7 +101,7 @@ SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COA
    AND (@any_route::bool OR j.route = ANY(@routes::int4[])) AND (@any_batch::bool OR COALESCE(j.batch, 0) = @batch::int4)
    AND (@name::text = '' OR j.name = @name::text) AND (@tag::bytea = ''::bytea OR position(@tag::bytea IN j.opts) > 0)
    AND (@lane::text = '' OR strpos(j.key, @lane::text) > 0)
-   AND (@args::text = '' OR j.flags & 64 <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), @args::text) > 0)
+   AND (@args::text = '' OR j.flags & FlagArgsInPayloads() <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), @args::text) > 0)
    AND j.run_at > @now::timestamptz
  ORDER BY j.workflow_id DESC, j.node DESC LIMIT @max_rows;
 
@@ -119,7 +119,7 @@ SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COA
    AND (@any_route::bool OR f.route = ANY(@routes::int4[])) AND (@any_batch::bool OR COALESCE(f.batch, 0) = @batch::int4)
    AND (@name::text = '' OR f.name = @name::text) AND (@tag::bytea = ''::bytea OR position(@tag::bytea IN f.opts) > 0)
    AND (@lane::text = '' OR strpos(f.key, @lane::text) > 0)
-   AND (@args::text = '' OR f.flags & 64 <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), @args::text) > 0)
+   AND (@args::text = '' OR f.flags & FlagArgsInPayloads() <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), @args::text) > 0)
    AND (cardinality(@errors::text[]) = 0 OR f.error ILIKE ALL (@errors::text[])) AND f.outcome & @outcomes::int4 <> 0
    AND f.finished_at >= @ended_from::timestamptz AND f.finished_at < @ended_to::timestamptz
  ORDER BY f.workflow_id DESC, f.node DESC LIMIT @max_rows;
@@ -143,7 +143,7 @@ SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COA
    AND (@any_route::bool OR f.route = ANY(@routes::int4[])) AND (@name::text = '' OR f.name = @name::text)
    AND (@tag::bytea = ''::bytea OR position(@tag::bytea IN f.opts) > 0)
    AND (@lane::text = '' OR strpos(f.key, @lane::text) > 0)
-   AND (@args::text = '' OR f.flags & 64 <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), @args::text) > 0) AND (cardinality(@errors::text[]) = 0 OR f.error ILIKE ALL (@errors::text[]))
+   AND (@args::text = '' OR f.flags & FlagArgsInPayloads() <> 0 OR strpos(lower(encode(f.args, 'escape') COLLATE "C"), @args::text) > 0) AND (cardinality(@errors::text[]) = 0 OR f.error ILIKE ALL (@errors::text[]))
  ORDER BY f.finished_at DESC, f.workflow_id DESC, f.node DESC LIMIT @max_rows;
 
 -- name: ReadyKeys :many
@@ -216,7 +216,7 @@ SELECT (w.id)::uuid AS workflow_id, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at 
        COALESCE(j.batch, 0)::int4 AS batch, count(*) AS jobs
   FROM (SELECT unnest(@ids::uuid[]) AS id) w
  CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.attempt, i.batch, i.flags FROM jobs i WHERE i.workflow_id = w.id ORDER BY i.node LIMIT @max_rows) j
- WHERE COALESCE(j.flags, 0) & 268435456 = 0
+ WHERE COALESCE(j.flags, 0) & FlagCall() = 0
  GROUP BY 1, 2, 3;
 
 -- name: BatchSums :many
@@ -248,12 +248,12 @@ SELECT s.workflow_id, n.outcome, count(*) AS jobs
 SELECT (CASE WHEN @each::bool OR batch = 0 THEN COALESCE(batch, 0) ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = 0 THEN 1 WHEN node = ANY(@leased::int4[]) THEN 4 WHEN run_at <= @now::timestamptz THEN 3 WHEN attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
        count(*) AS jobs
-  FROM jobs WHERE workflow_id = @workflow_id AND COALESCE(flags, 0) & 268435456 = 0 GROUP BY 1, 2;
+  FROM jobs WHERE workflow_id = @workflow_id AND COALESCE(flags, 0) & FlagCall() = 0 GROUP BY 1, 2;
 
 -- name: OpenBatchCounts :many
 SELECT (CASE WHEN @each::bool OR parent = 0 THEN parent ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = 0 THEN 1 ELSE 4 END)::int4 AS state, count(*) AS batches
-  FROM batches WHERE workflow_id = @workflow_id AND state <> 2 AND flags & 268435456 = 0 GROUP BY 1, 2;
+  FROM batches WHERE workflow_id = @workflow_id AND state <> 2 AND flags & FlagCall() = 0 GROUP BY 1, 2;
 
 -- name: ListBatches :many
 SELECT * FROM batches WHERE workflow_id = @workflow_id ORDER BY node LIMIT @max_rows;
@@ -279,7 +279,7 @@ WITH RECURSIVE up AS (
      WHERE up.parent <> 0
 )
 SELECT up.node::int4 AS node, up.name::text AS name, up.state::int2 AS state, up.outcome::int2 AS outcome, up.flags::int4 AS flags,
-       (up.node = 1 AND EXISTS (SELECT FROM workflows w WHERE w.id = @workflow_id AND w.flags & 4096 <> 0))::bool AS single
+       (up.node = 1 AND EXISTS (SELECT FROM workflows w WHERE w.id = @workflow_id AND w.flags & FlagFlow() <> 0))::bool AS single
   FROM up WHERE up.depth > 0 ORDER BY up.depth;
 
 -- name: FindBatch :many
@@ -306,7 +306,7 @@ SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 
        COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node > @after::int4 AND f.node <= @hi::int4 AND f.finished_at <= @as_of
    -- The planner cannot estimate a CASE, and assumes that half of the rows pass. So it follows the primary key, and does not sort the range.
-   AND CASE WHEN COALESCE(f.flags, 0) & 65536 <> 0 THEN false WHEN @by_route::bool THEN f.route = ANY(@routes::int4[]) ELSE f.batch = @batch::int4 END
+   AND CASE WHEN COALESCE(f.flags, 0) & FlagProducer() <> 0 THEN false WHEN @by_route::bool THEN f.route = ANY(@routes::int4[]) ELSE f.batch = @batch::int4 END
  ORDER BY f.node LIMIT @max_rows;
 
 -- name: OneResult :many
@@ -343,8 +343,8 @@ SELECT e.parent FROM edges e
 -- Parents that failed and hold their edges open.
 SELECT e.parent FROM edges e
  WHERE e.workflow_id = @workflow_id AND e.child = @node AND e.on_set & 2 = 0
-   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = e.parent AND f.outcome + 0 = 2 AND f.flags & 4 <> 0 OFFSET 0)
-     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = e.workflow_id AND b.node = e.parent AND b.outcome = 2 AND b.flags & 4 <> 0))
+   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = e.parent AND f.outcome + 0 = 2 AND f.flags & FlagHold() <> 0 OFFSET 0)
+     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = e.workflow_id AND b.node = e.parent AND b.outcome = 2 AND b.flags & FlagHold() <> 0))
  ORDER BY e.parent LIMIT @max_rows;
 
 -- name: JobsAhead :many

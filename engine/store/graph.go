@@ -122,7 +122,7 @@ func (g *graph) putNode(row db.NodeView) dag.ID {
 		return id
 	}
 	kind := row.Kind()
-	flags := row.Flags() &^ flagWait
+	flags := row.Flags() &^ tables.FlagWait
 	node := dag.Node{
 		ID:         id,
 		Batch:      dag.ID(row.Batch()),
@@ -135,7 +135,7 @@ func (g *graph) putNode(row db.NodeView) dag.ID {
 		Life:       row.Life(),
 		ReleasedBy: dag.ID(row.ReleasedBy()),
 		Hi:         -1, // a job has no range of members
-		Wait:       row.Flags()&flagWait != 0,
+		Wait:       row.Flags()&tables.FlagWait != 0,
 	}
 	applyRuleFlags(&node, flags)
 	opts := row.Opts()

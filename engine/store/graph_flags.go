@@ -20,9 +20,6 @@ const (
 	batchRuleFlags = commonRuleFlags | cascadeMask | tables.FlagFilling | tables.FlagBatchStopped | tables.FlagBatchQueued | tables.FlagBatchDetached
 )
 
-// flagWait is never stored. The queries of nodes add it to the flags of a node that is a wait.
-const flagWait int32 = 1 << 30
-
 // applyRuleFlags sets the fields of a node that are stored as flags. The node must already have its ID, IsBatch and Outcome.
 func applyRuleFlags(node *dag.Node, flags int32) {
 	has := func(bit int32) bool { return flags&bit != 0 }

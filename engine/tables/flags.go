@@ -10,6 +10,7 @@ import (
 
 // These are the bits of the column flags in jobs, finished_jobs, batches and workflows. NULL there means 0.
 // In batches, bits 16 to 18 hold the cascade (package store). In jobs, bits 20 to 24 hold the size of large arguments.
+// The SQL in queries/ uses these names too, as in "flags & FlagFlow() <> 0": see tools/sqlflags.
 const (
 	// FlagPaused is set on a workflow none of whose jobs may be handed out.
 	FlagPaused int32 = 1
@@ -61,9 +62,11 @@ const (
 	// FlagNew is never stored. The leader adds it to a job that it has just created or released for the first time,
 	// and that therefore has stored nothing. A job that is given back is read from its row again, and so loses it.
 	FlagNew = model.FlagNew // 1 << 29
+	// FlagWait is never stored. The queries that read the nodes of a graph add it to those that are waits.
+	FlagWait int32 = 1 << 30
 	// FlagCutOff is set on a job of which an attempt was lost or timed out, so it may have done its work even if it does
-	// not succeed. A flow loses the flag when it gets further. It is the sign bit, so SQL tests it with "flags < 0".
-	FlagCutOff int32 = math.MinInt32
+	// not succeed. A flow loses the flag when it gets further. It is the sign bit, which SQL tests with HasFlagCutOff(flags).
+	FlagCutOff int32 = -1 << 31
 )
 
 // These bits mean something else in a job than in a batch. See the fields of dag.Node with the same names.

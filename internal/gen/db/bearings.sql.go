@@ -163,7 +163,7 @@ type TakeBackJobsParams struct {
 }
 
 // The clock has gone back from "was". Jobs that were due then are due again, in their order, and blocked ones will be
-// when they are released. A job that was submitted with a time (flag 2048) must have been due by "truly_was", which
+// when they are released. A job that was submitted with a time must have been due by "truly_was", which
 // leaves out that the clock had been set forward before.
 // A row that was written since the leader last looked may be dated by either clock. It stays if it was submitted with a
 // time, or if it waits for an attempt that the old clock cannot have planned. The engines that submit learn of the new

@@ -623,7 +623,7 @@ type ResolveRunsRow struct {
 	LiveRun  uid.Workflow
 }
 
-// A flow as one thing: the runs of its chain, and lists that have it once. See engine/tables/flags.go for the bits.
+// A flow as one thing: the runs of its chain, and lists that have it once.
 func (q *Queries) ResolveRuns(ctx context.Context, ids []uid.Workflow) ([]ResolveRunsRow, error) {
 	rows, err := q.db.Query(ctx, resolveRuns, ids)
 	if err != nil {

@@ -136,7 +136,7 @@ type CutOffCandidatesRow struct {
 	Node       int32
 }
 
-// Work that may have been done twice, or half. See engine/tables/flags.go for the bits, and engine/model for "how".
+// Work that may have been done twice, or half. See engine/model for "how".
 // The jobs between two positions that have had more than one attempt, have not succeeded, or are flows.
 func (q *Queries) CutOffCandidates(ctx context.Context, arg CutOffCandidatesParams) ([]CutOffCandidatesRow, error) {
 	rows, err := q.db.Query(ctx, cutOffCandidates,

@@ -156,7 +156,7 @@ type FlowsFailedByCallsRow struct {
 	Node int32
 }
 
-// Those of some flows that have a call which has failed, and which they have not used (33554432) to go on.
+// Those of some flows that have a call which has failed, and which they have not used to go on.
 func (q *Queries) FlowsFailedByCalls(ctx context.Context, arg FlowsFailedByCallsParams) ([]FlowsFailedByCallsRow, error) {
 	rows, err := q.db.Query(ctx, flowsFailedByCalls,
 		arg.Ids,

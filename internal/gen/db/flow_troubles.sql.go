@@ -99,8 +99,8 @@ type FlowTroublesRow struct {
 	Undoing        []byte
 }
 
-// Stuck flows and marks, as people see and change them. See engine/tables/flags.go for the bits. A flow that was
-// cancelled with force (32) gets no further round, so it does not count as stuck.
+// Stuck flows and marks, as people see and change them. A flow that was
+// cancelled with force gets no further round, so it does not count as stuck.
 // Those of some flows that are stuck or have a mark. ord counts from 1. error: that of the last failed round.
 // undoing: the notes of the call that begins the undoing.
 func (q *Queries) FlowTroubles(ctx context.Context, arg FlowTroublesParams) ([]FlowTroublesRow, error) {

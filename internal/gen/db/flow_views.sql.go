@@ -680,7 +680,7 @@ SELECT (w.id)::uuid AS id FROM (SELECT unnest($1::uuid[]) AS id) w
  CROSS JOIN LATERAL ((SELECT FROM calls c WHERE c.workflow_id = w.id LIMIT 1) UNION ALL (SELECT FROM flows f WHERE f.workflow_id = w.id LIMIT 1) LIMIT 1) x
 `
 
-// What people see of flows. See engine/tables/flags.go for the bits.
+// What people see of flows.
 // Those of some workflows in which a flow has made calls, also if it has forgotten them since.
 func (q *Queries) WorkflowsWithCalls(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
 	rows, err := q.db.Query(ctx, workflowsWithCalls, ids)

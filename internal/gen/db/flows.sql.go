@@ -35,14 +35,14 @@ WITH r AS (
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS flow, unnest($3::bool[]) AS troubled) a
       JOIN calls c ON c.workflow_id = ANY(ARRAY[a.id]) AND c.node = a.flow AND c.child IS NOT NULL
 )
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1073741824 ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
  WHERE NOT r.troubled
 UNION ALL
-SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
+SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1073741824 ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
   FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
@@ -501,7 +501,7 @@ type FlowRowsRow struct {
 }
 
 // What the rounds of flows write. Whoever writes has locked the flow's workflow, or the flow itself if it is a lone
-// job. See flush.sql for "ANY(ARRAY[...])" and "+ 0", and engine/tables/flags.go for the bits.
+// job. See flush.sql for "ANY(ARRAY[...])" and "+ 0".
 // Open jobs in the shape of region.sql, with what else a flow has. The batch of a lone one is NULL.
 func (q *Queries) FlowRows(ctx context.Context, arg FlowRowsParams) ([]FlowRowsRow, error) {
 	rows, err := q.db.Query(ctx, flowRows, arg.Ids, arg.Nodes)
@@ -703,7 +703,7 @@ type MapMembersRow struct {
 	ErrorCodes string
 }
 
-// The jobs of a batch that has ended, as many as end within so many bytes. It returns none if the batch has been repaired (4194304).
+// The jobs of a batch that has ended, as many as end within so many bytes. It returns none if the batch has been repaired.
 func (q *Queries) MapMembers(ctx context.Context, arg MapMembersParams) ([]MapMembersRow, error) {
 	rows, err := q.db.Query(ctx, mapMembers, arg.ID, arg.Node, arg.Bytes)
 	if err != nil {
@@ -1497,7 +1497,7 @@ WITH u AS (
                    unnest($5::bool[]) AS lone, unnest($6::int4[]) AS writes, unnest($7::int4[]) AS call_bytes, unnest($8::int4[]) AS grown,
                    unnest($9::int4[]) AS changed_place, unnest($10::bytea[]) AS changed_body, unnest($11::bytea[]) AS changed_notes,
                    unnest($12::int4[]) AS place, unnest($13::bytea[]) AS body, unnest($14::bytea[]) AS notes, unnest($15::text[]) AS name) r
-     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0 AND j.flags >= 0
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.flags & 4096 <> 0 AND NOT j.flags < 0
        AND (j.batch IS NULL) = r.lone AND coalesce(j.writes, 0) = r.writes AND coalesce(j.call_bytes, 0) = r.call_bytes
     RETURNING (r.ord)::int4 AS ord, j.workflow_id, j.node, j.flags,
               (r.changed_place)::int4 AS changed_place, (r.changed_body)::bytea AS changed_body, (r.changed_notes)::bytea AS changed_notes,

@@ -166,7 +166,7 @@ type FindAddresseesRow struct {
 // A signal is written as a range from its oldest message on. With "=", the planner may take the primary key, and walk
 // through the messages of all other signals.
 // Whom messages are for, by a run or by a unique key, and whether they were posted before. Node 0 is a flow that was
-// submitted alone, or with SubmitAfter; graph_flags then has 4096. holds: the run has the key, perhaps before it is created.
+// submitted alone, or with SubmitAfter; graph_flags then has FlagFlow. holds: the run has the key, perhaps before it is created.
 // Both flags have no other bit, so that the row stays the same from one message to the next.
 func (q *Queries) FindAddressees(ctx context.Context, arg FindAddresseesParams) ([]FindAddresseesRow, error) {
 	rows, err := q.db.Query(ctx, findAddressees,

@@ -157,7 +157,7 @@ type CleanupContainersRow struct {
 	Node int32
 }
 
-// Which of these batches and open flows are marked as cleanup (flag 8), or lie in one that is. The walk ends before the node top.
+// Which of these batches and open flows are marked as cleanup, or lie in one that is. The walk ends before the node top.
 func (q *Queries) CleanupContainers(ctx context.Context, arg CleanupContainersParams) ([]CleanupContainersRow, error) {
 	rows, err := q.db.Query(ctx, cleanupContainers, arg.Ids, arg.Nodes, arg.Top)
 	if err != nil {
@@ -550,7 +550,7 @@ SELECT o.id, o.created_at, o.finished_at, o.total, o.done, o.changed, o.passed_o
 `
 
 // Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others,
-// unless it is a parked flow (8192) or only waits for a place in its batch (262144). Also without those whose remaining jobs wait for their turn.
+// unless it is a parked flow or only waits for a place in its batch. Also without those whose remaining jobs wait for their turn.
 func (q *Queries) OldestOperations(ctx context.Context, maxRows int32) ([]Operation, error) {
 	rows, err := q.db.Query(ctx, oldestOperations, maxRows)
 	if err != nil {

@@ -129,7 +129,7 @@ type DueDeliveriesRow struct {
 }
 
 // The oldest rows that are not delayed, from a number on: as many as begin within so many bytes. behind: an earlier row of the lane is delayed.
-// gives_up: the sender no longer waits for room. Its flags say that it was cancelled with force (32), or is stopping (16384).
+// gives_up: the sender no longer waits for room. Its flags say that it was cancelled with force, or is stopping.
 func (q *Queries) DueDeliveries(ctx context.Context, arg DueDeliveriesParams) ([]DueDeliveriesRow, error) {
 	rows, err := q.db.Query(ctx, dueDeliveries,
 		arg.InboxFirst,

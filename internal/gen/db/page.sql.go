@@ -978,7 +978,7 @@ type LastEndedMemberParams struct {
 }
 
 // The direct member of a batch that ended last. What was skipped ended with the
-// one because of which it was, and comes only where there is nothing else. A job that has skipped itself (67108864) did run.
+// one because of which it was, and comes only where there is nothing else. A job that has skipped itself did run.
 func (q *Queries) LastEndedMember(ctx context.Context, arg LastEndedMemberParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, lastEndedMember,
 		arg.WorkflowID,

@@ -35,7 +35,7 @@ type CallsFromRow struct {
 }
 
 // The calls of flows from a place on. child_has_worked: the node of the call, or one of its members, has succeeded, or
-// it is a flow that has begun (524288). Large bodies are left out.
+// it is a flow that has begun. Large bodies are left out.
 func (q *Queries) CallsFrom(ctx context.Context, arg CallsFromParams) ([]CallsFromRow, error) {
 	rows, err := q.db.Query(ctx, callsFrom,
 		arg.First,
@@ -238,7 +238,7 @@ type FailingInsideRow struct {
 	Node int32
 }
 
-// The jobs inside flows (4096), at any depth, that wait for another attempt. flow is the one that was asked for.
+// The jobs inside flows, at any depth, that wait for another attempt. flow is the one that was asked for.
 func (q *Queries) FailingInside(ctx context.Context, arg FailingInsideParams) ([]FailingInsideRow, error) {
 	rows, err := q.db.Query(ctx, failingInside, arg.MaxRows, arg.Ids, arg.Nodes)
 	if err != nil {
@@ -443,7 +443,7 @@ const setStatementTimeout = `-- name: SetStatementTimeout :exec
 SELECT set_config('statement_timeout', $1::text, true)
 `
 
-// What commands read to say what they would do. See engine/tables/flags.go for the bits.
+// What commands read to say what they would do.
 func (q *Queries) SetStatementTimeout(ctx context.Context, millis string) error {
 	_, err := q.db.Exec(ctx, setStatementTimeout, millis)
 	return err

@@ -275,7 +275,7 @@ WITH RECURSIVE up AS (
     SELECT up.workflow_id, up.node FROM up
 )
 SELECT CASE WHEN j.node IS NOT NULL THEN 0 WHEN b.node IS NOT NULL THEN 2 ELSE -1 END::int2 AS kind, e.workflow_id, e.child AS node,
-       coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, (coalesce(j.flags, b.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+       coalesce(j.batch, b.parent) AS batch, coalesce(j.state, b.state) AS state, b.outcome, (coalesce(j.flags, b.flags, 0) | CASE WHEN j.route < 0 THEN 1073741824 ELSE 0 END)::int4 AS flags,
        coalesce(j.need, b.need) AS need, coalesce(j.slack, b.slack) AS slack, coalesce(j.join_k, b.join_k) AS join_k, coalesce(j.life, b.life) AS life,
        coalesce(j.released_by, b.released_by) AS released_by, j.turn, b.lo, b.hi, coalesce(j.members, b.total) AS total, b.succeeded, b.failed, b.cancelled, b.skipped,
        b.tolerance_count, b.tolerance_percent, b.priority, coalesce(j.opts, b.details)::bytea AS opts, j.attempt, e.parent, e.on_set
@@ -325,7 +325,7 @@ type EdgesOfEndsRow struct {
 
 // What the rules need of a graph, and what they change in it. Every node is
 // read in one shape: kind 0 is an open job, 1 a finished one, 2 a batch. Its flags
-// have bit 30, which no row has, if it is a wait. The column opts has the details of a batch.
+// have FlagWait if it is a wait. The column opts has the details of a batch.
 // Edges out of nodes that have ended, and out of the batches that end if none
 // but lim of their members were open; each with its child, unless that has
 // ended itself.
@@ -571,14 +571,14 @@ func (q *Queries) LockLone(ctx context.Context, ids []uid.Workflow) ([]LockLoneR
 
 const membersOf = `-- name: MembersOf :many
 WITH r AS (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS batch, unnest($3::int4[]) AS lo, unnest($4::int4[]) AS hi, unnest($5::bool[]) AS troubled)
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1073741824 ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node BETWEEN r.lo AND r.hi AND j.batch = r.batch
  WHERE NOT r.troubled
 UNION ALL
-SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
+SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1073741824 ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
   FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node BETWEEN r.lo AND r.hi AND f.batch = r.batch
@@ -681,13 +681,13 @@ func (q *Queries) MembersOf(ctx context.Context, arg MembersOfParams) ([]Members
 
 const nodesByNumber = `-- name: NodesByNumber :many
 WITH r AS (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node)
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1073741824 ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
   FROM r JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
 UNION ALL
-SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1 << 30 ELSE 0 END,
+SELECT 1::int2, f.workflow_id, f.node, f.batch, 2::int2, f.outcome, coalesce(f.flags, 0) | CASE WHEN f.route < 0 THEN 1073741824 ELSE 0 END,
        0, 0, f.join_k, f.life, f.released_by,
        f.turn, 0, 0, 0, 0, 0, 0, 0, 0, 0, f.priority, f.opts, f.attempt
   FROM r JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
@@ -799,7 +799,7 @@ func (q *Queries) PutAppendKey(ctx context.Context, arg PutAppendKeyParams) erro
 
 const queuedMembers = `-- name: QueuedMembers :many
 WITH r AS (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS batch, unnest($3::int4[]) AS lo, unnest($4::int4[]) AS lim)
-SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1 << 30 ELSE 0 END)::int4 AS flags,
+SELECT 0::int2 AS kind, j.workflow_id, j.node, j.batch, j.state, 0::int2 AS outcome, (coalesce(j.flags, 0) | CASE WHEN j.route < 0 THEN 1073741824 ELSE 0 END)::int4 AS flags,
        j.need, j.slack, j.join_k, j.life, j.released_by,
        j.turn, 0::int4 AS lo, 0::int4 AS hi, coalesce(j.members, 0)::int4 AS total, 0::int4 AS succeeded, 0::int4 AS failed, 0::int4 AS cancelled, 0::int4 AS skipped,
        0::int4 AS tolerance_count, 0::float8 AS tolerance_percent, j.priority, j.opts, j.attempt
@@ -1064,7 +1064,7 @@ type ReviveJobsRow struct {
 // attempts the new life has. One that never ran still waits for its time, and what waits
 // for a signal or a time does so anew. A flow counts its attempts anew, and so its delays. One that has begun is due
 // at once: its run_at may be the timer of the wait in which force has ended it. A job that is released, but waits for
-// a place, is blocked with the flag 256. Its time limits begin when ReleaseJobs gives it the place.
+// a place, is blocked with FlagReleased. Its time limits begin when ReleaseJobs gives it the place.
 func (q *Queries) ReviveJobs(ctx context.Context, arg ReviveJobsParams) ([]ReviveJobsRow, error) {
 	rows, err := q.db.Query(ctx, reviveJobs,
 		arg.Ids,

@@ -95,7 +95,6 @@ type ConnectedNodesRow struct {
 }
 
 // Retries and reruns of large batches, and repairs of the batches of flows. dag.PendingReset explains independent and connected members.
-// The flags of jobs in this file: 1 left out, 16 replaced, 4096 flow, 131072 stopped. Of batches: 4194304 detached.
 // The connected nodes in some ranges of numbers, with their batches. A node may be listed more than once.
 func (q *Queries) ConnectedNodes(ctx context.Context, arg ConnectedNodesParams) ([]ConnectedNodesRow, error) {
 	rows, err := q.db.Query(ctx, connectedNodes, arg.Los, arg.His, arg.ID)
@@ -390,7 +389,7 @@ UNION
 SELECT w.node
   FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = $2 AND i.node BETWEEN $3::int4 AND $4::int4 LIMIT $5) w
  CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
-                      WHERE f.workflow_id = $2 AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (16 + 268435456) = 0 LIMIT 1) ended
+                      WHERE f.workflow_id = $2 AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (16 | 268435456) = 0 LIMIT 1) ended
  WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun') AND a.at > ended.finished_at OFFSET 0)
  ORDER BY 1 LIMIT $1
 `

@@ -32,7 +32,7 @@ type EndlessRunWaitsRow struct {
 }
 
 // Among the oldest open waits, those that only their targets can end: they are released and have no limit. If one is a
-// call (268435456), its flow waits for nothing else. target is the live run.
+// call, its flow waits for nothing else. target is the live run.
 // The claims and keepers of locks also listen for messages. But those come only from the flows that they are waiting for, so
 // their one wait counts too, once no such message can be on its way.
 func (q *Queries) EndlessRunWaits(ctx context.Context, maxRows int32) ([]EndlessRunWaitsRow, error) {
@@ -97,7 +97,7 @@ type IsBlockedParams struct {
 	Node int32
 }
 
-// A parked flow (8192) is blocked too, but has begun.
+// A parked flow is blocked too, but has begun.
 func (q *Queries) IsBlocked(ctx context.Context, arg IsBlockedParams) (bool, error) {
 	row := q.db.QueryRow(ctx, isBlocked, arg.ID, arg.Node)
 	var column_1 bool
@@ -430,8 +430,8 @@ type ReadTargetsRow struct {
 // How some targets stand, in their order. One statement reads all, so a job that ends or is retried meanwhile is seen once.
 // anchor is the id under which waits for the target are stored, and live is the run that decides. node is -1 if the path leads nowhere.
 // A row counts only if live is between first and last.
-// The flag 512 marks a refusal, which a submission in the inbox replaces, and 128 a result in the table payloads.
-// 67108864 marks a job that has skipped itself. A run that stands for such a job counts as skipped, although its graph has succeeded.
+// A submission in the inbox replaces a refusal.
+// A run that stands for a job which has skipped itself counts as skipped, although its graph has succeeded.
 func (q *Queries) ReadTargets(ctx context.Context, arg ReadTargetsParams) ([]ReadTargetsRow, error) {
 	rows, err := q.db.Query(ctx, readTargets,
 		arg.WithResults,

@@ -95,7 +95,7 @@ type KeepRefusalsParams struct {
 	Errors []string
 }
 
-// As lone jobs that have failed: outcome 2, flags 512. An id that is taken keeps
+// As lone jobs that have failed: outcome 2, with FlagRefused. An id that is taken keeps
 // what is there, unless that is a refusal, too.
 func (q *Queries) KeepRefusals(ctx context.Context, arg KeepRefusalsParams) error {
 	_, err := q.db.Exec(ctx, keepRefusals, arg.Route, arg.Ids, arg.Errors)
