@@ -329,7 +329,7 @@ SELECT (r.ord)::int4 AS ord, c.body, c.notes,
        (c.child IS NOT NULL AND EXISTS (
             SELECT FROM finished_jobs f
              WHERE f.workflow_id = r.id AND f.node BETWEEN coalesce(b.lo, c.child) AND coalesce(b.hi, c.child)
-               AND f.outcome + 0 <> 1 AND (HasFlagCutOff(f.flags) OR f.error LIKE 'the worker %was lost') AND f.flags & FlagFlow() = 0
+               AND f.outcome + 0 <> 1 AND (HasFlagCutOff(f.flags) OR heddle_has_code(f.error_codes, f.error, 'heddle.lost')) AND f.flags & FlagFlow() = 0
                AND (b.lo IS NULL OR f.flags & FlagCall() = 0) OFFSET 0))::bool AS cut_off,
        (c.child IS NOT NULL AND EXISTS (
             SELECT FROM finished_jobs f
@@ -397,7 +397,7 @@ SELECT r.child, r.body, r.flags, r.outcome, r.ended_at, r.args, r.result, r.erro
                        coalesce(f.finished_at, b.finished_at) AS ended_at, coalesce(a.body, j.args, f.args) AS args, coalesce(p.body, f.result) AS result, f.error,
                        b.total, b.succeeded, b.failed, b.cancelled, b.skipped, c.notes, c.answer, f.error_codes,
                        (CASE WHEN f.outcome IS NULL OR f.outcome = 1 THEN false WHEN f.flags & FlagFlow() = 0
-                             THEN HasFlagCutOff(f.flags) OR f.flags & FlagCancelled() <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
+                             THEN HasFlagCutOff(f.flags) OR f.flags & FlagCancelled() <> 0 AND f.worker IS NOT NULL OR heddle_has_code(f.error_codes, f.error, 'heddle.lost')
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.node = c.child AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run,
                        octet_length(c.body) + coalesce(octet_length(a.body), octet_length(j.args), octet_length(f.args), 0)
                            + coalesce(octet_length(p.body), octet_length(f.result), 0) + coalesce(octet_length(f.error), 0)
@@ -425,7 +425,7 @@ SELECT r.outcome, r.args, r.result, r.error, r.may_have_run, r.error_codes
           FROM (SELECT f.node, f.outcome, coalesce(a.body, f.args) AS args, coalesce(p.body, f.result) AS result, coalesce(left(f.error, 2000), '')::text AS error,
                        coalesce(f.error_codes, '')::text AS error_codes,
                        (CASE WHEN f.outcome = 1 THEN false WHEN f.flags & FlagFlow() = 0
-                             THEN HasFlagCutOff(f.flags) OR f.flags & FlagCancelled() <> 0 AND f.worker IS NOT NULL OR coalesce(f.error LIKE 'the worker %was lost', false)
+                             THEN HasFlagCutOff(f.flags) OR f.flags & FlagCancelled() <> 0 AND f.worker IS NOT NULL OR heddle_has_code(f.error_codes, f.error, 'heddle.lost')
                              ELSE EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.node = f.node AND x.mark > 1 OFFSET 0) END)::bool AS may_have_run
                   FROM batches b
                   JOIN finished_jobs f ON f.workflow_id = @id AND f.node BETWEEN b.lo AND b.hi AND f.batch = b.node

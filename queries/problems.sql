@@ -22,39 +22,41 @@ WITH RECURSIVE streams AS (
 SELECT s.route, s.key, s.priority, s.run_at AS last FROM streams s WHERE s.route > 0 LIMIT @most_streams;
 
 -- name: TurnedAwayFrom :many
--- Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with one of @marks in
--- its error: how many, the latest such attempt, and since when the job with the most of them is turned away.
+-- Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with one of the error
+-- @codes: how many, the latest such attempt, and since when the job with the most of them is turned away.
 -- Declined jobs get a separate row, whose since is the start of an unbroken series of declines.
 -- part counts from 1. The latest comes last.
-SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error, l.declined,
+SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error, l.held, l.codec_failed, l.declined,
        (SELECT min(i.finished_at) FROM attempts i
          WHERE i.workflow_id = l.workflow_id AND i.node = l.node AND i.turn > l.turn - 1000 AND i.attempt = l.attempt
            AND CASE WHEN l.declined
                     THEN i.turn > (SELECT coalesce(max(o.turn), -1) FROM attempts o
                                     WHERE o.workflow_id = l.workflow_id AND o.node = l.node AND o.turn > l.turn - 1000 AND NOT heddle_is_declined(o.error_codes))
-                    ELSE i.how = 8 OR i.how = 3 AND i.error LIKE ANY (@marks::text[]) END)::timestamptz AS since
+                    ELSE i.how = 8 OR i.how = 3 AND EXISTS (SELECT FROM unnest(@codes::text[]) code WHERE heddle_has_code(i.error_codes, i.error, code)) END)::timestamptz AS since
   FROM (SELECT generate_subscripts(@routes::int4[], 1) AS part, unnest(@routes::int4[]) AS route, unnest(@keys::text[]) AS key,
                unnest(@priorities::int2[]) AS priority, unnest(@froms::timestamptz[]) AS low) s
  CROSS JOIN LATERAL (
     SELECT DISTINCT ON (a.declined) a.declined, count(*) OVER (PARTITION BY a.declined) AS jobs, j.workflow_id, j.node, a.turn, a.attempt,
            max(a.finished_at) OVER (PARTITION BY a.declined)::timestamptz AS finished_at,
-           first_value(left(COALESCE(a.error, ''), 1000)) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::text AS error
+           first_value(left(COALESCE(a.error, ''), 1000)) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::text AS error,
+           first_value(heddle_has_code(a.error_codes, a.error, 'heddle.held')) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::bool AS held,
+           first_value(heddle_has_code(a.error_codes, a.error, 'heddle.codec')) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::bool AS codec_failed
       FROM (SELECT n.workflow_id, n.node, n.turn, n.attempt FROM jobs n
              WHERE n.state = 1 AND n.route = s.route AND n.key = s.key AND n.priority = s.priority AND n.run_at >= COALESCE(s.low, statement_timestamp())
              ORDER BY n.run_at LIMIT @max_rows::int4) j
-     CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.finished_at, (i.how = 3 AND heddle_is_declined(i.error_codes))::bool AS declined FROM attempts i
+     CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.error_codes, i.finished_at, (i.how = 3 AND heddle_is_declined(i.error_codes))::bool AS declined FROM attempts i
                           WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
-     WHERE j.turn > j.attempt AND (a.declined OR a.how = 8 OR a.how = 3 AND a.error LIKE ANY (@marks::text[]))
+     WHERE j.turn > j.attempt AND (a.declined OR a.how = 8 OR a.how = 3 AND EXISTS (SELECT FROM unnest(@codes::text[]) code WHERE heddle_has_code(a.error_codes, a.error, code)))
      ORDER BY a.declined, a.turn - a.attempt DESC, a.finished_at) l
  ORDER BY l.finished_at;
 
 -- name: LastRefusals :many
 -- Errors of the latest attempts of jobs, if those were turned away or declined.
-SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, heddle_is_declined(a.error_codes)::bool AS declined
+SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, a.error_codes
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) u
  CROSS JOIN LATERAL (SELECT i.how, i.error, i.error_codes FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 1) a
- WHERE a.how = 8 OR a.how = 3 AND (a.error LIKE ANY (@marks::text[]) OR heddle_is_declined(a.error_codes));
+ WHERE a.how = 8 OR a.how = 3 AND (EXISTS (SELECT FROM unnest(@codes::text[]) code WHERE heddle_has_code(a.error_codes, a.error, code)) OR heddle_is_declined(a.error_codes));
 
 -- name: LastSuccesses :many
 -- The last minute in which a job of each of these kinds succeeded, if there is one since.
@@ -89,12 +91,12 @@ ON CONFLICT (key) DO UPDATE SET seen_at = excluded.seen_at, ended_at = excluded.
 DELETE FROM problems WHERE ended_at < @before;
 
 -- name: HeldJobs :many
--- Jobs of @kind that are not due, and whose last attempt was put off before @before with @mark in its error.
+-- Jobs of @kind that are not due, and whose last attempt was held by its worker before @before.
 SELECT j.workflow_id, j.node FROM jobs j
- CROSS JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i
+ CROSS JOIN LATERAL (SELECT i.how, i.error, i.error_codes, i.finished_at FROM attempts i
                       WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
  WHERE j.state = 1 AND j.route = ANY(ARRAY(SELECT r.id FROM routes r WHERE r.kind = @kind::text)) AND j.run_at > now() AND j.turn > j.attempt
-   AND a.how IN (3, 8) AND strpos(a.error, @mark::text) > 0 AND a.finished_at < @before::timestamptz
+   AND a.how IN (3, 8) AND heddle_has_code(a.error_codes, a.error, 'heddle.held') AND a.finished_at < @before::timestamptz
  LIMIT @max_rows::int4;
 
 -- name: AddUnreadFailures :exec

@@ -4,24 +4,24 @@
 -- name: ViewJob :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = @node
 UNION ALL
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = @node;
 
 -- name: ViewJobs :many
 -- The same for several.
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node) u JOIN jobs j ON j.workflow_id = ANY(ARRAY[u.workflow_id]) AND j.node = u.node
 UNION ALL
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node) u
  CROSS JOIN LATERAL (SELECT i.* FROM finished_jobs i WHERE i.workflow_id = u.workflow_id AND i.node = u.node
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f;
@@ -35,7 +35,7 @@ SELECT f.args, f.result FROM finished_jobs f WHERE f.workflow_id = @workflow_id 
 SELECT slot, body FROM payloads WHERE workflow_id = @workflow_id AND node = @node;
 
 -- name: JobAttempts :many
-SELECT attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, started_at, finished_at, undone_at
+SELECT attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, error_codes, started_at, finished_at, undone_at
   FROM attempts WHERE workflow_id = @workflow_id AND node = @node ORDER BY turn DESC LIMIT 1000;
 
 -- name: NodeJobs :many
@@ -43,7 +43,7 @@ SELECT attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::
 -- that is -1. A leased job runs.
 (SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node > @after::int4 AND j.node <= @until::int4 AND (@batch::int4 = -1 OR j.batch = @batch::int4)
    AND CASE WHEN j.state = 0 THEN @blocked::bool WHEN j.node = ANY(@leased::int4[]) THEN @running::bool WHEN j.run_at <= @now::timestamptz THEN @available::bool
             WHEN j.attempt = 0 THEN @scheduled::bool ELSE @retryable::bool END
@@ -51,7 +51,7 @@ SELECT attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::
 UNION ALL
 (SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node > @after::int4 AND f.node <= @until::int4 AND (@batch::int4 = -1 OR f.batch = @batch::int4) AND f.outcome & @outcomes::int4 <> 0
   ORDER BY f.node LIMIT @max_rows)
 ORDER BY 2 LIMIT @max_rows;
@@ -72,7 +72,7 @@ SELECT j.workflow_id, j.node FROM jobs j WHERE (j.workflow_id, j.node) < (@workf
 -- The inner LIMIT prevents that. No chunk has more rows than that, if its bound was read in the same snapshot.
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM (SELECT * FROM jobs i WHERE (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) j
  WHERE (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
@@ -94,7 +94,7 @@ SELECT j.workflow_id, j.node FROM jobs j WHERE j.state = 1 AND j.attempt > 0 AND
 -- name: JobsAgainBetween :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM (SELECT * FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) j
  WHERE (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
@@ -112,7 +112,7 @@ SELECT f.workflow_id, f.node FROM finished_jobs f WHERE f.workflow_id <= @workfl
 -- name: FinishedJobsBetween :many
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
        2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.error_codes, f.opts
   FROM (SELECT * FROM finished_jobs i WHERE i.workflow_id <= @workflow_id AND i.workflow_id >= @low_workflow_id AND (i.workflow_id, i.node) < (@workflow_id, @node::int4)
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) f
  WHERE (f.workflow_id, f.node) >= (@low_workflow_id, @low_node::int4)
@@ -135,7 +135,7 @@ SELECT f.finished_at, f.workflow_id, f.node FROM finished_jobs f
 -- name: EndedOtherBetween :many
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
        2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.error_codes, f.opts
   FROM finished_jobs f
  WHERE f.outcome = @outcome AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < (@finished_at::timestamptz, @workflow_id::uuid, @node::int4)
    AND (f.finished_at, f.workflow_id, f.node) >= (@low_finished_at::timestamptz, @low_workflow_id::uuid, @low_node::int4)

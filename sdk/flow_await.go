@@ -98,7 +98,7 @@ func targetDifference(storedArgs []byte, awaited *heddlev1.Target, codecs payloa
 func readAnswerOfAwait(f *Flow, c *round.Call, known *attempt.Known, into any) error {
 	if c.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED {
 		failure := newCallError(c, c.GetName(), c.GetOutcome(), c.GetError())
-		if errtext.IsDeniedWait(f.ID(), c.GetError()) {
+		if errtext.IsDeniedWait(f.ID(), c.GetErrorCodes(), c.GetError()) {
 			failure.sentinel = ErrDenied
 		}
 		return failure

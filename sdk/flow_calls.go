@@ -239,7 +239,7 @@ func readDecision(c *round.Call, into any) error {
 	err := readAnswer(c, nil, into)
 	if failure := (*callError)(nil); errors.As(err, &failure) && failure.end.Outcome == Failed {
 		failure.sentinel = ErrRejected
-		if errtext.IsUndecided(failure.end.Message) {
+		if errtext.IsUndecided(c.GetErrorCodes(), failure.end.Message) {
 			failure.sentinel = ErrUndecided
 		}
 	}

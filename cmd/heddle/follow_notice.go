@@ -70,9 +70,9 @@ func firstTimeIn(text string) time.Time {
 // of a rate would fill the screen, so they are said only once.
 func (f *follower) sayReason(r *heddlev1.Reason, now time.Time) {
 	key := numberOrDuration.ReplaceAllString(r.GetText(), "") // times and counts change, the reason does not
-	name, saysClosed := errtext.ClosedResource(r.GetText())
+	name := cmp.Or(r.GetClosedResource(), errtext.ClosedResource(r.GetText()))
 	until := firstTimeIn(r.GetText())
-	isClosed := r.GetCode() == "limit" && saysClosed
+	isClosed := r.GetCode() == "limit" && name != ""
 	isShortRate := r.GetCode() == "limit" && !isClosed && until.Sub(now) <= time.Minute
 	isOutdated := f.saidUntil[key].Before(now) && until.After(now) && until.Sub(f.saidUntil[key]) > time.Second
 	switch {

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
@@ -51,10 +54,11 @@ func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
 // awaitTurn waits for the end of the scheduled run that blocks the retry or rerun of s, and reports whether it waited.
 // refusal is the error of that command, and may be nil.
 func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool {
-	if connect.CodeOf(refusal) != connect.CodeFailedPrecondition {
+	refused, ok := errors.AsType[*connect.Error](refusal)
+	if !ok || refused.Code() != connect.CodeFailedPrecondition {
 		return false
 	}
-	other := errtext.RunInTheWay(refusal.Error())
+	other := cmp.Or(refused.Meta().Get(header.BlockedBy), errtext.RunInTheWay(refusal.Error()))
 	if other == "" || slices.Contains(c.awaitedRuns, other) { // a run may keep its unique key after its end
 		return false
 	}

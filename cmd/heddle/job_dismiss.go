@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -89,7 +90,7 @@ func (d *dismissal) send(ctx context.Context, s snapshot, command *heddlev1.Plan
 		text = "dismissed; the flow will read its result again"
 	case s.state == heddlev1.State_STATE_SUCCEEDED:
 		text = answerReplacedText
-	case !s.ended && s.jobOrRun != nil && errtext.AsksToPassOver(s.jobOrRun.GetStuck().GetError()):
+	case !s.ended && s.jobOrRun != nil && errtext.CodesOf(s.jobOrRun.GetStuck()).Has(errcode.SinceMissing):
 		text = "dismissed; the flow continues without the calls that its code skips"
 	case !s.ended:
 		text = `the missing undo functions are skipped; the flow runs the remaining ones, and finishes with the compensation status "undo skipped"`

@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -180,7 +181,7 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	if err != nil || len(inDoubt) == 0 {
 		return err
 	}
-	mails := when.Number(int64(len(inDoubt))) + " of these emails " + errtext.MayHaveBeenDelivered + " already"
+	mails := when.Number(int64(len(inDoubt))) + " of these emails " + errcode.MayHaveBeenDelivered + " already"
 	if !r.skipDelivered {
 		pl.needsConfirmation, pl.warnings = true, []string{mails + ", and would then arrive twice", "  to skip them, add --skip-delivered"}
 		return nil
@@ -230,7 +231,7 @@ func (r *retryChange) exceptJobs(ctx context.Context, pl *changePlan, jobs map[s
 func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map[string]bool, error) {
 	found := map[string]bool{}
 	noteIfInDoubt := func(j *heddlev1.Job) (err error) {
-		doubt := found[j.GetId()] || errtext.DoubtsDelivery(j.GetError())
+		doubt := found[j.GetId()] || errtext.MayHaveBeenDelivered(j)
 		if !doubt && j.GetKind() == "smtp" {
 			doubt, err = account.InDoubt(ctx, r.e.Jobs, j)
 		}
@@ -242,7 +243,7 @@ func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map
 	for _, sel := range pl.selections {
 		withDoubtInError := proto.CloneOf(sel.GetFilter())
 		mails := proto.CloneOf(sel.GetFilter())
-		withDoubtInError.Error = new(withDoubtInError.GetError() + " " + errtext.MayHaveBeenDelivered) // the engine finds these words in any order
+		withDoubtInError.Error = new(withDoubtInError.GetError() + " " + errcode.MayHaveBeenDelivered) // the engine finds these words in any order
 		mails.Kind = cmp.Or(mails.Kind, new("smtp"))
 		err := r.eachJob(ctx, withDoubtInError, mailsInDoubt, noteIfInDoubt)
 		if err == nil && mails.GetKind() == "smtp" {
@@ -256,7 +257,7 @@ func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map
 }
 
 // mailsInDoubt names what findMailsInDoubt looks for.
-const mailsInDoubt = "emails that " + errtext.MayHaveBeenDelivered
+const mailsInDoubt = "emails that " + errcode.MayHaveBeenDelivered
 
 func (r *retryChange) eachJob(ctx context.Context, f *heddlev1.JobFilter, wanted string, do func(*heddlev1.Job) error) error {
 	return r.p.eachJobOf(ctx, r.e, f, wanted, do)

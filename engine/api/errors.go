@@ -128,6 +128,9 @@ func toConnectError(err error) *connect.Error {
 			if errors.Is(mapping.sentinel, model.ErrDoubt) {
 				converted.Meta().Set(header.Doubt, "1")
 			}
+			if blocked, ok := errors.AsType[*model.BlockedByRunError](err); ok {
+				converted.Meta().Set(header.BlockedBy, blocked.Run.String())
+			}
 			return converted
 		}
 	}

@@ -133,6 +133,9 @@ func (s *jobService) explainLimits(ctx context.Context, id uid.Job, job *heddlev
 	causes := readClosingCauses(ctx, s.backlogs, anyClosed(blocking))
 	for _, limited := range blocking {
 		addReason(res, "limit", "%s", causes.explainResource(limited, time.Now()))
+		if limited.Full && limited.Closed {
+			res.Reasons[len(res.Reasons)-1].ClosedResource = limited.Name
+		}
 		if !seesOtherJobs {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/raftsched"
@@ -269,6 +270,7 @@ func (f *flusher) handleUnwritable(it *item, err error) {
 	it.finish.WillRetry = false
 	it.finish.Error = errtext.LostAttempt + ", and how it ended could not be recorded"
 	it.finish.Result = nil
+	it.finish.ErrorCodes = errcode.Lost
 	it.finish.Then = nil
 	f.push([]*item{it})
 }

@@ -35,6 +35,7 @@ func unreportedEnd(found raftsched.End, now int64) attemptEnd {
 		end.Ending, end.Error = model.EndTimeout, "the attempt overran its time limit, and its worker did not report it"
 		return end
 	}
+	end.ErrorCodes = errcode.Lost
 	if found.Reason == raftsched.EndUnreported {
 		end.Ending = model.EndLost
 		end.Error = fmt.Sprintf("the job was dispatched %d times in a row and never reported, "+

@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/raftsched"
 )
@@ -22,7 +23,7 @@ func (c *Completer) WithoutStopped(ctx context.Context, grants []raftsched.Grant
 			return false
 		}
 		c.Report(ctx, g.Lease.Session, []model.Report{{
-			Job: g.Lease.Job, Lease: g.Lease.ID, Ending: model.EndCancelled, Ran: -1, CutOff: true,
+			Job: g.Lease.Job, Lease: g.Lease.ID, Ending: model.EndCancelled, Ran: -1, CutOff: true, ErrorCodes: errcode.Lost,
 			Error: errtext.LostAttempt + " after it had been told to stop",
 		}})
 		return true

@@ -11,7 +11,6 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/internal/builtin"
-	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/pace"
 )
 
@@ -81,8 +80,7 @@ func (l *Leader) releaseHeldJobs(ctx context.Context, kind string, before time.T
 		return err
 	}
 	for _, c := range closings {
-		// Refusal is empty if the job that has closed the resource is gone, and its error with it.
-		closedByWorker := !c.ByPerson && (c.Refusal == "" || errtext.HasHold(c.Refusal))
+		closedByWorker := !c.ByPerson && !c.ByProvider
 		if !closedByWorker || !strings.HasPrefix(c.Resource, kind+"/") || !c.Since.Before(before) {
 			continue
 		}

@@ -10,6 +10,7 @@ type Closing struct {
 	// empty if that is no longer known, or if the caller is restricted.
 	Cause    string
 	ByPerson bool // a person has closed it, and not a job's report
-	// Refusal is the error of the last attempt that the resource has turned away, if that job is still waiting.
-	Refusal string
+	// ByProvider is true if the last attempt was throttled by the provider, and not held by its worker. It is false if that job
+	// is no longer waiting.
+	ByProvider bool
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // Callers branch on these errors. They are wrapped in errors that name the object or value at fault.
@@ -31,3 +32,19 @@ var (
 	// ErrDoubt means that a COMMIT was not confirmed, so the transaction may or may not be durable (C11).
 	ErrDoubt = errors.New("commit in doubt")
 )
+
+// BlockedByRunError is the refusal to retry or rerun a run while another one is open, which belongs to the same schedule or
+// holds the unique key.
+type BlockedByRunError struct {
+	Run uid.Workflow
+	Err error
+}
+
+func (e *BlockedByRunError) Error() string { return e.Err.Error() }
+func (e *BlockedByRunError) Unwrap() error { return e.Err }
+
+// KeyTakenBy returns the refusal to retry or rerun a run whose unique key another run has taken.
+func KeyTakenBy(holder uid.Workflow, key string) error {
+	err := fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that workflow, or wait until it finishes", ErrRefused, holder, key)
+	return &BlockedByRunError{Run: holder, Err: err}
+}

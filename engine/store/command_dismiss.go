@@ -13,7 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -226,7 +226,7 @@ func (d *dismissal) waive() error {
 	}
 	d.graph.events = []dag.Event{{Kind: dag.Wake, Node: d.node, Force: true}}
 	d.action = "waive undo"
-	if !errtext.AsksToPassOver(stuck.Error) {
+	if !stuck.Codes.Has(errcode.SinceMissing) {
 		d.queueChange = func(tx *pipelinedTx) { tx.queue(db.WaiveSQL, d.graph.id, int32(d.node)) }
 		return nil
 	}

@@ -74,9 +74,10 @@ func rejoinSchedules(ctx context.Context, tx *pipelinedTx, turns turnPolicy, gra
 			refused[r.Run] = &notItsTurnError{schedule: r.Schedule, fireAt: r.FireAt.Time}
 			continue
 		case hasOpenRun:
-			refused[r.Run] = fmt.Errorf("%w: runs of the schedule %q must not overlap, and %s; cancel that run, "+
+			refusal := fmt.Errorf("%w: runs of the schedule %q must not overlap, and %s; cancel that run, "+
 				"or wait until it finishes (pause the schedule to keep the next one from starting)",
 				model.ErrRefused, name, errtext.RunIsInTheWay(other.String()))
+			refused[r.Run] = &model.BlockedByRunError{Run: other, Err: refusal}
 			continue
 		}
 		openRunOf[r.Schedule] = r.Run

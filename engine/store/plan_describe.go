@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/internal/flows"
@@ -91,7 +90,7 @@ func runsWithTakenKeys(ctx context.Context, tx *pipelinedTx, graphs ...*graph) (
 	}
 	rows, err := tx.queries().KeysTakenFrom(ctx, ids)
 	for _, r := range rows {
-		taken[r.Run] = fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that one, or wait until it ends", model.ErrRefused, r.Holder, r.Key)
+		taken[r.Run] = model.KeyTakenBy(r.Holder, r.Key)
 	}
 	return taken, err
 }

@@ -3,10 +3,9 @@ package tables
 import (
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/heddle-io/heddle/internal/errtext"
 )
 
 // technicalWords stay in a group although they have digits, because they do not differ from case to case.
@@ -14,9 +13,14 @@ var technicalWords = map[string]bool{
 	"x509": true, "s3": true, "utf-8": true, "utf8": true, "base64": true, "sha256": true, "oauth2": true, "http2": true, "ipv4": true, "ipv6": true,
 }
 
+// smtpErrorCodes are the error codes of SMTP that HTTP does not have.
+var smtpErrorCodes = []int{432, 450, 452, 454, 455, 521, 530, 534, 535, 538, 550, 551, 552, 553, 554, 555, 556}
+
 var (
+	// enhancedSMTPCode matches a code such as "550 5.1.1" (RFC 3463) at the start of a text.
+	enhancedSMTPCode = regexp.MustCompile(`^[45]\d\d[ -][45]\.\d{1,3}\.\d{1,3}`)
 	// beforeStatus, beforeExit and beforeSQLState match the words that announce a code.
-	beforeStatus   = regexp.MustCompile(`(?i)(http|https|http/…|` + errtext.ReplyProtocol + `|status|code|error|response|answered|returned|responded|replied|got)( with| of| was| is)?"?[ :=(\[]{1,3}$`)
+	beforeStatus   = regexp.MustCompile(`(?i)(http|https|http/…|smtp|status|code|error|response|answered|returned|responded|replied|got)( with| of| was| is)?"?[ :=(\[]{1,3}$`)
 	beforeExit     = regexp.MustCompile(`(?i)exit(ed with)? (status|code):? $`)
 	beforeSQLState = regexp.MustCompile(`(?i)sqlstate[ :=\[]{1,2}$`)
 )
@@ -34,7 +38,7 @@ func statusCodeLen(before, text string) int {
 	if !isASCIIDigit(text[0]) {
 		return 0
 	}
-	if n := errtext.EnhancedReplyCodeLen(text); n > 0 && !continuesNumber(text[n:]) {
+	if n := len(enhancedSMTPCode.FindString(text)); n > 0 && !continuesNumber(text[n:]) {
 		return n
 	}
 	word := text[:wordLen(text)]
@@ -64,7 +68,7 @@ func isProtocolStatus(before, word, after string) bool {
 		return false
 	}
 	phrase := http.StatusText(code) // such as "Not Found"
-	if phrase == "" && !errtext.IsReplyCode(code) {
+	if phrase == "" && !slices.Contains(smtpErrorCodes, code) {
 		return false
 	}
 	atStartOfMessage := before == "" || strings.HasSuffix(before, ": ")

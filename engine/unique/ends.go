@@ -54,7 +54,7 @@ func lostKeyError(r db.LostKeysView) error {
 	if r.HolderIsNull() {
 		return fmt.Errorf("%w: another workflow held its unique key %q a moment ago; try again", model.ErrRefused, r.Key())
 	}
-	return fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that one, or wait until it ends", model.ErrRefused, r.Holder(), r.Key())
+	return model.KeyTakenBy(r.Holder(), r.Key())
 }
 
 // HasRevivedRuns reports whether a run is revived. If so, the caller must send the batch before it commits, and check that

@@ -53,7 +53,7 @@ func (v *Views) showFlowCalls(ctx context.Context, id uid.Job, req *heddlev1.Flo
 			c.Result = r.Result
 			c.ResultSize = r.Size
 			c.Error = strings.ToValidUTF8(r.Error, "")
-			c.ErrorCodes = errcode.Set(r.ErrorCodes).List()
+			c.ErrorCodes = errcode.Set(r.ErrorCodes).Inherited().List()
 			c.MayHaveRun = r.Flags&tables.FlagFlow == 0 && (r.Flags&tables.FlagCutOff != 0 || errtext.IsLostWorker(r.Error))
 			nodes = append(nodes, c.Node)
 			byNode[c.Node] = c

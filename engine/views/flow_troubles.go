@@ -72,14 +72,16 @@ func stuckFromRow(r *db.FlowTroublesRow) *heddlev1.Stuck {
 		return nil
 	}
 	return &heddlev1.Stuck{
-		Since:           tables.ProtoTimeOfColumn(r.StuckAt),
-		Error:           s.Error,
-		Declined:        s.Declined,
-		UndosOwed:       s.Owed,
-		UndosRegistered: s.Registered,
-		Waivable:        s.CheckWaiver() == nil,
-		CancelWaits:     s.CancelWaits(),
-		WaysOut:         s.WaysOut(),
+		Since:              tables.ProtoTimeOfColumn(r.StuckAt),
+		Error:              s.Error,
+		Declined:           s.Declined(),
+		ErrorCodes:         s.Codes.List(),
+		ErrorCodesComplete: true,
+		UndosOwed:          s.Owed,
+		UndosRegistered:    s.Registered,
+		Waivable:           s.CheckWaiver() == nil,
+		CancelWaits:        s.CancelWaits(),
+		WaysOut:            s.WaysOut(),
 	}
 }
 

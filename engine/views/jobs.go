@@ -8,6 +8,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -77,6 +78,9 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 			StartedAt:  tables.ProtoTimeOfColumn(a.StartedAt),
 			FinishedAt: tables.ProtoTimeOfColumn(a.FinishedAt),
 			UndoneAt:   tables.ProtoTimeOfColumn(a.UndoneAt),
+
+			ErrorCodes:         errtext.StoredCodes(a.ErrorCodes, a.Error).List(),
+			ErrorCodesComplete: a.Error != "",
 		})
 	}
 	job.Actions, err = v.readJobActions(ctx, id, job)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -48,11 +49,20 @@ func addLastErrors(ctx context.Context, q *db.Queries, rows []*jobRow) error {
 	return err
 }
 
+// setError sets the error of a job from the columns error and error_codes, and returns its codes.
+func setError(job *heddlev1.Job, text string, storedCodes *string) errcode.Set {
+	codes := errtext.StoredCodes(storedCodes, text)
+	job.Error = text
+	job.ErrorCodes = codes.List()
+	job.ErrorCodesComplete = text != ""
+	return codes
+}
+
 // showLastErrors sets the error of each retryable job to that of its last attempt. For other waiting
 // jobs that are held back or declined, it shows why. rows[i] is the row of jobs[i].
 func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
 	retryable := db.LastErrorsParams{}
-	others := db.LastRefusalsParams{Marks: heldBackMarks}
+	others := db.LastRefusalsParams{Codes: heldBackCodes}
 	for i, j := range jobs {
 		r := &rows[i]
 		switch j.GetState() {
@@ -73,8 +83,7 @@ func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddl
 			return err
 		}
 		for _, e := range found {
-			jobs[e.Ord].Error = e.Error
-			if e.Declined {
+			if codes := setError(jobs[e.Ord], e.Error, e.ErrorCodes); codes.Has(errcode.Declined) {
 				jobs[e.Ord].Error = shownDecline(e.Error)
 			}
 		}
@@ -85,8 +94,9 @@ func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddl
 	others.First, others.Last = tables.BoundsOf(others.Ids)
 	found, err := v.readDB.LastRefusals(ctx, others)
 	for _, e := range found {
+		codes := setError(jobs[e.Ord], e.Error, e.ErrorCodes)
 		jobs[e.Ord].Error = errtext.HeldBack + refusalIn(e.Error)
-		if e.Declined {
+		if codes.Has(errcode.Declined) {
 			jobs[e.Ord].Error = shownDecline(e.Error)
 		}
 	}

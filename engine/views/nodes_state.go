@@ -104,7 +104,7 @@ func (v *Views) withErrorCodes(ctx context.Context, job uid.Job, end *heddlev1.W
 	if len(rows) == 0 || dag.Outcome(rows[0].Outcome) == dag.Succeeded {
 		return v.NodeState(ctx, job.Workflow, dag.ID(job.Node))
 	}
-	end.ErrorCodes = errcode.Set(rows[0].ErrorCodes).List()
+	end.ErrorCodes = errcode.Set(rows[0].ErrorCodes).Inherited().List()
 	return end, nil
 }
 

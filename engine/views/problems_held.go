@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -35,11 +36,8 @@ const (
 	maxSampledJobsOfClosing = 100
 )
 
-// holdMark is the LIKE pattern for the error of a job that a provider has turned away.
-const holdMark = "%" + errtext.Hold + "%"
-
-// heldBackMarks are the LIKE patterns for the errors of snoozes that no handler has asked for.
-var heldBackMarks = []string{holdMark, "%" + errtext.Codec + "%"}
+// heldBackCodes are the error codes of snoozes that no handler has asked for.
+var heldBackCodes = []string{errcode.Held, errcode.Codec}
 
 // addClosedAndHeldBackProblems adds a problem for each closed resource, and for each kind whose jobs are held back until a later time.
 func (v *Views) addClosedAndHeldBackProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
@@ -76,11 +74,11 @@ func (p *streamSample) add(s db.StreamEndsRow, from time.Time) {
 }
 
 // readHeldBack looks for jobs that are held back among the first jobs of each part, at most maxJobs of each.
-func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, marks []string, maxJobs int) ([]db.TurnedAwayFromRow, error) {
+func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, codes []string, maxJobs int) ([]db.TurnedAwayFromRow, error) {
 	if len(p.Routes) == 0 {
 		return nil, nil
 	}
-	p.Marks = marks
+	p.Codes = codes
 	p.MaxRows = int32(min(maxJobs, max(minSampledJobs, maxCount/len(p.Routes))))
 	return q.TurnedAwayFrom(ctx, p.TurnedAwayFromParams)
 }
@@ -182,20 +180,20 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 			}
 		}
 	}
-	heldBack, err := sinceClosing.readHeldBack(ctx, v.readDB, []string{holdMark}, maxSampledJobsOfClosing)
+	heldBack, err := sinceClosing.readHeldBack(ctx, v.readDB, []string{errcode.Held}, maxSampledJobsOfClosing)
 	for _, r := range heldBack {
 		if r.Declined {
 			continue
 		}
 		closingOfPart[r.Part-1].Cause = refusalIn(r.Error)
-		closingOfPart[r.Part-1].Refusal = r.Error
+		closingOfPart[r.Part-1].ByProvider = !r.Held
 	}
 	return err
 }
 
 // addHeldBackProblems adds a problem for each kind that has held-back or declined jobs in the sample.
 func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, found *model.Problems) error {
-	rows, err := notDue.readHeldBack(ctx, v.readDB, heldBackMarks, maxSampledJobs)
+	rows, err := notDue.readHeldBack(ctx, v.readDB, heldBackCodes, maxSampledJobs)
 	if err != nil {
 		return err
 	}
@@ -208,7 +206,7 @@ func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, f
 			})
 			continue
 		}
-		if errtext.HasCodec(r.Error) && found.At.Sub(r.Since.Time) < firstFailureGrace {
+		if r.CodecFailed && found.At.Sub(r.Since.Time) < firstFailureGrace {
 			continue // during a deploy, the next worker may have the key
 		}
 		route, err := v.writer.Route(ctx, notDue.Routes[r.Part-1])
@@ -244,7 +242,6 @@ func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, f
 func (v *Views) HeldJobs(ctx context.Context, kind string, before time.Time, maxJobs int32) ([]model.OperationJob, error) {
 	rows, err := v.mainDB.HeldJobs(ctx, db.HeldJobsParams{
 		Kind:    kind,
-		Mark:    errtext.Hold,
 		Before:  tables.TimeParam(before),
 		MaxRows: maxJobs,
 	})

@@ -139,7 +139,7 @@ func (v *Views) sendResults(ctx context.Context, id uid.Workflow, rows []storedR
 				Outcome:    heddlev1.Outcome(r.Outcome),
 				Result:     r.Result,
 				Error:      r.Error,
-				ErrorCodes: errcode.Set(r.ErrorCodes).List(),
+				ErrorCodes: errcode.Set(r.ErrorCodes).Inherited().List(),
 				Args:       r.Args,
 				Kind:       r.kind,
 				Path:       r.path,

@@ -62,7 +62,6 @@ func (v *Views) jobFromRow(ctx context.Context, r *jobRow, now time.Time) (*hedd
 		StartedAt:   tables.ProtoTimeOfColumn(r.StartedAt),
 		FinishedAt:  tables.ProtoTimeOfColumn(r.FinishedAt),
 		Worker:      r.Worker,
-		Error:       r.Error,
 		Batch:       max(r.Batch, 0),
 		ReleasedBy:  r.ReleasedBy,
 
@@ -73,6 +72,7 @@ func (v *Views) jobFromRow(ctx context.Context, r *jobRow, now time.Time) (*hedd
 		Stopped:         r.Flags&tables.FlagStopped != 0,
 		Dismissed:       r.State == tables.StateEnded && dag.Outcome(r.Outcome) == dag.Succeeded && !r.StartedAt.Valid,
 	}
+	setError(job, r.Error, r.ErrorCodes)
 	if r.State != tables.StateBlocked {
 		job.RunAt = tables.ProtoTimeOfColumn(r.RunAt)
 	}

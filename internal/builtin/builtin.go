@@ -62,11 +62,8 @@ var Kinds = []Kind{
 }
 
 // HoldingKinds are the kinds whose worker may hold its jobs for a cause in its own settings, as the ready-made worker
-// does with mails when the server refuses its account. It puts such a job off with errtext.Hold, and may close a resource
+// does with mails when the server refuses its account. It puts such a job off with errcode.Held, and may close a resource
 // whose name begins with the kind and a slash. The leader ends both when the workers for the kind change.
-//
-// The leader finds held jobs only by the words of errtext.Hold, which speak of mails. Another kind in this list would have
-// to write the same words, so give holds an error code before you add one.
 var HoldingKinds = []string{"smtp"}
 
 // LockSignals are the signals of the kinds of locks.

@@ -13,15 +13,50 @@ import (
 )
 
 const (
-	// MaxPerError is how many codes one error carries, apart from Timeout and Declined.
+	// MaxPerError is how many codes one error carries, apart from Heddle's own.
 	MaxPerError = 16
 	// ReservedPrefix begins Heddle's own codes.
 	ReservedPrefix = "heddle."
 	// Timeout is the code of work that a time limit has ended.
 	Timeout = ReservedPrefix + "timeout"
-	// Declined is the code of an attempt whose worker has left the work to newer code, because it has an unknown field or change.
-	Declined = ReservedPrefix + "declined"
 )
+
+// These codes describe one attempt. Unlike Timeout, they are not inherited by a caller that passes the error on.
+const (
+	// Declined means that the worker left the work to newer code, because it has an unknown field or change.
+	Declined = ReservedPrefix + "declined"
+	// Held means that the worker postponed the job for a cause that affects all similar jobs, such as a rejected login.
+	Held = ReservedPrefix + "held"
+	// Codec means that a payload could not be encoded or decoded.
+	Codec = ReservedPrefix + "codec"
+	// Lost means that the engine could not learn or record how the attempt finished.
+	Lost = ReservedPrefix + "lost"
+	// NoResponse means that a request with a side effect was sent, but its outcome is unknown.
+	NoResponse = ReservedPrefix + "no_response"
+	// Denied means that the creator of a wait is not allowed to read the run that it waits for.
+	Denied = ReservedPrefix + "denied"
+	// UndosChanged means that a flow is stuck because its code no longer registers the undo functions that it has to run.
+	UndosChanged = ReservedPrefix + "undos_changed"
+	// CallNotReached means that a flow cannot start its compensation, because the replay stopped before a stored call.
+	CallNotReached = ReservedPrefix + "call_not_reached"
+	// SinceMissing means that a flow is stuck because its code lacks a stored Since and a call that followed it.
+	SinceMissing = ReservedPrefix + "since_missing"
+)
+
+// MayHaveBeenDelivered is both the code and the text of sdkmail.ErrInDoubt. It counts as a code of the application.
+const MayHaveBeenDelivered = "may have been delivered"
+
+// AttemptError attaches a code that describes the attempt to an error, without changing its text.
+type AttemptError struct {
+	Code string
+	Err  error
+}
+
+func (e *AttemptError) Error() string { return e.Err.Error() }
+func (e *AttemptError) Unwrap() error { return e.Err }
+
+// Attach returns err with a code for the report of its attempt.
+func Attach(code string, err error) error { return &AttemptError{Code: code, Err: err} }
 
 // Set has the codes of one error, each on a line of its own. That is also how they are stored. It is a string
 // so that structs which contain it stay comparable.
@@ -38,8 +73,15 @@ func (s Set) List() []string {
 	return strings.Split(string(s), "\n")
 }
 
-// Has reports whether a code is in the set.
-func (s Set) Has(code string) bool { return slices.Contains(s.List(), code) }
+// Has reports whether any of the codes is in the set.
+func (s Set) Has(codes ...string) bool {
+	return slices.ContainsFunc(s.List(), func(code string) bool { return slices.Contains(codes, code) })
+}
+
+// Inherited returns the codes that the callers of the work see: Timeout and those of the application.
+func (s Set) Inherited() Set {
+	return SetOf(slices.DeleteFunc(s.List(), func(code string) bool { return code != Timeout && isBuiltIn(code) }))
+}
 
 // With returns the set with further codes. Those beyond MaxPerError are left out.
 func (s Set) With(codes ...string) Set {
@@ -52,6 +94,11 @@ func (s Set) With(codes ...string) Set {
 	return SetOf(all)
 }
 
+// Without returns the set without a code.
+func (s Set) Without(code string) Set {
+	return SetOf(slices.DeleteFunc(s.List(), func(each string) bool { return each == code }))
+}
+
 // OfApplication returns the codes that the application has defined.
 func (s Set) OfApplication() []string { return ofApplication(s.List()) }
 
@@ -60,7 +107,7 @@ func ofApplication(codes []string) []string {
 }
 
 // builtIn are the codes that Heddle sets itself.
-var builtIn = []string{Timeout, Declined}
+var builtIn = []string{Timeout, Declined, Held, Codec, Lost, NoResponse, Denied, UndosChanged, CallNotReached, SinceMissing}
 
 func isBuiltIn(code string) bool { return slices.Contains(builtIn, code) }
 

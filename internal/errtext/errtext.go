@@ -1,17 +1,19 @@
-// Package errtext is the one place in Go that reads the texts of Heddle's errors. It starts no goroutine. The SQL in
-// queries/ has its own copies of a few texts. So do error-text.ts in the TypeScript SDK and errtext.ts on the admin page.
+// Package errtext has the phrases that served as error codes up to release 0.6.0. It starts no goroutine.
 //
-// Within a process, a decision rests on a field or on errors.Is, and between processes on a code: see package errcode.
-// But released programs have stored and sent some errors without a code, and they look for the same words in the errors
-// of newer ones. So these words serve as codes, and can never change. Whoever writes such an error takes them from here.
-// Give a new error a code instead of adding to this package.
+// Released programs look for these phrases, so Heddle must keep writing them unchanged. Its own decisions use the codes of
+// package errcode. For rows, workers and engines of those releases, [CodesOf] and [StoredCodes] infer the codes from the text.
+// The SQL function heddle_has_code, error-text.ts in the TypeScript SDK and errtext.ts on the admin page have copies of some
+// phrases, which a test compares. Give a new error a code instead of adding a phrase here.
 package errtext
 
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/errcode"
 )
 
 // These are in the errors of flows.
@@ -29,32 +31,19 @@ const (
 	UndoFailed = "; undoing the work has failed too: "
 )
 
-// AsksForWaiver reports whether a round has failed with Waive, UndoAnyway or PassOver.
-func AsksForWaiver(text string) bool { return strings.Contains(text, Waive) }
-
-// AsksToUndoAnyway reports whether a round has failed with UndoAnyway.
-func AsksToUndoAnyway(text string) bool { return strings.Contains(text, UndoAnyway) }
-
-// AsksToPassOver reports whether a round has failed with PassOver.
-func AsksToPassOver(text string) bool { return strings.Contains(text, PassOver) }
-
 // UndoFailure returns the error of the undo function from that of a flow, if there is one.
 func UndoFailure(text string) (undoError string, found bool) {
 	_, undoError, found = strings.Cut(text, UndoFailed)
 	return undoError, found
 }
 
-// These are in the errors of attempts that may have done their work. The SQL in queries/ looks for TimedOut and
-// LostWorker too, and a test here checks its patterns.
+// These are in the errors of attempts that may have done their work.
 const (
 	// TimedOut is the error of a handler's context at its time limit.
 	TimedOut = "attempt timed out"
 	// LostAttempt begins the error of an attempt whose end the engine could not learn or record.
 	LostAttempt = "the attempt was lost"
-	// MayHaveBeenDelivered is in the error of a mail that was handed over in full, but never answered.
-	MayHaveBeenDelivered = "may have been delivered"
-	// CallMayHaveRun is in the error of an HTTP call with an effect that was sent, but whose outcome is unknown. It has no
-	// code, because the API returns only the texts of earlier attempts.
+	// CallMayHaveRun is in the error of an HTTP call with an effect that was sent, but whose outcome is unknown.
 	CallMayHaveRun = "the call may have run"
 )
 
@@ -66,28 +55,10 @@ func LostWorker(name string) string {
 	return fmt.Sprintf("the worker %q was lost", name)
 }
 
-// IsLostWorker reports whether the whole error is one of LostWorker. In rows that release 0.4.0 wrote, that text is the
-// only sign of a lost attempt.
-func IsLostWorker(text string) bool {
-	return strings.HasPrefix(text, "the worker ") && strings.HasSuffix(text, " was lost")
-}
-
-var loss = regexp.MustCompile(`the worker (".*" )?was lost|` + LostAttempt)
-
-// MentionsLoss reports whether any part of an error is LostWorker or LostAttempt.
-func MentionsLoss(text string) bool { return loss.MatchString(text) }
-
-// DoubtsDelivery reports whether an error has MayHaveBeenDelivered.
-func DoubtsDelivery(text string) bool { return strings.Contains(text, MayHaveBeenDelivered) }
-
-// DoubtsCall reports whether an error has CallMayHaveRun.
-func DoubtsCall(text string) bool { return strings.Contains(text, CallMayHaveRun) }
-
 // These are in the errors of jobs that a provider has turned away.
 const (
 	// Hold is in the error of a job that its worker has put off without trying it, or after a refusal of its account.
-	// The time of day follows, as in "20:05:30 UTC: ", and then the reason. The words speak of mails only because
-	// released workers write them. The engine takes them as a code, for any kind. See builtin.HoldingKinds.
+	// The time of day follows, as in "20:05:30 UTC: ", and then the reason.
 	Hold = "mails are held back until "
 	// HeldBack begins the error that a waiting job shows if its last attempt was turned away.
 	HeldBack = "held back: "
@@ -98,17 +69,11 @@ const (
 // HoldUntil returns Hold with a time. The reason follows it.
 func HoldUntil(end time.Time) string { return Hold + end.UTC().Format(time.TimeOnly) + " UTC: " }
 
-// HasHold reports whether the error of an attempt has Hold.
-func HasHold(text string) bool { return strings.Contains(text, Hold) }
-
 // IsHeldBack reports whether the error that a waiting job shows begins with HeldBack.
 func IsHeldBack(text string) bool { return strings.HasPrefix(text, HeldBack) }
 
 // Codec is in the error of an attempt that could not read or write a payload, as when its worker lacks a key.
 const Codec = "codec: "
-
-// HasCodec reports whether the error of an attempt has Codec.
-func HasCodec(text string) bool { return strings.Contains(text, Codec) }
 
 // WaitsForNewerCode begins the error of a declined attempt. It is only for people: programs decide by errcode.Declined.
 const WaitsForNewerCode = "waits for newer code"
@@ -118,10 +83,12 @@ func WhyDeclined(text string) string {
 	return strings.TrimPrefix(WhyTurnedAway(text), WaitsForNewerCode+": ")
 }
 
-// ClosedResource returns the resource that a reason calls closed, if there is one.
-func ClosedResource(text string) (name string, found bool) {
-	name, _, found = strings.Cut(text, ClosedUntil)
-	return name, found
+// ClosedResource returns the resource that the reason of an older engine calls closed, or "".
+func ClosedResource(text string) string {
+	if name, _, found := strings.Cut(text, ClosedUntil); found {
+		return name
+	}
+	return ""
 }
 
 var howLong = regexp.MustCompile(`^(?:(?:snoozed|.*? is throttled) for [\w.µ]+(?:: |$))?(?:` + Hold + `\S+ UTC: )?`)
@@ -136,15 +103,18 @@ func WhyTurnedAway(text string) string {
 // Undecided is the error of an approval whose limit is over. Any other error of an approval is a rejection.
 const Undecided = "nobody decided in time"
 
-// IsUndecided reports whether an approval has failed with Undecided.
-func IsUndecided(text string) bool { return text == Undecided }
+// IsUndecided reports whether an approval has timed out. In rows of early releases, only the text says so.
+func IsUndecided(codes []string, text string) bool {
+	return slices.Contains(codes, errcode.Timeout) || text == Undecided
+}
 
 // DeniedWait begins the error of a wait whose maker may not read the target. waiter is the run that has the wait.
 func DeniedWait(waiter string) string { return "run " + waiter + " may not wait for " }
 
-// IsDeniedWait reports whether the error of a wait in the run waiter begins with DeniedWait. It is false for a target
-// that has itself failed with such an error, since that names another run.
-func IsDeniedWait(waiter, text string) bool { return strings.HasPrefix(text, DeniedWait(waiter)) }
+// IsDeniedWait reports whether a wait in the run waiter was denied. In rows of earlier releases, only the text says so.
+func IsDeniedWait(waiter string, codes []string, text string) bool {
+	return slices.Contains(codes, errcode.Denied) || strings.HasPrefix(text, DeniedWait(waiter))
+}
 
 // These are in the refusals of calls, whose codes say less.
 const (
@@ -203,7 +173,7 @@ func RunIsInTheWay(run string) string { return "its run " + run + " is still goi
 var runInTheWay = regexp.MustCompile(`its run (\S+) is still going|workflow (\S+) holds its unique key`)
 
 // RunInTheWay returns the open run because of which the revival of another was refused, or "". That run belongs to the same
-// schedule, or holds the unique key.
+// schedule, or holds the unique key. It is for older engines, which do not send header.BlockedBy.
 func RunInTheWay(text string) string {
 	if match := runInTheWay.FindStringSubmatch(text); match != nil {
 		return match[1] + match[2]

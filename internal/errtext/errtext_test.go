@@ -1,30 +1,39 @@
 package errtext
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/heddle-io/heddle/internal/errcode"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // The texts are written out, as released programs have stored or sent them.
 func TestTextsOfReleasesAreRead(t *testing.T) {
 	const waive = "the flow owes 1 undo function; to go on without the difference, dismiss the flow while it is stuck"
+	implies := func(code string) func(string) bool {
+		return func(text string) bool { return StoredCodes(nil, text).Has(code) }
+	}
 	for text, matches := range map[string]func(string) bool{
-		waive: AsksForWaiver,
-		waive + ", which runs its undo functions anyway":              AsksToUndoAnyway,
+		waive: implies(errcode.UndosChanged),
+		waive + ", which lets it pass over such calls":                implies(errcode.SinceMissing),
+		"EOF; the call may have run":                                  implies(errcode.NoResponse),
+		waive + ", which runs its undo functions anyway":              implies(errcode.CallNotReached),
 		"no; undoing the work has failed too: why":                    func(s string) bool { why, _ := UndoFailure(s); return why == "why" },
 		`the worker "w" was lost`:                                     IsLostWorker,
-		"deadline exceeded; the last attempt: the worker was lost":    MentionsLoss,
-		"the attempt was lost after it had been told to stop":         MentionsLoss,
-		"the mail may have been delivered: it was sent in full":       DoubtsDelivery,
-		"snoozed for 5s: mails are held back until 20:05:30 UTC: 535": func(s string) bool { return HasHold(s) && WhyTurnedAway(s) == "535" },
+		"deadline exceeded; the last attempt: the worker was lost":    implies(errcode.Lost),
+		"the attempt was lost after it had been told to stop":         implies(errcode.Lost),
+		"the mail may have been delivered: it was sent in full":       func(s string) bool { return MayHaveBeenDelivered(&heddlev1.Job{Error: s, ErrorCodesComplete: true}) },
+		"snoozed for 5s: mails are held back until 20:05:30 UTC: 535": func(s string) bool { return implies(errcode.Held)(s) && WhyTurnedAway(s) == "535" },
 		"held back: 535": IsHeldBack,
-		"codec: encryption cannot decode a payload":                           HasCodec,
-		"gpu is closed until 2030-01-01 09:00:00 UTC":                         func(s string) bool { name, _ := ClosedResource(s); return name == "gpu" },
-		"nobody decided in time":                                              IsUndecided,
-		"run r may not wait for run s":                                        func(s string) bool { return IsDeniedWait("r", s) && !IsDeniedWait("s", s) },
+		"codec: encryption cannot decode a payload":                           implies(errcode.Codec),
+		"gpu is closed until 2030-01-01 09:00:00 UTC":                         func(s string) bool { return ClosedResource(s) == "gpu" },
+		"nobody decided in time":                                              func(s string) bool { return IsUndecided(nil, s) },
+		"run r may not wait for run s":                                        func(s string) bool { return IsDeniedWait("r", nil, s) && !IsDeniedWait("s", nil, s) },
 		"selection has a field that this engine does not know; upgrade":       func(s string) bool { return HasUnknownField(s, "selection") && HasUnknownField(s, "") },
 		`unmarshal message: proto: (line 1:2): unknown field "wholeFlows"`:    func(s string) bool { return UnknownJSONField(s) == "wholeFlows" },
 		"there is no method /heddle.v1.KindService/Put":                       IsUnknownMethod,
@@ -43,35 +52,43 @@ func TestTextsOfReleasesAreRead(t *testing.T) {
 	}
 }
 
-func TestPatternsInQueriesMatchTheTexts(t *testing.T) {
-	files, err := filepath.Glob("../../queries/*.sql")
+func TestSQLHasTheSamePhrases(t *testing.T) {
+	migration, err := os.ReadFile("../../schema/0056_keep_error_codes_of_attempts.up.sql")
 	if err != nil {
 		t.Fatal(err)
 	}
-	patterns := 0
+	for code, pattern := range map[string]string{
+		errcode.Held:    "%" + Hold + "%",
+		errcode.Codec:   "%" + Codec + "%",
+		errcode.Timeout: "%" + TimedOut + "%",
+		errcode.Lost:    strings.Replace(LostWorker("w"), `"w" `, "%", 1),
+	} {
+		if want := fmt.Sprintf("WHEN '%s' THEN '%s'", code, pattern); !strings.Contains(string(migration), want) {
+			t.Errorf("heddle_has_code lacks %s", want)
+		}
+	}
+}
+
+func TestNoQueryMatchesAPhrase(t *testing.T) {
+	files, err := filepath.Glob("../../queries/*.sql")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found no queries: %v", err)
+	}
 	for _, file := range files {
 		sql, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, found := range regexp.MustCompile(`error I?LIKE '([^']*)'`).FindAllStringSubmatch(string(sql), -1) {
-			patterns++
-			like := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(found[1]), "%", ".*") + "$")
-			matchesLoss := like.MatchString(LostWorker("")) && like.MatchString(LostWorker("w"))
-			if !matchesLoss && !like.MatchString(TimedOut) {
-				t.Errorf("%s: %s matches no text of this package; decide by a flag or a code", file, found[0])
-			}
+		if found := regexp.MustCompile(`error I?LIKE '[^']*'`).Find(sql); found != nil {
+			t.Errorf("%s has %s; use a flag or heddle_has_code", file, found)
 		}
-	}
-	if patterns == 0 {
-		t.Error("no query reads an error; remove this test")
 	}
 }
 
 func TestTypeScriptHasTheSameTexts(t *testing.T) {
 	for file, texts := range map[string][]string{
 		"sdk/typescript/src/values/error-text.ts": {Waive, strings.TrimPrefix(UndoAnyway, Waive), strings.TrimPrefix(PassOver, Waive), UndoFailed, TimedOut, Undecided},
-		"engine/admin/ui/src/errtext.ts":          {MayHaveBeenDelivered, CallMayHaveRun, strings.TrimPrefix(PassOver, Waive), loss.String()},
+		"engine/admin/ui/src/errtext.ts":          {errcode.MayHaveBeenDelivered, CallMayHaveRun, strings.TrimPrefix(PassOver, Waive), lossPattern.String()},
 	} {
 		source, err := os.ReadFile(filepath.Join("../..", file))
 		if err != nil {

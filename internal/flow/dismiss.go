@@ -24,7 +24,7 @@ func CheckDismissal(stuck *Stuck, result []byte) error {
 	return stuck.CheckWaiver()
 }
 
-// MarkersToWaive returns the places of a flow's markers of Since. A dismissal of a flow that is stuck on errtext.PassOver stores them
+// MarkersToWaive returns the places of a flow's markers of Since. A dismissal of a flow that is stuck on errcode.SinceMissing stores them
 // as the unreached calls, in place of the flag that waives undo functions. Rounds keep a marker there for as long as they skip it, and
 // may pass over its calls. So the dismissal does not reach a later Since.
 func MarkersToWaive(calls []*heddlev1.Call) []int32 {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -77,7 +78,7 @@ func TestMarksWithoutKnownUndos(t *testing.T) {
 // A pause can keep a flow from its next round long after the waiver.
 func TestAWaivedFlowIsNotOfferedAnotherWaiver(t *testing.T) {
 	for _, waived := range []bool{false, true} {
-		stuck := Stuck{Error: "the flow has to run 1 undo function" + errtext.Waive, Owed: 1, Registered: new(int32(0)), Stopping: true, Waived: waived}
+		stuck := Stuck{Error: "the flow has to run 1 undo function" + errtext.Waive, Codes: errcode.UndosChanged, Owed: 1, Registered: new(int32(0)), Stopping: true, Waived: waived}
 		text := fmt.Sprint(stuck.Reasons())
 		if strings.Contains(text, "were waived") != waived || strings.Contains(text, "three options") == waived {
 			t.Errorf("with waived %v: %s", waived, text)

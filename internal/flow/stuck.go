@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -14,7 +15,7 @@ const ShownWaiveText = "; to undo what it still can, dismiss the flow while it i
 
 // ShownError returns what people see for the error of a stuck flow.
 func ShownError(text string) string {
-	if errtext.AsksToPassOver(text) {
+	if strings.Contains(text, errtext.PassOver) {
 		return text
 	}
 	return strings.Replace(text, errtext.Waive, ShownWaiveText, 1)
@@ -24,8 +25,8 @@ func ShownError(text string) string {
 type Stuck struct {
 	// Error is that of its last failed round.
 	Error string
-	// Declined is true if that round has the code errcode.Declined: its worker has left the flow to newer code.
-	Declined bool
+	// Codes are the codes of that error.
+	Codes errcode.Set
 	// Owed is the number of undo functions that it owes or, once the undoing has begun, with which that began.
 	Owed int32
 	// Registered is how many the failed round had registered. It is nil if its worker did not say.
@@ -38,6 +39,14 @@ type Stuck struct {
 	Stopping, Overdue bool
 }
 
+// Declined reports whether the worker has left the flow to newer code.
+func (s *Stuck) Declined() bool { return s.Codes.Has(errcode.Declined) }
+
+// asksForWaiver reports whether the round could continue if somebody dismissed the flow.
+func (s *Stuck) asksForWaiver() bool {
+	return s.Codes.Has(errcode.UndosChanged, errcode.CallNotReached, errcode.SinceMissing)
+}
+
 // wrongUndos reports whether the number of its undo functions keeps the flow from undoing its work.
 func (s *Stuck) wrongUndos() bool {
 	if s.Registered == nil || s.Waived {
@@ -48,12 +57,12 @@ func (s *Stuck) wrongUndos() bool {
 
 // waivable reports whether a waiver lets the flow go on. If its code fails above an Undo, that is so only after a cancel.
 func (s *Stuck) waivable() bool {
-	return errtext.AsksForWaiver(s.Error) || s.wrongUndos() && (s.Stopping || s.Undoing)
+	return s.asksForWaiver() || s.wrongUndos() && (s.Stopping || s.Undoing)
 }
 
 // CheckWaiver returns nil if a waiver lets the flow go on. Its error says what would help instead.
 func (s *Stuck) CheckWaiver() error {
-	if s.Declined {
+	if s.Declined() {
 		return errors.New("the flow waits for newer code, so it cannot be dismissed; " + s.WaysOut())
 	}
 	if s.waivable() {
@@ -78,7 +87,7 @@ func (s *Stuck) CancelWaits() string {
 // obstacle says why a cancel cannot end the flow. It is empty if a cancel can.
 func (s *Stuck) obstacle() string {
 	switch {
-	case s.Declined:
+	case s.Declined():
 		return "until a worker with newer code runs it (unless only an unread message was declined)"
 	case s.Registered == nil:
 		return "on a worker whose SDK cannot undo the work of a stuck flow"
@@ -88,7 +97,7 @@ func (s *Stuck) obstacle() string {
 		return fmt.Sprintf("after registering only %d of the %s that it has to run", *s.Registered, CountOfUndos(s.Owed))
 	case s.Undoing:
 		return "during compensation"
-	case !s.Waived && errtext.AsksToUndoAnyway(s.Error):
+	case !s.Waived && s.Codes.Has(errcode.CallNotReached):
 		return "before replaying all of its stored calls"
 	}
 	return ""
@@ -110,7 +119,7 @@ const DeployNewerCode = "deploy code that knows the field or change (if it was r
 
 // WaysOut says what somebody can do about the flow.
 func (s *Stuck) WaysOut() string {
-	if s.Declined {
+	if s.Declined() {
 		return DeployNewerCode + "; or, if an unread message has the field, drop that message; or cancel the flow with force, which skips " +
 			s.skipped() + " (a plain cancel may have to wait for newer code too)"
 	}
@@ -119,7 +128,7 @@ func (s *Stuck) WaysOut() string {
 		dismiss = "dismiss the flow, so that it continues with the undo functions that are registered"
 	}
 	correct := "fix the flow's code or roll back the release"
-	if errtext.AsksToPassOver(s.Error) {
+	if s.Codes.Has(errcode.SinceMissing) {
 		correct = "finish the deploy, or restore the f.Since call"
 		dismiss = "dismiss the flow, so that it continues without that call and may repeat the call's work"
 	}
@@ -133,14 +142,14 @@ func (s *Stuck) WaysOut() string {
 // Reasons explains that the flow is stuck, whether a cancel is waiting for it, and the ways out.
 func (s *Stuck) Reasons() []*heddlev1.Reason {
 	reasons := []*heddlev1.Reason{{Code: "stuck", Text: "the flow is stuck: " + ShownError(s.Error)}}
-	if s.Declined {
+	if s.Declined() {
 		reasons[0].Text = "the flow " + errtext.WaitsForNewerCode + ": " + errtext.WhyDeclined(s.Error)
-	} else if s.Waived && errtext.AsksForWaiver(s.Error) { // that error is from before the waiver
+	} else if s.Waived && s.asksForWaiver() { // that error is from before the waiver
 		text := "the missing undo functions were waived, so the flow will continue without them"
-		if errtext.AsksToUndoAnyway(s.Error) {
+		if s.Codes.Has(errcode.CallNotReached) {
 			text = "the flow was dismissed, so it will run its undo functions anyway"
 		}
-		if errtext.AsksToPassOver(s.Error) {
+		if s.Codes.Has(errcode.SinceMissing) {
 			text = "the flow was dismissed, so it will continue without that call"
 		}
 		return append(reasons, &heddlev1.Reason{Code: "stuck", Text: text})

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/payload/storedform"
 )
 
@@ -30,7 +31,7 @@ const (
 )
 
 // ErrCodec is wrapped by every error of encoding and decoding.
-var ErrCodec = errors.New("codec")
+var ErrCodec = errcode.Attach(errcode.Codec, errors.New("codec"))
 
 // codecError returns an ErrCodec. It keeps only the text of the errors among args. Otherwise a broken
 // connection to the user's store would look like one to the engine, and a NoRetry could end a job.

@@ -81,5 +81,5 @@ func (f Found) End(t *heddlev1.Target) End {
 	case f.Job.Outcome != f.Outcome:
 		return End{Outcome: f.Outcome, Error: Unsuccessful(t, f.Outcome)}
 	}
-	return End{Outcome: f.Outcome, Error: cmp.Or(f.Job.Error, Unsuccessful(t, f.Outcome)), ErrorCodes: f.Job.ErrorCodes}
+	return End{Outcome: f.Outcome, Error: cmp.Or(f.Job.Error, Unsuccessful(t, f.Outcome)), ErrorCodes: f.Job.ErrorCodes.Inherited()}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/internal/resource"
@@ -85,11 +86,11 @@ func (h *hold) putOff(ctx context.Context, trial, refused bool) error {
 	wait := max(h.left(), time.Second)
 	switch provider := resource.OfKind(heddle.JobInfo(ctx).Uses, resourceKind); {
 	case provider != "" && !trial:
-		return fmt.Errorf("%w: %w", heddle.Throttled(provider, wait), h)
+		return fmt.Errorf("%w: %w", heddle.Throttled(provider, wait), errcode.Attach(errcode.Held, h))
 	case refused || trial:
 		return h.putOffAlone(trial)
 	}
-	return fmt.Errorf("%w: %w", heddle.Snooze(wait), h)
+	return fmt.Errorf("%w: %w", heddle.Snooze(wait), errcode.Attach(errcode.Held, h))
 }
 
 // putOffAlone lets a refused job wait, and no other. A trial fails instead.
@@ -97,5 +98,5 @@ func (h *hold) putOffAlone(trial bool) error {
 	if trial {
 		return heddle.NoRetry(ownrun.WithSummary(errors.New(h.why), h.summary))
 	}
-	return fmt.Errorf("%w: %w", heddle.Throttled(resourceKind, max(h.left(), time.Second)), h)
+	return fmt.Errorf("%w: %w", heddle.Throttled(resourceKind, max(h.left(), time.Second)), errcode.Attach(errcode.Held, h))
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/test/mailtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -62,7 +62,7 @@ func TestNoAnswerAfterTheDot(t *testing.T) {
 			if _, err := m.Send(t.Context(), l); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := m.Send(t.Context(), l); verdict(err) != want || !strings.Contains(err.Error(), errtext.MayHaveBeenDelivered) || s.Count(".") != 2 {
+			if _, err := m.Send(t.Context(), l); verdict(err) != want || !strings.Contains(err.Error(), errcode.MayHaveBeenDelivered) || s.Count(".") != 2 {
 				t.Errorf("%s, repeat %v: %v, %v", answer, repeat, err, s.Seen())
 			}
 		}

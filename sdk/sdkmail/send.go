@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/textcut"
@@ -19,7 +19,7 @@ import (
 // ErrInDoubt means that an email was fully transmitted, but the server did not reply. The email may have been
 // delivered, so the job is not retried unless [Message.RepeatIfUnknown] is set. ErrInDoubt is created with
 // [heddle.NewError], so [errors.Is] also matches it in the stored error of a step or job.
-var ErrInDoubt = heddle.NewError(errtext.MayHaveBeenDelivered)
+var ErrInDoubt = heddle.NewError(errcode.MayHaveBeenDelivered)
 
 // resourceKind begins the names by which jobs name their mail provider in JobOptions.Uses.
 const resourceKind = "smtp"
@@ -112,7 +112,7 @@ func (d *handover) doubt(err error) error {
 	}
 	err = fmt.Errorf("the email to %s %w: it was sent in full, but the server did not reply: %w%s; look for %s in the server's log before you retry the job",
 		textcut.Excerpt(strings.Join(d.unknown, ", ")), ErrInDoubt, err, others, d.headers["Message-Id"])
-	return ownrun.WithSummary(err, "the email "+errtext.MayHaveBeenDelivered+": it was sent in full, but the server did not reply")
+	return ownrun.WithSummary(err, "the email "+errcode.MayHaveBeenDelivered+": it was sent in full, but the server did not reply")
 }
 
 // hand takes a connection and hands the mail over. If the trouble lies with a connection, it

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -134,7 +134,7 @@ func (r *Run) waive(id dag.ID, result []byte) error {
 	if err := flow.CheckDismissal(r.jobs[id].whyStuck(), result); err != nil {
 		return err
 	}
-	if errtext.AsksToPassOver(f.stuck) {
+	if f.stuckCodes.Has(errcode.SinceMissing) {
 		f.unreached = flow.MarkersToWaive(f.calls)
 	} else {
 		f.owed.waived = true
@@ -150,7 +150,7 @@ func (j *job) whyStuck() *flow.Stuck {
 		return nil
 	}
 	s := &flow.Stuck{
-		Error: f.stuck, Declined: j.declined, Owed: f.owed.undos.GetCount(), Registered: new(f.owed.atFailure), Waived: f.owed.waived, Stopping: f.stopping, Overdue: f.overdue,
+		Error: f.stuck, Codes: f.stuckCodes, Owed: f.owed.undos.GetCount(), Registered: new(f.owed.atFailure), Waived: f.owed.waived, Stopping: f.stopping, Overdue: f.overdue,
 	}
 	for _, c := range f.calls {
 		if begun := c.GetNotes().GetUndoing(); begun != nil {

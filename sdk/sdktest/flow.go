@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/idempotency"
@@ -31,6 +32,8 @@ type flowState struct {
 	owed owed
 	// stuck is the error of its last round, if that has failed through its code.
 	stuck string
+	// stuckCodes are the codes of that error.
+	stuckCodes errcode.Set
 	// earlierMark is a mark that was a problem when a retry made the flow forget calls.
 	earlierMark flow.Verdict
 	// lastRound is what the round that ends the flow has said, until the end is marked.
@@ -172,6 +175,7 @@ func (r *Run) storeRoundEnd(id dag.ID, end attempt.End, round *heddlev1.Round, a
 		r.park(id, false, dag.AnyCall)
 	case flow.Requeue, flow.RequeueNow:
 		if round == nil && !lost {
+			j.flow.stuckCodes = end.Codes
 			r.stuck(id, end.Error, left, action == flow.RequeueNow)
 			return
 		}

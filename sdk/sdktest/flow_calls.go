@@ -119,7 +119,7 @@ func (r *Run) answered(stored *heddlev1.Call, life int32) *heddlev1.Call {
 	}
 	c.Outcome, c.EndedUs, c.Result, c.Error = heddlev1.Outcome(n.Outcome), j.endedAt.UnixMicro(), j.result, j.err
 	c.MayHaveRun = r.mayHaveRun(id)
-	c.ErrorCodes = j.codes.List()
+	c.ErrorCodes = j.codes.Inherited().List()
 	if n.IsBatch {
 		c.Counts = &heddlev1.Counts{
 			Total: int64(n.Total), Succeeded: int64(n.NumSucceeded), Failed: int64(n.NumFailed), Cancelled: int64(n.NumCancelled), Skipped: int64(n.NumSkipped),

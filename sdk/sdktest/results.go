@@ -97,7 +97,7 @@ func (r *Run) result(id dag.ID) *heddlev1.Result {
 	res := &heddlev1.Result{Node: int32(id), Name: j.name, Args: j.spec.GetArgs()}
 	if n.State == dag.Ended {
 		res.Outcome = heddlev1.Outcome(n.Outcome)
-		res.Result, res.Error, res.ErrorCodes = j.result, j.err, j.codes.List()
+		res.Result, res.Error, res.ErrorCodes = j.result, j.err, j.codes.Inherited().List()
 	}
 	return res
 }

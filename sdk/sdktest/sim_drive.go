@@ -12,6 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/errcode"
+	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -130,7 +131,7 @@ func (s *simServer) endAttempt(a *remoteAttempt, report *heddlev1.AttemptReport,
 func (a *remoteAttempt) storeReport(m *heddlev1.AttemptReport, cause error) {
 	r, j := a.r, a.r.jobs[a.id]
 	output := attempt.Output{Result: m.GetResult(), Then: m.GetThen(), Err: cause}
-	end := attempt.End{Ending: m.GetEnding(), Error: m.GetError(), Codes: errcode.SetOf(m.GetErrorCodes()), Delay: m.GetAfter().AsDuration(), Throttled: m.GetThrottled()}
+	end := attempt.End{Ending: m.GetEnding(), Error: m.GetError(), Codes: errtext.CodesOf(m), Delay: m.GetAfter().AsDuration(), Throttled: m.GetThrottled()}
 	switch {
 	case end.Ending == heddlev1.Ending_ENDING_TIMEOUT:
 		end.Codes = end.Codes.With(errcode.Timeout)

@@ -55,7 +55,7 @@ func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddl
 		id = r.nodeWithAnswer(n.Outcome)
 	}
 	j := r.jobs[id]
-	res.Result, res.Error, res.ErrorCodes = j.result, j.err, j.codes.List()
+	res.Result, res.Error, res.ErrorCodes = j.result, j.err, j.codes.Inherited().List()
 	res.MayHaveRun = j.cutOff && n.Outcome != dag.Succeeded
 	if s.e.targets.earlier[req.GetWorkflowId()] != nil {
 		res.ContinuedBy = r.ID()

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
@@ -60,7 +60,7 @@ func TestChanges(t *testing.T) {
 	c.Work(4, map[string]Handler{
 		"good": accept, "bad": refuse("=1+1 no such user"),
 		"full":   mails.with("552 mailbox full"),
-		"unsure": mails.with("the line was dropped; the mail " + errtext.MayHaveBeenDelivered),
+		"unsure": mails.with("the line was dropped; the mail " + errcode.MayHaveBeenDelivered),
 		"alike":  mails.with("it may be that others have been delivered"),
 	})
 	want := func(line string, code int, says ...string) said { return wantSaid(t, at, line, code, says...) }
@@ -89,7 +89,7 @@ func TestChanges(t *testing.T) {
 	t.Run("retry counts a mail whose earlier attempt was not answered", func(t *testing.T) {
 		w := c.Work(1, map[string]Handler{"smtp": func(ctx context.Context, l *heddlev1.Lease) *heddlev1.AttemptReport {
 			if l.GetAttempt() == 1 {
-				return Fail("the mail " + errtext.MayHaveBeenDelivered)
+				return Fail("the mail " + errcode.MayHaveBeenDelivered)
 			}
 			return refuse("552 mailbox full")(ctx, l)
 		}})

@@ -7,6 +7,7 @@ import (
 	"net/http/httptrace"
 	"sync/atomic"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/ownrun"
 )
@@ -37,5 +38,6 @@ func withDoubt(req *http.Request, err error) error {
 	if onlyReads(req.Method) {
 		return err
 	}
-	return ownrun.WithSummary(fmt.Errorf("%w; %s", err, errtext.CallMayHaveRun), summaryOf(err)+"; "+errtext.CallMayHaveRun)
+	inDoubt := errcode.Attach(errcode.NoResponse, fmt.Errorf("%w; %s", err, errtext.CallMayHaveRun))
+	return ownrun.WithSummary(inDoubt, summaryOf(err)+"; "+errtext.CallMayHaveRun)
 }

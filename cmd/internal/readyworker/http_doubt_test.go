@@ -3,12 +3,15 @@ package readyworker
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdktest"
@@ -40,7 +43,8 @@ func TestAnErrorSaysWhetherTheCallMayHaveRun(t *testing.T) {
 			timeOut <- cancel
 		}
 		_, err := callURL(ctx, request{URL: server.URL + path, Method: method})
-		if err == nil || heddle.IsNoRetry(err) || errtext.DoubtsCall(err.Error()) != want || errtext.DoubtsCall(summaryOf(err)) != want {
+		if err == nil || heddle.IsNoRetry(err) || errors.As(err, new(*errcode.AttemptError)) != want ||
+			strings.Contains(err.Error(), errtext.CallMayHaveRun) != want || strings.Contains(summaryOf(err), errtext.CallMayHaveRun) != want {
 			t.Errorf("%s %s: %v; want a retry, and the doubt %v", method, path, err, want)
 		}
 	}

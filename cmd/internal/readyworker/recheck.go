@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/internal/placeholder"
@@ -137,14 +138,14 @@ type skippedRow struct{ error }
 
 func (e skippedRow) Unwrap() error { return e.error }
 
-// waitForFiles postpones a job without using up an attempt. The engine recognizes the words of a hold, and reports the
+// waitForFiles postpones a job without using up an attempt. The engine recognizes the code of a hold, and reports the
 // cause as a problem.
 func (f *filler) waitForFiles(job heddle.Info, cause error) error {
 	since, now := f.unreadableSince(job), time.Now()
 	since.CompareAndSwap(0, now.UnixNano())
 	wait := min(max(now.Sub(time.Unix(0, since.Load()))/10, shortestFileWait), longestFileWait).Round(time.Second)
 	hold := errtext.HoldUntil(now.Add(wait)) + "recheck cannot read its files"
-	return ownrun.WithSummary(fmt.Errorf("%w: %s: %w", heddle.Snooze(wait), hold, cause), hold)
+	return ownrun.WithSummary(fmt.Errorf("%w: %s: %w", errcode.Attach(errcode.Held, heddle.Snooze(wait)), hold, cause), hold)
 }
 
 // unreadableSince returns the time, in Unix nanoseconds, since which the files of a job's run or series cannot be read. It

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/mailtest"
 )
@@ -41,7 +41,7 @@ func TestMailsWithAnEngine(t *testing.T) {
 		}
 		close(answer)
 		w.end()
-		if j := c.job(id, 1); j.State != want || strings.Contains(j.Error, errtext.MayHaveBeenDelivered) != (queue == "silent") || s.Count(".") != 1 {
+		if j := c.job(id, 1); j.State != want || strings.Contains(j.Error, errcode.MayHaveBeenDelivered) != (queue == "silent") || s.Count(".") != 1 {
 			t.Errorf("%s: %+v, %v", queue, j, s.Seen())
 		}
 	}

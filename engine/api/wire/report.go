@@ -6,6 +6,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/errcode"
+	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/resource"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -67,7 +68,7 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 		Ran:           time.Duration(m.GetRanUs()) * time.Microsecond,
 		Ago:           time.Duration(m.GetEndedUsAgo()) * time.Microsecond,
 		ThrottledBy:   m.GetThrottled(),
-		ErrorCodes:    errcode.SetOf(m.GetErrorCodes()),
+		ErrorCodes:    errorCodesOf(m),
 		CutOff:        m.GetCutOff(),
 		Undos:         m.Undos,
 	}
@@ -101,6 +102,16 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 		report.Then, report.ThenErr = l.Append(m.GetThen(), func(path string) (dag.ID, error) { return findExisting(job.Workflow, path) })
 	}
 	return report, nil
+}
+
+// errorCodesOf returns the codes to store for a report, including those that an older worker only puts into words.
+func errorCodesOf(m *heddlev1.AttemptReport) errcode.Set {
+	codes := errtext.CodesOf(m)
+	isFailedStep := m.GetRound() != nil && m.GetEnding() == heddlev1.Ending_ENDING_FAILED
+	if isFailedStep && !m.GetErrorCodesComplete() && errtext.MentionsTimeout(m.GetError()) {
+		codes = codes.With(errcode.Timeout)
+	}
+	return codes.Without(errcode.Lost) // the worker can only be quoting the error of another job
 }
 
 // checkReportFields checks the plain fields of a report, and that they fit its ending.

@@ -158,7 +158,7 @@ func callOf(row db.ReadCallsView, life int32) (*heddlev1.Call, error) {
 	isBatch := !row.TotalIsNull()
 	c.Outcome, c.EndedUs, c.Args, c.Result, c.Error = heddlev1.Outcome(row.Outcome()), row.EndedAt(), row.Args(), row.Result(), row.Error()
 	c.MayHaveRun = row.MayHaveRun()
-	c.ErrorCodes = errcode.Set(row.ErrorCodes()).List()
+	c.ErrorCodes = codesOfCall(errcode.Set(row.ErrorCodes()))
 	c.CancelRequested = flags&(tables.FlagCancelled|tables.FlagStopping) != 0
 	c.Filling = flow.MustFill(c, isBatch && flags&tables.FlagFilling != 0, life)
 	if answer := row.AnswerNoCopy(); len(answer) > 0 {
@@ -196,7 +196,7 @@ func (r *Reader) readMaps(ctx context.Context, id uid.Workflow, state *heddlev1.
 func addMembers(c *heddlev1.Call, rows []db.MapMembersRow) (bytes int) {
 	for _, m := range rows {
 		c.Members = append(c.Members, &heddlev1.CallMember{
-			Outcome: heddlev1.Outcome(m.Outcome), Args: m.Args, Result: m.Result, Error: m.Error, ErrorCodes: errcode.Set(m.ErrorCodes).List(), MayHaveRun: m.MayHaveRun,
+			Outcome: heddlev1.Outcome(m.Outcome), Args: m.Args, Result: m.Result, Error: m.Error, ErrorCodes: errcode.Set(m.ErrorCodes).Inherited().List(), MayHaveRun: m.MayHaveRun,
 		})
 		bytes += len(m.Args) + len(m.Result) + len(m.Error)
 	}
@@ -291,4 +291,12 @@ func (r *Reader) MessageState(ctx context.Context, scope, signal, id string) (*h
 func hasReceivedMessage(body []byte) bool {
 	c, err := tables.DecodeCall(body, nil)
 	return err == nil && c.GetMessage() != 0
+}
+
+// codesOfCall returns the codes that a flow sees in the error of a call.
+func codesOfCall(stored errcode.Set) []string {
+	if stored == errcode.Denied {
+		return stored.List()
+	}
+	return stored.Inherited().List()
 }

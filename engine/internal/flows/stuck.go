@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -18,7 +19,7 @@ func StuckOf(r *db.FlowTroublesRow) *flow.Stuck {
 	}
 	line, _, _ := strings.Cut(r.Error, "\n") // without the stack of a panic
 	s := &flow.Stuck{
-		Error: line, Declined: r.Declined, Owed: r.Undos, Registered: r.UndosAtFailure, Waived: r.Waived,
+		Error: line, Codes: errtext.StoredCodes(r.ErrorCodes, line), Owed: r.Undos, Registered: r.UndosAtFailure, Waived: r.Waived,
 		Stopping: r.Flags&tables.FlagStopping != 0, Overdue: r.Flags&tables.FlagOverdue != 0,
 	}
 	notes := &heddlev1.CallNotes{}

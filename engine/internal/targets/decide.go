@@ -71,7 +71,7 @@ func (d *Decision) decide(denied *model.Restriction) {
 		d.searchAgain(maxComingPause)
 	case denied != nil:
 		d.forgetRun()
-		d.end(target.End{Outcome: heddlev1.Outcome_OUTCOME_FAILED, Error: target.Denied(d.WorkflowID.String(), d.Describe(), denied.Caller)})
+		d.end(target.End{Outcome: heddlev1.Outcome_OUTCOME_FAILED, Error: target.Denied(d.WorkflowID.String(), d.Describe(), denied.Caller), ErrorCodes: errcode.Denied})
 	default:
 		d.noteFound()
 		d.followTarget()

@@ -56,8 +56,8 @@ func (q *Queries) FindAttempts(ctx context.Context, arg FindAttemptsParams) ([]F
 }
 
 const keepEnds = `-- name: KeepEnds :exec
-INSERT INTO attempts (workflow_id, started_at, finished_at, node, turn, attempt, how, worker, error, undone_at)
-SELECT f.workflow_id, f.started_at, f.finished_at, f.node, f.turn, f.attempt, 10 + f.outcome, f.worker, f.error, now()
+INSERT INTO attempts (workflow_id, started_at, finished_at, node, turn, attempt, how, worker, error, error_codes, undone_at)
+SELECT f.workflow_id, f.started_at, f.finished_at, f.node, f.turn, f.attempt, 10 + f.outcome, f.worker, f.error, f.error_codes, now()
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
   JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
  WHERE f.started_at IS NOT NULL OR f.outcome = 2
@@ -76,7 +76,7 @@ func (q *Queries) KeepEnds(ctx context.Context, arg KeepEndsParams) error {
 }
 
 const lastErrors = `-- name: LastErrors :many
-SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, heddle_is_declined(a.error_codes)::bool AS declined
+SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, a.error_codes
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) u
  CROSS JOIN LATERAL (SELECT i.error, i.error_codes FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
                         AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 1) a
@@ -91,9 +91,9 @@ type LastErrorsParams struct {
 }
 
 type LastErrorsRow struct {
-	Ord      int32
-	Error    string
-	Declined bool
+	Ord        int32
+	Error      string
+	ErrorCodes *string
 }
 
 // Errors of the latest attempts of jobs.
@@ -112,7 +112,7 @@ func (q *Queries) LastErrors(ctx context.Context, arg LastErrorsParams) ([]LastE
 	var items []LastErrorsRow
 	for rows.Next() {
 		var i LastErrorsRow
-		if err := rows.Scan(&i.Ord, &i.Error, &i.Declined); err != nil {
+		if err := rows.Scan(&i.Ord, &i.Error, &i.ErrorCodes); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

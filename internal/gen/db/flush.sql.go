@@ -122,7 +122,7 @@ INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, r
                            key, name, worker, args, opts, result, error, error_codes)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
        nullif(coalesce(d.flags, 0) | d.f, 0), d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END, d.priority, least(d.attempt::int4 + d.c, 32767),
-       d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), nullif(d.error_codes, '')
+       d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), CASE WHEN d.error <> '' OR d.error_codes <> '' THEN coalesce(d.error_codes, '') END
   FROM d
 `
 
@@ -177,7 +177,7 @@ INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, r
                            attempt, max_attempts, key, name, worker, args, opts, result, error, error_codes)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
        d.batch, d.released_by, coalesce(d.flags, 0) | d.f | 256, d.join_k, d.life, CASE WHEN d.o <> 1 AND d.flags & 32 <> 0 THEN 4 ELSE d.o END,
-       d.priority, least(d.attempt::int4 + d.c, 32767), d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), nullif(d.error_codes, '')
+       d.priority, least(d.attempt::int4 + d.c, 32767), d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), CASE WHEN d.error <> '' OR d.error_codes <> '' THEN coalesce(d.error_codes, '') END
   FROM d
 RETURNING workflow_id, node, batch, outcome, flags, join_k, life, released_by, turn
 `
@@ -436,7 +436,7 @@ WITH u AS (
 ), a AS (
     INSERT INTO attempts (workflow_id, started_at, finished_at, node, turn, attempt, how, worker, error, error_codes)
     SELECT u.workflow_id, CASE WHEN u.ran >= 0 THEN now() - (u.ago + u.ran) * interval '1 microsecond' END, now() - u.ago * interval '1 microsecond', u.node, u.turn,
-           least(u.attempt + 1 - u.counted, 32767), u.how, nullif(u.worker, ''), nullif(u.error, ''), nullif(u.error_codes, '')
+           least(u.attempt + 1 - u.counted, 32767), u.how, nullif(u.worker, ''), nullif(u.error, ''), u.error_codes
       FROM u
 )
 SELECT 0::int4 AS ord, u.workflow_id, u.node, u.route, u.key, u.priority, u.run_at, u.expires_at, u.deadline_at, u.turn, u.attempt,

@@ -176,16 +176,15 @@ func (q *Queries) HasSubmittedSince(ctx context.Context, arg HasSubmittedSincePa
 
 const heldJobs = `-- name: HeldJobs :many
 SELECT j.workflow_id, j.node FROM jobs j
- CROSS JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i
+ CROSS JOIN LATERAL (SELECT i.how, i.error, i.error_codes, i.finished_at FROM attempts i
                       WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
  WHERE j.state = 1 AND j.route = ANY(ARRAY(SELECT r.id FROM routes r WHERE r.kind = $1::text)) AND j.run_at > now() AND j.turn > j.attempt
-   AND a.how IN (3, 8) AND strpos(a.error, $2::text) > 0 AND a.finished_at < $3::timestamptz
- LIMIT $4::int4
+   AND a.how IN (3, 8) AND heddle_has_code(a.error_codes, a.error, 'heddle.held') AND a.finished_at < $2::timestamptz
+ LIMIT $3::int4
 `
 
 type HeldJobsParams struct {
 	Kind    string
-	Mark    string
 	Before  pgtype.Timestamptz
 	MaxRows int32
 }
@@ -195,14 +194,9 @@ type HeldJobsRow struct {
 	Node       int32
 }
 
-// Jobs of @kind that are not due, and whose last attempt was put off before @before with @mark in its error.
+// Jobs of @kind that are not due, and whose last attempt was held by its worker before @before.
 func (q *Queries) HeldJobs(ctx context.Context, arg HeldJobsParams) ([]HeldJobsRow, error) {
-	rows, err := q.db.Query(ctx, heldJobs,
-		arg.Kind,
-		arg.Mark,
-		arg.Before,
-		arg.MaxRows,
-	)
+	rows, err := q.db.Query(ctx, heldJobs, arg.Kind, arg.Before, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
@@ -247,11 +241,11 @@ func (q *Queries) KeepProblems(ctx context.Context, arg KeepProblemsParams) erro
 }
 
 const lastRefusals = `-- name: LastRefusals :many
-SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, heddle_is_declined(a.error_codes)::bool AS declined
+SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, a.error_codes
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) u
  CROSS JOIN LATERAL (SELECT i.how, i.error, i.error_codes FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
                         AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 1) a
- WHERE a.how = 8 OR a.how = 3 AND (a.error LIKE ANY ($6::text[]) OR heddle_is_declined(a.error_codes))
+ WHERE a.how = 8 OR a.how = 3 AND (EXISTS (SELECT FROM unnest($6::text[]) code WHERE heddle_has_code(a.error_codes, a.error, code)) OR heddle_is_declined(a.error_codes))
 `
 
 type LastRefusalsParams struct {
@@ -260,13 +254,13 @@ type LastRefusalsParams struct {
 	Nodes []int32
 	First uid.Workflow
 	Last  uid.Workflow
-	Marks []string
+	Codes []string
 }
 
 type LastRefusalsRow struct {
-	Ord      int32
-	Error    string
-	Declined bool
+	Ord        int32
+	Error      string
+	ErrorCodes *string
 }
 
 // Errors of the latest attempts of jobs, if those were turned away or declined.
@@ -277,7 +271,7 @@ func (q *Queries) LastRefusals(ctx context.Context, arg LastRefusalsParams) ([]L
 		arg.Nodes,
 		arg.First,
 		arg.Last,
-		arg.Marks,
+		arg.Codes,
 	)
 	if err != nil {
 		return nil, err
@@ -286,7 +280,7 @@ func (q *Queries) LastRefusals(ctx context.Context, arg LastRefusalsParams) ([]L
 	var items []LastRefusalsRow
 	for rows.Next() {
 		var i LastRefusalsRow
-		if err := rows.Scan(&i.Ord, &i.Error, &i.Declined); err != nil {
+		if err := rows.Scan(&i.Ord, &i.Error, &i.ErrorCodes); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -524,31 +518,33 @@ func (q *Queries) ToldProblems(ctx context.Context) ([]Problem, error) {
 }
 
 const turnedAwayFrom = `-- name: TurnedAwayFrom :many
-SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error, l.declined,
+SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error, l.held, l.codec_failed, l.declined,
        (SELECT min(i.finished_at) FROM attempts i
          WHERE i.workflow_id = l.workflow_id AND i.node = l.node AND i.turn > l.turn - 1000 AND i.attempt = l.attempt
            AND CASE WHEN l.declined
                     THEN i.turn > (SELECT coalesce(max(o.turn), -1) FROM attempts o
                                     WHERE o.workflow_id = l.workflow_id AND o.node = l.node AND o.turn > l.turn - 1000 AND NOT heddle_is_declined(o.error_codes))
-                    ELSE i.how = 8 OR i.how = 3 AND i.error LIKE ANY ($1::text[]) END)::timestamptz AS since
+                    ELSE i.how = 8 OR i.how = 3 AND EXISTS (SELECT FROM unnest($1::text[]) code WHERE heddle_has_code(i.error_codes, i.error, code)) END)::timestamptz AS since
   FROM (SELECT generate_subscripts($2::int4[], 1) AS part, unnest($2::int4[]) AS route, unnest($3::text[]) AS key,
                unnest($4::int2[]) AS priority, unnest($5::timestamptz[]) AS low) s
  CROSS JOIN LATERAL (
     SELECT DISTINCT ON (a.declined) a.declined, count(*) OVER (PARTITION BY a.declined) AS jobs, j.workflow_id, j.node, a.turn, a.attempt,
            max(a.finished_at) OVER (PARTITION BY a.declined)::timestamptz AS finished_at,
-           first_value(left(COALESCE(a.error, ''), 1000)) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::text AS error
+           first_value(left(COALESCE(a.error, ''), 1000)) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::text AS error,
+           first_value(heddle_has_code(a.error_codes, a.error, 'heddle.held')) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::bool AS held,
+           first_value(heddle_has_code(a.error_codes, a.error, 'heddle.codec')) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::bool AS codec_failed
       FROM (SELECT n.workflow_id, n.node, n.turn, n.attempt FROM jobs n
              WHERE n.state = 1 AND n.route = s.route AND n.key = s.key AND n.priority = s.priority AND n.run_at >= COALESCE(s.low, statement_timestamp())
              ORDER BY n.run_at LIMIT $6::int4) j
-     CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.finished_at, (i.how = 3 AND heddle_is_declined(i.error_codes))::bool AS declined FROM attempts i
+     CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.error_codes, i.finished_at, (i.how = 3 AND heddle_is_declined(i.error_codes))::bool AS declined FROM attempts i
                           WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
-     WHERE j.turn > j.attempt AND (a.declined OR a.how = 8 OR a.how = 3 AND a.error LIKE ANY ($1::text[]))
+     WHERE j.turn > j.attempt AND (a.declined OR a.how = 8 OR a.how = 3 AND EXISTS (SELECT FROM unnest($1::text[]) code WHERE heddle_has_code(a.error_codes, a.error, code)))
      ORDER BY a.declined, a.turn - a.attempt DESC, a.finished_at) l
  ORDER BY l.finished_at
 `
 
 type TurnedAwayFromParams struct {
-	Marks      []string
+	Codes      []string
 	Routes     []int32
 	Keys       []string
 	Priorities []int16
@@ -557,21 +553,23 @@ type TurnedAwayFromParams struct {
 }
 
 type TurnedAwayFromRow struct {
-	Part       int32
-	Jobs       int64
-	FinishedAt pgtype.Timestamptz
-	Error      string
-	Declined   bool
-	Since      pgtype.Timestamptz
+	Part        int32
+	Jobs        int64
+	FinishedAt  pgtype.Timestamptz
+	Error       string
+	Held        bool
+	CodecFailed bool
+	Declined    bool
+	Since       pgtype.Timestamptz
 }
 
-// Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with one of @marks in
-// its error: how many, the latest such attempt, and since when the job with the most of them is turned away.
+// Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with one of the error
+// @codes: how many, the latest such attempt, and since when the job with the most of them is turned away.
 // Declined jobs get a separate row, whose since is the start of an unbroken series of declines.
 // part counts from 1. The latest comes last.
 func (q *Queries) TurnedAwayFrom(ctx context.Context, arg TurnedAwayFromParams) ([]TurnedAwayFromRow, error) {
 	rows, err := q.db.Query(ctx, turnedAwayFrom,
-		arg.Marks,
+		arg.Codes,
 		arg.Routes,
 		arg.Keys,
 		arg.Priorities,
@@ -590,6 +588,8 @@ func (q *Queries) TurnedAwayFrom(ctx context.Context, arg TurnedAwayFromParams) 
 			&i.Jobs,
 			&i.FinishedAt,
 			&i.Error,
+			&i.Held,
+			&i.CodecFailed,
 			&i.Declined,
 			&i.Since,
 		); err != nil {

@@ -229,7 +229,7 @@ func (q *Queries) BatchesUpTo(ctx context.Context, arg BatchesUpToParams) ([]Bat
 const endedOtherBetween = `-- name: EndedOtherBetween :many
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
        2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.error_codes, f.opts
   FROM finished_jobs f
  WHERE f.outcome = $1 AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < ($2::timestamptz, $3::uuid, $4::int4)
    AND (f.finished_at, f.workflow_id, f.node) >= ($5::timestamptz, $6::uuid, $7::int4)
@@ -280,6 +280,7 @@ type EndedOtherBetweenRow struct {
 	FinishedAt  pgtype.Timestamptz
 	Worker      string
 	Error       string
+	ErrorCodes  *string
 	Opts        []byte
 }
 
@@ -329,6 +330,7 @@ func (q *Queries) EndedOtherBetween(ctx context.Context, arg EndedOtherBetweenPa
 			&i.FinishedAt,
 			&i.Worker,
 			&i.Error,
+			&i.ErrorCodes,
 			&i.Opts,
 		); err != nil {
 			return nil, err
@@ -546,7 +548,7 @@ func (q *Queries) FindWorkflow(ctx context.Context, id uid.Workflow) ([]Workflow
 const finishedJobsBetween = `-- name: FinishedJobsBetween :many
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
        2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.error_codes, f.opts
   FROM (SELECT workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority, attempt, max_attempts, key, name, worker, args, opts, result, error, entered, error_codes FROM finished_jobs i WHERE i.workflow_id <= $1 AND i.workflow_id >= $2 AND (i.workflow_id, i.node) < ($1, $3::int4)
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) f
  WHERE (f.workflow_id, f.node) >= ($2, $5::int4)
@@ -599,6 +601,7 @@ type FinishedJobsBetweenRow struct {
 	FinishedAt  pgtype.Timestamptz
 	Worker      string
 	Error       string
+	ErrorCodes  *string
 	Opts        []byte
 }
 
@@ -649,6 +652,7 @@ func (q *Queries) FinishedJobsBetween(ctx context.Context, arg FinishedJobsBetwe
 			&i.FinishedAt,
 			&i.Worker,
 			&i.Error,
+			&i.ErrorCodes,
 			&i.Opts,
 		); err != nil {
 			return nil, err
@@ -844,7 +848,7 @@ func (q *Queries) HeldParents(ctx context.Context, arg HeldParentsParams) ([]int
 }
 
 const jobAttempts = `-- name: JobAttempts :many
-SELECT attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, started_at, finished_at, undone_at
+SELECT attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, error_codes, started_at, finished_at, undone_at
   FROM attempts WHERE workflow_id = $1 AND node = $2 ORDER BY turn DESC LIMIT 1000
 `
 
@@ -858,6 +862,7 @@ type JobAttemptsRow struct {
 	How        int16
 	Worker     string
 	Error      string
+	ErrorCodes *string
 	StartedAt  pgtype.Timestamptz
 	FinishedAt pgtype.Timestamptz
 	UndoneAt   pgtype.Timestamptz
@@ -877,6 +882,7 @@ func (q *Queries) JobAttempts(ctx context.Context, arg JobAttemptsParams) ([]Job
 			&i.How,
 			&i.Worker,
 			&i.Error,
+			&i.ErrorCodes,
 			&i.StartedAt,
 			&i.FinishedAt,
 			&i.UndoneAt,
@@ -964,7 +970,7 @@ func (q *Queries) JobPayloads(ctx context.Context, arg JobPayloadsParams) ([]Job
 const jobsAgainBetween = `-- name: JobsAgainBetween :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) j
  WHERE (j.workflow_id, j.node) >= ($3, $5::int4)
@@ -1013,6 +1019,7 @@ type JobsAgainBetweenRow struct {
 	FinishedAt  pgtype.Timestamptz
 	Worker      string
 	Error       string
+	ErrorCodes  *string
 	Opts        []byte
 }
 
@@ -1060,6 +1067,7 @@ func (q *Queries) JobsAgainBetween(ctx context.Context, arg JobsAgainBetweenPara
 			&i.FinishedAt,
 			&i.Worker,
 			&i.Error,
+			&i.ErrorCodes,
 			&i.Opts,
 		); err != nil {
 			return nil, err
@@ -1492,7 +1500,7 @@ func (q *Queries) NodeBatches(ctx context.Context, arg NodeBatchesParams) ([]Bat
 const nodeJobs = `-- name: NodeJobs :many
 (SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM jobs j WHERE j.workflow_id = $2 AND j.node > $3::int4 AND j.node <= $4::int4 AND ($5::int4 = -1 OR j.batch = $5::int4)
    AND CASE WHEN j.state = 0 THEN $6::bool WHEN j.node = ANY($7::int4[]) THEN $8::bool WHEN j.run_at <= $9::timestamptz THEN $10::bool
             WHEN j.attempt = 0 THEN $11::bool ELSE $12::bool END
@@ -1500,7 +1508,7 @@ const nodeJobs = `-- name: NodeJobs :many
 UNION ALL
 (SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node > $3::int4 AND f.node <= $4::int4 AND ($5::int4 = -1 OR f.batch = $5::int4) AND f.outcome & $13::int4 <> 0
   ORDER BY f.node LIMIT $1)
 ORDER BY 2 LIMIT $1
@@ -1541,6 +1549,7 @@ type NodeJobsRow struct {
 	FinishedAt  pgtype.Timestamptz
 	Worker      string
 	Error       string
+	ErrorCodes  *string
 	Opts        []byte
 }
 
@@ -1588,6 +1597,7 @@ func (q *Queries) NodeJobs(ctx context.Context, arg NodeJobsParams) ([]NodeJobsR
 			&i.FinishedAt,
 			&i.Worker,
 			&i.Error,
+			&i.ErrorCodes,
 			&i.Opts,
 		); err != nil {
 			return nil, err
@@ -1742,7 +1752,7 @@ func (q *Queries) OpenJobCounts(ctx context.Context, arg OpenJobCountsParams) ([
 const openJobsBetween = `-- name: OpenJobsBetween :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i WHERE (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) j
  WHERE (j.workflow_id, j.node) >= ($3, $5::int4)
@@ -1798,6 +1808,7 @@ type OpenJobsBetweenRow struct {
 	FinishedAt  pgtype.Timestamptz
 	Worker      string
 	Error       string
+	ErrorCodes  *string
 	Opts        []byte
 }
 
@@ -1851,6 +1862,7 @@ func (q *Queries) OpenJobsBetween(ctx context.Context, arg OpenJobsBetweenParams
 			&i.FinishedAt,
 			&i.Worker,
 			&i.Error,
+			&i.ErrorCodes,
 			&i.Opts,
 		); err != nil {
 			return nil, err
@@ -2331,12 +2343,12 @@ const viewJob = `-- name: ViewJob :many
 
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM jobs j WHERE j.workflow_id = $1 AND j.node = $2
 UNION ALL
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = $2
 `
 
@@ -2364,6 +2376,7 @@ type ViewJobRow struct {
 	FinishedAt  pgtype.Timestamptz
 	Worker      string
 	Error       string
+	ErrorCodes  *string
 	Opts        []byte
 }
 
@@ -2397,6 +2410,7 @@ func (q *Queries) ViewJob(ctx context.Context, arg ViewJobParams) ([]ViewJobRow,
 			&i.FinishedAt,
 			&i.Worker,
 			&i.Error,
+			&i.ErrorCodes,
 			&i.Opts,
 		); err != nil {
 			return nil, err
@@ -2412,12 +2426,12 @@ func (q *Queries) ViewJob(ctx context.Context, arg ViewJobParams) ([]ViewJobRow,
 const viewJobs = `-- name: ViewJobs :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
-       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, j.opts
+       NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node) u JOIN jobs j ON j.workflow_id = ANY(ARRAY[u.workflow_id]) AND j.node = u.node
 UNION ALL
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
-       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.opts
+       f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node) u
  CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.started_at, i.finished_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.join_k, i.life, i.outcome, i.priority, i.attempt, i.max_attempts, i.key, i.name, i.worker, i.args, i.opts, i.result, i.error, i.entered, i.error_codes FROM finished_jobs i WHERE i.workflow_id = u.workflow_id AND i.node = u.node
                         AND i.workflow_id BETWEEN $3::uuid AND $4::uuid LIMIT 1) f
@@ -2449,6 +2463,7 @@ type ViewJobsRow struct {
 	FinishedAt  pgtype.Timestamptz
 	Worker      string
 	Error       string
+	ErrorCodes  *string
 	Opts        []byte
 }
 
@@ -2486,6 +2501,7 @@ func (q *Queries) ViewJobs(ctx context.Context, arg ViewJobsParams) ([]ViewJobsR
 			&i.FinishedAt,
 			&i.Worker,
 			&i.Error,
+			&i.ErrorCodes,
 			&i.Opts,
 		); err != nil {
 			return nil, err

@@ -411,7 +411,7 @@ func (c *Case) checkStuck(flows map[string]Flow) {
 	for _, path := range slices.Sorted(maps.Keys(flows)) {
 		switch why, _, _ := strings.Cut(flows[path].Stuck, "\n"); {
 		case why == "":
-		case (c.cancelled || errtext.AsksForWaiver(why) && !errtext.AsksToPassOver(why)) && !c.needsOtherCode(path, flows[path]):
+		case (c.cancelled || strings.Contains(why, errtext.Waive) && !strings.Contains(why, errtext.PassOver)) && !c.needsOtherCode(path, flows[path]):
 			c.fault("the flow %q is held without need: %s", path, why)
 		case strings.Contains(why, "the release is broken") && !strings.Contains(why, "undo"):
 		case len(c.releases) == 1:

@@ -2,7 +2,6 @@ package attempt
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/heddle-io/heddle/internal/errcode"
 )
@@ -47,23 +46,26 @@ type withCodesError struct {
 func (e *withCodesError) Error() string   { return e.err.Error() }
 func (e *withCodesError) Unwrap() []error { return []error{e.err, e.codes} }
 
-// CodesOf returns the codes of an error and of all that it wraps.
-func CodesOf(err error) (codes errcode.Set) {
+// CodesOf returns the codes of an error and of all that it wraps, without those that only describe the attempt.
+func CodesOf(err error) errcode.Set { return allCodesOf(err).Inherited() }
+
+func allCodesOf(err error) (codes errcode.Set) {
 	defer func() { _ = recover() }() // the methods of err may panic
 	if code := codeOf(err); code != "" {
 		return errcode.Set(code)
 	}
 	switch e := any(err).(type) {
 	case CodesError:
-		// A job that expired while it was declined keeps that code. Whoever passes its error on is not declining anything.
-		return errcode.SetOf(slices.DeleteFunc(e.Codes.List(), func(code string) bool { return code == errcode.Declined }))
+		return e.Codes.Inherited()
+	case *errcode.AttemptError:
+		return allCodesOf(e.Err).With(e.Code)
 	case *storedFailure:
 		return errcode.SetOf(e.Codes)
 	case interface{ Unwrap() error }:
-		return CodesOf(e.Unwrap())
+		return allCodesOf(e.Unwrap())
 	case interface{ Unwrap() []error }:
 		for _, wrapped := range e.Unwrap() {
-			codes = codes.With(CodesOf(wrapped).List()...)
+			codes = codes.With(allCodesOf(wrapped).List()...)
 		}
 	}
 	return codes
@@ -72,7 +74,7 @@ func CodesOf(err error) (codes errcode.Set) {
 // endCodes returns the codes of an attempt whose handler has returned err. cause is why its context had ended by then, or nil.
 func endCodes(err, cause error) errcode.Set {
 	if errors.Is(cause, ErrTimeout) {
-		return CodesOf(err).With(errcode.Timeout)
+		return allCodesOf(err).With(errcode.Timeout)
 	}
-	return CodesOf(err)
+	return allCodesOf(err)
 }

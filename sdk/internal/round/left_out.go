@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -116,8 +117,9 @@ func (r *Round) checkNewBranchIsKept() error {
 			default:
 				continue
 			}
-			return fmt.Errorf("the flow made the call %q after %q, but this worker's code %s; "+
+			err := fmt.Errorf("the flow made the call %q after %q, but this worker's code %s; "+
 				"the flow is waiting for a worker that has the f.Since, so finish the deploy or restore that line%s", c.GetName(), g.marker.GetName(), difference, errtext.PassOver)
+			return errcode.Attach(errcode.SinceMissing, err)
 		}
 	}
 	return nil

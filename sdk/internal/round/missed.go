@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -68,6 +69,7 @@ func (r *Round) checkNoCallIsMissed(end *exit) error {
 	case end.kind == exitReturned:
 		action, advice = "returns an error", "wrap the new check in f.Since"
 	}
-	return fmt.Errorf("the flow has stored the call %q, but its code now %s before reaching the stored call, so compensation would miss that call's work; %s%s%s",
+	err := fmt.Errorf("the flow has stored the call %q, but its code now %s before reaching the stored call, so compensation would miss that call's work; %s%s%s",
 		missed.GetName(), action, advice, errtext.UndoAnyway, end.errorSuffix())
+	return errcode.Attach(errcode.CallNotReached, err)
 }

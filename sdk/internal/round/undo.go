@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/internal/ability"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -119,7 +120,7 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 		difference = fmt.Errorf("the flow has to run %s, but its code has registered %d %s", flow.CountOfUndos(r.owedUndos.GetCount()), registered, end.whyNoMoreUndos())
 	}
 	if difference != nil && !r.state.GetWaived() {
-		return nil, fmt.Errorf("%w%s%s", difference, errtext.Waive, end.errorSuffix())
+		return nil, errcode.Attach(errcode.UndosChanged, fmt.Errorf("%w%s%s", difference, errtext.Waive, end.errorSuffix()))
 	}
 	missed := r.checkNoCallIsMissed(end)
 	if missed != nil && !r.state.GetWaived() {

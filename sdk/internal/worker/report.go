@@ -324,6 +324,7 @@ func (w *worker) replaceRefusedReport(j *job, why error) []*job {
 		r.Ending = heddlev1.Ending_ENDING_FAILED
 		r.Error = storableError(fmt.Sprintf("%s (the report was refused: %s)", truncate(old.GetError(), 1000), text))
 		r.ErrorCodes = old.GetErrorCodes()
+		r.ErrorCodesComplete = old.GetErrorCodesComplete()
 	default:
 		w.log.Error("report refused", "workflow", j.WorkflowID(), "node", old.GetNode(), "error", why)
 		j.session.forgetLease(j)

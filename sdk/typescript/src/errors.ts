@@ -11,6 +11,9 @@ export const timeoutCode = "heddle.timeout";
 /** The code of an attempt whose worker has left the work to newer code. */
 export const declinedCode = "heddle.declined";
 
+/** The codes of a stuck flow that could continue if somebody dismissed it. Go's internal/errcode explains them. */
+export type StuckCode = "heddle.undos_changed" | "heddle.call_not_reached" | "heddle.since_missing";
+
 /** What an error carries beside its text. */
 export interface HeddleErrorOptions {
   cause?: unknown;
@@ -107,11 +110,18 @@ export class OutcomeError extends HeddleError {
   noteFoundTimeout(): void {}
 }
 
+/** The error of a stuck flow that could continue if somebody dismissed it. */
+export class DismissibleError extends Error {
+  constructor(message: string, readonly code: StuckCode) {
+    super(message);
+  }
+}
+
 /** The base of the classes that {@link errorType} returns. */
 export class CodedError extends HeddleError {}
 
 shareClasses({
-  AlreadyExistsError, CancelledError, CodecError, CodedError, DeniedError, HeddleError, InvalidError, LeaseLostError, NoResultError,
+  AlreadyExistsError, CancelledError, CodecError, CodedError, DeniedError, DismissibleError, HeddleError, InvalidError, LeaseLostError, NoResultError,
   NotFoundError, OutcomeError, OverloadedError, RefusedError, RejectedError, ShutdownError, TimeoutError, UnavailableError, UndecidedError,
 });
 
@@ -172,9 +182,9 @@ export function causesOf(error: unknown): unknown[] {
 /** Returns the codes of an error and its causes, as many as a report may carry. */
 export function codesOf(error: unknown): string[] {
   const codes = new Set(causesOf(error).flatMap((each) => (each instanceof HeddleError ? each.codes : [])));
-  codes.delete(declinedCode); // Work that fails because of a declined job is not declined itself.
   const timedOut = codes.delete(timeoutCode);
-  const kept = [...codes].slice(0, maxCodes);
+  // Heddle's other codes describe one attempt. For example, work that fails because of a declined job is not declined itself.
+  const kept = [...codes].filter((code) => !code.startsWith(reservedPrefix)).slice(0, maxCodes);
   return timedOut ? [...kept, timeoutCode] : kept;
 }
 

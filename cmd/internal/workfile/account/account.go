@@ -16,6 +16,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/batchlist"
+	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
@@ -350,7 +351,7 @@ func (s *scan) lookBack(ctx context.Context, line *Line) error {
 		return nil
 	}
 	done := 0
-	if line.Status == Succeeded || unanswered(job.GetError()) {
+	if line.Status == Succeeded || unanswered(job) {
 		done = 1
 	}
 	endedByItsAttempt := line.Status == Succeeded || line.Status == Failed
@@ -361,7 +362,7 @@ func (s *scan) lookBack(ctx context.Context, line *Line) error {
 		}
 		attempts := slices.SortedStableFunc(slices.Values(whole.GetAttempts()), func(a, b *heddlev1.Attempt) int { return int(a.GetAttempt() - b.GetAttempt()) })
 		for _, a := range attempts {
-			if a.GetHow() == "lost" || a.GetHow() == "succeeded" || unanswered(a.GetError()) {
+			if a.GetHow() == "lost" || a.GetHow() == "succeeded" || unanswered(a) {
 				done++
 			}
 			if line.Status != Succeeded && job.GetError() == "" && a.GetError() != "" {
@@ -395,6 +396,6 @@ func valuesOf(job *heddlev1.Job) []byte {
 }
 
 // unanswered reports whether an attempt with this error may have done its work all the same.
-func unanswered(err string) bool {
-	return errtext.DoubtsDelivery(err) || errtext.DoubtsCall(err) || errtext.MentionsLoss(err)
+func unanswered(m errtext.Message) bool {
+	return errtext.MayHaveBeenDelivered(m) || errtext.CodesOf(m).Has(errcode.NoResponse, errcode.Lost)
 }

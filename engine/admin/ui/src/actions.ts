@@ -400,7 +400,7 @@ function passOver(t: Target): Action {
 }
 
 function waive(t: Target): Action {
-  if (asksToPassOver(t.trouble?.stuck?.error)) return passOver(t);
+  if (asksToPassOver(t.trouble?.stuck)) return passOver(t);
   const { undosOwed = 0, undosRegistered = 0 } = t.trouble?.stuck ?? {};
   return actionWithQuestion({ label: "Undo what it can", effect: "Dismisses the flow, so that it runs the available undo functions" }, {
     title: `Let ${t.label} continue with the available undo functions?`,

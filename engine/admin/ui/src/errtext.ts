@@ -6,14 +6,30 @@ export type Faults = Record<string, string>;
 /** This is in the error of a mail that was handed over in full, but never answered. */
 export const MAY_HAVE_BEEN_DELIVERED = "may have been delivered";
 
-/** Whether an attempt with this error may have done its work all the same. */
-export function isUnanswered(error = ""): boolean {
-  return error.includes(MAY_HAVE_BEEN_DELIVERED) || error.includes("the call may have run") || /the worker (".*" )?was lost|the attempt was lost/.test(error);
+/** A job, an attempt or a stuck flow. */
+interface WithError {
+  error?: string;
+  errorCodes?: readonly string[];
+  errorCodesComplete?: boolean;
+}
+
+/** Whether an error has a code. Older engines send no codes, and the phrase stands for it. */
+function hasCode({ error = "", errorCodes = [], errorCodesComplete }: WithError, code: string, phrase: RegExp): boolean {
+  return errorCodesComplete ? errorCodes.includes(code) : phrase.test(error);
+}
+
+/** Whether an attempt may have done its work despite its error. */
+export function isUnanswered(attempt: WithError): boolean {
+  return (
+    [attempt.error, attempt.errorCodes].some((textOrCodes) => textOrCodes?.includes(MAY_HAVE_BEEN_DELIVERED)) ||
+    hasCode(attempt, "heddle.no_response", /the call may have run/) ||
+    hasCode(attempt, "heddle.lost", /the worker (".*" )?was lost|the attempt was lost/)
+  );
 }
 
 /** Whether a flow is stuck because its code has neither a Since that it has stored, nor a call below that. */
-export function asksToPassOver(error = ""): boolean {
-  return error.includes(", which lets it pass over such calls");
+export function asksToPassOver(stuck: WithError = {}): boolean {
+  return hasCode(stuck, "heddle.since_missing", /, which lets it pass over such calls/);
 }
 
 /** Whether a refusal names a field of the request, as an engine of an earlier release does for one that it does not know. */

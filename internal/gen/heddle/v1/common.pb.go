@@ -1841,10 +1841,13 @@ type Job struct {
 	Worker      string                 `protobuf:"bytes,16,opt,name=worker,proto3" json:"worker,omitempty"`
 	// Of a retryable job in a list of jobs: the error of its latest attempt. Of another waiting job
 	// there: why it is held back, if a provider has turned its latest attempt away.
-	Error   string      `protobuf:"bytes,17,opt,name=error,proto3" json:"error,omitempty"`
-	Args    []byte      `protobuf:"bytes,18,opt,name=args,proto3" json:"args,omitempty"`
-	Result  []byte      `protobuf:"bytes,19,opt,name=result,proto3" json:"result,omitempty"`
-	Options *JobOptions `protobuf:"bytes,20,opt,name=options,proto3" json:"options,omitempty"`
+	Error string `protobuf:"bytes,17,opt,name=error,proto3" json:"error,omitempty"`
+	// The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field.
+	ErrorCodes         []string    `protobuf:"bytes,57,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
+	ErrorCodesComplete bool        `protobuf:"varint,58,opt,name=error_codes_complete,json=errorCodesComplete,proto3" json:"error_codes_complete,omitempty"`
+	Args               []byte      `protobuf:"bytes,18,opt,name=args,proto3" json:"args,omitempty"`
+	Result             []byte      `protobuf:"bytes,19,opt,name=result,proto3" json:"result,omitempty"`
+	Options            *JobOptions `protobuf:"bytes,20,opt,name=options,proto3" json:"options,omitempty"`
 	// Number of the containing batch; 0 is the root.
 	Batch int32 `protobuf:"varint,21,opt,name=batch,proto3" json:"batch,omitempty"`
 	// Number of the parent whose end released the job; 0: none.
@@ -2063,6 +2066,20 @@ func (x *Job) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *Job) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
+}
+
+func (x *Job) GetErrorCodesComplete() bool {
+	if x != nil {
+		return x.ErrorCodesComplete
+	}
+	return false
 }
 
 func (x *Job) GetArgs() []byte {
@@ -2487,9 +2504,12 @@ type Stuck struct {
 	// What somebody can do about it, in a sentence.
 	WaysOut string `protobuf:"bytes,7,opt,name=ways_out,json=waysOut,proto3" json:"ways_out,omitempty"`
 	// Its code has not failed: the worker has declined the round with the error code "heddle.declined", so the flow waits for newer code.
-	Declined      bool `protobuf:"varint,8,opt,name=declined,proto3" json:"declined,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Declined bool `protobuf:"varint,8,opt,name=declined,proto3" json:"declined,omitempty"`
+	// The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field.
+	ErrorCodes         []string `protobuf:"bytes,9,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
+	ErrorCodesComplete bool     `protobuf:"varint,10,opt,name=error_codes_complete,json=errorCodesComplete,proto3" json:"error_codes_complete,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Stuck) Reset() {
@@ -2574,6 +2594,20 @@ func (x *Stuck) GetWaysOut() string {
 func (x *Stuck) GetDeclined() bool {
 	if x != nil {
 		return x.Declined
+	}
+	return false
+}
+
+func (x *Stuck) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
+}
+
+func (x *Stuck) GetErrorCodesComplete() bool {
+	if x != nil {
+		return x.ErrorCodesComplete
 	}
 	return false
 }
@@ -2692,9 +2726,12 @@ type Attempt struct {
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	// When a retry or a dismissal by hand undid this end. Unset: the engine went
 	// on by itself.
-	UndoneAt      *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=undone_at,json=undoneAt,proto3" json:"undone_at,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	UndoneAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=undone_at,json=undoneAt,proto3" json:"undone_at,omitempty"`
+	// The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field.
+	ErrorCodes         []string `protobuf:"bytes,8,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
+	ErrorCodesComplete bool     `protobuf:"varint,9,opt,name=error_codes_complete,json=errorCodesComplete,proto3" json:"error_codes_complete,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Attempt) Reset() {
@@ -2774,6 +2811,20 @@ func (x *Attempt) GetUndoneAt() *timestamppb.Timestamp {
 		return x.UndoneAt
 	}
 	return nil
+}
+
+func (x *Attempt) GetErrorCodes() []string {
+	if x != nil {
+		return x.ErrorCodes
+	}
+	return nil
+}
+
+func (x *Attempt) GetErrorCodesComplete() bool {
+	if x != nil {
+		return x.ErrorCodesComplete
+	}
+	return false
 }
 
 type Event struct {
@@ -3114,7 +3165,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xd5\r\n" +
+	" \x01(\x03R\askipped\"\xa8\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -3137,7 +3188,10 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\vfinished_at\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"finishedAt\x12\x16\n" +
 	"\x06worker\x18\x10 \x01(\tR\x06worker\x12\x14\n" +
-	"\x05error\x18\x11 \x01(\tR\x05error\x12\x12\n" +
+	"\x05error\x18\x11 \x01(\tR\x05error\x12\x1f\n" +
+	"\verror_codes\x189 \x03(\tR\n" +
+	"errorCodes\x120\n" +
+	"\x14error_codes_complete\x18: \x01(\bR\x12errorCodesComplete\x12\x12\n" +
 	"\x04args\x18\x12 \x01(\fR\x04args\x12\x16\n" +
 	"\x06result\x18\x13 \x01(\fR\x06result\x12/\n" +
 	"\aoptions\x18\x14 \x01(\v2\x15.heddle.v1.JobOptionsR\aoptions\x12\x14\n" +
@@ -3191,7 +3245,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x04lock\x18\a \x01(\tR\x04lock\"-\n" +
 	"\aRunName\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xa9\x02\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xfc\x02\n" +
 	"\x05Stuck\x120\n" +
 	"\x05since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1d\n" +
@@ -3201,7 +3255,11 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\bwaivable\x18\x05 \x01(\bR\bwaivable\x12!\n" +
 	"\fcancel_waits\x18\x06 \x01(\tR\vcancelWaits\x12\x19\n" +
 	"\bways_out\x18\a \x01(\tR\awaysOut\x12\x1a\n" +
-	"\bdeclined\x18\b \x01(\bR\bdeclinedB\x13\n" +
+	"\bdeclined\x18\b \x01(\bR\bdeclined\x12\x1f\n" +
+	"\verror_codes\x18\t \x03(\tR\n" +
+	"errorCodes\x120\n" +
+	"\x14error_codes_complete\x18\n" +
+	" \x01(\bR\x12errorCodesCompleteB\x13\n" +
 	"\x11_undos_registered\"\xe5\x01\n" +
 	"\x04Step\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
@@ -3211,7 +3269,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\vresult_json\x18\x05 \x01(\tR\n" +
 	"resultJson\x12\x12\n" +
 	"\x04size\x18\x06 \x01(\x05R\x04size\x12\x16\n" +
-	"\x06failed\x18\a \x01(\bR\x06failed\"\x94\x02\n" +
+	"\x06failed\x18\a \x01(\bR\x06failed\"\xe7\x02\n" +
 	"\aAttempt\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\x05R\aattempt\x12\x10\n" +
 	"\x03how\x18\x02 \x01(\tR\x03how\x12\x16\n" +
@@ -3221,7 +3279,10 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"started_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
 	"\vfinished_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"finishedAt\x127\n" +
-	"\tundone_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\bundoneAt\"\xb1\x02\n" +
+	"\tundone_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\bundoneAt\x12\x1f\n" +
+	"\verror_codes\x18\b \x03(\tR\n" +
+	"errorCodes\x120\n" +
+	"\x14error_codes_complete\x18\t \x01(\bR\x12errorCodesComplete\"\xb1\x02\n" +
 	"\x05Event\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
 	"\x04what\x18\x02 \x01(\tR\x04what\x12\x12\n" +

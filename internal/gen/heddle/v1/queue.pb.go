@@ -1771,9 +1771,11 @@ type Reason struct {
 	// Nodes it waits for ("parents", "batch", "flow"), at most 100.
 	Nodes []int32 `protobuf:"varint,3,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
 	// The other runs that the text names, such as the holders of a lock.
-	Runs          []*RunName `protobuf:"bytes,4,rep,name=runs,proto3" json:"runs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Runs []*RunName `protobuf:"bytes,4,rep,name=runs,proto3" json:"runs,omitempty"`
+	// With "limit": the name of the resource, if it is closed. Engines before 0.7.0 do not set it.
+	ClosedResource string `protobuf:"bytes,5,opt,name=closed_resource,json=closedResource,proto3" json:"closed_resource,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Reason) Reset() {
@@ -1832,6 +1834,13 @@ func (x *Reason) GetRuns() []*RunName {
 		return x.Runs
 	}
 	return nil
+}
+
+func (x *Reason) GetClosedResource() string {
+	if x != nil {
+		return x.ClosedResource
+	}
+	return ""
 }
 
 type JobServiceExplainResponse struct {
@@ -2292,12 +2301,13 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\x12\x15\n" +
 	"\x06by_due\x18\x04 \x01(\bR\x05byDue\"*\n" +
 	"\x18JobServiceExplainRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"n\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\x97\x01\n" +
 	"\x06Reason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
 	"\x05nodes\x18\x03 \x03(\x05R\x05nodes\x12&\n" +
-	"\x04runs\x18\x04 \x03(\v2\x12.heddle.v1.RunNameR\x04runs\"p\n" +
+	"\x04runs\x18\x04 \x03(\v2\x12.heddle.v1.RunNameR\x04runs\x12'\n" +
+	"\x0fclosed_resource\x18\x05 \x01(\tR\x0eclosedResource\"p\n" +
 	"\x19JobServiceExplainResponse\x12&\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12+\n" +
 	"\areasons\x18\x02 \x03(\v2\x11.heddle.v1.ReasonR\areasons\"\x81\x01\n" +

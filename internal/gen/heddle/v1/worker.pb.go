@@ -937,8 +937,11 @@ type AttemptReport struct {
 	// With ENDING_SUCCEEDED and a round: a call has failed, and the function has never read its answer. The engine lists
 	// that as a problem. An older engine refuses this field in JSON, and ignores it in binary protobuf.
 	HasUnreadFailure bool `protobuf:"varint,80,opt,name=has_unread_failure,json=hasUnreadFailure,proto3" json:"has_unread_failure,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// error_codes has every "heddle." code that applies (see docs/protocol.md). If false, the engine infers them from the
+	// phrases that workers before 0.7.0 put in the error. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+	ErrorCodesComplete bool `protobuf:"varint,81,opt,name=error_codes_complete,json=errorCodesComplete,proto3" json:"error_codes_complete,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *AttemptReport) Reset() {
@@ -1128,6 +1131,13 @@ func (x *AttemptReport) GetNextRead() *FlowRead {
 func (x *AttemptReport) GetHasUnreadFailure() bool {
 	if x != nil {
 		return x.HasUnreadFailure
+	}
+	return false
+}
+
+func (x *AttemptReport) GetErrorCodesComplete() bool {
+	if x != nil {
+		return x.ErrorCodesComplete
 	}
 	return false
 }
@@ -3384,7 +3394,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\trun_at_us\x18\x12 \x01(\x03R\arunAtUs\x12\x12\n" +
 	"\x04uses\x18\x13 \x03(\tR\x04uses\x12\x12\n" +
 	"\x04flow\x18\x14 \x01(\bR\x04flow\x12\x14\n" +
-	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\x81\x06\n" +
+	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xb3\x06\n" +
 	"\rAttemptReport\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -3414,7 +3424,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"step_tries\x18N \x01(\x05R\tstepTries\x120\n" +
 	"\tnext_read\x18O \x01(\v2\x13.heddle.v1.FlowReadR\bnextRead\x12,\n" +
-	"\x12has_unread_failure\x18P \x01(\bR\x10hasUnreadFailureB\b\n" +
+	"\x12has_unread_failure\x18P \x01(\bR\x10hasUnreadFailure\x120\n" +
+	"\x14error_codes_complete\x18Q \x01(\bR\x12errorCodesCompleteB\b\n" +
 	"\x06_undos\"]\n" +
 	"\rReportRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x122\n" +

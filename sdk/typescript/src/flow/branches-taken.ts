@@ -99,7 +99,7 @@ export class BranchesTaken {
     if (!this.hasGuards) return;
     if (this.findOldBranches().leftOut.length > 0) throw stuck(oldBranchText);
     const lostBranch = this.#describeLostBranch();
-    if (lostBranch) throw stuck(lostBranch);
+    if (lostBranch) throw stuck(lostBranch, "heddle.since_missing");
   }
 
   /**

@@ -1,6 +1,6 @@
 // The calls that have one node in the run: children and questions.
 import { create } from "@bufbuild/protobuf";
-import { RejectedError, UndecidedError } from "../errors.js";
+import { RejectedError, timeoutCode, UndecidedError } from "../errors.js";
 import { JobOptionsSchema, type NodeSpec, Outcome } from "../gen/heddle/v1/common_pb.js";
 import { CallType } from "../gen/heddle/v1/flow_pb.js";
 import { buildGraph } from "../graph/encode.js";
@@ -155,6 +155,6 @@ export function askQuestion(round: Round, plainName: string, question: Question,
 function readDecision(call: Call): Decision {
   if (call.data.outcome !== Outcome.FAILED) return readAnswer<Decision>(call, undefined, undefined);
   const cause = new CallError(call);
-  const Failure = isUndecided(cause.reason) ? UndecidedError : RejectedError;
+  const Failure = call.data.errorCodes.includes(timeoutCode) || isUndecided(cause.reason) ? UndecidedError : RejectedError;
   throw new Failure(cause.message, { cause });
 }

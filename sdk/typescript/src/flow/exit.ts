@@ -1,6 +1,6 @@
 // The ways in which the function of a flow, an undo function or a whole round can end.
 import { ControlError, DeclinedError, noRetry } from "../control.js";
-import { CodedError, messageOf, OutcomeError, RejectedError, TimeoutError, UndecidedError } from "../errors.js";
+import { DismissibleError, CodedError, messageOf, OutcomeError, RejectedError, TimeoutError, UndecidedError, type StuckCode } from "../errors.js";
 import { Ending } from "../gen/heddle/v1/worker_pb.js";
 import { shareClasses } from "../values/copies.js";
 import type { Call } from "./call.js";
@@ -42,8 +42,8 @@ export class RefusedCall {
 }
 
 /** Returns what makes the flow stuck. The text must not quote arguments or results. */
-export function stuck(text: string): ExitSignal {
-  return new ExitSignal({ type: "stuck", error: new Error(text) });
+export function stuck(text: string, code?: StuckCode): ExitSignal {
+  return new ExitSignal({ type: "stuck", error: code ? new DismissibleError(text, code) : new Error(text) });
 }
 
 /** Returns what fails a flow that has exceeded a bound. */

@@ -116,8 +116,8 @@ export class Undos {
     const difference = begun ? this.#differenceFromBegun(begun) : this.#differenceFromOwed(end);
     const missed = this.count > 0 ? describeMissedCall(this.round, end) : undefined;
     const error = "error" in end ? `; the error is: ${messageOf(end.error)}` : "";
-    if (difference && !this.round.state.waived) throw stuck(difference + waive + error);
-    if (missed && !this.round.state.waived) throw stuck(missed + waive + undoAnyway + error);
+    if (difference && !this.round.state.waived) throw stuck(difference + waive + error, "heddle.undos_changed");
+    if (missed && !this.round.state.waived) throw stuck(missed + waive + undoAnyway + error, "heddle.call_not_reached");
     const moved = this.mayLackOne || missed !== undefined; // So the flow ends as unsure.
     // Additional functions would run first, and find the answers of the others.
     const functions = Math.min(this.count, begun?.functions ?? Infinity);

@@ -2,7 +2,7 @@
 // they look for the same words in the errors of newer ones. So these words serve as codes, and can never change. Whoever writes such an
 // error takes them from here. Give a new error a code instead. Go has the words that both need in internal/errtext.
 
-/** By this text, the engine recognizes that a dismissal would waive undo functions. */
+/** By this text, engines before 0.7.0 recognize that a dismissal would waive undo functions. */
 export const waive = "; to go on without the difference, dismiss the flow while it is stuck";
 
 /** This follows {@link waive} if the function of the flow has not got back to its stored calls. */

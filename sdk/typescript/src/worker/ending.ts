@@ -1,7 +1,7 @@
 // The rules that turn what a handler has thrown into the end of its attempt.
 import { ConnectError } from "@connectrpc/connect";
 import { controlOf, DeclinedError } from "../control.js";
-import { CancelledError, causesOf, codesOf, declinedCode, messageOf, ShutdownError, TimeoutError } from "../errors.js";
+import { CancelledError, causesOf, CodecError, codesOf, declinedCode, DismissibleError, messageOf, ShutdownError, TimeoutError } from "../errors.js";
 import { Ending } from "../gen/heddle/v1/worker_pb.js";
 
 /** How an attempt has ended, in the terms of its report. */
@@ -16,7 +16,7 @@ export interface End {
 /** Returns the end of a handler that has thrown. `abortReason` is why it had been told to stop, if it had. */
 export function classify(thrown: unknown, abortReason: Error | undefined): End {
   const control = controlOf(thrown);
-  const end = { error: describeError(thrown), codes: codesOf(new AggregateError([thrown, abortReason])) };
+  const end = { error: describeError(thrown), codes: [...codesOf(new AggregateError([thrown, abortReason])), ...attemptCodesOf(thrown)] };
   const isFailure = !control || control.ending === Ending.FAILED;
   if (abortReason instanceof CancelledError) return { ...end, ending: Ending.CANCELLED };
   if (abortReason instanceof ShutdownError && isFailure) return { ...end, ending: Ending.RELEASED };
@@ -25,6 +25,16 @@ export function classify(thrown: unknown, abortReason: Error | undefined): End {
   if (!(abortReason instanceof TimeoutError)) return { ...end, ending: Ending.FAILED };
   if (!end.error.includes(abortReason.message)) end.error = `${abortReason.message}: ${end.error}`;
   return { ...end, ending: Ending.TIMEOUT };
+}
+
+/** Returns the codes that describe only this attempt, and that its callers do not inherit. */
+function attemptCodesOf(thrown: unknown): Set<string> {
+  const codes = new Set<string>();
+  for (const cause of causesOf(thrown)) {
+    if (cause instanceof CodecError) codes.add("heddle.codec");
+    if (cause instanceof DismissibleError) codes.add(cause.code);
+  }
+  return codes;
 }
 
 /** Reports whether the worker has left the work to newer code. */

@@ -30,6 +30,7 @@ export function reportOf(attempt: ReportedAttempt, end: End): AttemptReport {
     $typeName: "heddle.v1.AttemptReport", workflowId, node, lease, ending: end.ending, steps: attempt.steps !== undefined,
     result: noBytes, error: "", errorCodes: [], ranUs: 0n, endedUsAgo: 0n, throttled: "", done: false, cutOff: false,
     resultJson: "", replaceLargeResult: false, noResult: "", stepTries: 0, hasUnreadFailure: false,
+    errorCodesComplete: Boolean(end.error) && levelOf(attempt.grant) >= Level.together,
   };
   if (end.error) report.error = storableText(end.error, maxErrorBytes);
   if (end.delayMs) report.after = durationProto(end.delayMs);

@@ -23,7 +23,7 @@ export function ErrorText({ text, name = "e" }: { text: string; name?: string })
 
 /** An error without the words that only engines and workers need. */
 export function shownError(text: string): string {
-  if (asksToPassOver(text)) return text;
+  if (asksToPassOver({ error: text })) return text;
   return shownErrors.reduce((error, [stored, shown]) => error.replace(stored, shown), text);
 }
 

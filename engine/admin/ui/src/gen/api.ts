@@ -400,6 +400,9 @@ export interface Job {
    * there: why it is held back, if a provider has turned its latest attempt away.
    */
   error?: string;
+  /** The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field. */
+  errorCodes?: string[];
+  errorCodesComplete?: boolean;
   args?: Bytes;
   result?: Bytes;
   options?: JobOptions;
@@ -525,6 +528,9 @@ export interface Stuck {
   waysOut?: string;
   /** Its code has not failed: the worker has declined the round with the error code "heddle.declined", so the flow waits for newer code. */
   declined?: boolean;
+  /** The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field. */
+  errorCodes?: string[];
+  errorCodesComplete?: boolean;
 }
 
 /** Step is a part of a handler's work that later attempts do not repeat. */
@@ -567,6 +573,9 @@ export interface Attempt {
    * on by itself.
    */
   undoneAt?: Timestamp;
+  /** The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field. */
+  errorCodes?: string[];
+  errorCodesComplete?: boolean;
 }
 
 export interface Event {
@@ -1020,6 +1029,8 @@ export interface Reason {
   nodes?: number[];
   /** The other runs that the text names, such as the holders of a lock. */
   runs?: RunName[];
+  /** With "limit": the name of the resource, if it is closed. Engines before 0.7.0 do not set it. */
+  closedResource?: string;
 }
 
 export interface JobServiceExplainResponse {
@@ -3233,6 +3244,11 @@ export interface AttemptReport {
    * that as a problem. An older engine refuses this field in JSON, and ignores it in binary protobuf.
    */
   hasUnreadFailure?: boolean;
+  /**
+   * error_codes has every "heddle." code that applies (see docs/protocol.md). If false, the engine infers them from the
+   * phrases that workers before 0.7.0 put in the error. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+   */
+  errorCodesComplete?: boolean;
 }
 
 export interface ReportRequest {

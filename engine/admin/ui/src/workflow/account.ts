@@ -284,7 +284,7 @@ function mayBeDone(line: Line): boolean {
 function lineOf(list: List, row: Row, job: Job, withAttempts: Job | undefined): Line {
   const status = statusOf(job);
   const attempts = (withAttempts?.attempts ?? []).toSorted((a, b) => (a.attempt ?? 0) - (b.attempt ?? 0));
-  const done = Number(status === "succeeded" || isUnanswered(job.error)) + attempts.filter((a) => a.how === "lost" || a.how === "succeeded" || isUnanswered(a.error)).length;
+  const done = Number(status === "succeeded" || isUnanswered(job)) + attempts.filter((a) => a.how === "lost" || a.how === "succeeded" || isUnanswered(a)).length;
   const once = job.kind === "smtp" ? MAY_HAVE_BEEN_DELIVERED : "may have run";
   const doubt = done > 1 ? repeatWarning(job.kind ?? "") : done === 1 && status !== "succeeded" ? once : "";
   const error = status === "succeeded" ? "" : job.error || attempts.findLast((a) => a.error)?.error;
