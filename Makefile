@@ -25,7 +25,7 @@ SYSTEM_PACKAGES := ./admin ./sdk ./cli ./api ./conformance ./manual ./cluster/..
 TESTS ?= $(PACKAGES)
 # The most concurrent packages. "make race" also covers the others, such as engine, engine/store and engine/seat.
 RACE_PACKAGES := ./raftsched ./raftsched/internal/... ./sdk ./sdk/internal/... ./engine/api ./engine/finish ./engine/lead ./engine/live \
-	./internal/group ./internal/port ./internal/test/smoke
+	./internal/concurrency/group ./internal/network/port ./internal/test/smoke
 # GOGC: compiler, linker and tests take more memory, and spend less time on collecting it.
 QUICKLY := GOGC=400 tools/in-memory.sh
 # Runs "go test" for each group of arguments between "--", and ends with a summary.

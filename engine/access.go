@@ -9,8 +9,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/admin"
-	"github.com/heddle-io/heddle/internal/loopback"
-	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/network/loopback"
+	"github.com/heddle-io/heddle/internal/network/port"
 )
 
 // Role determines what a caller may do. The zero value is no role: the caller may only log in and check the engine's

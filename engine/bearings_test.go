@@ -14,7 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"

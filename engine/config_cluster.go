@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/loopback"
+	"github.com/heddle-io/heddle/internal/network/loopback"
 	"github.com/heddle-io/heddle/raftsched"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/engine/views"
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/schema"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/searchpath"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
+	"github.com/heddle-io/heddle/internal/postgres/searchpath"
 )
 
 // foreignTablesCheckDelay is how long after its start the engine checks for foreign tables. The check needs a

@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/postgres/pgembed"
 	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"

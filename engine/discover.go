@@ -19,7 +19,7 @@ import (
 	"github.com/heddle-io/heddle/engine/link"
 	"github.com/heddle-io/heddle/engine/seat"
 	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/loopback"
+	"github.com/heddle-io/heddle/internal/network/loopback"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/process"
+	"github.com/heddle-io/heddle/internal/program/process"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/schema"
 )
 

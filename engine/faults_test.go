@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/postgres/pgembed"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"net/url"
 
 	"github.com/heddle-io/heddle/engine/access"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 )
 
 // RoundTrip implements http.RoundTripper. A call with one message each way goes straight to the engine's

@@ -12,9 +12,9 @@ import (
 
 	"github.com/heddle-io/heddle/engine/live"
 	"github.com/heddle-io/heddle/engine/views"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
 )
 
 // Users may build the names of calls from their data, so the values of the label call are bounded: for each kind,

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/process"
-	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/program/process"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 	"github.com/heddle-io/heddle/raftsched"
 )
 

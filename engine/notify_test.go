@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/engine/lead"
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	heddle "github.com/heddle-io/heddle/sdk"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/internal/sso"
-	"github.com/heddle-io/heddle/internal/loopback"
+	"github.com/heddle-io/heddle/internal/network/loopback"
 )
 
 // OIDC lets people log in through an OpenID Connect provider. Register Config.PublicURL followed by /sso/callback

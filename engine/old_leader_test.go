@@ -8,7 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/ability"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"

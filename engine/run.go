@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/stoptime"
+	"github.com/heddle-io/heddle/internal/program/stoptime"
 )
 
 // defaultRunTimeouts add up to less than the 30 seconds that Kubernetes waits for a stop.

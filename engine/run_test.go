@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/stoptime"
+	"github.com/heddle-io/heddle/internal/program/stoptime"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/ability"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

@@ -19,10 +19,10 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/internal/profiles"
 	"github.com/heddle-io/heddle/engine/owners"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/header"
-	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/network/port"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"github.com/heddle-io/heddle/engine/cluster"
 	"github.com/heddle-io/heddle/engine/link"
 	"github.com/heddle-io/heddle/engine/rules"
-	"github.com/heddle-io/heddle/internal/bounds"
-	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/network/port"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/raftsched"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/schedule"
 	"github.com/heddle-io/heddle/engine/steps"
 	"github.com/heddle-io/heddle/engine/waits"
-	"github.com/heddle-io/heddle/internal/ability"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/dispatch"

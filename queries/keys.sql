@@ -1,4 +1,4 @@
--- What the idempotency keys of added jobs and of calls are made from. See internal/idempotency.
+-- What the idempotency keys of added jobs and of calls are made from. See internal/rules/idempotency.
 
 -- name: EarlierGraphs :many
 -- How many graphs jobs have returned before, or have added and a retry has replaced.

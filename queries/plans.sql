@@ -44,7 +44,7 @@ SELECT count(*)
                 WHERE c.workflow_id = r.id AND c.node = r.node AND c.place >= r.place AND i.undos > 0 AND i.mark + 0 <> 1 OFFSET 0);
 
 -- name: CountStoredSteps :one
--- The steps of jobs that have succeeded, up to a number. See internal/failedstep for chr(21).
+-- The steps of jobs that have succeeded, up to a number. See internal/payload/failedstep for chr(21).
 SELECT count(*) FROM (
     SELECT FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
       JOIN steps s ON s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node

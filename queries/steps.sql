@@ -65,7 +65,7 @@ DELETE FROM steps s USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int
 
 -- name: ForgetFailedSteps :exec
 -- Of jobs that somebody retries. A failure stays if a step that began after it has succeeded:
--- that one may have undone other work because of it. See internal/failedstep for chr(21).
+-- that one may have undone other work because of it. See internal/payload/failedstep for chr(21).
 DELETE FROM steps s
  USING (SELECT r.id, r.node, (SELECT max(l.stored_at - l.ran_us * interval '1 microsecond') FROM steps l
                                WHERE l.workflow_id = r.id AND l.node = r.node AND ascii(l.name) <> 21) AS began

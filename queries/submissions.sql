@@ -38,5 +38,5 @@ DELETE FROM finished_jobs f USING (SELECT unnest(@ids::uuid[]) AS id) r
 RETURNING f.workflow_id;
 
 -- name: SubmissionLimits :one
--- What the engines say of their limits; see internal/bounds.
+-- What the engines say of their limits; see internal/protocol/bounds.
 SELECT coalesce(obj_description('submissions'::regclass, 'pg_class'), '')::text;

@@ -3,7 +3,7 @@ package raftsched
 import (
 	"sync"
 
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 )
 
 // loopQueue has the functions that the loop is to run next. It has no bound, so a sender never waits for the

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 

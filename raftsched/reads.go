@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 )
 
 // silenceCheckInterval is how often the leader checks whether the database is silent.

@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/heddle-io/heddle/internal/dsn"
+	"github.com/heddle-io/heddle/internal/postgres/dsn"
 )
 
 // ErrLoss is returned by DownWithoutLoss if the migrations would drop data.

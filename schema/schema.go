@@ -15,7 +15,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/heddle-io/heddle/internal/dsn"
+	"github.com/heddle-io/heddle/internal/postgres/dsn"
 )
 
 //go:embed *.sql

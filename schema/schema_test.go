@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/heddle-io/heddle/internal/dsn"
+	"github.com/heddle-io/heddle/internal/postgres/dsn"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/schema"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/heddle-io/heddle/internal/dsn"
+	"github.com/heddle-io/heddle/internal/postgres/dsn"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 

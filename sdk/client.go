@@ -15,7 +15,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/concurrency/logthrottle"
 	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )

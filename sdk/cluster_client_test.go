@@ -13,7 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 // doubter cannot say whether it has done what it was asked for.

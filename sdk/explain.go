@@ -9,7 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/rules/target"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 

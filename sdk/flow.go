@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 	"github.com/heddle-io/heddle/sdk/internal/round"

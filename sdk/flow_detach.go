@@ -7,9 +7,9 @@ import (
 	"reflect"
 	"sync/atomic"
 
-	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 	"github.com/heddle-io/heddle/sdk/internal/txpost"
 )

@@ -8,8 +8,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/batchlist"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/batchlist"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // OutgoingMessage describes an outgoing message or signal to ClientConfig.MessageMiddleware. Middleware may modify

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/overlay"
+	"github.com/heddle-io/heddle/internal/rules/overlay"
 )
 
 // optionField has the indexes of one option in JobOptions and in the message heddlev1.JobOptions.

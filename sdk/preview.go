@@ -13,8 +13,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/flow/openflows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/openflows"
 	"github.com/heddle-io/heddle/internal/payload"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/round"

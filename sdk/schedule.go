@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/payload"
-	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/protocol/header"
+	"github.com/heddle-io/heddle/internal/schedule/recur"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

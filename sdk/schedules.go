@@ -9,8 +9,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/heddle-io/heddle/internal/cron"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/schedule/cron"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )

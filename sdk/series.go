@@ -6,12 +6,12 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
-// seriesCalls implements ownrun.Series, for the ready-made worker.
+// seriesCalls implements workerhook.Series, for the ready-made worker.
 type seriesCalls struct{ c *Client }
 
 func (s seriesCalls) FindRows(ctx context.Context, req *heddlev1.FindRowsRequest) (*heddlev1.FindRowsResponse, error) {
@@ -22,7 +22,7 @@ func (s seriesCalls) FindRows(ctx context.Context, req *heddlev1.FindRowsRequest
 		return res, err
 	})
 	if isUnknown {
-		return nil, ownrun.ErrNoSeries
+		return nil, workerhook.ErrNoSeries
 	}
 	return res, err
 }

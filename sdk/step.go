@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/heddle-io/heddle/internal/failedstep"
+	"github.com/heddle-io/heddle/internal/payload/failedstep"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )

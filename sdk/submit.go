@@ -16,8 +16,8 @@ import (
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )

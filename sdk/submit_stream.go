@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/header"
-	"github.com/heddle-io/heddle/internal/overlay"
+	"github.com/heddle-io/heddle/internal/protocol/header"
+	"github.com/heddle-io/heddle/internal/rules/overlay"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )

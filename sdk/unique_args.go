@@ -3,8 +3,8 @@ package heddle
 import (
 	"log/slog"
 
-	"github.com/heddle-io/heddle/internal/argskey"
-	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/concurrency/logthrottle"
+	"github.com/heddle-io/heddle/internal/rules/argskey"
 )
 
 // UniqueKey returns the job's unique key, for use with [Client.Find], [Signal.PostTo] and [JobFilter]. This is the key

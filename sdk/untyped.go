@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/heddle-io/heddle/internal/noresult"
+	"github.com/heddle-io/heddle/internal/payload/noresult"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/jsonvalue"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/stoptime"
+	"github.com/heddle-io/heddle/internal/program/stoptime"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/sdk/internal/worker"
 )
 

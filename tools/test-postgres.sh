@@ -12,7 +12,7 @@ conda=$(command -v micromamba || command -v mamba || command -v conda) || {
 binaries=$(mktemp -d) # where the user whom the servers run as can get in
 trap 'rm -rf "$binaries"' EXIT
 chmod 755 "$binaries"
-packages="./schema ./internal/dsn ./internal/pgembed ./sdk/sdkpgx ./sdk/sdksql $(go list ./engine/... | grep -E '/engine/(pg|store|views)(/|$)')"
+packages="./schema ./internal/postgres/dsn ./internal/postgres/pgembed ./sdk/sdkpgx ./sdk/sdksql $(go list ./engine/... | grep -E '/engine/(pg|store|views)(/|$)')"
 for release in $POSTGRES; do
 	"$conda" create -q -y -p "$binaries/$release" --override-channels -c conda-forge "postgresql=$release"
 	"$binaries/$release/bin/postgres" --version

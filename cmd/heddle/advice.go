@@ -10,10 +10,10 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
-	"github.com/heddle-io/heddle/internal/advice"
-	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/rules/advice"
 )
 
 // adviceText returns the action that is advised for a node, with its command. It is empty if there is none. key is the

@@ -16,8 +16,8 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/atomicfile"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/readyworker"
-	"github.com/heddle-io/heddle/internal/keyfile"
 	payloads "github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/internal/payload/keyfile"
 )
 
 func (p *program) codecCommand() *cobra.Command {

@@ -22,9 +22,9 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/mailcatch"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/loopback"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/network/loopback"
 )
 
 // Work with caught mails and work with real ones have databases of their own, in these directories. In one

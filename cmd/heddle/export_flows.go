@@ -8,8 +8,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/flow/openflows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/openflows"
 )
 
 // errLimitReached ends an export at its limit.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 )
 
 // ownColumns are Heddle's columns in the export of a run or a series. They follow those of the lists.

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/heddle-io/heddle/internal/cron"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/schedule/cron"
 )
 
 // schedules is a ScheduleService that keeps schedules and starts nothing.

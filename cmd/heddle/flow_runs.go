@@ -7,8 +7,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
-	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // canDeleteWholeFlows reports whether all engines can delete all runs of a flow.

@@ -12,8 +12,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // noticeInterval is how often a follower asks what the work waits for.

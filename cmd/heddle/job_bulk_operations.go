@@ -9,8 +9,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
 )
 
 // runOperations starts an operation for each selection in turn, waits for it, and prints the result.

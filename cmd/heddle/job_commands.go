@@ -13,9 +13,9 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/series"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // describeResponse adapts the results of a call to change.sendRequest. The returned function takes the sentence for a

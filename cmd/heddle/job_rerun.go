@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
-	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // maxRerunsBySearch is how many jobs search words may select for a rerun. The command reads each of them.

@@ -14,9 +14,9 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // maxIDsPerOperation is how many ids an operation takes.

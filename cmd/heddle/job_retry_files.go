@@ -14,9 +14,9 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
-	"github.com/heddle-io/heddle/internal/series"
 )
 
 // maxRunsCompared is how many runs one retry compares with their files.

@@ -15,9 +15,9 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/leftout"
-	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // leaveOutCall is one run of heddle leave-out.

@@ -14,9 +14,9 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 var listByChoices = []string{"workflow", "batch", "kind", "queue", "error", "state", "call"}

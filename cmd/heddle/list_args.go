@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // maxArgsColumns is how many columns the fields of arguments may take. Arguments that would need more stay in one cell.

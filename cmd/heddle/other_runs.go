@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/rules/target"
 )
 
 // makeWaitForRuns turns the submission of one job into a workflow in which that job waits for the runs that the words name.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 )
 
 // outage tracks whether the engine answers, so that the user is told once when it stops and once when it is back.

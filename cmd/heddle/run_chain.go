@@ -13,8 +13,8 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // checkReaders says now, and not days later, if no worker would read a file that a job runs. That is an error under

@@ -16,10 +16,10 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
-	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // This file has what "heddle run --replace" does to a run that has begun and is paused: it replaces the templates.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/leftout"
-	"github.com/heddle-io/heddle/internal/series"
 )
 
 // correctWithoutKey handles --replace for a file whose key leads to no run, but from which open runs are sending: the later

@@ -8,8 +8,8 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/leftout"
 )
 
 // reasonGone is the reason for a row that the list no longer has. Package workfile has the other reasons.

@@ -16,9 +16,9 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/readyworker"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 // hasSideEffects reports whether jobs of a kind do something outside the engine. Waits, templates and jobs that read a file do not.

@@ -16,12 +16,12 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
-	"github.com/heddle-io/heddle/internal/placeholder"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/internal/cron"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/schedule/cron"
 )
 
 // scheduleFlags are the flags of a schedule. Only those that are given change anything.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
-	"github.com/heddle-io/heddle/internal/batchlist"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/batchlist"
 )
 
 // wordsHelp is part of the help of each command that takes search words.

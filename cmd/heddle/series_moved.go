@@ -9,9 +9,9 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
-	"github.com/heddle-io/heddle/internal/series"
 )
 
 // warnOfMovedSeries warns if a file is or runs a series whose open rows read it from another path.

@@ -9,8 +9,8 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/series"
 )
 
 // runsOfRow returns the runs of the rows that have an id in any spelling, in all series, newest first.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // maxRecordsRead limits the records of one list that are subtracted from the counts. Each holds thousands of rows.

@@ -15,11 +15,11 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
 	"github.com/heddle-io/heddle/internal/flow"
-	"github.com/heddle-io/heddle/internal/leftout"
-	"github.com/heddle-io/heddle/internal/resource"
-	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 )
 
 // sizesPage is the text of docs/sizes.md.

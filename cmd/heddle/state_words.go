@@ -4,10 +4,10 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
-	"github.com/heddle-io/heddle/internal/builtin"
-	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // waitingWord is what people see for the states blocked and scheduled. JSON, CSV and --state keep those two.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/savedtext"
+	"github.com/heddle-io/heddle/internal/text/textfile"
 )
 
 // Each line with words is either a token or a fault that names the line. A token keeps its rights when it is written again.
@@ -27,7 +27,7 @@ func FuzzParseTokens(f *testing.F) {
 		if err != nil {
 			faults = strings.Split(err.Error(), "\n")
 		}
-		for i, line := range strings.Split(string(savedtext.AsUTF8(text)), "\n") {
+		for i, line := range strings.Split(string(textfile.AsUTF8(text)), "\n") {
 			line, _, _ = strings.Cut(line, "#")
 			switch words := strings.Fields(line); {
 			case len(words) == 0:

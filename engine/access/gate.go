@@ -12,8 +12,8 @@ import (
 	"path"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/errtext"
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 // These headers are sent between the nodes of a cluster.

@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 // maxQueuesBytes bounds the queues of a scope, with their commas. A scope has to fit into the header of a forwarded call.

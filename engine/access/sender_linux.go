@@ -15,7 +15,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/heddle-io/heddle/internal/group"
+	"github.com/heddle-io/heddle/internal/concurrency/group"
 )
 
 // nobody is the user as whom the kernel shows those that a container has no

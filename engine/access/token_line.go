@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/savedtext"
+	"github.com/heddle-io/heddle/internal/text/textfile"
 )
 
 // hashPrefix marks a hash in a token file.
@@ -106,7 +106,7 @@ func ParseTokens(text []byte) ([]Token, error) {
 	var list []Token
 	var faults []error
 	neverExpires := map[string]bool{} // by name
-	for i, line := range strings.Split(string(savedtext.AsUTF8(text)), "\n") {
+	for i, line := range strings.Split(string(textfile.AsUTF8(text)), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		fields := strings.Fields(line)
 		if len(fields) == 0 {

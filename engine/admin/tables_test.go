@@ -9,11 +9,11 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/heddle-io/heddle/internal/advice"
-	"github.com/heddle-io/heddle/internal/builtin"
-	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/rules/advice"
 )
 
 var update = flag.Bool("update", false, "let TestThePageHasTheTables write "+tablesFile)

@@ -14,9 +14,9 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/internal/audit"
-	"github.com/heddle-io/heddle/internal/header"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/protocol/header"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

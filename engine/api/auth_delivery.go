@@ -6,8 +6,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // authorizeDeliveries refuses a round that sends something beyond its own run, unless the caller may submit. It notes the

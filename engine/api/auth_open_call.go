@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/heddle-io/heddle/engine/access"
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 // endWithToken ends the calls that wait for events, and streams, once their token is no longer valid. It stands before

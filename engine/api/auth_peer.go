@@ -8,7 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/network/port"
 )
 
 // peerCertificateKey is the context key of the TLS certificate of the engine that calls. The value

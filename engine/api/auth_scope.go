@@ -11,8 +11,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // scopedCaller keeps the queues and the new jobs in a request within the scope of its caller. It does no I/O, and lets

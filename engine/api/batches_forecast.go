@@ -15,8 +15,8 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/internal/forecast"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 )
 
 // Some requests gather items that have nothing to do with each other, such as the reports of many jobs. If such a request

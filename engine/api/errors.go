@@ -20,8 +20,8 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/header"
-	"github.com/heddle-io/heddle/internal/sqlstate"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 // errorMapping says how a caller sees an error of the engine.

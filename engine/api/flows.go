@@ -6,9 +6,9 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
-	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // flowService implements the FlowService, by which people inspect flows and their mailboxes.

@@ -16,7 +16,7 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/forward"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/internal/test/await"
 )
 

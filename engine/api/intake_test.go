@@ -20,7 +20,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/internal/intake"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 const (

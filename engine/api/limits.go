@@ -14,11 +14,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
-	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 

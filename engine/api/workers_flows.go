@@ -11,9 +11,9 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

@@ -9,8 +9,8 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/batchlist"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/batchlist"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

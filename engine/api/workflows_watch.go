@@ -7,8 +7,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

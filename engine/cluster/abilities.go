@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/bounds"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 const (

@@ -26,9 +26,9 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/rules"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/internal/concurrency/logthrottle"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/logthrottle"
-	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/network/port"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 )

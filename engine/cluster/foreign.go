@@ -10,7 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 )
 
 const (

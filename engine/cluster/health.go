@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/store"
-	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/sqlstate"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 	"github.com/heddle-io/heddle/raftsched"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/network/port"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"

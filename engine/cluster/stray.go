@@ -11,8 +11,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 // GraphPlanner turns a graph into rows while its nodes and edges arrive. It

@@ -7,8 +7,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/takeover"
-	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/raftsched"
 )
 

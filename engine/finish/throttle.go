@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 )
 
 // applyThrottle handles a report which says that a resource has turned the job away. It closes the resource before

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

@@ -2,7 +2,7 @@ package lead
 
 import (
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/raftsched"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
-	"github.com/heddle-io/heddle/internal/builtin"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 const (

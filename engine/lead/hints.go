@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/api"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 

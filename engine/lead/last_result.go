@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/heddle-io/heddle/engine/api"
-	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // LastResult implements api.Commander.

@@ -9,8 +9,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/schedule"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

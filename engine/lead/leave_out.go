@@ -5,7 +5,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
-	"github.com/heddle-io/heddle/internal/ability"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

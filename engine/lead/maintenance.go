@@ -8,7 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/internal/retention"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/release"
 	"github.com/heddle-io/heddle/raftsched"
 )

@@ -12,10 +12,10 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/views"
-	"github.com/heddle-io/heddle/internal/ability"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

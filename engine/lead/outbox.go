@@ -11,10 +11,10 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/internal/concurrency/group"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/flow"
-	"github.com/heddle-io/heddle/internal/group"
-	"github.com/heddle-io/heddle/internal/pace"
-	"github.com/heddle-io/heddle/internal/submission"
+	"github.com/heddle-io/heddle/internal/rules/submission"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/internal/targets"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/group"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/group"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/schedule"
-	"github.com/heddle-io/heddle/internal/logthrottle"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/logthrottle"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

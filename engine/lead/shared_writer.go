@@ -2,7 +2,7 @@ package lead
 
 import (
 	"github.com/heddle-io/heddle/engine/pg"
-	"github.com/heddle-io/heddle/internal/group"
+	"github.com/heddle-io/heddle/internal/concurrency/group"
 )
 
 // One shared transaction has at most maxGroupRequests requests. It gets no more once it has maxGroupBytes.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 )
 
 const (

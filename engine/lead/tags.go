@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 const (

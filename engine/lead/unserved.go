@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 )
 
 // unservedInterval is how often the leader checks for due jobs that no worker serves. It warns only at the second

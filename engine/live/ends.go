@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/internal/forecast"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 

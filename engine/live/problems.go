@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
 )
 
 // An overview shows at most maxOverviewProblems. A cause of failures is small if it has fewer than

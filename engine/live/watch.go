@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/pace"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

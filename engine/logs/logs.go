@@ -18,10 +18,10 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/concurrency/group"
+	"github.com/heddle-io/heddle/internal/concurrency/logthrottle"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/group"
-	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

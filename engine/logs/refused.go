@@ -7,8 +7,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/takeover"
+	"github.com/heddle-io/heddle/internal/concurrency/group"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/group"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

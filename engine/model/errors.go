@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -3,7 +3,7 @@ package model
 import (
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

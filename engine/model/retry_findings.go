@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/heddle-io/heddle/internal/advice"
+	"github.com/heddle-io/heddle/internal/rules/advice"
 )
 
 // RetryFindings are what a retry does that its caller may not expect. Both its plan and its answer have them.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/uniquekey"
 	"github.com/heddle-io/heddle/internal/uid"
-	"github.com/heddle-io/heddle/internal/uniquekey"
 )
 
 // Unique is the unique key of a submission, with its options. While a run holds the key, no second one starts.

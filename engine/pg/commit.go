@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/dsn"
-	"github.com/heddle-io/heddle/internal/sqlstate"
+	"github.com/heddle-io/heddle/internal/postgres/dsn"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 )
 
 // Tx is a transaction whose Commit tells a certain outcome from a doubtful one (C11).

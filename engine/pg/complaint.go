@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/heddle-io/heddle/internal/dsn"
-	"github.com/heddle-io/heddle/internal/sqlstate"
+	"github.com/heddle-io/heddle/internal/postgres/dsn"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 )
 
 // complaintKept is how long a complaint counts. What is still wrong is met again

@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/heddle-io/heddle/internal/dsn"
-	"github.com/heddle-io/heddle/internal/sqlstate"
+	"github.com/heddle-io/heddle/internal/postgres/dsn"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 )
 
 // beforeConnect sets how the engine dials, and then lets the program change that.

@@ -16,8 +16,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/heddle-io/heddle/internal/dsn"
 	"github.com/heddle-io/heddle/internal/gen/server"
+	"github.com/heddle-io/heddle/internal/postgres/dsn"
 	"github.com/heddle-io/heddle/schema"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/heddle-io/heddle/internal/sqlstate"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 )
 
 // CausedByData reports whether Postgres has refused a statement because of the values that it writes or reads, such as a

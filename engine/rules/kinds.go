@@ -16,7 +16,7 @@ import (
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
 )
 
 const (

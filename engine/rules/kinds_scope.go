@@ -15,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
 )
 
 // checkKindInScope refuses a caller with a scope that wants to change the defaults of a kind, unless the kind is its own.

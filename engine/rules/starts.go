@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
-	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
+	"github.com/heddle-io/heddle/internal/schedule/recur"
 )
 
 // checkedSchedule is a valid schedule, encoded for its row.

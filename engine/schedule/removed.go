@@ -7,7 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/schedule/recur"
 )
 
 // removedRetention is the least time for which a removed schedule can be restored. The rollback of a release may last

@@ -14,7 +14,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
 )
 
 // namesPerRead bounds the schedules whose work is read at once, since each may be a large graph.

@@ -9,8 +9,8 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/recur"
-	"github.com/heddle-io/heddle/internal/uniquekey"
+	"github.com/heddle-io/heddle/internal/rules/uniquekey"
+	"github.com/heddle-io/heddle/internal/schedule/recur"
 )
 
 // maxNodesPerRun limits the size of a schedule's graph.

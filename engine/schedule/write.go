@@ -9,7 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/schedule/recur"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/idempotency"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -12,12 +12,12 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/builtin"
-	"github.com/heddle-io/heddle/internal/dsn"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/postgres/dsn"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/rules/uniquekey"
 	"github.com/heddle-io/heddle/internal/uid"
-	"github.com/heddle-io/heddle/internal/uniquekey"
 )
 
 // Post puts messages into the mailboxes of flows, in the order given, and wakes the flows that are parked. The result

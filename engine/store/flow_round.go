@@ -8,7 +8,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/uniquekey"
+	"github.com/heddle-io/heddle/internal/rules/uniquekey"
 )
 
 // A flush cannot write the report of a flow at once, as it does that of a job. What becomes of the flow is known only

@@ -2,9 +2,9 @@ package store
 
 import (
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

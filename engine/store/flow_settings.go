@@ -11,9 +11,9 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/flow"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // flowSettings are the options of a flow, in the form in which its row stores them.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

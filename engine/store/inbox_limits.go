@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 // PublishLimits stores this engine's limits as the comment of the table submissions, where programs read them that

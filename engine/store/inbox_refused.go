@@ -10,9 +10,9 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

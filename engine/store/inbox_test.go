@@ -13,9 +13,9 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/storetest"
 	"github.com/heddle-io/heddle/internal/uid"

@@ -12,10 +12,10 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
-	"github.com/heddle-io/heddle/internal/idempotency"
-	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
+	"github.com/heddle-io/heddle/internal/rules/target"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/target"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/rules/target"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

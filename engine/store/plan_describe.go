@@ -7,10 +7,10 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/leftout"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

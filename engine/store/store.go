@@ -27,8 +27,8 @@ import (
 	"github.com/heddle-io/heddle/engine/routes"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/engine/unique"
-	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/schema"
 )

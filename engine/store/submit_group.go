@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
-	"github.com/heddle-io/heddle/internal/sqlstate"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

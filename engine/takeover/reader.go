@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine/pg"
-	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // Reader performs takeovers, and reads the ready and leased jobs for the scheduler.

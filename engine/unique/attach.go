@@ -11,9 +11,9 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
+	"github.com/heddle-io/heddle/internal/rules/uniquekey"
 	"github.com/heddle-io/heddle/internal/uid"
-	"github.com/heddle-io/heddle/internal/uniquekey"
 )
 
 // Join calls Wait in a transaction of its own.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/series"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -13,10 +13,10 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
-	"github.com/heddle-io/heddle/internal/failedstep"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/payload/failedstep"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
 )
 
 // flowSteps has what the idempotency keys of a flow's steps are made from.

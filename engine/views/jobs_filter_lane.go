@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // laneFilter has the conditions on a job's key, tenant and resources, which are packed into the column key.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -10,10 +10,10 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )

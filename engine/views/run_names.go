@@ -8,7 +8,7 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/internal/targets"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/rules/target"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -8,11 +8,11 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/targets"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/rules/target"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

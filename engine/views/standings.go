@@ -11,10 +11,10 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
-	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/approval"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

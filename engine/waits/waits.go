@@ -16,9 +16,9 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/internal/approval"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

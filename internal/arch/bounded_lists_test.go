@@ -117,7 +117,7 @@ var readersOfBatches = map[string]string{
 	"cmd/heddle/search.go":                      "it completes them",
 	"cmd/heddle/show.go":                        onlyShown,
 	"engine/api/workflows_wait_handlers.go":     "it reads a missing one by itself",
-	"internal/batchlist/batchlist.go":           "it pages",
+	"internal/protocol/batchlist/batchlist.go":  "it pages",
 	"sdk/explain.go":                            fromGetWorkflow,
 	"sdk/failures.go":                           fromGetWorkflow,
 	"sdk/lookup.go":                             fromGetWorkflow,

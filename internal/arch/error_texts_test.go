@@ -14,15 +14,15 @@ import (
 // mayReadErrorTexts has the files that may search the text of an error, each with its reason.
 var mayReadErrorTexts = map[string]string{
 	// Other programs and libraries give these errors no code.
-	"cmd/internal/cli/dial/error.go":  "net/http and proxies",
-	"cmd/internal/workfile/source.go": "the parser of YAML",
-	"engine/api/errors.go":            "Connect",
-	"internal/cron/field.go":          "the parser of cron expressions",
-	"internal/dsn/pooler.go":          "connection poolers",
-	"internal/port/identity.go":       "TLS",
-	"internal/sqlstate/find.go":       "Postgres has one code for several refusals of a login",
-	"raftsched/bond.go":               "Raft",
-	"sdk/internal/rpc/errors.go":      "HTTP/2",
+	"cmd/internal/cli/dial/error.go":     "net/http and proxies",
+	"cmd/internal/workfile/source.go":    "the parser of YAML",
+	"engine/api/errors.go":               "Connect",
+	"internal/schedule/cron/field.go":    "the parser of cron expressions",
+	"internal/postgres/dsn/pooler.go":    "connection poolers",
+	"internal/network/port/identity.go":  "TLS",
+	"internal/postgres/sqlstate/find.go": "Postgres has one code for several refusals of a login",
+	"raftsched/bond.go":                  "Raft",
+	"sdk/internal/rpc/errors.go":         "HTTP/2",
 
 	// These depend on no wording of an error.
 	"cmd/heddle/export_marks.go":      "it reads a column of an export",
@@ -45,13 +45,13 @@ var (
 func TestNoDecisionRestsOnTheTextOfAnError(t *testing.T) {
 	unused := maps.Clone(mayReadErrorTexts)
 	eachHandWrittenFile(t, func(file sourceFile) {
-		if !file.isProduct() || path.Dir(file.path) == "internal/errtext" {
+		if !file.isProduct() || path.Dir(file.path) == "internal/protocol/errtext" {
 			return
 		}
 		for _, search := range searchesInErrorTexts(file.syntax) {
 			delete(unused, file.path)
 			if mayReadErrorTexts[file.path] == "" {
-				t.Errorf("%s: this reads the text of an error; use a field, errors.Is or a code, or internal/errtext for the errors of released programs", file.position(search))
+				t.Errorf("%s: this reads the text of an error; use a field, errors.Is or a code, or internal/protocol/errtext for the errors of released programs", file.position(search))
 			}
 		}
 	})

@@ -13,7 +13,7 @@ var asksForAbility = regexp.MustCompile(`\.Get(KeepsNotes|Together|Revision)\(\)
 
 func TestOnePackageTranslatesWhatEnginesCanDo(t *testing.T) {
 	// The features of raftsched and of the seat are about the log.
-	translators := []string{"./internal/ability", "./raftsched/...", "./engine/seat"}
+	translators := []string{"./internal/protocol/ability", "./raftsched/...", "./engine/seat"}
 	eachHandWrittenFile(t, func(file sourceFile) {
 		if !file.isProduct() || contains(translators, "./"+path.Dir(file.path)) {
 			return
@@ -22,7 +22,7 @@ func TestOnePackageTranslatesWhatEnginesCanDo(t *testing.T) {
 			switch node.(type) {
 			case *ast.CallExpr, *ast.IndexExpr, *ast.BasicLit:
 				if asksForAbility.MatchString(types.ExprString(node.(ast.Expr))) {
-					t.Errorf("%s: get a level from internal/ability, and compare it with one of its constants", file.position(node))
+					t.Errorf("%s: get a level from internal/protocol/ability, and compare it with one of its constants", file.position(node))
 				}
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/overlay"
+	"github.com/heddle-io/heddle/internal/rules/overlay"
 )
 
 // OptionsAfterAgain returns the options of a flow that begins anew with others. What those do not set stays, headers

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/rules/target"
 )
 
 // RecipientBytes is how long Call.recipient may be.

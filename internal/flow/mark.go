@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // Remains is what is known of a flow that has ended without success.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // ShownWaiveText is what people see for errtext.Waive. Engines and workers of all releases know that one by its words, so it stays.

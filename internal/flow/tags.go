@@ -6,8 +6,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 // CheckTag returns an error unless a flow may set this tag. The error does not quote the value.

@@ -13,8 +13,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/payload/storedform"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 )
 
 // Codec is heddle.Codec, which documents the methods.

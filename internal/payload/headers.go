@@ -3,9 +3,9 @@ package payload
 import (
 	"strconv"
 
-	"github.com/heddle-io/heddle/internal/bounds"
-	"github.com/heddle-io/heddle/internal/leftout"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 )
 
 // OutlineHeader holds the outline of the workflow file that has made a run.

@@ -3,7 +3,7 @@ package dispatch
 import (
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // lane holds what the jobs of one route and key have in common: their shares and their limited resources.

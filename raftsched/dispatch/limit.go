@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

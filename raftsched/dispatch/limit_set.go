@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // limitSet holds all limits, and finds those that match the name of a resource.

@@ -3,7 +3,7 @@ package dispatch
 import (
 	"math"
 
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 const (

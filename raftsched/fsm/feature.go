@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/heddle-io/heddle/internal/ability"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // ErrFeature: the cluster uses something that this build does not understand.

@@ -14,8 +14,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/heddle-io/heddle/internal/keyfile"
 	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/internal/payload/keyfile"
 )
 
 const (

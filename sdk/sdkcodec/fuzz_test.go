@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/keyfile"
 	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/internal/payload/keyfile"
 )
 
 const fuzzedSecret = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/loopback"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/network/loopback"
 )
 
 // Security specifies how the connection to the mail server is encrypted.

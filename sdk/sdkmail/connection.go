@@ -10,7 +10,7 @@ import (
 
 	"github.com/wneessen/go-mail/smtp"
 
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

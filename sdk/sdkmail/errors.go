@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/heddle-io/heddle/internal/ownrun"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
 )
 
-// Summary is for ownrun.Summary.
-func (s *setback) Summary() string { return cmp.Or(ownrun.Summary(s.err), summaryOfReply(s.Error())) }
+// Summary is for workerhook.Summary.
+func (s *setback) Summary() string {
+	return cmp.Or(workerhook.Summary(s.err), summaryOfReply(s.Error()))
+}
 
 var replyCodes = regexp.MustCompile(`^\d{3}( [45]\.\d{1,3}\.\d{1,3})?\b`)
 
@@ -25,7 +27,7 @@ func summaryOfReply(reply string) string {
 
 // loggable returns what the worker's own output may say of a setback: text or, if payloads are hidden, its summary.
 func loggable(ctx context.Context, text string, back *setback) string {
-	if ownrun.HidesPayloads(ctx) {
+	if workerhook.HidesPayloads(ctx) {
 		return back.Summary()
 	}
 	return text

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 	"github.com/heddle-io/heddle/internal/test/mailtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )

@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -180,9 +180,9 @@ func recipientCommand(to string) string { return "RCPT TO:" + wire(to) }
 // failure is the error of a mail that nobody got.
 func (o outcome) failure() error {
 	if len(o.later) > 0 {
-		return ownrun.WithSummary(errors.New(answers(o.refused, o.later)), summaryOfReply(firstReply(o.later)))
+		return workerhook.WithSummary(errors.New(answers(o.refused, o.later)), summaryOfReply(firstReply(o.later)))
 	}
-	return heddle.NoRetry(ownrun.WithSummary(errors.New(answers(o.refused)), summaryOfReply(firstReply(o.refused))))
+	return heddle.NoRetry(workerhook.WithSummary(errors.New(answers(o.refused)), summaryOfReply(firstReply(o.refused))))
 }
 
 // firstReply returns the reply with the lowest code, or "" if there is none.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/errtext"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -50,7 +50,7 @@ type applicant struct {
 
 func (h *hold) Error() string { return h.textWith(h.why) }
 
-// Summary is for ownrun.Summary.
+// Summary is for workerhook.Summary.
 func (h *hold) Summary() string { return h.textWith(h.summary) }
 
 func (h *hold) textWith(why string) string {
@@ -96,7 +96,7 @@ func (h *hold) putOff(ctx context.Context, trial, refused bool) error {
 // putOffAlone lets a refused job wait, and no other. A trial fails instead.
 func (h *hold) putOffAlone(trial bool) error {
 	if trial {
-		return heddle.NoRetry(ownrun.WithSummary(errors.New(h.why), h.summary))
+		return heddle.NoRetry(workerhook.WithSummary(errors.New(h.why), h.summary))
 	}
 	return fmt.Errorf("%w: %w", heddle.Throttled(resourceKind, max(h.left(), time.Second)), errcode.Attach(errcode.Held, h))
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // The engine finds the server's answer in the error of a mail that was put off.

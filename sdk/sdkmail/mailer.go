@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/cafile"
+	"github.com/heddle-io/heddle/internal/network/cafile"
 )
 
 // Mailer sends emails through one mail server. It is safe for concurrent use. Share one among all handlers, so that

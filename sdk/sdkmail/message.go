@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 )
 
 // Message is an email. It needs at least one recipient, and Text or HTML. An address is written as "ann@example.com" or

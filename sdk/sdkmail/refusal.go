@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 )
 
 // step is a part of the dialogue with a mail server.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/test/mailtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 )

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/resource"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -112,7 +112,7 @@ func (d *handover) doubt(err error) error {
 	}
 	err = fmt.Errorf("the email to %s %w: it was sent in full, but the server did not reply: %w%s; look for %s in the server's log before you retry the job",
 		textcut.Excerpt(strings.Join(d.unknown, ", ")), ErrInDoubt, err, others, d.headers["Message-Id"])
-	return ownrun.WithSummary(err, "the email "+errcode.MayHaveBeenDelivered+": it was sent in full, but the server did not reply")
+	return workerhook.WithSummary(err, "the email "+errcode.MayHaveBeenDelivered+": it was sent in full, but the server did not reply")
 }
 
 // hand takes a connection and hands the mail over. If the trouble lies with a connection, it

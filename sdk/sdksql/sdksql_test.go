@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 	_ "github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/schema"
 	heddle "github.com/heddle-io/heddle/sdk"

@@ -8,8 +8,8 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/idempotency"
-	"github.com/heddle-io/heddle/internal/submission"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
+	"github.com/heddle-io/heddle/internal/rules/submission"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

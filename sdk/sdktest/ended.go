@@ -10,11 +10,11 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/recur"
-	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/rules/target"
+	"github.com/heddle-io/heddle/internal/schedule/recur"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/errcode"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
-	"github.com/heddle-io/heddle/internal/submission"
+	"github.com/heddle-io/heddle/internal/rules/submission"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/sdk/internal/inbox"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/schedule/recur"
 )
 
 // LastResult reads the result with which such a job has last ended, in a successful run of the job's schedule.

@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/uniquekey"
+	"github.com/heddle-io/heddle/internal/rules/uniquekey"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )

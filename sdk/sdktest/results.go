@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // Results reads the results at a path, from the job's own batch outwards.

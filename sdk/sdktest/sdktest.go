@@ -79,8 +79,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/header"
 	"github.com/heddle-io/heddle/internal/payload"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 )

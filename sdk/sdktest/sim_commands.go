@@ -9,10 +9,10 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/approval"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

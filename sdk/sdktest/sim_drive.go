@@ -11,10 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

@@ -17,7 +17,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/internal/simhook"
+	"github.com/heddle-io/heddle/internal/program/simhook"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 )

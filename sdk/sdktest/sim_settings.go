@@ -8,7 +8,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/schedule/recur"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

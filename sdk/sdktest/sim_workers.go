@@ -14,9 +14,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )

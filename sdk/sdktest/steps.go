@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/failedstep"
-	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/payload/failedstep"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/test/harness"
 )

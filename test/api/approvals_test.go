@@ -9,8 +9,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/test/harness"
 )

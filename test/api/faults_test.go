@@ -18,7 +18,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/postgres/pgembed"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/embedded"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"

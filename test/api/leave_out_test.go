@@ -7,8 +7,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/leftout"
 	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/test/harness"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/test/harness"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdklock"

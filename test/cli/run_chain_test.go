@@ -18,7 +18,7 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/engine/access"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/series"
 )
 
 func TestEditsOfASeries(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/series"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/cluster"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/port"
+	"github.com/heddle-io/heddle/internal/network/port"
 	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"

@@ -16,7 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/heddle-io/heddle/internal/keyfile"
+	"github.com/heddle-io/heddle/internal/payload/keyfile"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/installed"
 	"github.com/heddle-io/heddle/internal/test/porttest"

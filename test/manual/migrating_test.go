@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/keyfile"
+	"github.com/heddle-io/heddle/internal/payload/keyfile"
 	"github.com/heddle-io/heddle/internal/test/installed"
 )
 

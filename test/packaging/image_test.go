@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/envflag"
+	"github.com/heddle-io/heddle/internal/program/envflag"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )

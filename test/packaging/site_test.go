@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/envflag"
+	"github.com/heddle-io/heddle/internal/program/envflag"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/series"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/schema"

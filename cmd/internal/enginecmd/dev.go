@@ -11,8 +11,8 @@ import (
 	"sync"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/pgembed"
-	"github.com/heddle-io/heddle/internal/searchpath"
+	"github.com/heddle-io/heddle/internal/postgres/pgembed"
+	"github.com/heddle-io/heddle/internal/postgres/searchpath"
 )
 
 // Companion runs in the process of dev, beside the engine. It greets the user in the engine's place.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/envflag"
-	"github.com/heddle-io/heddle/internal/pgembed"
-	"github.com/heddle-io/heddle/internal/sqlstate"
+	"github.com/heddle-io/heddle/internal/postgres/pgembed"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
+	"github.com/heddle-io/heddle/internal/program/envflag"
 	"github.com/heddle-io/heddle/schema"
 )
 

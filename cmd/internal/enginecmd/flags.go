@@ -12,7 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/envflag"
+	"github.com/heddle-io/heddle/internal/program/envflag"
 )
 
 // program is one run of the command.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/loopback"
+	"github.com/heddle-io/heddle/internal/network/loopback"
 )
 
 // greet prints where the API is, and what to do next. The commands work as they

@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/envflag"
+	"github.com/heddle-io/heddle/internal/program/envflag"
 	"github.com/heddle-io/heddle/schema"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/envflag"
+	"github.com/heddle-io/heddle/internal/program/envflag"
 )
 
 // stopTime bounds a clean end. Kubernetes waits for 30 seconds, "docker stop" for

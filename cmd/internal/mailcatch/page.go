@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/internal/loopback"
+	"github.com/heddle-io/heddle/internal/network/loopback"
 )
 
 const mailsPerPage = 50

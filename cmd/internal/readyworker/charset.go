@@ -14,7 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 )
 
 // textOf returns bytes as a text that JSON can hold. isDamaged reports whether U+FFFD has replaced some of them.

@@ -16,7 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/idna"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 )
 
 // hosts are the servers that http jobs may call. If nil, they may call any.

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/resource"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -109,7 +109,7 @@ func callURL(ctx context.Context, r request) (response, error) {
 	if isErrorInBody {
 		err = fmt.Errorf("%w; the response body reports an error; to treat this response as a success, set expect: [%d]", err, res.StatusCode)
 	}
-	err = ownrun.WithSummary(err, r.summaryOfResponse(out))
+	err = workerhook.WithSummary(err, r.summaryOfResponse(out))
 	if hidesOutcome(req, res) {
 		err = withDoubt(req, err)
 	}

@@ -7,9 +7,9 @@ import (
 	"net/http/httptrace"
 	"sync/atomic"
 
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/errtext"
-	"github.com/heddle-io/heddle/internal/ownrun"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // statusOriginTimeout is Cloudflare's status for a server that has taken a call, but has not answered in time.
@@ -39,5 +39,5 @@ func withDoubt(req *http.Request, err error) error {
 		return err
 	}
 	inDoubt := errcode.Attach(errcode.NoResponse, fmt.Errorf("%w; %s", err, errtext.CallMayHaveRun))
-	return ownrun.WithSummary(inDoubt, summaryOf(err)+"; "+errtext.CallMayHaveRun)
+	return workerhook.WithSummary(inDoubt, summaryOf(err)+"; "+errtext.CallMayHaveRun)
 }

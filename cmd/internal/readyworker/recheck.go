@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/errtext"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/placeholder"
-	"github.com/heddle-io/heddle/internal/series"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/series"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -145,7 +145,7 @@ func (f *filler) waitForFiles(job heddle.Info, cause error) error {
 	since.CompareAndSwap(0, now.UnixNano())
 	wait := min(max(now.Sub(time.Unix(0, since.Load()))/10, shortestFileWait), longestFileWait).Round(time.Second)
 	hold := errtext.HoldUntil(now.Add(wait)) + "recheck cannot read its files"
-	return ownrun.WithSummary(fmt.Errorf("%w: %s: %w", errcode.Attach(errcode.Held, heddle.Snooze(wait)), hold, cause), hold)
+	return workerhook.WithSummary(fmt.Errorf("%w: %s: %w", errcode.Attach(errcode.Held, heddle.Snooze(wait)), hold, cause), hold)
 }
 
 // unreadableSince returns the time, in Unix nanoseconds, since which the files of a job's run or series cannot be read. It

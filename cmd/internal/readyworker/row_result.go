@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/heddle-io/heddle/internal/noresult"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/payload/noresult"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

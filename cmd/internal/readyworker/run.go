@@ -15,9 +15,9 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/limittext"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -102,7 +102,7 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 	if err != nil {
 		return runResult{}, err
 	}
-	ownrun.From(ctx).ContinueWith(graph)
+	workerhook.From(ctx).ContinueWith(graph)
 	result := file.Result()
 	result.Notes, result.Read = notes, &args.RunArgs
 	return runResult{result}, nil

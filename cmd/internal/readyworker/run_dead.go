@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -45,7 +45,7 @@ const maxPiece = 512 << 10
 
 // storeRows stores the rows of a graph, and returns the job that adds them.
 func (r fileRunner) storeRows(ctx context.Context, under string, graph *workfile.Graph) (*heddlev1.NodeSpec, error) {
-	job, own := heddle.JobInfo(ctx), ownrun.From(ctx)
+	job, own := heddle.JobInfo(ctx), workerhook.From(ctx)
 	name := "stored." + strings.ToLower(rand.Text()[:8])
 	// The batch waits for what cannot happen any more, so it is skipped when the job ends.
 	err := own.AppendTo(ctx, "", name, &heddlev1.Graph{
@@ -125,7 +125,7 @@ func (r fileRunner) addRows(ctx context.Context, stored storedRows) error {
 			return nil
 		}
 		if err == nil {
-			err = ownrun.From(ctx).AppendTo(ctx, part.GetBatch(), strconv.Itoa(number), part.GetGraph())
+			err = workerhook.From(ctx).AppendTo(ctx, part.GetBatch(), strconv.Itoa(number), part.GetGraph())
 		}
 		if err != nil {
 			return unreadable(err)

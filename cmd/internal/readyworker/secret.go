@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/series"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
 	"github.com/heddle-io/heddle/internal/uid"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -24,7 +24,7 @@ type seriesReading struct {
 	fileRunner
 	args workfile.RunArgs
 	file *workfile.File
-	api  ownrun.Series
+	api  workerhook.Series
 
 	// found is the engine's answer about the series, and newRows the number of rows that are due to start.
 	found   *heddlev1.FindRowsResponse
@@ -42,7 +42,7 @@ const usualRows = 100
 
 // readSeries starts the runs of the new rows, or asks about them first.
 func (r fileRunner) readSeries(ctx context.Context, args workfile.RunArgs, file *workfile.File) (runResult, error) {
-	s := &seriesReading{fileRunner: r, args: args, file: file, api: ownrun.From(ctx).Series()}
+	s := &seriesReading{fileRunner: r, args: args, file: file, api: workerhook.From(ctx).Series()}
 	if err := s.read(ctx, nil); err != nil {
 		return runResult{}, err
 	}
@@ -99,10 +99,10 @@ func faultOfFiles(ctx context.Context, err error) error {
 // seriesRefusal says what to do if the engine will not serve a series for this worker.
 func seriesRefusal(err error) error {
 	if errors.Is(err, heddle.ErrDenied) {
-		return heddle.NoRetry(ownrun.WithSummary(fmt.Errorf("%s: %w", needsSubmitter, err), needsSubmitter))
+		return heddle.NoRetry(workerhook.WithSummary(fmt.Errorf("%s: %w", needsSubmitter, err), needsSubmitter))
 	}
-	if errors.Is(err, ownrun.ErrNoSeries) {
-		return heddle.NoRetry(ownrun.WithSummary(err, ownrun.ErrNoSeries.Error()))
+	if errors.Is(err, workerhook.ErrNoSeries) {
+		return heddle.NoRetry(workerhook.WithSummary(err, workerhook.ErrNoSeries.Error()))
 	}
 	return err
 }
@@ -254,6 +254,6 @@ func (r fileRunner) addDueJob(ctx context.Context, args workfile.RunArgs) (runRe
 	if err := checkBlankExcept(ctx, file, file.BlankExcepts()); err != nil {
 		return runResult{}, err
 	}
-	ownrun.From(ctx).ContinueWith(graph)
+	workerhook.From(ctx).ContinueWith(graph)
 	return runResult{workfile.RunResult{ReadForRow: &args}}, nil
 }

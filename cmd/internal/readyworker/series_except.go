@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/series"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/series"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
 )
 
 // exceptFacts returns what the series is to remember about the files of except.
@@ -73,7 +73,7 @@ func (s *seriesReading) updateFacts(ctx context.Context) (hasOtherID bool, err e
 
 // remembered returns those of a few facts that a series holds.
 func remembered(ctx context.Context, name string, facts ...string) (map[string]bool, error) {
-	found, err := ownrun.From(ctx).Series().FindRows(ctx, &heddlev1.FindRowsRequest{Name: name, Rows: facts})
+	found, err := workerhook.From(ctx).Series().FindRows(ctx, &heddlev1.FindRowsRequest{Name: name, Rows: facts})
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func remembered(ctx context.Context, name string, facts ...string) (map[string]b
 // remember lets a series hold some hashes.
 func remember(ctx context.Context, name string, hashes ...string) error {
 	for part := range slices.Chunk(hashes, series.MaxRows) {
-		if err := ownrun.From(ctx).Series().HoldRows(ctx, &heddlev1.HoldRowsRequest{Name: name, Rows: part}); err != nil {
+		if err := workerhook.From(ctx).Series().HoldRows(ctx, &heddlev1.HoldRowsRequest{Name: name, Rows: part}); err != nil {
 			return err
 		}
 	}

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/placeholder"
-	"github.com/heddle-io/heddle/internal/series"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -93,7 +93,7 @@ func (s *seriesReading) ask(ctx context.Context, reason string, round int) (runR
 		graph.Nodes = append(graph.Nodes, &heddlev1.NodeSpec{Name: fmt.Sprintf("start%s.%d", suffix, number), Node: &heddlev1.NodeSpec_Job{Job: job}})
 		graph.Edges = append(graph.Edges, &heddlev1.Edge{Parent: -number, Child: -number - 1, On: uint32(heddle.Succeeded)})
 	}
-	ownrun.From(ctx).ContinueWith(graph)
+	workerhook.From(ctx).ContinueWith(graph)
 	return s.result(ctx, fmt.Sprintf("%s: requested approval for %s", s.file.Name, workfile.Count(rows, "row"))), nil
 }
 
@@ -109,7 +109,7 @@ func (r fileRunner) actOnAnswer(ctx context.Context, args workfile.RunArgs, aske
 		hashes = append(hashes, hex.EncodeToString(hash))
 		among[hex.EncodeToString(hash)] = true
 	}
-	s := &seriesReading{fileRunner: r, args: args, api: ownrun.From(ctx).Series()}
+	s := &seriesReading{fileRunner: r, args: args, api: workerhook.From(ctx).Series()}
 	s.args.SkipBadRows = true // The question was not about those. The next reading reports them.
 	var result runResult
 	if areOld { // That needs no list, so one that is half written now cannot leave old rows to start later.

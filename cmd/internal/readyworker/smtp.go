@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkmail"
 )

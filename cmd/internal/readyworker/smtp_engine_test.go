@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/mailtest"
 )

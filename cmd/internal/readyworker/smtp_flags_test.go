@@ -19,7 +19,7 @@ import (
 
 	"github.com/emersion/go-smtp"
 
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 	"github.com/heddle-io/heddle/internal/test/mailtest"
 	"github.com/heddle-io/heddle/sdk/sdkmail"
 	"github.com/heddle-io/heddle/sdk/sdktest"

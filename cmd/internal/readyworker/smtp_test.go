@@ -11,7 +11,7 @@ import (
 
 	"github.com/emersion/go-smtp"
 
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 	"github.com/heddle-io/heddle/internal/test/mailtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdktest"

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/ownrun"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -22,10 +22,10 @@ import (
 func summarized[R any](run func(context.Context, json.RawMessage) (R, error)) func(context.Context, json.RawMessage) (R, error) {
 	return func(ctx context.Context, args json.RawMessage) (R, error) {
 		result, err := run(ctx, args)
-		if err == nil || errors.As(err, new(skippedRow)) || !ownrun.HidesPayloads(ctx) {
+		if err == nil || errors.As(err, new(skippedRow)) || !workerhook.HidesPayloads(ctx) {
 			return result, err
 		}
-		ownrun.From(ctx).RecordLogLine(time.Now(), slog.LevelWarn, []byte(err.Error()))
+		workerhook.From(ctx).RecordLogLine(time.Now(), slog.LevelWarn, []byte(err.Error()))
 		summary := summaryOf(err)
 		if cause := context.Cause(ctx); cause != nil && errors.Is(err, cause) {
 			summary = cause.Error() + ": " + summary
@@ -36,8 +36,8 @@ func summarized[R any](run func(context.Context, json.RawMessage) (R, error)) fu
 
 // logNote logs what the check of a file has noted, which may quote its rows.
 func logNote(ctx context.Context, note string) {
-	if ownrun.HidesPayloads(ctx) {
-		ownrun.From(ctx).RecordLogLine(time.Now(), slog.LevelInfo, []byte("read a file: "+note))
+	if workerhook.HidesPayloads(ctx) {
+		workerhook.From(ctx).RecordLogLine(time.Now(), slog.LevelInfo, []byte("read a file: "+note))
 		return
 	}
 	heddle.Logger(ctx).Info("read a file", "note", note)
@@ -49,7 +49,7 @@ func summaryOf(err error) string {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		otherwise = "the program ended with " + exit.Error()
 	}
-	return cmp.Or(ownrun.Summary(err), otherwise)
+	return cmp.Or(workerhook.Summary(err), otherwise)
 }
 
 // errorName matches a body that only names an error, such as Slack's channel_not_found.

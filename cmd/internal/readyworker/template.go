@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/header"
-	"github.com/heddle-io/heddle/internal/noresult"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/payload/noresult"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

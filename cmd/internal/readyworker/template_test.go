@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

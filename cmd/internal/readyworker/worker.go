@@ -21,11 +21,11 @@ import (
 
 	names "github.com/heddle-io/heddle/cmd/internal/cli/engines"
 	"github.com/heddle-io/heddle/cmd/internal/compose"
-	"github.com/heddle-io/heddle/internal/cafile"
-	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/envflag"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/network/cafile"
+	"github.com/heddle-io/heddle/internal/program/envflag"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
@@ -303,5 +303,5 @@ func (d duration) within(ctx context.Context) (context.Context, context.CancelFu
 		return context.WithCancel(ctx)
 	}
 	expired := fmt.Errorf("the timeout of %v has expired", time.Duration(d))
-	return context.WithTimeoutCause(ctx, time.Duration(d), ownrun.WithSummary(expired, "the timeout has expired"))
+	return context.WithTimeoutCause(ctx, time.Duration(d), workerhook.WithSummary(expired, "the timeout has expired"))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

@@ -10,8 +10,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/loopback"
-	"github.com/heddle-io/heddle/internal/simhook"
+	"github.com/heddle-io/heddle/internal/network/loopback"
+	"github.com/heddle-io/heddle/internal/program/simhook"
 	_ "github.com/heddle-io/heddle/sdk/sdktest" // sets simhook.NewHandler
 )
 

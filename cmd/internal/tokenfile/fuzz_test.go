@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/access"
-	"github.com/heddle-io/heddle/internal/savedtext"
+	"github.com/heddle-io/heddle/internal/text/textfile"
 )
 
 // If an engine accepts a file, it also accepts it after a change. The other tokens and the comments stay.
@@ -78,7 +78,7 @@ func linesAfterRotation(tokens []access.Token, name string, now, end time.Time) 
 }
 
 func commentsOf(saved string) (comments []string) {
-	for line := range strings.Lines(string(savedtext.AsUTF8([]byte(saved)))) {
+	for line := range strings.Lines(string(textfile.AsUTF8([]byte(saved)))) {
 		if _, comment, found := strings.Cut(line, "#"); found {
 			comments = append(comments, strings.TrimRight(comment, "\r\n"))
 		}

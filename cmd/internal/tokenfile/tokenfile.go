@@ -12,7 +12,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/atomicfile"
 	"github.com/heddle-io/heddle/engine/access"
-	"github.com/heddle-io/heddle/internal/savedtext"
+	"github.com/heddle-io/heddle/internal/text/textfile"
 )
 
 // File is a token file as it was read.
@@ -36,7 +36,7 @@ func Read(path string) (*File, error) {
 	}
 	f := &File{Tokens: tokens, path: path, saved: string(text), text: string(text)}
 	if f.isUTF16() {
-		f.text = string(savedtext.AsUTF8(text))
+		f.text = string(textfile.AsUTF8(text))
 	}
 	return f, nil
 }

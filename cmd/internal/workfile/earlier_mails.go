@@ -3,8 +3,8 @@ package workfile
 import (
 	"encoding/json"
 
-	"github.com/heddle-io/heddle/internal/bounds"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 // EarlierMails says where a run has the lists of mails that a file follows. The job that reads the file looks there

@@ -5,9 +5,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/rules/target"
 )
 
 var targetKeys = []string{"id", "unique", "path"}

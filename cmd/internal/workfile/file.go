@@ -15,9 +15,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 // Schema is the JSON Schema of workflow files, for editors. Read checks more than a schema can say.

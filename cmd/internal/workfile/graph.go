@@ -10,10 +10,10 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/internal/bounds"
-	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // templateName is that of the first job in the batch of an entry with rows.

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/net/idna"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 )
 
 // Identity returns the one spelling of all ids that name the same row or person. Letter case does not count. Of a

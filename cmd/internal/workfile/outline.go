@@ -10,9 +10,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
-	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // Outline is what a file says, apart from its rows. A run keeps the outline of its file, so that a later command can

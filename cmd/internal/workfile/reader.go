@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 // Mistake is something wrong at a place of a file. Lines and columns count from 1.

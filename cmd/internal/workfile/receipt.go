@@ -3,8 +3,8 @@ package workfile
 import (
 	"encoding/json"
 
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // mailing is what is known of the jobs that a list has for its rows. A file, the record of a run and a single job each

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/leftout"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 )
 
 // Audience says whom a mail goes to. Addresses are spelled by Identity.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 )
 
 // peopleCases is testdata/people.json, which the admin page has to agree with too. Where a case has needsTerminal, the

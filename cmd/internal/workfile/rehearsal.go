@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/compose"
-	"github.com/heddle-io/heddle/internal/email"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 )
 
 // rehearsal gives the arguments of an entry to the code with which the ready-made worker checks them.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/builtin"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // A template is corrected by adding a revision to its run, which takes one transaction however many rows there are. The

@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 )
 
 // MaxRowFiles is the most bytes of the files of one row. In base64 and with the row's cells, they fit into the

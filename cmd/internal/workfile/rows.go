@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/sdk/table"
 )
 

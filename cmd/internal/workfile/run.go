@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 )
 
 // Run is what an entry with the key run has: another file, which a worker reads when the entry starts.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // Shortest returns the least time that a run takes under these limits, if jobs and people take none. Resources

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 )
 
 // RequiredText checks a name, kind or the like that must be set. It may have up to 200 bytes.

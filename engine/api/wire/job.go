@@ -14,8 +14,8 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/resource"
-	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 )
 
 // optionsEncoding always gives the same bytes for the same options. Otherwise a repeated submission

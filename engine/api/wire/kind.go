@@ -11,7 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
 )
 
 // maxKindDefaultsBytes bounds the encoded defaults of a kind. Every engine keeps them in memory, and every job gets a copy.

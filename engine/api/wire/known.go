@@ -3,7 +3,7 @@ package wire
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // CheckKnownFields refuses a message that has fields of a newer release. Ignoring such a field in a

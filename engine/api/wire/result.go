@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/noresult"
+	"github.com/heddle-io/heddle/internal/payload/noresult"
 )
 
 // maxNoResultBytes is how much is kept of the reason for a missing result.

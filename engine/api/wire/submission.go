@@ -4,11 +4,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/idempotency"
-	"github.com/heddle-io/heddle/internal/series"
-	"github.com/heddle-io/heddle/internal/submission"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
+	"github.com/heddle-io/heddle/internal/rules/submission"
 )
 
 // Submission checks and converts a submission that has its job, flow or whole graph in it. It may

@@ -7,7 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/target"
+	"github.com/heddle-io/heddle/internal/rules/target"
 )
 
 // convertTarget checks and converts the target of a wait for another run. It returns nil for nil.

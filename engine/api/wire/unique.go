@@ -7,8 +7,8 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/header"
-	"github.com/heddle-io/heddle/internal/uniquekey"
+	"github.com/heddle-io/heddle/internal/protocol/header"
+	"github.com/heddle-io/heddle/internal/rules/uniquekey"
 )
 
 // maxNodesOfWaitingRun bounds a submission that may have to wait until the holder of its unique key

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/approval"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 )
 
 // immediateDeadline is the shortest possible deadline. It makes a wait expire as soon as it is due.

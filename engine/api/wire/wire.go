@@ -7,8 +7,8 @@
 package wire
 
 import (
-	"github.com/heddle-io/heddle/internal/bounds"
-	"github.com/heddle-io/heddle/internal/kinds"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
 )
 
 // These bound the fields of messages. Unlike Limits, they cannot be configured.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 

@@ -11,7 +11,7 @@ import (
 	"net/url"
 	"sync"
 
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 // proxiedCall is one try to forward a call. The callbacks of the ReverseProxy find it in the

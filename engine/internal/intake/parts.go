@@ -16,7 +16,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 // Parts stores the parts of requests that are too long for a proxy on their way. A load balancer

@@ -15,10 +15,10 @@ import (
 
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
 )
 
 // Key is the key of the jobs that carry messages. What goes wrong with them causes no message.

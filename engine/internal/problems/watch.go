@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/access"
-	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/concurrency/logthrottle"
 )
 
 // Config has the fields of engine.OIDC, which explains and checks them, and fills in the defaults.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 

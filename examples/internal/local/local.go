@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine"
-	"github.com/heddle-io/heddle/internal/pgembed"
-	"github.com/heddle-io/heddle/internal/searchpath"
+	"github.com/heddle-io/heddle/internal/postgres/pgembed"
+	"github.com/heddle-io/heddle/internal/postgres/searchpath"
 )
 
 // Local is a running engine with its Postgres.

@@ -68,7 +68,7 @@ type EarlierGraphsRow struct {
 	Graphs int32
 }
 
-// What the idempotency keys of added jobs and of calls are made from. See internal/idempotency.
+// What the idempotency keys of added jobs and of calls are made from. See internal/rules/idempotency.
 // How many graphs jobs have returned before, or have added and a retry has replaced.
 func (q *Queries) EarlierGraphs(ctx context.Context, arg EarlierGraphsParams) ([]EarlierGraphsRow, error) {
 	rows, err := q.db.Query(ctx, earlierGraphs, arg.Ids, arg.Nodes)

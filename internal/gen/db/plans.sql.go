@@ -196,7 +196,7 @@ type CountStoredStepsParams struct {
 	MaxRows int32
 }
 
-// The steps of jobs that have succeeded, up to a number. See internal/failedstep for chr(21).
+// The steps of jobs that have succeeded, up to a number. See internal/payload/failedstep for chr(21).
 func (q *Queries) CountStoredSteps(ctx context.Context, arg CountStoredStepsParams) (int64, error) {
 	row := q.db.QueryRow(ctx, countStoredSteps, arg.Ids, arg.Nodes, arg.MaxRows)
 	var count int64

@@ -133,7 +133,7 @@ type ForgetFailedStepsParams struct {
 }
 
 // Of jobs that somebody retries. A failure stays if a step that began after it has succeeded:
-// that one may have undone other work because of it. See internal/failedstep for chr(21).
+// that one may have undone other work because of it. See internal/payload/failedstep for chr(21).
 func (q *Queries) ForgetFailedSteps(ctx context.Context, arg ForgetFailedStepsParams) error {
 	_, err := q.db.Exec(ctx, forgetFailedSteps, arg.Ids, arg.Nodes)
 	return err

@@ -115,7 +115,7 @@ const submissionLimits = `-- name: SubmissionLimits :one
 SELECT coalesce(obj_description('submissions'::regclass, 'pg_class'), '')::text
 `
 
-// What the engines say of their limits; see internal/bounds.
+// What the engines say of their limits; see internal/protocol/bounds.
 func (q *Queries) SubmissionLimits(ctx context.Context) (string, error) {
 	row := q.db.QueryRow(ctx, submissionLimits)
 	var column_1 string

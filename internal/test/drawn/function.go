@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

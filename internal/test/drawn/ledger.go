@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

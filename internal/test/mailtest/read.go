@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/email"
+	"github.com/heddle-io/heddle/internal/campaign/email"
 )
 
 // Shown is an email as its reader sees it.

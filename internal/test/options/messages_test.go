@@ -13,10 +13,10 @@ import (
 
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/internal/bounds"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/kinds"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/rules/kinds"
 )
 
 // setByEngine are the fields of JobOptions that users cannot set.
@@ -79,7 +79,7 @@ func wantFields(t *testing.T, file string, got, want proto.Message, except ...pr
 }
 
 func TestStoredDefaultsFillEveryField(t *testing.T) {
-	const file = "internal/kinds/apply.go"
+	const file = "internal/rules/kinds/apply.go"
 	defaults := filled(&heddlev1.KindDefaults{}, 1)
 	wantFields(t, file, kinds.Apply(defaults, &heddlev1.JobSpec{}), defaults, "kind")
 
@@ -97,7 +97,7 @@ func TestStoredDefaultsFillEveryField(t *testing.T) {
 	if err := kinds.ApplyUnique(defaults, submission); err != nil {
 		t.Fatal(err)
 	}
-	wantFields(t, "internal/kinds/unique.go", submission, defaults, "unique_by_args")
+	wantFields(t, "internal/rules/kinds/unique.go", submission, defaults, "unique_by_args")
 }
 
 func TestEveryFieldOfAJobWinsOverStoredDefaults(t *testing.T) {
@@ -105,7 +105,7 @@ func TestEveryFieldOfAJobWinsOverStoredDefaults(t *testing.T) {
 	defaults.Uses = nil // these two would be combined
 	defaults.Options.Tags = nil
 	job := filled(&heddlev1.JobSpec{}, 2)
-	wantFields(t, "internal/kinds/apply.go", kinds.Apply(defaults, job), job)
+	wantFields(t, "internal/rules/kinds/apply.go", kinds.Apply(defaults, job), job)
 }
 
 func TestAgainChangesEveryOptionButThoseOfTheWholeFlow(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/postgres/pgembed"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/heddle-io/heddle/internal/logthrottle"
+	"github.com/heddle-io/heddle/internal/concurrency/logthrottle"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )

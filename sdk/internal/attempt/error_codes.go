@@ -3,7 +3,7 @@ package attempt
 import (
 	"errors"
 
-	"github.com/heddle-io/heddle/internal/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 )
 
 // CodedError is what NewError returns. Two of them are equal if their codes are.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/heddle-io/heddle/internal/errtext"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
 )
 
 // FlowBackend is what a round of a flow may ask of the engine. A Backend that can run flows also implements it.

@@ -3,7 +3,7 @@ package attempt
 import (
 	"context"
 
-	"github.com/heddle-io/heddle/internal/idempotency"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
 )
 
 // stepKeys has what the two keys of a running step are made from. Most steps ask for neither, so they are derived on demand.

@@ -1,6 +1,6 @@
 package attempt
 
-import "github.com/heddle-io/heddle/internal/noresult"
+import "github.com/heddle-io/heddle/internal/payload/noresult"
 
 // DefaultMaxResultBytes is the largest result that an engine accepts, unless it was started
 // with another limit. The worker leaves the check to the engine. sdktest and previews use this number.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/failedstep"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/payload/failedstep"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 )
 
 // These bound what is stored of the error of a step: the length of each text, and the number of wrapped errors.

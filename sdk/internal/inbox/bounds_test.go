@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/keyfile"
+	"github.com/heddle-io/heddle/internal/payload/keyfile"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkcodec"
 )

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/bounds"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 )
 
 // JobBuffer has the progress and the log lines of one attempt that the engine does not have yet.

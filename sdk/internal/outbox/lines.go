@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/heddle-io/heddle/internal/bounds"
+	"github.com/heddle-io/heddle/internal/protocol/bounds"
 )
 
 const (

@@ -3,8 +3,8 @@ package round
 import (
 	"errors"
 
-	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // StartAwait is Start for a call that waits for another run. If the call is new and the engines are too old to store it, the flow is stuck.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // Fill makes the nodes of a batch, and passes them to add. The first graph has the batch itself with its members, and

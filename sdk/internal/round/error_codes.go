@@ -1,9 +1,9 @@
 package round
 
 import (
-	"github.com/heddle-io/heddle/internal/ability"
-	"github.com/heddle-io/heddle/internal/errcode"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

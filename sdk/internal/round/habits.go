@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/builtin"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // Some code is nearly always a mistake, but a program may rely on what it does. The round runs it as it is written, and warns with the line.

@@ -1,9 +1,9 @@
 package round
 
 import (
-	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // keepHeaders stores the headers of a message with the call that receives it, where later rounds find them.

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/errtext"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/builtin"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

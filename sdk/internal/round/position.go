@@ -5,9 +5,9 @@ import (
 	"runtime"
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // position is how far the function has come among the calls that earlier rounds have stored. While some of

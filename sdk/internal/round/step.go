@@ -10,9 +10,9 @@ import (
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/idempotency"
-	"github.com/heddle-io/heddle/internal/retry"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
+	"github.com/heddle-io/heddle/internal/rules/retry"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/ability"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // A Take is stored as a receive, so a release can turn one into the other. Any number of stored calls may lie between a

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

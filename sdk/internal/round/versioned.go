@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/flow"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 )
 
 // HTTPClient wraps another HTTP client for calls to the engines. It sends long requests in parts where that is needed. It also

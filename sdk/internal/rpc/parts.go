@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 // PartBytes is the largest body of a request to a host that may be behind a proxy.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/heddle-io/heddle/internal/cafile"
+	"github.com/heddle-io/heddle/internal/network/cafile"
 )
 
 // RoundTripper is what a client needs of Transports or caFileTransports.

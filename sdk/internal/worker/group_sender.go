@@ -6,9 +6,9 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/concurrency/group"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/group"
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/heddle-io/heddle/internal/ability"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/ownrun"
-	"github.com/heddle-io/heddle/internal/textcut"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/outbox"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -74,7 +74,7 @@ func (j *job) Value(key any) any {
 	if key == attempt.ContextKey {
 		return &j.Attempt
 	}
-	if key == ownrun.Key {
+	if key == workerhook.Key {
 		return j
 	}
 	return j.Context.Value(key)
@@ -303,20 +303,20 @@ func (j *job) AppendPart(ctx context.Context, part *heddlev1.AppendPartRequest) 
 	return err
 }
 
-// AppendTo implements ownrun.Job.
+// AppendTo implements workerhook.Job.
 func (j *job) AppendTo(ctx context.Context, batch, key string, graph *heddlev1.Graph) error {
 	return j.session.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Batch: batch, Graph: graph, Key: key, Lease: j.LeaseRef()})
 }
 
-// ContinueWith implements ownrun.Job.
+// ContinueWith implements workerhook.Job.
 func (j *job) ContinueWith(graph *heddlev1.Graph) {
 	j.ThenGraph = func(context.Context) (*heddlev1.Graph, error) { return graph, nil }
 }
 
-// Series implements ownrun.Job.
-func (j *job) Series() ownrun.Series { return j.session.w.cfg.Series }
+// Series implements workerhook.Job.
+func (j *job) Series() workerhook.Series { return j.session.w.cfg.Series }
 
-// HidesPayloads implements ownrun.Job.
+// HidesPayloads implements workerhook.Job.
 func (j *job) HidesPayloads() bool { return j.PayloadsHidden }
 
 // storableError returns the text of an error in a form and length that the engine accepts.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/header"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 

@@ -1,6 +1,6 @@
 package worker
 
-import "github.com/heddle-io/heddle/internal/pace"
+import "github.com/heddle-io/heddle/internal/concurrency/pace"
 
 // runners has the state of the goroutines that run handlers. The worker's mutex guards it.
 //

@@ -9,8 +9,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/pace"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"

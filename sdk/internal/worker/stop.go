@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/retry"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 

@@ -13,12 +13,12 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/heddle-io/heddle/internal/concurrency/logthrottle"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/logthrottle"
-	"github.com/heddle-io/heddle/internal/ownrun"
 	"github.com/heddle-io/heddle/internal/payload"
-	"github.com/heddle-io/heddle/internal/process"
-	"github.com/heddle-io/heddle/internal/stoptime"
+	"github.com/heddle-io/heddle/internal/program/process"
+	"github.com/heddle-io/heddle/internal/program/stoptime"
+	"github.com/heddle-io/heddle/internal/program/workerhook"
 	"github.com/heddle-io/heddle/sdk/internal/outbox"
 	"github.com/heddle-io/heddle/sdk/internal/round"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
@@ -46,7 +46,7 @@ type Config struct {
 	// Results, Append and Series make these calls of the client for handlers.
 	Results func(context.Context, *heddlev1.ResultsRequest, func(*heddlev1.ResultsResponse) error) error
 	Append  func(context.Context, *heddlev1.AppendRequest) error
-	Series  ownrun.Series
+	Series  workerhook.Series
 }
 
 // worker is the state of Run.

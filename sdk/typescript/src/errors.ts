@@ -11,7 +11,7 @@ export const timeoutCode = "heddle.timeout";
 /** The code of an attempt whose worker has left the work to newer code. */
 export const declinedCode = "heddle.declined";
 
-/** The codes of a stuck flow that could continue if somebody dismissed it. Go's internal/errcode explains them. */
+/** The codes of a stuck flow that could continue if somebody dismissed it. Go's internal/protocol/errcode explains them. */
 export type StuckCode = "heddle.undos_changed" | "heddle.call_not_reached" | "heddle.since_missing";
 
 /** What an error carries beside its text. */

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/recur"
+	"github.com/heddle-io/heddle/internal/schedule/recur"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/test/internal/rig"

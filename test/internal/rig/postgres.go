@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/pgembed"
+	"github.com/heddle-io/heddle/internal/postgres/pgembed"
 )
 
 // PostgresName is the name of the database in the rules of a network.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/resource"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // Whole returns all that a limit sets, such as "3 at once, 30/1m".

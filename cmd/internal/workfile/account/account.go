@@ -15,12 +15,12 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/batchlist"
-	"github.com/heddle-io/heddle/internal/errcode"
-	"github.com/heddle-io/heddle/internal/errtext"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/protocol/batchlist"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 // The statuses of a row.

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
-	"github.com/heddle-io/heddle/internal/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 )
 
 // CurrentRow returns the row of a line with the cells that its job has now. A retry may have corrected them, and with

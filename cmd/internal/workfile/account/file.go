@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // File is what has become of a job that runs another file.

@@ -7,9 +7,9 @@ import (
 	"strconv"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/leftout"
-	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // isLeftOut reports whether a job was left out before it had done its work, and is not doing it now.

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
 )
 
 // Revision is the latest correction of a template.

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/placeholder"
-	"github.com/heddle-io/heddle/internal/series"
 )
 
 // SeriesLine is what has become of one entry of a series for one row. Its Job is the entry's job or, if there is

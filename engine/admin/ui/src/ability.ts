@@ -1,4 +1,4 @@
-// The one file that reads what the engines can do. The levels are those of internal/ability in Go.
+// The one file that reads what the engines can do. The levels are those of internal/protocol/ability in Go.
 
 /** From this level on, engines delete all runs of a flow. */
 export const WHOLE_FLOWS = 5;

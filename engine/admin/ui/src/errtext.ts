@@ -1,4 +1,4 @@
-// The one file that reads the texts of the engine's errors, where their codes say too little. Go has the same words in internal/errtext.
+// The one file that reads the texts of the engine's errors, where their codes say too little. Go has the same words in internal/protocol/errtext.
 
 /** What is wrong, by field; under "" what belongs to none. */
 export type Faults = Record<string, string>;

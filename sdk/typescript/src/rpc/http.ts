@@ -72,7 +72,7 @@ export class HttpClient {
     return error instanceof ConnectError ? error : failure("connection", Code.Unavailable, `${this.address}: ${messageOf(error)}`);
   }
 
-  // The engine puts the parts together. internal/header describes their headers.
+  // The engine puts the parts together. internal/protocol/header describes their headers.
   async #sendInParts(request: HttpRequest): Promise<http.IncomingMessage> {
     const id = randomUUID();
     for (let part = 0; ; part++) {

@@ -1,5 +1,5 @@
 // Engines announce what they can do in two flags and in the revision of their protocol. This file translates those into one level,
-// and all other code compares that level with one of the constants here. The numbers are those of internal/ability in Go.
+// and all other code compares that level with one of the constants here. The numbers are those of internal/protocol/ability in Go.
 
 /** The levels that this package tells apart. Each includes those below it. */
 export const Level = {

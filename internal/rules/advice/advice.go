@@ -1,0 +1,121 @@
+// Package advice says which one action helps a job, a flow, a batch or a workflow on. The command line reads its table, and
+// the admin page gets it by generation. It starts no goroutine.
+package advice
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/heddle-io/heddle/internal/flow"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
+)
+
+// A fact is something that holds for a node. Its state, its mark and its kind are facts too, such as "failed" and "undo failed".
+const (
+	ended         = "ended"
+	stuck         = "stuck"
+	declined      = "declined" // the flow waits for newer code
+	openMark      = "open mark"
+	paused        = "paused"
+	hasFailedJobs = "has failed jobs"
+	hasCancelled  = "has cancelled jobs"
+	isGroup       = "group"   // it is a batch or a graph
+	isSettled     = "settled" // its flow has handled its failure, or somebody has resolved it or left it out
+)
+
+// Row advises one command for the nodes that have all of some facts.
+type Row struct {
+	When []string `json:"when"`
+	// Command is that of the command line. If it is empty, nothing is advised.
+	Command string `json:"command,omitempty"`
+	// Label names the command by its effect on such a node.
+	Label string `json:"label,omitempty"`
+}
+
+// Table has the rows in their order. The first that applies, and whose command the engine would carry out, wins.
+// A retry is never advised if its plan has a retry warning.
+var Table = []Row{
+	{When: []string{stuck}, Command: "trigger", Label: "Run now"},
+	{When: []string{ended, openMark, "undo failed"}, Command: "retry", Label: "Retry compensation"},
+	{When: []string{ended, openMark}, Command: "dismiss-mark", Label: "Resolve"},
+
+	// A retry would take back what somebody has decided, or would repeat what they have done by hand.
+	{When: []string{isSettled}},
+	{When: []string{"cancelled"}},
+	{When: []string{"succeeded"}},
+	{When: []string{ended, "undo failed"}},
+	{When: []string{ended, "undo skipped"}},
+
+	{When: []string{"failed", "undone"}, Command: "give-up", Label: "Resolve"},
+	{When: []string{"failed", isGroup, hasCancelled}, Command: "retry", Label: "Retry failed and cancelled"},
+	{When: []string{"failed", isGroup}, Command: "retry", Label: "Retry failed"},
+	{When: []string{"failed"}, Command: "retry", Label: "Retry"},
+	{When: []string{ended}},
+
+	{When: []string{paused}, Command: "resume", Label: "Resume"},
+	{When: []string{hasFailedJobs, hasCancelled}, Command: "retry", Label: "Retry failed and cancelled"},
+	{When: []string{hasFailedJobs}, Command: "retry", Label: "Retry failed"},
+	{When: []string{builtin.SignalKind}, Command: "signal", Label: "Send signal"},
+	{When: []string{builtin.ApprovalKind}, Command: "approve", Label: "Decide"},
+	{When: []string{declined}}, // the same workers would decline it again
+	{When: []string{"retryable"}, Command: "trigger", Label: "Run now"},
+}
+
+// For returns the rows that advise something for a node with these facts, the best first.
+func For(facts []string) (rows []Row) {
+	for _, row := range Table {
+		if slices.ContainsFunc(row.When, func(fact string) bool { return !slices.Contains(facts, fact) }) {
+			continue
+		}
+		if row.Command == "" {
+			break
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// FactsOfJob returns the facts of a job or a flow. isPaused is that of its run if it was submitted alone.
+func FactsOfJob(j *heddlev1.Job, isPaused bool) []string {
+	if j.GetLiveRun() != "" { // commands act on the live run
+		return nil
+	}
+	isGivenUp := len(j.GetActions()) > 0 && j.GetActions()[0].GetWhat() == "give up" // older engines do not set Resolved
+	return factsThatHold(j.GetState(), map[string]bool{
+		j.GetKind():                j.GetQueue() == "", // only a wait has no queue, so no kind of the user's passes for a fact
+		flow.MarkText(j.GetMark()): j.GetMark() != 0,
+		stuck:                      j.GetStuck() != nil && !j.GetStuck().GetDeclined(),
+		declined:                   j.GetStuck().GetDeclined(),
+		openMark:                   j.GetMarkOpen(),
+		paused:                     isPaused,
+		isSettled:                  j.GetHandled() || j.GetLeftOut() || j.GetResolved() || isGivenUp,
+	})
+}
+
+// FactsOfGroup returns the facts of a batch or a graph.
+func FactsOfGroup(state heddlev1.State, jobs *heddlev1.Counts, isPaused bool) []string {
+	return factsThatHold(state, map[string]bool{isGroup: true, hasFailedJobs: jobs.GetFailed() > 0, hasCancelled: jobs.GetCancelled() > 0, paused: isPaused})
+}
+
+func factsThatHold(state heddlev1.State, holds map[string]bool) []string {
+	facts := []string{strings.ToLower(strings.TrimPrefix(state.String(), "STATE_"))}
+	switch state {
+	case heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED, heddlev1.State_STATE_SKIPPED:
+		facts = append(facts, ended)
+	}
+	for fact, isTrue := range holds {
+		if isTrue {
+			facts = append(facts, fact)
+		}
+	}
+	return facts
+}
+
+// IsOfGroup reports whether facts are those of a batch or a graph.
+func IsOfGroup(facts []string) bool { return slices.Contains(facts, isGroup) }
+
+// RetryWarning explains why a retry is not advised. reactions names the work that has started after the failure.
+func RetryWarning(reactions string) string {
+	return "A retry does not revert work that started after the failure: " + reactions + ". That is harmless for an alert, but not for a compensation such as a refund."
+}
