@@ -102,11 +102,11 @@ func describeFirstDifference(a, b []byte, t reflect.Type) string {
 	if t.Kind() == reflect.Struct && json.Unmarshal(a, &before) == nil && json.Unmarshal(b, &after) == nil {
 		for _, field := range fieldsOf(t) {
 			if !bytes.Equal(before[field.Name], after[field.Name]) {
-				return fmt.Sprintf("the field %q has a different value", field.Name)
+				return fmt.Sprintf("the field %q has another value", field.Name)
 			}
 		}
 	}
-	return "they have a different value"
+	return "they have another value"
 }
 
 // firstDiffering returns the index of the first job of a Map that was started with other arguments than it has

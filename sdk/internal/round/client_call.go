@@ -63,7 +63,7 @@ func NoticeClientCall() {
 	line := lineOutsideSDK(slices.Clone(stack))
 	switch {
 	case r.preview != nil:
-		r.preview.addFinding(NotPlayed, fmt.Sprintf("cannot be previewed: the function uses a client at %s; move that call into a step", line))
+		r.preview.addFinding(NotPlayed, fmt.Sprintf("cannot be previewed: the function uses a client at %s; move that into a step", line))
 		r.exitWith(&exit{kind: exitParked})
 	case r.checksMistakes:
 		r.ExitStuck("the flow function uses a client at %s, so every replay repeats the request; move the call into a step, or start a child", line)

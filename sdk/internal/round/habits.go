@@ -63,7 +63,7 @@ func (r *Round) noteSince(change string, isNew bool, caller uintptr) {
 	if lines[true] == lines[false] {
 		return
 	}
-	text := fmt.Sprintf("f.Since(%q) is false at %s and true at %s; call it once, and keep its result in a variable", change, lines[false], lines[true])
+	text := fmt.Sprintf("f.Since(%q) is false at %s and true at %s; call it once, and keep its answer in a variable", change, lines[false], lines[true])
 	switch {
 	case r.preview != nil:
 		r.preview.addFinding(SplitSince, "would take both the old and the new branch: "+text)

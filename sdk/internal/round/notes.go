@@ -116,7 +116,7 @@ func (r *Round) gapsAtFirstRead(gaps Gaps, what string) *heddlev1.FieldGaps {
 		return &heddlev1.FieldGaps{}
 	}
 	if r.preview != nil {
-		r.preview.addFinding(ReadsZero, fmt.Sprintf("would read the zero value for %q in %s, and ignore %q", all.GetMissing()[0], what, all.GetExtra()[0]))
+		r.preview.addFinding(ReadsZero, fmt.Sprintf("would read zero for %q in %s, and ignore %q", all.GetMissing()[0], what, all.GetExtra()[0]))
 	} else if r.attempt.BaseLogger != nil && r.enginesHave(ability.FlowNotes) {
 		r.attempt.Logger().Warn("the flow read the zero value for one field and ignored another; a release may have renamed the field", "in", what, "zero", all.GetMissing()[0], "ignored", all.GetExtra()[0])
 	}

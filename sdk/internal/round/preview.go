@@ -135,6 +135,7 @@ func (p *preview) StoreCalls(context.Context, *heddlev1.Round) (*heddlev1.Stored
 
 // addFinding adds a finding, unless it is there already. The round of a cancel repeats much of
 // the other round, so it only adds the findings that are about the cancel.
+// Programs pass parts of these texts to PreviewReport.Accept, so do not reword them.
 func (p *preview) addFinding(kind FindingKind, text string) {
 	isAboutCancel := kind == StuckIfCancelled || kind == UnsureIfCancelled
 	if kind != SplitSince && (p.looksAhead || p.playsCancel && !isAboutCancel) {
@@ -144,7 +145,7 @@ func (p *preview) addFinding(kind FindingKind, text string) {
 	certain := p.guesses == 0 || kind == SplitSince || kind == SkipsWork || kind == Stuck && p.caughtUp && !p.hasLateCall
 	finding := Finding{Kind: kind, Text: text, Guess: !certain}
 	if finding.Guess {
-		finding.Text += fmt.Sprintf(" (a guess that assumes an empty result for %q)", p.firstGuess)
+		finding.Text += fmt.Sprintf(" (a guess, from an empty answer of %q)", p.firstGuess)
 	}
 	if !slices.Contains(p.findings, finding) {
 		p.findings = append(p.findings, finding)
@@ -160,7 +161,7 @@ func (p *preview) addLateCall(c *Call) {
 	}
 	name, _ := withoutNumber(c.GetName())
 	_, typeName, _ := strings.Cut(callTypeNames[c.GetType()], " ") // without the article
-	text := fmt.Sprintf("would %s the new %s %q, although they are already past that point", verb, typeName, name)
+	text := fmt.Sprintf("would %s the new %s %q, although they are past it", verb, typeName, name)
 	if !slices.ContainsFunc(p.findings, func(f Finding) bool { return strings.HasPrefix(f.Text, text) }) {
 		p.addFinding(LateCall, text)
 	}
@@ -176,7 +177,7 @@ func (r *Round) guessAnswer(c *Call) {
 	}
 	if p.guesses == maxGuesses {
 		if !p.caughtUp {
-			p.addFinding(NotPlayed, "cannot be previewed: the function does not reach its stored calls")
+			p.addFinding(NotPlayed, "cannot be previewed: the function does not get back to its stored calls")
 		}
 		r.exitWith(&exit{kind: exitParked})
 	}
@@ -212,12 +213,12 @@ func (r *Round) previewOtherArgs(c *Call, difference string) {
 	if r.preview == nil {
 		return
 	}
-	text := fmt.Sprintf("started %q with different arguments than the code now passes: %s", c.GetName(), difference)
+	text := fmt.Sprintf("have started %q with other arguments than it has now: %s", c.GetName(), difference)
 	if len(r.undos) == 0 && r.owedUndos.GetCount() == 0 {
 		r.preview.addFinding(Changed, text)
 		return
 	}
-	r.preview.addFinding(UndoesOtherWork, text+"; their undo functions must use the call's result, or they would undo the wrong work")
+	r.preview.addFinding(UndoesOtherWork, text+"; their undo functions must go by its result, or they would undo other work")
 }
 
 // isUnread reports whether the function may still come to a stored call, or to the answer of its child.
@@ -238,7 +239,7 @@ func (r *Round) previewReturn(end *exit) {
 		verb = "return"
 	}
 	name, _ := withoutNumber(r.nextAhead())
-	r.preview.addFinding(EndsEarly, fmt.Sprintf("would %s before they reach %q", verb, name))
+	r.preview.addFinding(EndsEarly, fmt.Sprintf("would %s before they get to %q", verb, name))
 }
 
 // previewExit adds the findings about the way in which the round has ended.
@@ -256,7 +257,7 @@ func (r *Round) previewExit(end *exit) {
 		return
 	}
 	if p.playsCancel && r.mayLackUndo() {
-		p.addFinding(UnsureIfCancelled, `would be marked "unsure" if cancelled: the release changes the code around an undo function`)
+		p.addFinding(UnsureIfCancelled, `would be marked "unsure" if cancelled: the release has changed what surrounds an undo function`)
 	}
 	unreachedBefore := make(map[int32]bool, len(r.state.GetUnreached()))
 	for _, place := range r.state.GetUnreached() {
@@ -267,7 +268,7 @@ func (r *Round) previewExit(end *exit) {
 			name, _ := withoutNumber(c.GetName())
 			kind, advice := Unreached, ""
 			if r.isStrict() && flow.IsWork(c.GetType()) {
-				kind, advice = SkipsWork, ", and might repeat its work under another name; use f.Since to keep the call for existing flows"
+				kind, advice = SkipsWork, ", and might do its work again under another name; keep it for such flows with f.Since"
 			}
 			p.addFinding(kind, fmt.Sprintf("would no longer reach %q%s", name, advice))
 		}

@@ -100,7 +100,7 @@ test("schedules and limits are stored as they were given", async () => {
   await assert.rejects(client.putLimit({ match: name, running: 0 }), /running 0/);
 });
 
-test("a wait warns if no worker takes the job", async () => {
+test("a wait warns if no worker handles the job", async () => {
   const controller = new AbortController();
   const warn = (message: string) => void (message.includes("no worker") && controller.abort(new Error("warned")));
   const waiting = createClient({ engine, retryFor: "5m", logger: { ...console, warn } });

@@ -70,7 +70,7 @@ test("a default changes neither a unique key nor a stored child, and the runs of
   assert.equal(order("a", { uniqueByArgs: true }).uniqueKey, job<unknown>("order", { uniqueByArgs: true }).job({ item: "a", secret: "x" }).uniqueKey);
   for (const earlier of [order("a").args, encodeValue({ item: "a", secret: "x" }), encodeValue({ item: "a", secret: "y" })]) {
     assert.equal(argsDifference(Order.schemas.args, earlier, order("a")), undefined);
-    assert.equal(argsDifference(Order.schemas.args, earlier, order("b")), "the values differ");
+    assert.equal(argsDifference(Order.schemas.args, earlier, order("b")), "they have another value");
   }
   const alone = submissionOf(order("a"), new CodecChain(undefined)).work;
   const graph = submissionOf(workflow("w").addAll([order("a")]), new CodecChain(undefined)).work;

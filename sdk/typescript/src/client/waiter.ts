@@ -99,14 +99,14 @@ export class Waiter {
     }
   }
 
-  /** Logs if no worker takes the job of a run, at most once a minute. A caller would otherwise never learn why it hangs. */
+  /** Logs if no worker handles the job of a run, at most once a minute. A caller would otherwise never learn why it hangs. */
   async warnOfMissingWorker(id: string): Promise<void> {
     if (performance.now() - this.#explainedAt < explainEveryMs) return;
     this.#explainedAt = performance.now();
     try {
       const { reasons } = await this.#connection.ask("explain", JobService.method.explain, { id }, { retryForMs: 0 });
       const reason = reasons.find(({ code }) => code.startsWith("no worker"));
-      if (reason) this.#logger.warn("waiting for a job that no worker takes", { run: id, reason: reason.text });
+      if (reason) this.#logger.warn("waiting for a job that no worker handles", { run: id, reason: reason.text });
     } catch {
       // The warning is only a help, and the token may not allow the question.
     }

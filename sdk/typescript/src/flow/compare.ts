@@ -61,7 +61,7 @@ export function argsDifference(schema: Schema<unknown> | undefined, stored: Uint
     const [before, now] = [withDefaults(stored, defaults), decodeValue(payload)];
     if (isDeepStrictEqual(before, now)) return undefined;
     const rename = describeRename(gapsOf(schema, decodeValue(stored)), gapsOf(schema, decodeValue(given)));
-    return rename ?? (fingerprint(schema, stored, defaults) === fingerprint(schema, payload) ? undefined : "the values differ");
+    return rename ?? (fingerprint(schema, stored, defaults) === fingerprint(schema, payload) ? undefined : "they have another value");
   } catch (error) {
     return whyUnreadable(error);
   }

@@ -32,7 +32,7 @@ export interface PreviewedFlow {
 export interface Finding {
   kind: string;
   type: FindingType;
-  /** A sentence such as: would run the new step "audit", although they are already past that point */
+  /** A sentence such as: would run the new step "audit", although they are past it */
   text: string;
   /** True if the finding is uncertain, because the preview substituted an empty result for a new call. */
   guess: boolean;

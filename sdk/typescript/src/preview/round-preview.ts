@@ -53,7 +53,7 @@ export class RoundPreview implements RoundWatcher {
     // Once nothing lies ahead, a flow can only get stuck on something that is stored, so the guesses do not matter.
     const needsNoAnswers = type === "split since" || type === "skips work";
     const isCertain = this.#guesses === 0 || needsNoAnswers || (type === "stuck" && this.#hasCaughtUp && !this.#hasLateCall);
-    const text = isCertain ? sentence : `${sentence} (a guess that assumes an empty result for ${quote(this.#firstGuess)})`;
+    const text = isCertain ? sentence : `${sentence} (a guess, from an empty answer of ${quote(this.#firstGuess)})`;
     if (!this.findings.some((finding) => finding.text === text)) this.findings.push({ type, text, guess: !isCertain });
   }
 
@@ -61,8 +61,7 @@ export class RoundPreview implements RoundWatcher {
   noteLateCall(call: Call): void {
     this.#hasLateCall = true;
     const sort = callTypeNames[call.data.type]?.replace(/^an? /, "");
-    const verb = call.isWork ? "run" : "make";
-    const text = `would ${verb} the new ${sort} ${quote(withoutNumber(call.name))}, although they are already past that point`;
+    const text = `would ${call.isWork ? "run" : "make"} the new ${sort} ${quote(withoutNumber(call.name))}, although they are past it`;
     if (!this.findings.some((finding) => finding.text.startsWith(text))) this.add("late call", text);
   }
 
@@ -74,7 +73,7 @@ export class RoundPreview implements RoundWatcher {
     const other = others.get(change);
     if (other === undefined || other === line) return;
     const lines = isNew ? `false at ${other} and true at ${line}` : `false at ${line} and true at ${other}`;
-    const advice = "call it once, and keep its result in a variable";
+    const advice = "call it once, and keep its answer in a variable";
     this.add("split since", `would take both the old and the new branch: f.since(${quote(change)}) is ${lines}; ${advice}`);
   }
 
@@ -95,9 +94,9 @@ export class RoundPreview implements RoundWatcher {
   /** Takes a named child that was started with other arguments than today's. */
   noteOtherArgs({ name }: Call, difference: string): void {
     const round = this.#round;
-    const text = `started ${quote(name)} with different arguments than the code now passes: ${difference}`;
+    const text = `have started ${quote(name)} with other arguments than it has now: ${difference}`;
     if (round.undos.count === 0 && !round.state.undos?.count) this.add("changed", text);
-    else this.add("undoes other work", `${text}; their undo functions must use the call's result, or they would undo the wrong work`);
+    else this.add("undoes other work", `${text}; their undo functions must go by its result, or they would undo other work`);
   }
 
   /** Makes up one of the answers for which the flow would park. */
@@ -116,7 +115,7 @@ export class RoundPreview implements RoundWatcher {
     this.#hasCaughtUp = !round.position.hasStoredAhead && !round.replies.owesRejection;
     const hasSeenAll = this.#hasCaughtUp && !round.calls.slice(0, round.state.calls.length).some(isUnread);
     if ((hasSeenAll && !this.beginLookAhead()) || this.#guesses === maxGuesses) {
-      if (!this.#hasCaughtUp) this.add("not played", "cannot be previewed: the function does not reach its stored calls");
+      if (!this.#hasCaughtUp) this.add("not played", "cannot be previewed: the function does not get back to its stored calls");
       throw new ExitSignal({ type: "rerun" });
     }
     this.#firstGuess ||= withoutNumber(call.name);
@@ -130,7 +129,7 @@ export class RoundPreview implements RoundWatcher {
     const round = this.#round;
     if ((end.type !== "returned" && end.type !== "failed") || round.isHalted || !round.position.isBehind) return;
     const verb = end.type === "returned" ? "return" : "fail";
-    this.add("ends early", `would ${verb} before they reach ${quote(withoutNumber(round.position.nextAhead))}`);
+    this.add("ends early", `would ${verb} before they get to ${quote(withoutNumber(round.position.nextAhead))}`);
   }
 
   noteStuck(error: Error): void {
@@ -145,14 +144,14 @@ export class RoundPreview implements RoundWatcher {
     const hasTrippedOverGuess = this.#hasCaughtUp && result.error instanceof BugError;
     if (result.error && !result.round && !hasTrippedOverGuess) return this.noteStuck(result.error);
     if (this.playsCancel && round.undos.mayLackOne) {
-      this.add("unsure if cancelled", 'would be marked "unsure" if cancelled: the release changes the code around an undo function');
+      this.add("unsure if cancelled", 'would be marked "unsure" if cancelled: the release has changed what surrounds an undo function');
     }
     const unreachedBefore = new Set(round.state.unreached);
     for (const { reached, data, isWork } of round.calls) {
       if (reached || data.undo || data.type === CallType.SINCE || unreachedBefore.has(data.place)) continue;
       const text = `would no longer reach ${quote(withoutNumber(data.name))}`;
       if (!round.isStrict || !isWork) this.add("unreached", text);
-      else this.add("skips work", `${text}, and might repeat its work under another name; use f.since to keep it for existing flows`);
+      else this.add("skips work", `${text}, and might do its work again under another name; keep it for such flows with f.since`);
     }
   }
 }
