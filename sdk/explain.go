@@ -166,7 +166,7 @@ func explainWithoutJobs(w *heddlev1.Workflow, path string) []Reason {
 		state = stateOf(inside[0].GetState())
 	}
 	if state.Outcome() != 0 {
-		return []Reason{{Code: "ended", Text: fmt.Sprintf("%s has ended: %s", what, state)}}
+		return []Reason{{Code: "ended", Text: fmt.Sprintf("%s has finished: %s", what, state)}}
 	}
 	var all []Reason
 	if path == "" && w.GetIncoming() > 0 {

@@ -16,6 +16,8 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -127,7 +129,7 @@ func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([
 	var reasons []*heddlev1.Reason
 	switch {
 	case len(last) == 0:
-	case last[0].Declined && row.Flags&tables.FlagFlow == 0: // a flow is declined only while it is stuck
+	case errtext.StoredCodes(last[0].ErrorCodes, last[0].Error).Has(errcode.Declined) && row.Flags&tables.FlagFlow == 0: // a flow is declined only while it is stuck
 		reasons = append(reasons, &heddlev1.Reason{
 			Code: "declined",
 			Text: fmt.Sprintf("the job %s; %s; or cancel the job", shownDecline(last[0].Error), flow.DeployNewerCode),
