@@ -254,8 +254,8 @@ func (d *decider) firstQueued(batch nodeIndex) (member nodeIndex, loaded bool) {
 }
 
 // edgeIntoPlaceFormat takes the child, the parent, the inner batch and the batch with the concurrency.
-const edgeIntoPlaceFormat = "%s waits for %s from inside %s, which counts against the concurrency " +
-	"limit of %s and could block it forever; put the dependency on that inner batch instead"
+const edgeIntoPlaceFormat = "%s waits for %s from inside %s, which could deadlock: while waiting, that inner batch counts against the " +
+	"concurrency limit of %s; put the dependency on that inner batch instead"
 
 // checkEdgeAvoidsPlaces refuses an edge that leads from outside into an inner batch which needs a place.
 // That batch could take the last place, and then wait for a parent that needs one too.

@@ -50,7 +50,7 @@ func (d *decider) applyArrive(e *Event) error {
 		return nil
 	}
 	if n := &d.nodes[batch]; int(n.Incoming) < len(e.New) {
-		return invalid("%d jobs were added to %s, which expects %d", len(e.New), label(n), n.Incoming)
+		return invalid("%d jobs were added to %s, but the batch expects only %d more", len(e.New), label(n), n.Incoming)
 	}
 	firstNew := nodeIndex(len(d.nodes))
 	if err := d.addGraph(batch, e); err != nil {
@@ -174,7 +174,7 @@ func (d *decider) addNodes(target nodeIndex, nodes []Node) error {
 			var isAdded bool
 			batch, isAdded = d.added.indexOf[n.Batch]
 			if !isAdded || n.Batch < firstID || n.Batch >= n.ID || !d.nodes[batch].IsBatch {
-				return invalid("new node %d must be in batch %d or in a new batch before it, not in %d", n.ID, targetID, n.Batch)
+				return invalid("new node %d must be in batch %d or in a new batch that is listed earlier, but it is in batch %d", n.ID, targetID, n.Batch)
 			}
 		}
 		n.initAsNew()
@@ -253,7 +253,7 @@ func (d *decider) addEdges(target, firstNew nodeIndex, edges []Edge) error {
 			return invalid("the edge from %d to %d has the invalid condition %d", edge.Parent, edge.Child, edge.On)
 		}
 		if edge.Parent == Root {
-			return invalid("the workflow itself cannot be a parent (of node %d)", edge.Child)
+			return invalid("node %d cannot depend on its own workflow: the workflow itself cannot be a parent", edge.Child)
 		}
 		parent, loaded := d.require(edge.Parent)
 		if !loaded {

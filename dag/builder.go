@@ -171,7 +171,7 @@ func (b *Builder) addNode(def *Def) Node {
 		Producer: def.Producer, Join: def.Join, HasChildren: children > 0,
 	}
 	if def.Producer && (def.IsBatch || def.Wait || def.Flow || parents > 0 && !faulty(faultProducerHasParents)) {
-		b.addMistake("%s is a producer, so it must be a plain job without parents; put the dependencies on its batch instead", b.label(id))
+		b.addMistake("%s is a producer (it adds jobs to its batch), so it must be a plain job without parents; put the dependencies on its batch instead", b.label(id))
 	}
 	batch := &b.batches[b.batchIndex[b.batchOf[id]]]
 	batch.countMember(&n)
@@ -194,7 +194,7 @@ func (b *Builder) addNode(def *Def) Node {
 		n.Lo, n.Hi = n.ID+1, n.ID // the range is empty so far
 		b.openBatch(&n)
 	} else if def.Open || def.Tolerance != (Tolerance{}) {
-		b.addMistake("%s is a job and cannot be open or have a tolerance", b.label(id))
+		b.addMistake("%s is a job and cannot be open or have a tolerance; these options apply only to batches", b.label(id))
 	} else if def.FailFast || def.Concurrency != 0 {
 		b.addMistake("%s is a job and cannot fail fast or have a concurrency limit", b.label(id))
 	}
@@ -238,7 +238,7 @@ func (b *Builder) enterBatch(id, batch int32) {
 	case batch < 0 || batch >= id:
 		b.addMistake("%s names %d as its batch; a batch must come before its members", b.label(id), batch)
 	case b.flags[batch]&flagBatch == 0:
-		b.addMistake("%s names %s as its batch, which is a job", b.label(id), b.label(batch))
+		b.addMistake("%s names %s as its batch, which is a job, not a batch", b.label(id), b.label(batch))
 	default:
 		b.addMistake("%s is not in depth-first order: the members of %s must follow it directly", b.label(id), b.label(batch))
 	}
@@ -431,7 +431,7 @@ func (b *Builder) checkEdges(out adjacency) {
 		}
 		for _, c := range children {
 			if lastParent[c] == id {
-				b.addMistake("two edges from %s to %s; give one edge with both conditions", b.label(id), b.label(c))
+				b.addMistake("two edges from %s to %s; merge them into one edge with both conditions", b.label(id), b.label(c))
 			}
 			lastParent[c] = id
 		}

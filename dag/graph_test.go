@@ -34,7 +34,7 @@ func TestValidateNamesMistakes(t *testing.T) {
 		{"later batch", dag.Graph{Nodes: []dag.Def{def("a", 2), {IsBatch: true}}}, "job a (node 1) names 2 as its batch; a batch must come before"},
 		{"no batch", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 1)}}, "job b (node 2) names job a (node 1) as its batch, which is a job"},
 		{"order", dag.Graph{Nodes: []dag.Def{{IsBatch: true}, {IsBatch: true}, def("b", 1)}}, "job b (node 3) is not in depth-first order: the members of node 1"},
-		{"two edges", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 0)}, Edges: []dag.Edge{{1, 2, 1}, {1, 2, 2}}}, "two edges from job a (node 1) to job b (node 2); give one edge with both"},
+		{"two edges", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 0)}, Edges: []dag.Edge{{1, 2, 1}, {1, 2, 2}}}, "two edges from job a (node 1) to job b (node 2); merge them into one edge with both"},
 		{"root parent", dag.Graph{Nodes: []dag.Def{def("a", 0)}, Edges: []dag.Edge{{0, 1, 1}}}, "the workflow itself cannot be a parent (of job a (node 1))"},
 		{"root child", dag.Graph{Nodes: []dag.Def{def("a", 0)}, Edges: []dag.Edge{{1, 0, 1}}}, "the workflow itself cannot wait"},
 		{"unknown parent", dag.Graph{Nodes: []dag.Def{def("a", 0)}, Edges: []dag.Edge{{7, 1, 1}}}, "there is no node 7 (edge from 7 to 1)"},

@@ -116,7 +116,7 @@ func (c *appendChecker) addEdges() []Edge {
 		case !e.On.isCondition():
 			b.addMistake("the edge from node %d to %s has the invalid condition %d; a condition must be a sum of 1, 2, 4 and 8", e.Parent, b.label(int32(child)), uint8(e.On))
 		case duplicate:
-			b.addMistake("two edges from node %d to %s; give one edge with both conditions", e.Parent, b.label(int32(child)))
+			b.addMistake("two edges from node %d to %s; merge them into one edge with both conditions", e.Parent, b.label(int32(child)))
 		}
 		seen[pair] = struct{}{}
 		b.childrenOfExisting = append(b.childrenOfExisting, int32(child))

@@ -207,7 +207,7 @@ func (d *decider) checkNotAwaitingRestart(node nodeIndex) error {
 			return nil
 		}
 		if m := &d.nodes[inner]; !m.IsBatch && d.nodes[batch].PendingReset.Restart.Has(m.ID) {
-			return refused("%s is about to run again with all of %s; try again in a moment", label(m), label(&d.nodes[batch]))
+			return refused("%s is about to run again because all of %s is being restarted; try again in a moment", label(m), label(&d.nodes[batch]))
 		}
 		inner = batch
 	}

@@ -87,7 +87,7 @@ func (d *decider) replacedByRerun(e *Event) (replaced []nodeIndex, err error) {
 			continue
 		}
 		if n := &d.nodes[node]; n.isUnderWay() && !faulty(faultRerunBesideAdded) {
-			return nil, refused("%s has not finished, and the rerun would add its work again; wait for it, or cancel it", label(n))
+			return nil, refused("%s has not finished, and the rerun would add a duplicate of it; wait for it to finish, or cancel it", label(n))
 		}
 		replaced = append(replaced, node)
 	}
@@ -102,7 +102,7 @@ func (d *decider) checkCanRerun(node nodeIndex) error {
 	case !loaded:
 		return nil
 	case d.nodes[call].Call:
-		return refused("%s is inside flow %d, which may have acted on its outcome; rerun the flow, or retry it from a call", label(n), d.nodes[call].Batch)
+		return refused("%s is inside flow %d, which may have acted on its outcome; rerun the flow, or retry the flow from one of its calls", label(n), d.nodes[call].Batch)
 	case n.Replaced || n.skippedByDrop():
 		return refused("%s was replaced when the job that added it ran again; rerun its replacement instead", label(n))
 	case n.LeftOut && !n.IsBatch:
@@ -112,7 +112,7 @@ func (d *decider) checkCanRerun(node nodeIndex) error {
 	case !n.Released && n.Outcome == Cancelled:
 		return refused("%s was cancelled before it started; retry it instead", label(n))
 	case !n.Released:
-		return refused("%s was skipped, so there is nothing to repeat; rerun or retry what it waited for", label(n))
+		return refused("%s was skipped, so there is nothing to repeat; rerun or retry its dependencies instead", label(n))
 	}
 	return d.checkNotAwaitingRestart(node)
 }

@@ -48,7 +48,7 @@ func (d *decider) retryJob(job nodeIndex, e *Event) error {
 	case succeeded && n.Flow && e.Force:
 	case succeeded && n.Wait:
 		if !e.Downstream {
-			return refused("%s has succeeded; to let it wait again, retry it with downstream", label(n))
+			return refused("%s has succeeded; to let it wait again, retry it with downstream enabled", label(n))
 		}
 	default:
 		if err := checkFailedOrCancelled(n, "retried"); err != nil {

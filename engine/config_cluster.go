@@ -122,7 +122,7 @@ func (c Config) validateListen(fault func(format string, args ...any)) {
 // warnings returns a sentence for each setting that is valid, but probably a mistake.
 func (c Config) warnings() (warnings []string) {
 	if n := c.ClusterExpect; n > 0 && n%2 == 0 {
-		warnings = append(warnings, fmt.Sprintf("a cluster of %d nodes survives no more failures than one of %d", n, n-1))
+		warnings = append(warnings, fmt.Sprintf("a cluster of %d nodes survives no more failures than one of %d; use an odd number of nodes", n, n-1))
 	}
 	listed := len(c.Peers)
 	if own, ok := c.ownAddr(); ok && !slices.Contains(c.Peers, own) {

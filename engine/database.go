@@ -166,7 +166,7 @@ func (e *Engine) allowedConns(ctx context.Context, server *pg.Server, wanted int
 	perNode := max(allowed/nodes-connsOutsidePools, minConns)
 	e.log.Warn("postgres allows fewer connections than the nodes may open", "role", role, "allowed", allowed,
 		"nodes", nodes, "max_conns", wanted, "used", perNode, "needed", nodes*(minConns+connsOutsidePools),
-		"advice", "raise the CONNECTION LIMIT of the role or the database or max_connections, or lower MaxConns on all nodes")
+		"advice", "raise the CONNECTION LIMIT of the role or database, raise max_connections, or lower MaxConns on all nodes")
 	return min(perNode, wanted)
 }
 

@@ -80,7 +80,7 @@ func (c Config) validateOIDC(fault func(string, ...any)) {
 		fault("PublicURL: %q is not the URL of the admin page; end it with the prefix %q", c.PublicURL, c.Prefix)
 	}
 	if !isIssuerURL(o.Issuer) {
-		fault("OIDC.Issuer: %q is not an issuer such as https://login.example.com; use https, and leave out /.well-known/openid-configuration", o.Issuer)
+		fault("OIDC.Issuer: %q is not an issuer such as https://login.example.com; use https, and omit /.well-known/openid-configuration", o.Issuer)
 	}
 	if o.ClientID == "" {
 		fault("OIDC.ClientID: empty; register Heddle with the identity provider, and set the client ID that it issues")

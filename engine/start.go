@@ -106,7 +106,7 @@ func (e *Engine) openStorage(ctx context.Context) error {
 	}
 	e.warnOfDatabaseSettings(ctx)
 	if err := e.store.PublishLimits(ctx, bounds.Engine{MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes}); err != nil {
-		e.log.Warn("cannot publish this engine's limits to programs that submit in their own transactions", "error", err)
+		e.log.Warn("cannot store this engine's size limits in postgres, where clients read them for transactional enqueueing", "error", err)
 	}
 	return nil
 }

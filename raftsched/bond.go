@@ -139,7 +139,7 @@ func (b *bondStore) saveLocked(to bond) error {
 		return nil
 	}
 	if err := b.stable.Set(keyBond, to.encode()); err != nil {
-		return fmt.Errorf("note which cluster this node belongs to: %w", err)
+		return fmt.Errorf("record which cluster this node belongs to: %w", err)
 	}
 	b.current = to
 	return nil

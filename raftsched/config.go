@@ -194,7 +194,7 @@ func (c Config) Validate() error {
 		fault("ID %q: must have 1 to 100 bytes", c.ID)
 	}
 	if c.Dir == "" && !c.Ephemeral && c.Disk == nil {
-		fault("Dir: must be set unless Ephemeral or Disk is")
+		fault("Dir: must be set unless Ephemeral or Disk is set")
 	}
 	if c.Disk != nil && c.Network != nil {
 		fault("Disk: must not be set with Network")

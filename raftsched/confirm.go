@@ -50,7 +50,7 @@ func (l *loop) afterLeadershipConfirmed(s *session, then func()) {
 
 // declareLeasesLost tells a worker that its leases of another history are lost.
 func (l *loop) declareLeasesLost(s *session, leases []HeldLease) {
-	l.cfg.Logger.Warn("a worker holds jobs that are not in the log: the database was restored, or lost its most recent commits", "worker", s.worker, "jobs", len(leases))
+	l.cfg.Logger.Warn("a worker holds jobs that are not in the scheduler log: the database was restored, or lost its most recent commits", "worker", s.worker, "jobs", len(leases))
 	for _, h := range leases {
 		s.lostLeases[h] = s.nextCommand()
 	}

@@ -276,10 +276,11 @@ func (n *Node) lostDataError(fresh []Introduction) error {
 	case len(lostIDs) == 0:
 		return nil
 	case left > voters/2:
-		return fmt.Errorf("%q lost their data; they can join again once the other nodes have a leader", lostIDs)
+		return fmt.Errorf("the nodes %q lost their data; they can join again once the other nodes have a leader", lostIDs)
 	default:
-		return fmt.Errorf("%q lost their data, and the remaining %d of %d voters are not a majority; restore the data directories or, "+
-			"if they are lost permanently, stop all nodes, delete all data directories, start a new cluster and adopt the database",
+		return fmt.Errorf("the nodes %q lost their data, and the remaining %d of %d voters are not a majority; restore the data directories "+
+			"or, if they are lost permanently, stop all nodes, delete all data directories, start a new cluster and adopt the "+
+			"database",
 			lostIDs, left, voters)
 	}
 }
@@ -368,7 +369,7 @@ func (n *Node) promiseError(b bond) error {
 // them. Otherwise it returns what it is waiting for.
 func (n *Node) tryToFormCluster(ctx context.Context, fresh []Introduction, meetErr error) error {
 	if n.cfg.Expect == 0 {
-		return errors.Join(errors.New("none of the peers belongs to a cluster yet; start a node that does, or set --cluster-expect to the number of nodes that form a new one"), meetErr)
+		return errors.Join(errors.New("none of the peers belongs to a cluster yet; start a member of the existing cluster, or set --cluster-expect to the number of nodes in a new cluster"), meetErr)
 	}
 	if errors.Is(meetErr, ErrIDTaken) {
 		return meetErr
@@ -408,7 +409,7 @@ func (n *Node) formCluster(ctx context.Context, founders []string, addrs map[str
 		peer, err := n.cfg.Peers.Meet(ctx, addrs[id], self, founders)
 		cancel()
 		if err != nil {
-			return fmt.Errorf("ask %q for its promise: %w", id, err)
+			return fmt.Errorf("ask node %q to agree to form a cluster: %w", id, err)
 		}
 		if peer.ID != id || !peer.Promised {
 			return fmt.Errorf("%q does not agree to form a cluster of %s; it needs the same --cluster-expect, and must not belong to another cluster", id, strings.Join(founders, ", "))

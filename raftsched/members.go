@@ -181,7 +181,7 @@ func (r *reign) addOrUpdateMember(ctx context.Context, req JoinRequest) error {
 			add = r.addNonvoter
 		}
 		if err := add(ctx, m.ID, m.RaftAddr); err != nil {
-			return fmt.Errorf("note address %s of member %q: %w", m.RaftAddr, m.ID, err)
+			return fmt.Errorf("record address %s of member %q: %w", m.RaftAddr, m.ID, err)
 		}
 		n.cfg.Logger.Info("member has a new address", "member", m.ID, "address", m.RaftAddr)
 	}

@@ -99,7 +99,7 @@ func checkDiskOwner(cfg Config, stable raft.StableStore) (known bool, err error)
 	owner, err := readKey(stable, keyNode)
 	switch {
 	case err != nil:
-		return false, fmt.Errorf("read whose data directory %s is: %w", cfg.Dir, err)
+		return false, fmt.Errorf("read which node owns data directory %s: %w", cfg.Dir, err)
 	case owner == nil:
 		return false, nil
 	case string(owner) != cfg.ID:
@@ -120,7 +120,7 @@ func claimDisk(cfg Config, stable raft.StableStore, servers []raft.Server) error
 		return fmt.Errorf("data directory %s belongs to the cluster of %q, and node %q is not a member of it; use another data directory", cfg.Dir, ids, cfg.ID)
 	}
 	if err := stable.Set(keyNode, []byte(cfg.ID)); err != nil {
-		return fmt.Errorf("note whose data directory %s is: %w", cfg.Dir, err)
+		return fmt.Errorf("record which node owns data directory %s: %w", cfg.Dir, err)
 	}
 	return nil
 }

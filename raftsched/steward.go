@@ -41,7 +41,7 @@ func (r *reign) runSteward() {
 			err = r.compareStates()
 		}
 		if err != nil && r.ctx.Err() == nil {
-			r.node.cfg.Logger.Warn("cannot bring the members up to date", "error", err)
+			r.node.cfg.Logger.Warn("cannot update or check the state of the cluster members", "error", err)
 		}
 	}
 }

@@ -134,7 +134,7 @@ func (r *reign) loadRoutesAndLimits() error {
 		}
 		lost, err = store.Lost(r.ctx)
 		if err != nil {
-			return fmt.Errorf("read the starts of a lost log: %w", err)
+			return fmt.Errorf("recover the rate limiter state after losing the scheduler log: %w", err)
 		}
 	}
 	return r.call(func(l *loop) {
@@ -169,7 +169,7 @@ func (r *reign) reconcileLeases() error {
 			return fmt.Errorf("read leased jobs: %w", err)
 		}
 		if len(facts) != len(chunk) {
-			return fmt.Errorf("read leased jobs: %d answers to %d leases", len(facts), len(chunk))
+			return fmt.Errorf("read leased jobs: got %d results for %d leases", len(facts), len(chunk))
 		}
 		var held []LeaseFact
 		var ordinals []uint32
@@ -192,7 +192,7 @@ func (r *reign) reconcileLeases() error {
 	}
 	if len(stale) > 0 {
 		if _, err := r.commit(&fsm.Schedule{Epoch: r.epoch.Load(), Releases: stale}); err != nil {
-			return fmt.Errorf("release leases whose facts are written: %w", err)
+			return fmt.Errorf("release the leases of attempts that are already recorded: %w", err)
 		}
 	}
 	return nil

@@ -180,7 +180,7 @@ var contents = map[string]string{
 
 	"flows.undo_positions": "records of the undo functions that flows must run to compensate",
 	"flows.forgotten":      "counts of discarded calls, without which later calls of those flows get different idempotency keys",
-	"flows.mark_reason":    "compensation statuses (marks) of flows whose work may not be undone",
+	"flows.mark_reason":    "compensation statuses (marks) of flows whose work might still need to be undone",
 
 	"jobs.stuck_at": "", "jobs.call_bytes": "", "calls.name": "", "calls.notes": "", "messages.reply_calls": "", "flows.began_with_undo": "", "flows.counted_eras": "",
 	"flows.undos": "", "flows.undos_at_failure": "", "flows.undos_seen": "", "flows.waived": "", "flows.mark": "", "flows.mark_open": "",
@@ -206,7 +206,7 @@ var contents = map[string]string{
 	"jobs.entered": "", "finished_jobs.entered": "", "operations.seen": "", "operations.tried_ids": "", "operations.tried_nodes": "",
 	"batches.details":   "producers, fail-fast and concurrency options of batches, which a retry would ignore",
 	"workflows.details": "records of the producers of workflows", "addition_parts": "", "append_keys.is_part": "",
-	"run_waits":  "targets of waits for other runs, without which those cannot be retried",
+	"run_waits":  "records of which run each wait node waited for, which are needed to retry those nodes",
 	"audit.args": "previous job arguments", "schedules.paused_by": "", "schedules.pause_note": "",
 }
 
@@ -316,12 +316,12 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 	},
 	49: {
 		workflows: `SELECT workflow_id FROM submissions WHERE part = 0 AND position('"uniqueByArgs": true' IN body) > 0`,
-		what:      "no engine has imported submissions with uniqueByArgs, which the earlier release would refuse",
+		what:      "submissions with uniqueByArgs are still waiting to be imported, and the earlier release would refuse them",
 		cure:      "stop using that option, and let an engine run for a moment",
 	},
 	33: {
 		workflows: `SELECT workflow_id FROM submissions WHERE part = 0 AND substring(body FOR 1) = '{'`,
-		what:      "no engine has imported what heddle_submit has written, which the earlier release cannot read",
+		what:      "submissions from heddle_submit are still waiting to be imported, and the earlier release cannot read them",
 		cure:      "stop calling that function, and let an engine run for a moment",
 	},
 }

@@ -75,7 +75,7 @@ func (t *Tokens) noteUse(token *Token, list []Token) {
 	history.firstUse.CompareAndSwap(0, now)
 	before := history.lastUse.Swap(now)
 	if before/hour != now/hour && successorOf(token, list) != nil {
-		t.log.Warn("a token that has been rotated is still in use; give its holder the new one", "name", token.Name, "expires", token.Expires)
+		t.log.Warn("a token that has been rotated is still in use; give the new token to the client that uses the old one", "name", token.Name, "expires", token.Expires)
 	}
 }
 

@@ -36,7 +36,7 @@ func judge(r *http.Request) error {
 	s, err := lookUp(there, here)
 	switch {
 	case errors.Is(err, errNoSocket):
-		return refusal(errUnseen, "this kernel has no socket at %s, so the caller has disconnected or runs outside it, such as a browser on Windows beside WSL", there)
+		return refusal(errUnseen, "this kernel has no socket at %s, so the caller has disconnected or runs on another kernel (such as a Windows browser calling into WSL)", there)
 	case err != nil:
 		return refusal(errUnseen, "the kernel does not report who owns the socket at %s (%v)", there, err)
 	case s.inode == 0:
@@ -191,7 +191,7 @@ func among(closed map[string]process, uid uint32) error {
 		}
 	}
 	if !found {
-		return refusal(errUnseen, "its socket belongs to user %d, but to no process that the engine sees, so the caller may be in another container", uid)
+		return refusal(errUnseen, "the caller may be in another container: its socket belongs to user %d, but to no process that the engine sees", uid)
 	}
 	return nil
 }

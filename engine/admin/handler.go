@@ -93,7 +93,7 @@ func newPage(cfg Config, dist fs.FS) (*page, error) {
 		return nil, fmt.Errorf("files of the page: %w", err)
 	}
 	if bytes.Count(p.index, []byte(baseTag)) != 1 {
-		return nil, fmt.Errorf("files of the page: %s does not have %s once", indexName, baseTag)
+		return nil, fmt.Errorf("admin page assets: %s must contain %s exactly once", indexName, baseTag)
 	}
 	if cfg.Demo != nil {
 		p.files["/"+demoName] = newAsset(demoName, cfg.Demo)

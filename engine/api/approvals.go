@@ -157,7 +157,7 @@ func (s *approvalService) readApproval(ctx context.Context, id uid.Job) (*heddle
 		return nil, nil, err
 	}
 	if job.GetKind() != model.KindApproval {
-		return nil, nil, fmt.Errorf("%w: job %s is not waiting for a decision", model.ErrRefused, id)
+		return nil, nil, fmt.Errorf("%w: job %s is not waiting for a decision on an approval request", model.ErrRefused, id)
 	}
 	question, err := approval.Read(job.GetArgs())
 	return job, question, err

@@ -25,8 +25,8 @@ func (s *workerService) authorizeDeliveries(ctx context.Context, m *heddlev1.Rou
 			continue
 		}
 		if caller.Role == access.Worker {
-			return auditRefusal(ctx, fmt.Errorf("%w: %s has the role %s, so its flows cannot detach a child, "+
-				"or use Tell with a unique key or with a flow in another run; give its token the role %s",
+			return auditRefusal(ctx, fmt.Errorf("%w: %s has the role %s, so its flows cannot detach a child, and can use Tell only within their own run and without "+
+				"a unique key; give its token the role %s",
 				model.ErrDenied, caller.Name, caller.Role, access.SubmittingWorker))
 		}
 		delivery.Restriction = restrictionOf(ctx)

@@ -35,7 +35,7 @@ func (c scopedCaller) checkQueue(queue string) error {
 	if c.Scope.HasQueue(queue) {
 		return nil
 	}
-	return c.deny("so it cannot use the queue %.200q; name one of its queues, or add this one to the token", queue)
+	return c.deny("so it cannot use the queue %.200q; use a queue in the token's scope, or add this queue to the scope", queue)
 }
 
 // confineJob checks the job or flow of a submission or node, if it has one.

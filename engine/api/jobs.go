@@ -122,7 +122,7 @@ func (s *jobService) RunNow(ctx context.Context, req *connect.Request[heddlev1.J
 	// A wait is due when its time limit is over, so making it due would end it without its signal.
 	job, err := s.reader.Job(ctx, id)
 	if err == nil && job.GetTarget() != nil && !hasEnded(job.GetState()) {
-		return nil, fmt.Errorf("%w: the node is waiting for another run, not for a scheduled time; to continue without that run, cancel the node and then dismiss it", model.ErrRefused)
+		return nil, fmt.Errorf("%w: the node is waiting for another run, not for a scheduled time; to continue without that run, cancel this wait node and then dismiss it", model.ErrRefused)
 	}
 	if err == nil && waitsForSignalOrDecision(job) {
 		return nil, fmt.Errorf("%w: the node is waiting for a signal or an approval, not for a scheduled time; send its signal, approve it or reject it", model.ErrRefused)
@@ -153,7 +153,7 @@ func (s *jobService) RetryWith(ctx context.Context, req *connect.Request[heddlev
 		return nil, err
 	}
 	if job, err := s.reader.Job(ctx, id); err == nil && job.GetQueue() == "" { // only a wait has no queue
-		return nil, fmt.Errorf("%w: the node is a wait, so it has no arguments to change; retry it as it is", model.ErrRefused)
+		return nil, fmt.Errorf("%w: the node is a wait (such as a signal wait or a timer), so it has no arguments to change; retry it without new arguments", model.ErrRefused)
 	}
 	return respond(&heddlev1.JobServiceRetryWithResponse{}, s.commander.RetryWith(ctx, id, args, m.GetFresh()))
 }

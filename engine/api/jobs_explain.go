@@ -237,7 +237,7 @@ func (s *jobService) adviceForUnhandledKind(job *heddlev1.Job) string {
 	case job.GetKind() == placeholder.RunKind:
 		return "start the built-in worker or heddle dev with --allow-run and the folder of the file"
 	}
-	return "start one that has a handler for it"
+	return "start one that has a handler for this job kind"
 }
 
 // explainAhead adds how many jobs will certainly start before this one. That is not its position in

@@ -37,7 +37,7 @@ func (s *kindService) Put(ctx context.Context, req *connect.Request[heddlev1.Kin
 		return nil, wire.Within("defaults", err)
 	}
 	if caller := scopedCallerOf(ctx, s.limits); !caller.Scope.HasQueue(queueOfDefaults(req.Msg.GetDefaults())) {
-		return nil, caller.deny("so it cannot store defaults for the queue %.200q; name one of its queues in the defaults", queueOfDefaults(req.Msg.GetDefaults()))
+		return nil, caller.deny("so it cannot store defaults for the queue %.200q; choose a queue in the token's scope", queueOfDefaults(req.Msg.GetDefaults()))
 	}
 	changed, err := s.kinds.Put(ctx, req.Msg.GetDefaults())
 	return respond(&heddlev1.KindServicePutResponse{Changed: changed}, err)

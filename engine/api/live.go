@@ -63,7 +63,7 @@ func checkView(ctx context.Context, v *heddlev1.View) (*heddlev1.View, error) {
 		return &heddlev1.View{}, nil
 	}
 	if caller := (scopedCaller{Caller: access.From(ctx)}); v.GetOverview() && caller.Scope.Tenant() != "" {
-		return nil, caller.deny("so it cannot see the overview, which counts by queue; look at its jobs and workflows, or use a token without a tenant")
+		return nil, caller.deny("so it cannot see the overview, whose counts include all tenants; list the tenant's jobs and workflows instead, or use a token without a tenant")
 	}
 	if v.GetWorkflowId() != "" {
 		if _, err := wire.WorkflowID("view.workflow_id", v.GetWorkflowId()); err != nil {

@@ -173,7 +173,7 @@ func (s *progressService) CreateToken(ctx context.Context, req *connect.Request[
 		// Retention removes a token with its run, so the token is stored with the newest one.
 		allows = model.ReadToken{Workflow: flow.Workflow, PublishedPath: &path}
 	case path != "":
-		err = wire.Invalid("published_path", "is %q, but published is not set; set it, or omit the path", path)
+		err = wire.Invalid("published_path", "is %q, but published is not set; set published, or omit the path", path)
 	default:
 		_, err = s.workflows.reader.NodeState(ctx, id, dag.Root)
 	}

@@ -85,7 +85,7 @@ func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *he
 			return nil, fmt.Errorf("%w: the flow matched ErrTimeout in the error of %q, but this worker's SDK would not match it on replay; upgrade the worker", model.ErrRefused, call.GetName())
 		}
 		if call.GetType() == heddlev1.CallType_CALL_TYPE_SINCE && !m.GetKnowsSince() {
-			return nil, fmt.Errorf("%w: the flow has passed %q, which this worker's SDK does not support; upgrade the worker", model.ErrRefused, call.GetName())
+			return nil, fmt.Errorf("%w: the flow has passed %q, a Since version marker, which this worker's SDK does not support; upgrade the worker", model.ErrRefused, call.GetName())
 		}
 	}
 	s.announceAbilities(state)
@@ -102,12 +102,12 @@ func (s *workerService) announceAbilities(state *heddlev1.FlowState) {
 func callSelectionOf(m *heddlev1.FlowRead) (model.CallSelection, error) {
 	earlier := m.GetEarlier().GetPlaces()
 	if len(earlier) > 2*flow.Calls {
-		return model.CallSelection{}, wire.Invalid("earlier", "%d places are over the limit of %d", len(earlier), 2*flow.Calls)
+		return model.CallSelection{}, wire.Invalid("earlier", "%d call positions are over the limit of %d", len(earlier), 2*flow.Calls)
 	}
 	previous := int32(-1)
 	for _, place := range earlier {
 		if place <= previous || place >= m.GetFrom() {
-			return model.CallSelection{}, wire.Invalid("earlier", "the place %d is out of order; list ascending places from 0 up to, but not including, from (%d)", place, m.GetFrom())
+			return model.CallSelection{}, wire.Invalid("earlier", "the place %d is out of order; call positions must be ascending, at least 0, and less than the from field (%d)", place, m.GetFrom())
 		}
 		previous = place
 	}

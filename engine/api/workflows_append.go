@@ -38,7 +38,7 @@ func (s *workflowService) Append(ctx context.Context, req *connect.Request[heddl
 		return nil, err
 	}
 	if lease != nil && m.GetKey() == "" {
-		return nil, wire.Invalid("key", "is empty; a running job needs a key to add nodes, or its next attempt would add them again")
+		return nil, wire.Invalid("key", "is empty; a running job needs a key to add nodes, so that a retry of the job does not add duplicates")
 	}
 	chunk, err := s.limits.Append(m.GetGraph(), func(path string) (dag.ID, error) {
 		node, _, err := s.reader.Resolve(ctx, id, dag.Root, path)
@@ -119,7 +119,7 @@ func convertLeaseRef(id uid.Workflow, m *heddlev1.LeaseRef) (*LeaseRef, error) {
 		return nil, wire.Within("lease", err)
 	}
 	if job.Workflow != id {
-		return nil, wire.Invalid("lease.workflow_id", "%s is not the workflow that workflow_id names", job.Workflow)
+		return nil, wire.Invalid("lease.workflow_id", "%s does not match the request's workflow_id; a job can only append to its own workflow", job.Workflow)
 	}
 	return &LeaseRef{Job: job, ID: m.GetLease(), Session: m.GetSession()}, nil
 }

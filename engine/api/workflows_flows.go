@@ -78,7 +78,7 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 	namesInnerFlow := m.GetPath() != "" || m.GetNode() != 0
 	switch start := m.GetStart(); {
 	case start != nil && (m.GetWorkflowId() != "" || post.Key != "" || namesInnerFlow):
-		return wire.Invalid("start", "is set, but so is workflow_id, unique, path or node; the unique key of start names the flow")
+		return wire.Invalid("start", "is set, but so is workflow_id, unique, path or node; omit those fields, because the unique key in start already identifies the flow")
 	case start != nil:
 		if err := scopedCallerOf(ctx, s.limits).confineSubmission(start); err != nil {
 			return err

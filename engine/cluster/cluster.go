@@ -235,7 +235,7 @@ func (c *Cluster) Within() error {
 	for i, m := range members {
 		ids[i] = m.ID
 	}
-	return fmt.Errorf("data directory %s belongs to a member of the cluster of %q, but those nodes cannot reach this one; set Listen, and also Advertise if Listen covers every address of this machine", c.cfg.DataDir, ids)
+	return fmt.Errorf("data directory %s belongs to a member of the cluster of %q, but those nodes cannot reach this one; set Listen, and also Advertise if Listen is a wildcard address", c.cfg.DataDir, ids)
 }
 
 // Here implements api.Cluster.

@@ -27,7 +27,7 @@ func (c *Cluster) ReloadKindsOfOthers(ctx context.Context) {
 		wg.Go(func() {
 			peer := c.peers.at(c.way(m.ID, cmp.Or(m.APIAddr, c.peers.scheme+m.RaftAddr)))
 			if _, err := peer.ReloadKinds(ctx, connect.NewRequest(&heddlev1.PeerServiceReloadKindsRequest{})); err != nil {
-				c.log.Warn("member has not confirmed the new kind defaults, and will read them later", "member", m.ID, "error", err)
+				c.log.Warn("a cluster member has not confirmed the new job kind defaults, and will load them later", "member", m.ID, "error", err)
 			}
 		})
 	}

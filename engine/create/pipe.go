@@ -20,7 +20,7 @@ func (p *Pipe) Exec(_ context.Context, sql string, args ...any) (pgconn.CommandT
 
 // Query always fails, because the rows do not exist before the batch is sent.
 func (p *Pipe) Query(context.Context, string, ...any) (pgx.Rows, error) {
-	return nil, errors.New("a query with rows cannot be piped")
+	return nil, errors.New("a query that returns rows cannot be pipelined")
 }
 
 // QueryRow must not be called. It exists only because db.New needs it.

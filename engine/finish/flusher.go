@@ -148,7 +148,7 @@ func (f *flusher) write(group []*item) {
 			// Repeat the very same flush until a COMMIT is confirmed. The turn makes that safe, and nothing else proves that the
 			// ends are durable.
 			if tries == 0 {
-				c.cfg.Logger.Warn("flush may or may not have succeeded, repeating it", "reports", len(group), "error", err)
+				c.cfg.Logger.Warn("the transaction that records finished attempts may not have committed, retrying it", "reports", len(group), "error", err)
 			}
 			if !backoff.Sleep(c.ctx.Done()) {
 				c.sched.End(mark)

@@ -87,7 +87,7 @@ func (l *Leader) releaseHeldJobs(ctx context.Context, kind string, before time.T
 		if err := l.Limits().Open(ctx, c.Resource); err != nil && !errors.Is(err, model.ErrNotFound) {
 			return err
 		}
-		l.log.Info("resource opened, because the workers for its jobs have changed", "resource", c.Resource, "kind", kind)
+		l.log.Info("throttled resource reopened early, because the workers for its jobs have changed", "resource", c.Resource, "kind", kind)
 	}
 	for {
 		jobs, err := l.views.HeldJobs(ctx, kind, before, heldJobsPageSize)

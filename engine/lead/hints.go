@@ -126,7 +126,7 @@ func (h *hintSender) sendPending(ctx context.Context, leader string, changed <-c
 			if err == nil {
 				return true
 			}
-			h.log.Debug("cannot tell the leader about new rows", "leader", leader, "error", err)
+			h.log.Debug("cannot notify the leader of newly stored jobs", "leader", leader, "error", err)
 			if location, _ := h.leadership.Leader(); isRemoteLeader(location, leader) {
 				return true
 			}

@@ -25,7 +25,7 @@ func (l *Leader) saveStartsPeriodically(ctx context.Context) {
 	l.unsavedStarts.mu.Lock()
 	clear(l.unsavedStarts.windows) // another leader may have saved newer ones
 	l.unsavedStarts.mu.Unlock()
-	repeatEvery(ctx, l.newStaggeredLoop(ctx, "writing the starts that rates count"), saveStartsInterval, l.SaveStarts)
+	repeatEvery(ctx, l.newStaggeredLoop(ctx, "saving rate limiter state"), saveStartsInterval, l.SaveStarts)
 }
 
 // SaveStarts writes the starts of jobs that count towards rates over more than a minute to the database, for the

@@ -60,7 +60,7 @@ func (w runWaitWriter) Deliver(ctx context.Context, expected []targets.Decision)
 	}
 	isFaultOfWait := func(err error) bool { return ctx.Err() == nil && !isTemporary(err) }
 	err = group.Bisect(expected, deliver, isFaultOfWait, func(d targets.Decision, err error) error {
-		w.leader.log.Error("cannot complete a wait for another run", "job", d.Job().String(), "error", err)
+		w.leader.log.Error("cannot complete a workflow node that is waiting for another run", "job", d.Job().String(), "error", err)
 		d.Postpone()
 		return w.Update(ctx, []targets.Decision{d})
 	})

@@ -39,7 +39,7 @@ func (l *Leader) runSchedules(ctx context.Context) {
 		leader:       l,
 		loop:         loop,
 		lockedLoop:   l.newLoop("start of a schedule that is due"),
-		lateRunsLoop: l.newLoop("drop of runs that are too late"),
+		lateRunsLoop: l.newLoop("dropping overdue scheduled runs"),
 	}
 	for {
 		failed, stop := loop.try(ctx, func() error { return poller.poll(ctx, l.now()) })

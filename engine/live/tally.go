@@ -267,6 +267,6 @@ func (t *Tally) Run(ctx context.Context, add func(context.Context, []store.Minut
 	lastCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
 	if err := t.Write(lastCtx, add); err != nil && !failing {
-		log.Warn("statistics of the last seconds are lost", "error", err)
+		log.Warn("cannot store the last few seconds of job statistics during shutdown", "error", err)
 	}
 }

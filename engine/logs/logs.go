@@ -118,7 +118,7 @@ func (l *Logs) Tell(ctx context.Context, news []model.News) error {
 func (l *Logs) enqueue(request *writeRequest) error {
 	added, startWriter := l.queue.AddIfRoom(request, maxPendingBytes)
 	if !added {
-		return model.Explain(api.ErrOverloaded, "too many log lines are waiting")
+		return model.Explain(api.ErrOverloaded, "too many log lines are waiting to be stored")
 	}
 	if startWriter {
 		l.writer.Go(l.writeLoop)
@@ -151,7 +151,7 @@ func (l *Logs) writeGroup(requests []*writeRequest) {
 		if l.logThrottle.News("not stored") {
 			l.cfg.Logger.Warn("log lines not stored, workers will resend them", "error", err)
 		}
-		err = model.Explain(api.ErrUnavailable, "the database has not confirmed the log lines")
+		err = model.Explain(api.ErrUnavailable, "the database has not confirmed that the log lines were stored")
 	}
 	for _, request := range requests {
 		request.done <- err

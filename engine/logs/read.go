@@ -108,7 +108,7 @@ func (l *Logs) Lines(ctx context.Context, id uid.Workflow, node int32, after int
 	for next, more = after, true; more && len(lines) == 0; {
 		rows, err := l.readRows(ctx, id, node, batch, next)
 		if err != nil {
-			return nil, after, false, fmt.Errorf("log lines of workflow %s: %w", id, err)
+			return nil, after, false, fmt.Errorf("read the log lines of workflow %s: %w", id, err)
 		}
 		more = len(rows) == maxPageRows
 		size := 0

@@ -45,6 +45,6 @@ func (e *BlockedByRunError) Unwrap() error { return e.Err }
 
 // KeyTakenBy returns the refusal to retry or rerun a run whose unique key another run has taken.
 func KeyTakenBy(holder uid.Workflow, key string) error {
-	err := fmt.Errorf("%w: workflow %s holds its unique key %q now; cancel that workflow, or wait until it finishes", ErrRefused, holder, key)
+	err := fmt.Errorf("%w: cannot restart this run, because workflow %s holds its unique key %q now; cancel that workflow, or wait until it finishes", ErrRefused, holder, key)
 	return &BlockedByRunError{Run: holder, Err: err}
 }

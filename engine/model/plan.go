@@ -205,50 +205,50 @@ func (p *Plan) Notes() []string {
 			notes = append(notes, strings.Replace(format, "%s", countOf(n, noun), 1))
 		}
 	}
-	noteCount(p.RepeatedCalls, "call", "%s that had succeeded would be made again: "+p.repeatedCalls.String()+".")
+	noteCount(p.RepeatedCalls, "call", "%s that had succeeded would be executed again: "+p.repeatedCalls.String()+".")
 	if p.HasUncountedRepeats {
-		notes = append(notes, "More calls may be made again; there are too many to count.")
+		notes = append(notes, "More flow calls may be executed again; there are too many to count.")
 	}
-	noteCount(p.ForgottenUndos, "flow", `%s would forget work that has an undo function, and would never undo it. In an open flow, that leaves the mark "undo skipped".`)
+	noteCount(p.ForgottenUndos, "flow", `%s would discard the record of work that has an undo function, and would never undo it. An unfinished flow then gets the compensation status "undo skipped".`)
 	if len(p.repeatedKinds) > 0 {
 		noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again: "+p.repeatedKindsText()+".")
 	} else {
 		noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
 	}
 	if p.KeepsKeys {
-		notes = append(notes, "Jobs keep their idempotency keys in a retry, so a receiver that honours these ignores the repeat. To get new keys, use heddle rerun.")
+		notes = append(notes, "Jobs keep their idempotency keys in a retry, so a service that deduplicates by key will ignore the repeated request. To get new keys, use heddle rerun.")
 	}
 	if p.ReplacesAdditions {
-		notes = append(notes, "Jobs that were added by other jobs would be replaced with new ones, which the total does not include.")
+		notes = append(notes, "Jobs that were added by other jobs would be replaced with new ones. The total does not include the new jobs.")
 	}
 	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, use heddle rerun with the same change.")
-	noteCount(p.KeptAdditions, "node", "The job would keep %s that it has added with its old arguments. To replace them, use heddle rerun with the same change.")
-	resolved := "%s that somebody has given up, cancelled individually or marked as dealt with would run again. To omit such jobs, search with resolved:no."
+	noteCount(p.KeptAdditions, "node", "The job would keep %s that it added to the workflow with its old arguments. To replace them, use heddle rerun with the same change.")
+	resolved := "%s that somebody already resolved (gave up, cancelled individually or marked as dealt with) would run again. To omit such jobs, search with resolved:no."
 	if p.HasUncountedResolved {
 		resolved = "At least " + resolved
 	}
 	noteCount(p.Resolved, "job", resolved)
-	noteCount(p.runsInTurn(), "run", "%s of schedules that allow no overlap would be retried in turn, the earliest time first.")
-	noteCount(p.CancelledRows, "cancelled row", "%s would run after all. To take somebody out for good, use heddle leave-out first.")
+	noteCount(p.runsInTurn(), "run", "%s would be retried one at a time per schedule, oldest first, because their schedules do not allow overlapping runs.")
+	noteCount(p.CancelledRows, "cancelled row", "%s would run after all. To exclude a row permanently, use heddle leave-out before you retry.")
 	noteCount(p.RepeatedSteps, "stored step", "%s would run again.")
 	noteCount(p.ReceivedAgain, "message", "%s would be received again.")
-	noteCount(p.UndoneFlows, "flow", "%s would only end as before, because the work has been undone. To start over, retry with fresh.")
-	noteCount(p.UndoingFlows, "flow", "%s would go on undoing the work, and then end without success.")
+	noteCount(p.UndoneFlows, "flow", "%s would finish with the same outcome as before, because compensation has already undone the work. To start over, retry with the fresh option.")
+	noteCount(p.UndoingFlows, "flow", "%s would resume compensation (the undo functions), and then finish without succeeding.")
 	notes = append(notes, p.Retry.Notes()...)
-	noteCount(p.DismissedProducers, "producer", "%s would not add the jobs that are still missing, so the batch could succeed without them. To add them, retry instead.")
+	noteCount(p.DismissedProducers, "producer", "%s would not add the jobs that are still missing, so the batch could succeed without them. To add those jobs, retry instead of dismissing.")
 	if len(p.ReadersOfZero) > 0 {
-		notes = append(notes, fmt.Sprintf("No result is given, so these get a zero value if they read it: %s. To give one, dismiss a single job with --result.", p.ReadersOfZero))
+		notes = append(notes, fmt.Sprintf("You gave no result, so these downstream jobs would read a zero value: %s. To provide a result, dismiss a single job with --result.", p.ReadersOfZero))
 	}
 	if len(p.StillStarting) > 0 {
-		notes = append(notes, fmt.Sprintf("These do not need it to succeed, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
+		notes = append(notes, fmt.Sprintf("These downstream jobs do not need the cancelled work to succeed, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
 	}
 	if p.EndsSleep {
-		notes = append(notes, fmt.Sprintf("The sleep would end early, so this could start at once: %s.", cmp.Or(p.StartingEarly.String(), "what follows its batch or run")))
+		notes = append(notes, fmt.Sprintf("The sleep would end early, so the following work could start at once: %s.", cmp.Or(p.StartingEarly.String(), "the work that depends on the sleep's batch or run")))
 	}
-	noteCount(p.SkippedUndos, "flow", `Force skips the undo functions of %s, so work such as a payment is not taken back. That leaves the mark "undo skipped".`)
-	noteCount(p.SkippedCleanup, "job", "Force also cancels %s that would clean up or undo work.")
+	noteCount(p.SkippedUndos, "flow", `Force skips the undo functions of %s, so work such as a payment is not reverted. The compensation status becomes "undo skipped".`)
+	noteCount(p.SkippedCleanup, "job", "Force-cancelling also cancels %s that would clean up or undo work.")
 	if p.HasUncountedSkips {
-		notes = append(notes, "Force skips all cleanup jobs and the undo functions of all flows; there are too many jobs to count those.")
+		notes = append(notes, "Force-cancelling skips all cleanup jobs and all undo functions. The selection is too large to count how many would be skipped.")
 	}
 	noteCount(p.StoppingFlows, "flow", "%s would end only after running the undo functions.")
 	if p.WhyCancelIsStuck != "" {
@@ -257,16 +257,16 @@ func (p *Plan) Notes() []string {
 	if p.Runs > 1 {
 		noteCount(p.Runs, "run", "This removes all %s of the flow.")
 	}
-	noteCount(p.OpenMarks, "flow", "This removes %s whose work may not be undone.")
-	noteCount(p.NotListening, "flow", "The message would stay unread for now in %s that would not wake for this signal.")
+	noteCount(p.OpenMarks, "flow", "This removes %s with incomplete compensation, whose work might still need to be undone.")
+	noteCount(p.NotListening, "flow", "The message would stay unread for now in %s not currently waiting for this signal.")
 	for _, o := range p.passedOver {
 		if o.jobs == 1 {
-			notes = append(notes, fmt.Sprintf("Job %s would be left alone: %s.", o.example, o.why))
+			notes = append(notes, fmt.Sprintf("Job %s would be left unchanged: %s.", o.example, o.why))
 		} else {
-			notes = append(notes, fmt.Sprintf("%s jobs would be left alone, such as %s: %s.", withCommas(o.jobs), o.example, o.why))
+			notes = append(notes, fmt.Sprintf("%s jobs would be left unchanged, such as %s: %s.", withCommas(o.jobs), o.example, o.why))
 		}
 	}
-	noteCount(p.Unchecked, "job", "There was no time to check %s, so fewer may change, and these notes may be incomplete.")
+	noteCount(p.Unchecked, "job", "The dry run timed out before checking %s, so fewer jobs may change than shown, and these notes may be incomplete.")
 	return notes
 }
 

@@ -11,7 +11,7 @@ import (
 // LostCommits is how the table bearings says that a failover has lost commits. Released engines show it as they show any
 // other reason why the database counts as copied or restored. The problem lasts for LostCommitsNotice.
 const (
-	LostCommits       = "its new primary lacks commits that the former one had acknowledged"
+	LostCommits       = "the new Postgres primary lacks commits that the previous primary had acknowledged"
 	LostCommitsNotice = 24 * time.Hour
 )
 

@@ -23,11 +23,11 @@ type Restriction struct {
 func (r *Restriction) Deny(run string) error {
 	switch {
 	case r.SeesScope:
-		return fmt.Errorf("%w: %s is limited to %s, and %s does not lie wholly in that scope; use a token with a wider scope", ErrDenied, r.Caller, r.ScopeText, run)
+		return fmt.Errorf("%w: %s is limited to %s, and %s is at least partly outside that scope; use a token with a wider scope", ErrDenied, r.Caller, r.ScopeText, run)
 	case r.RunsJobs && r.ScopeText != "":
-		return fmt.Errorf("%w: %s is limited to %s, and does not own %s; use the token that does, or one with the role operator", ErrDenied, r.Caller, r.ScopeText, run)
+		return fmt.Errorf("%w: %s is limited to %s, and does not own %s; use the owner's token, or one with the role operator", ErrDenied, r.Caller, r.ScopeText, run)
 	}
-	return fmt.Errorf("%w: %s does not own %s; use the token that does, or one with the role operator", ErrDenied, r.Caller, run)
+	return fmt.Errorf("%w: %s does not own %s; use the owner's token, or one with the role operator", ErrDenied, r.Caller, run)
 }
 
 // DenyRun is Deny for a run that the request names by its id.

@@ -56,28 +56,30 @@ func (f *RetryFindings) Notes() []string {
 		notes = append(notes, warning)
 	}
 	if f.CancelsTakenBack > 0 {
-		notes = append(notes, fmt.Sprintf("The retry takes back the cancel of %s, so that work is done after all.", countOf(f.CancelsTakenBack, "job")))
+		notes = append(notes, fmt.Sprintf("The retry reverts the cancellation of %s, so the cancelled work will run.", countOf(f.CancelsTakenBack, "job")))
 	}
 	if f.ResumedMembers > 0 {
-		notes = append(notes, fmt.Sprintf("The batch is back within its tolerance, so it also continues with %s that it had stopped.", countOf(f.ResumedMembers, "member")))
+		notes = append(notes, fmt.Sprintf("The batch is back within its failure tolerance, so it also resumes %s that it had stopped.", countOf(f.ResumedMembers, "member")))
 	}
 	if f.OvertakenRuns > 0 {
-		notes = append(notes, fmt.Sprintf("For %s, a later run of the schedule has succeeded since. The success that ends last becomes the last result, "+
-			"so a result from stored steps or from --result can set the schedule back, and its next run then repeats work. "+
-			"To avoid that, retry with --fresh, dismiss without a result, or give the run up.", countOf(f.OvertakenRuns, "run")))
+		notes = append(notes, fmt.Sprintf("For %s, a later run of the schedule has succeeded in the meantime. A schedule's last result comes from the run that"+
+			" succeeded most recently, so an old result (from stored steps or --result) could overwrite the newer one and make "+
+			"the next run repeat work. To avoid that, retry with --fresh, dismiss without a result, or give up the run.", countOf(f.OvertakenRuns, "run")))
 	}
 	if len(f.OutOfDate) > 0 {
-		notes = append(notes, fmt.Sprintf("These have already run with the earlier results, and will be out of date: %s. heddle rerun can repeat them afterwards.", f.OutOfDate))
+		notes = append(notes, fmt.Sprintf("These downstream jobs have already run with the earlier results, and will be out of date: %s. Use heddle rerun to repeat them afterwards.", f.OutOfDate))
 	}
 	if f.KeepsAnswer {
-		notes = append(notes, "The flow keeps the answer that it got from this batch. To let it read the new one, retry it with --from and the name of its next call.")
+		notes = append(notes, "The flow keeps the result that it already received from this batch. To make it read the new result, retry the flow "+
+			"with --from and the name of the call that follows the batch.")
 	}
 	if f.FlowsWithoutRepeats == 0 {
 		return notes
 	}
-	wayOut := "To make a call anew, retry with --from and its name."
+	wayOut := "To execute a call again, retry with --from and its name."
 	if f.HandledCall != "" {
-		wayOut = fmt.Sprintf("The function has gone on after the failure of %[1]q; to make that call anew, retry with --from %[1]q. If it is a batch, a retry of its path repeats only its failures.", f.HandledCall)
+		wayOut = fmt.Sprintf("The flow continued after its call %[1]q failed; to execute that call again, retry with --from %[1]q. If the call is"+
+			" a batch, you can retry the batch by its path to repeat only its failed jobs.", f.HandledCall)
 	}
-	return append(notes, fmt.Sprintf("The retry repeats no call of %s, so it only helps if the function has been corrected. %s", countOf(f.FlowsWithoutRepeats, "flow"), wayOut))
+	return append(notes, fmt.Sprintf("The retry repeats no call of %s: it reuses all stored results, so it only helps if you have fixed the flow's code. %s", countOf(f.FlowsWithoutRepeats, "flow"), wayOut))
 }

@@ -50,7 +50,7 @@ const (
 type JoinedError struct{ ID, Run uid.Workflow }
 
 func (e *JoinedError) Error() string {
-	return fmt.Sprintf("%v: workflow %s was not created: it joined workflow %s", ErrNotFound, e.ID, e.Run)
+	return fmt.Sprintf("%v: workflow %s was not created: it joined workflow %s, which already held the same unique key", ErrNotFound, e.ID, e.Run)
 }
 
 func (e *JoinedError) Unwrap() error { return ErrNotFound }

@@ -229,7 +229,7 @@ func (s *Server) Answers(ctx context.Context) error {
 		asking, cancel := context.WithTimeout(s.watching, s.config.AnswerTime)
 		defer cancel()
 		if err := anyAnswers(asking, config); err != nil {
-			return fmt.Errorf("ask postgres for an answer: %w", err)
+			return fmt.Errorf("check that postgres responds: %w", err)
 		}
 		return nil
 	})

@@ -235,7 +235,7 @@ func (s *Server) renew(ctx context.Context, leads bool) bool {
 			if Code(err) == codeTooManyConnections && !s.short {
 				s.short = true
 				s.log.Warn("postgres has too few free connections for a leader; jobs may pause under load", "error", err,
-					"advice", "raise the CONNECTION LIMIT of the role or the database or max_connections")
+					"advice", "raise the CONNECTION LIMIT of the role or database, or raise max_connections")
 			}
 			return false
 		}

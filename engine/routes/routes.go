@@ -209,7 +209,7 @@ func (c *Dictionary) Names(ctx context.Context, id int32) (create.Route, error) 
 	}
 	name, ok := c.Name(id)
 	if !ok {
-		return create.Route{}, fmt.Errorf("route %d is not in the dictionary", id)
+		return create.Route{}, fmt.Errorf("route %d (an internal ID for a queue and job kind) is not in the dictionary", id)
 	}
 	return name, nil
 }

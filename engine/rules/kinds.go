@@ -57,7 +57,7 @@ func (k *Kinds) Reload(ctx context.Context) (changedAt time.Time, err error) {
 		})
 	}
 	if err != nil {
-		return changedAt, fmt.Errorf("read the defaults of kinds: %w", err)
+		return changedAt, fmt.Errorf("read the job kind defaults: %w", err)
 	}
 	return k.changedAt, nil
 }
@@ -114,7 +114,7 @@ func (k *Kinds) Put(ctx context.Context, reign model.Reign, defaults *heddlev1.K
 		}
 		version, err := q.KindsVersion(ctx)
 		if version.Kinds > maxKinds {
-			return 0, fmt.Errorf("%w: %d kinds have stored defaults already; delete those that are no longer used", model.ErrRefused, maxKinds)
+			return 0, fmt.Errorf("%w: %d kinds have stored defaults already, which is the maximum; delete the defaults that are no longer used", model.ErrRefused, maxKinds)
 		}
 		return rows, err
 	})

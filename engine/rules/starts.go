@@ -32,7 +32,7 @@ func (r *Limits) SaveStarts(ctx context.Context, reign model.Reign, all []dispat
 			params.Runs = append(params.Runs, arrayLiteral(starts.Runs))
 		}
 		if err := r.store.InFencedTx(ctx, reign, func(tx pgx.Tx) error { return db.New(tx).KeepStarts(ctx, params) }); err != nil {
-			return fmt.Errorf("keep the starts that rates count: %w", err)
+			return fmt.Errorf("save the rate limiter state: %w", err)
 		}
 	}
 	return nil

@@ -22,7 +22,7 @@ func findBackoffs(ctx context.Context, q *db.Queries, runs []uid.Workflow) (map[
 	}
 	rows, err := q.RunsInBackoff(ctx, runs)
 	if err != nil {
-		return nil, fmt.Errorf("runs that wait for another attempt: %w", err)
+		return nil, fmt.Errorf("find scheduled runs that are waiting to retry: %w", err)
 	}
 	out := make(map[uid.Workflow]backoff, len(rows))
 	for _, r := range rows {

@@ -28,7 +28,7 @@ type Overdue struct {
 func (k *Keeper) Overdue(ctx context.Context, now time.Time) (runs []Overdue, next time.Time, err error) {
 	rows, err := k.queries.TimelyRuns(ctx, db.TimelyRunsParams{Now: timeOrInfinity(now), MaxRows: maxOverdueRuns + 1})
 	if err != nil {
-		return nil, next, fmt.Errorf("runs that must begin in time: %w", err)
+		return nil, next, fmt.Errorf("find scheduled runs that have a start deadline: %w", err)
 	}
 	for _, r := range rows {
 		if r.StartBy.Time.After(now) || len(runs) == maxOverdueRuns {

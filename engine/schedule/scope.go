@@ -49,7 +49,7 @@ func (k *Keeper) checkScope(ctx context.Context, name string, encodedWork []byte
 		return nil
 	}
 	caller := access.From(ctx)
-	return fmt.Errorf("%w: %s is limited to %s, and the work of schedule %q has no job in that scope, or one outside it; choose another schedule, or use a token with a wider scope",
+	return fmt.Errorf("%w: %s is limited to %s, and the work of schedule %q is not entirely within that scope; choose another schedule, or use a token with a wider scope",
 		model.ErrDenied, caller.Name, caller.Scope, name)
 }
 
@@ -65,7 +65,7 @@ func (k *Keeper) OutOfScope(ctx context.Context, names []string) (map[string]boo
 	for part := range slices.Chunk(names, namesPerRead) {
 		rows, err := k.queries.WorkOfSchedules(ctx, part)
 		if err != nil {
-			return nil, fmt.Errorf("read the work of schedules: %w", err)
+			return nil, fmt.Errorf("read the jobs and workflows that schedules start: %w", err)
 		}
 		for _, r := range rows {
 			isOutside[r.Name] = !k.isInScope(ctx, r.Work)

@@ -25,7 +25,7 @@ const (
 
 // errAlreadyDecided is returned if a time would get a second fate. The lock on the schedule's row should make that
 // impossible.
-var errAlreadyDecided = errors.New("an occurrence of a schedule already had a status")
+var errAlreadyDecided = errors.New("cannot record the status of a schedule occurrence, because one is already recorded")
 
 // scheduleRow has the columns of a schedule that deciding its times needs. A transaction that changes the schedule locks the
 // row first.

@@ -39,7 +39,7 @@ func checkWork(work *heddlev1.Submission) (nodes int, err error) {
 	}
 	nodes = len(work.GetGraph().GetNodes())
 	if nodes > maxNodesPerRun {
-		return 0, wire.Invalid("work.graph", "%d nodes are over the limit of %d; let a job of the run add the others", nodes, maxNodesPerRun)
+		return 0, wire.Invalid("work.graph", "%d nodes are over the limit of %d; schedule a smaller workflow, and let one of its jobs add the remaining nodes", nodes, maxNodesPerRun)
 	}
 	if at := flow.Spec(work).GetRunAt(); at != nil {
 		return 0, wire.Invalid("work.job.run_at", "is set, but the schedule determines when a run starts; use the option delay")

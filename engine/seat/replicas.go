@@ -78,7 +78,7 @@ func (s *Seat) writeOwnRow(ctx context.Context) error {
 		Addresses: self.Addresses, Key: self.Key, Features: features, Misses: missedLeader,
 	})
 	if err != nil {
-		return fmt.Errorf("tell the other replicas of this one: %w", err)
+		return fmt.Errorf("announce this engine to the other replicas: %w", err)
 	}
 	s.replicas.mu.Lock()
 	s.replicas.ownRowWrittenAt = time.Now()
@@ -104,7 +104,7 @@ func (s *Seat) readReplicas(ctx context.Context) error {
 	readAt := time.Now()
 	found, err := s.queries.Replicas(ctx)
 	if err != nil {
-		return fmt.Errorf("read which replicas there are: %w", err)
+		return fmt.Errorf("list the engine replicas: %w", err)
 	}
 	all := make([]Replica, len(found))
 	for i, f := range found {
@@ -114,7 +114,7 @@ func (s *Seat) readReplicas(ctx context.Context) error {
 			SeenAt: readAt.Add(-time.Duration(f.SilentSeconds * float64(time.Second))),
 		}
 		if err := json.Unmarshal(f.Features, &all[i].Features); err != nil {
-			return fmt.Errorf("read what replica %s understands: %w", f.Name, err)
+			return fmt.Errorf("read which features replica %s supports: %w", f.Name, err)
 		}
 	}
 	r.mu.Lock()

@@ -245,7 +245,7 @@ func (s *Seat) readOrBeat(ctx context.Context) (seatState, error) {
 func (s *Seat) checkLogFeatures(features string) bool {
 	var needs map[string]uint64
 	if err := json.Unmarshal([]byte(features), &needs); err != nil {
-		s.cannotReadLog = fmt.Sprintf("cannot read what the log needs: %v", err)
+		s.cannotReadLog = fmt.Sprintf("cannot decode the list of features that the scheduler log requires: %v", err)
 		return false
 	}
 	s.cannotReadLog = ""
@@ -404,7 +404,7 @@ func (s *Seat) Close(ctx context.Context) error {
 		select {
 		case <-r.done:
 		case <-ctx.Done():
-			return fmt.Errorf("the work of the leader has not finished: %w", ctx.Err())
+			return fmt.Errorf("wait for the leader's background work to stop: %w", ctx.Err())
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -422,7 +422,7 @@ var ErrInUse = errors.New("the database is in use by engines that find each othe
 func Free(ctx context.Context, server *pg.Server) error {
 	all, err := db.New(server.Flush).Replicas(ctx)
 	if err != nil {
-		return fmt.Errorf("read which replicas there are: %w", err)
+		return fmt.Errorf("list the engine replicas: %w", err)
 	}
 	for _, r := range all {
 		if r.Here {

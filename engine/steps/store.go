@@ -257,7 +257,7 @@ func (s *Steps) writeTx(items []*item) error {
 		if s.logThrottle.News("not stored") {
 			s.cfg.Logger.Warn("steps not stored, workers will resend them", "steps", len(items), "error", err)
 		}
-		s.askToResend(items, "the database has not confirmed it")
+		s.askToResend(items, "the database has not confirmed that the step was stored")
 	}
 	return nil
 }
@@ -303,7 +303,7 @@ func (s *Steps) respondAfterCommit(ctx context.Context, items []*item, stored ma
 func (s *Steps) respondToUnstored(ctx context.Context, items []*item) {
 	rows, err := s.handlerQueries.FindSteps(ctx, findParams(items))
 	if err != nil || len(rows) != len(items) {
-		s.askToResend(items, "the database has not confirmed it")
+		s.askToResend(items, "the database has not confirmed that the step was stored")
 		return
 	}
 	for _, r := range rows {

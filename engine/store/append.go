@@ -79,7 +79,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 		}
 		return reads.earlierFirst, reads.earlierCount, false, model.Effects{}, nil
 	case g.isTopLevelFlow(1) && batch == dag.Root:
-		return fail(fmt.Errorf("%w: the run is a flow, and only its function can add nodes to it; post it a message", model.ErrRefused))
+		return fail(fmt.Errorf("%w: the run is a flow, and only its function can add nodes to it; post a message to the flow instead", model.ErrRefused))
 	case !batchExists:
 		return fail(fmt.Errorf("%w: batch %d", model.ErrNotFound, batch))
 	}

@@ -22,7 +22,7 @@ import (
 func (s *Store) JoinNextPart(ctx context.Context, reign model.Reign) (effects model.Effects, more bool, err error) {
 	parts, err := s.urgentQueries.NextAcceptedPart(ctx)
 	if err != nil {
-		return model.Effects{}, false, fmt.Errorf("read the next part of a large addition: %w", err)
+		return model.Effects{}, false, fmt.Errorf("read the next part of a large append request: %w", err)
 	}
 	if len(parts) == 0 {
 		return model.Effects{}, false, nil

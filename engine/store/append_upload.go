@@ -28,7 +28,7 @@ import (
 // PutPart checks and stores a part of a large addition. It has no effect on the workflow yet.
 func (s *Store) PutPart(ctx context.Context, part *model.Part) error {
 	if err := s.putPart(ctx, part); err != nil {
-		return fmt.Errorf("part %d of an addition to workflow %s: %w", part.Number, part.Workflow, err)
+		return fmt.Errorf("part %d of an append request to workflow %s: %w", part.Number, part.Workflow, err)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workf
 			excepted := cmd.graph.rows[job].before
 			failedOrCancelled := excepted.Outcome&(dag.Failed|dag.Cancelled) != 0
 			if excepted.IsBatch || excepted.Call || !failedOrCancelled {
-				return fmt.Errorf("%w: except: node %d is not a job that has failed or was cancelled, or it is a call of a flow", model.ErrRefused, job)
+				return fmt.Errorf("%w: except: node %d is not a job that can be omitted from the retry; list only failed or cancelled jobs that are not calls of a flow", model.ErrRefused, job)
 			}
 			cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Cancel, Node: job, Force: true})
 		}
@@ -121,7 +121,7 @@ func (s *Store) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow, n
 		case row.flags&tables.FlagRefused != 0:
 			return fmt.Errorf("%w: the submission was refused, so nothing has run; submit the work again", model.ErrRefused)
 		case len(args) > 0 && (row.before.IsBatch || row.before.Wait):
-			return fmt.Errorf("%w: only a job or a flow has arguments; name one, or leave the arguments out", model.ErrRefused)
+			return fmt.Errorf("%w: only a job or a flow has arguments; specify a job or flow, or omit the arguments", model.ErrRefused)
 		case len(args) > 0:
 			cmd.changeArgs(args)
 		}
@@ -163,7 +163,7 @@ func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 	case n.State != dag.Ended:
 		return "the job has not finished; cancel it first"
 	case n.Outcome&(dag.Failed|dag.Cancelled) == 0:
-		return fmt.Sprintf("the job's outcome is %s, but only one that has failed or was cancelled can be retried; rerun it with the other arguments instead", n.Outcome)
+		return fmt.Sprintf("the job's outcome is %s, but only one that has failed or was cancelled can be retried; rerun it with the new arguments instead", n.Outcome)
 	case n.Flow && !fresh:
 		return "the flow's stored calls depend on its old arguments; retry it with the fresh option, which discards the stored calls"
 	}

@@ -103,7 +103,7 @@ func lockMessagesToMove(ctx context.Context, q *db.Queries, move *model.UnreadMo
 	}
 	for _, number := range move.Numbers {
 		if !found[number] {
-			return nil, fmt.Errorf("%w: flow %s has no unread message with the number %d; it may have received it meanwhile", model.ErrNotFound, from, number)
+			return nil, fmt.Errorf("%w: flow %s has no unread message with the number %d; the flow may have already received that message", model.ErrNotFound, from, number)
 		}
 	}
 	return messages, nil
@@ -116,16 +116,16 @@ func admitRedirected(g *graph, mailbox flow.Mailbox, move *model.UnreadMove, mes
 	id := dag.ID(to.Node)
 	row := g.flows[id]
 	if row == nil || !g.rows[id].before.Flow {
-		return fmt.Errorf("%w: %s is not an open flow, so it would not receive the messages; name one that is", model.ErrRefused, to)
+		return fmt.Errorf("%w: %s is not an open flow, so it would not receive the messages; specify a flow that has not finished", model.ErrRefused, to)
 	}
 	sameFlow := to == move.From
 	for _, m := range messages {
 		signal := move.SignalOf(m.Signal)
 		if sameFlow && signal == m.Signal {
-			return tables.Invalid("message %d has the signal %q in that flow already; name another flow or another signal", m.Number, signal)
+			return tables.Invalid("message %d has the signal %q in that flow already, so redirecting it would change nothing; name another flow or another signal", m.Number, signal)
 		}
 		if sameFlow && m.PostedTwice {
-			return fmt.Errorf("%w: the sender of message %d has posted it as %q too, so the flow would receive it twice; drop it instead", model.ErrRefused, m.Number, signal)
+			return fmt.Errorf("%w: cannot redirect message %d: its sender also posted it as the signal %q, so the flow would receive it twice; drop it instead", model.ErrRefused, m.Number, signal)
 		}
 		if why := mailbox.Refusal(signal, int(m.Size), row.listensFor(signal)); why != "" {
 			return fmt.Errorf("%w: the mailbox of flow %s cannot hold all of the messages: the flow then %s; redirect fewer at a time", model.ErrRefused, to, why)

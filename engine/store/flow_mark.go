@@ -82,7 +82,7 @@ func (m *flowMarks) queue(tx *pipelinedTx) {
 	}
 	tx.beforeCommit = append(tx.beforeCommit, func(ctx context.Context) error {
 		if err := m.readRemains(ctx, tx); err != nil {
-			return fmt.Errorf("read what flows leave behind: %w", err)
+			return fmt.Errorf("read the remaining state of finishing flows: %w", err)
 		}
 		m.queueNewMarks(tx)
 		return nil

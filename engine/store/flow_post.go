@@ -304,7 +304,7 @@ func (g *graph) checkMessage(id dag.ID, mailbox flow.Mailbox, post *model.Post) 
 		return model.ErrKeyBusy
 	}
 	if why := mailbox.Refusal(post.Signal, len(post.Value), row.listensFor(post.Signal)); why != "" {
-		return fmt.Errorf("%w: flow %s %s; post again when it has received some, or drop them with \"heddle mailbox drop\"", model.ErrMailboxFull, g.id, why)
+		return fmt.Errorf("%w: flow %s %s; post again when the flow has received some of its messages, or drop them with \"heddle mailbox drop\"", model.ErrMailboxFull, g.id, why)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ const maxRecentAddressees = 10_000
 
 // errAddresseeChanged says that Post has locked the expected flow, but that the message is for another one. It needs a new
 // transaction, since a second lock could be out of order.
-var errAddresseeChanged = errors.New("the message is for another flow than the last one")
+var errAddresseeChanged = errors.New("the message's recipient is no longer the flow that this transaction locked")
 
 // recentAddressees remembers which flow has got the last message of a sender to an address. Post can then lock that flow
 // in the round trip in which it looks the address up. A wrong entry only costs time.

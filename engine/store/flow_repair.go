@@ -68,7 +68,7 @@ func (cmd *lockedCommand) checkArgsAreNotInAnswer() error {
 	}
 	calls, err := cmd.readCalls(batch.Batch)
 	if i := indexOfCallWithNode(calls, batch.ID); i >= 0 && calls[i].GetType() == heddlev1.CallType_CALL_TYPE_MAP {
-		return fmt.Errorf("%w: the job is part of a Map, so the code of its flow decides its arguments; retry it as it is, or submit a new job", model.ErrRefused)
+		return fmt.Errorf("%w: the job is part of a Map, so the code of its flow decides its arguments; retry it with the same arguments, or submit a new job", model.ErrRefused)
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func (cmd *lockedCommand) storeAnswers() error {
 		}
 		answer, err := flows.EncodeAnswer(cmd.ctx, cmd.tx.queries(), g.id, calls[indexOfCallWithNode(calls, id)])
 		if err != nil {
-			return fmt.Errorf("keep the answer of batch %d: %w", id, err)
+			return fmt.Errorf("store the result of batch %d: %w", id, err)
 		}
 		cmd.tx.queue(db.SetAnswerSQL, answer, g.id, int32(batch.Batch), int32(id))
 	}

@@ -186,7 +186,7 @@ func (f *flush) planRounds(graphs *graphSet, writer *decisionWriter, plan *round
 			unsettled = append(unsettled, found.index)
 			continue
 		case !row.before.Flow:
-			flushed.Err = tables.Invalid("job %s is not a flow, so it has no rounds", item.Job)
+			flushed.Err = tables.Invalid("job %s is not a flow, so its report cannot contain a flow replay (round)", item.Job)
 			continue
 		case expiredInQueue && row.before.Begun: // a round has stored something since the expiry was noticed
 			flushed.Stale = true

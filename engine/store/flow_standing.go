@@ -121,7 +121,7 @@ func appendStanding(p *db.SetFlowsParams, standing *flows.Standing) {
 func (s *Store) WorkOutStandings(ctx context.Context) (more bool, err error) {
 	rows, err := s.queries.FlowsWithoutStanding(ctx, standingsBatchSize)
 	if err != nil {
-		return false, fmt.Errorf("find flows without a standing: %w", err)
+		return false, fmt.Errorf("find flows whose current call is not recorded: %w", err)
 	}
 	if len(rows) == 0 {
 		return false, nil
@@ -135,7 +135,7 @@ func (s *Store) WorkOutStandings(ctx context.Context) (more bool, err error) {
 	}
 	stored, err := s.queries.CallsToStandAt(ctx, read)
 	if err != nil {
-		return false, fmt.Errorf("read the calls that flows stand at: %w", err)
+		return false, fmt.Errorf("read the calls at which flows are waiting: %w", err)
 	}
 	callsOfFlow := make([][]*heddlev1.Call, len(rows))
 	for _, call := range stored {

@@ -55,7 +55,7 @@ func (p *roundPlanner) replaceTagsOfJob(tags []string) error {
 		return fmt.Errorf("encode the options with the tags: %w", err)
 	}
 	if len(opts) > max(bounds.Options, len(row.opts)) {
-		return tables.Invalid("round: tags: the options of the flow would have %d bytes, but at most %d are allowed; use fewer or shorter tags", len(opts), bounds.Options)
+		return tables.Invalid("round: tags: with these tags, the flow's stored options would have %d bytes, but at most %d are allowed; use fewer or shorter tags", len(opts), bounds.Options)
 	}
 	row.opts = opts
 	p.graph.rows[p.id] = row

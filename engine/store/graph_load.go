@@ -37,7 +37,7 @@ func (graphs *graphSet) decide(ctx context.Context, tx *pipelinedTx, leasesOf fu
 				if _, cached := cachedLeases[g.id]; !cached {
 					leases, err := leasesOf(g.id)
 					if err != nil {
-						return nil, fmt.Errorf("workflow %s: which jobs run: %w", g.id, err)
+						return nil, fmt.Errorf("workflow %s: find the running jobs: %w", g.id, err)
 					}
 					cachedLeases[g.id] = leases
 				}
@@ -51,7 +51,7 @@ func (graphs *graphSet) decide(ctx context.Context, tx *pipelinedTx, leasesOf fu
 			return refused, nil
 		}
 		if loads == maxDecideLoads {
-			return nil, fmt.Errorf("workflow %s: the rules ask for more after %d rounds", request.askers[0].graph.id, loads)
+			return nil, fmt.Errorf("workflow %s: the graph update still needs more nodes after %d database reads", request.askers[0].graph.id, loads)
 		}
 		notFound, err := graphs.loadMissing(ctx, tx, &request)
 		if err != nil {
@@ -263,7 +263,7 @@ func (g *graph) putQueuedMembers(requests []dag.QueueRequest, result *loadResult
 		members := result.queued[nodeKey{g.id, batch.ID}]
 		count := int(min(request.Count, batch.NumQueued))
 		if len(members) < count {
-			return fmt.Errorf("batch %d of workflow %s counts %d members that wait for a place, but has %d", batch.ID, g.id, batch.NumQueued, len(members))
+			return fmt.Errorf("batch %d of workflow %s is inconsistent: its counter shows %d members waiting for the concurrency limit, but %d were found", batch.ID, g.id, batch.NumQueued, len(members))
 		}
 		slices.Sort(members)
 		g.region.PutQueued(batch.ID, members[:count])

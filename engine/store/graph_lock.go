@@ -65,7 +65,7 @@ func (graphs *graphSet) queueLoneLocks(tx *pipelinedTx, ids []uid.Workflow) {
 
 // errJobPromoted says that a run could not be locked, perhaps because it was a lone job that has just become a graph.
 // The caller tries again in a new transaction; beginWithLock explains why.
-var errJobPromoted = errors.New("a lone job became a graph meanwhile")
+var errJobPromoted = errors.New("a concurrent request added nodes to the standalone job, turning it into a graph")
 
 // lockJobs locks the runs of jobs, and loads the jobs. To avoid deadlocks, it locks graphs before lone jobs, and each in
 // the order of their ids. It also returns the ids of the runs that it has not found.

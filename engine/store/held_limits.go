@@ -29,7 +29,7 @@ func (s *Store) ReleaseHeldLimits(ctx context.Context, reign model.Reign, queue 
 		return uid.Job{}, err
 	}
 	fail := func(err error) (uid.Job, error) {
-		return uid.Job{}, fmt.Errorf("release the held time limits: %w", err)
+		return uid.Job{}, fmt.Errorf("resume the suspended timeouts: %w", err)
 	}
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {

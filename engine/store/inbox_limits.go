@@ -19,7 +19,7 @@ func (s *Store) PublishLimits(ctx context.Context, limits bounds.Engine) error {
 		err = pgx.BeginFunc(ctx, s.urgentPool, func(tx pgx.Tx) error { return writeLimitsComment(ctx, tx, limits) })
 	}
 	if err != nil {
-		return fmt.Errorf("publish the limits of submissions: %w", err)
+		return fmt.Errorf("publish the submission size limits: %w", err)
 	}
 	return nil
 }

@@ -47,7 +47,9 @@ type notItsTurnError struct {
 	fireAt   time.Time
 }
 
-func (*notItsTurnError) Error() string { return "it is not the turn of this run" }
+func (*notItsTurnError) Error() string {
+	return "this run cannot be retried until another run of its schedule has finished"
+}
 
 // addOutcome records what becomes of a job whose event the rules have accepted. refusal is why its run is not revived, or nil.
 // It reports whether the decision is to be written. A dry run treats a job that waits like one that changes now.

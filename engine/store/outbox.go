@@ -62,7 +62,7 @@ type storedRestriction struct {
 // says that some of their recipients may not have been imported yet.
 func (s *Store) ReadOutbox(ctx context.Context, cursor *QueueCursor) (rows []*OutboxRow, inboxHasRows bool, err error) {
 	if err := cursor.beforeRead(ctx, s.queries, "outbox"); err != nil {
-		return nil, false, fmt.Errorf("find the writers of the outbox: %w", err)
+		return nil, false, fmt.Errorf("find the transactions that are writing to the outbox: %w", err)
 	}
 	due, err := s.queries.DueDeliveries(ctx, db.DueDeliveriesParams{First: cursor.from, InboxFirst: s.inbox.from.Load(), MaxRows: maxOutboxRows, Bytes: maxOutboxBytes})
 	if err != nil {

@@ -31,7 +31,7 @@ const (
 // codeQueryCanceled is the SQLSTATE of a statement that has run out of time.
 const codeQueryCanceled = "57014"
 
-var errTooLargeToPlan = fmt.Errorf("the work is too large to plan: %w", context.DeadlineExceeded)
+var errTooLargeToPlan = fmt.Errorf("the work is too large to plan in a dry run: %w", context.DeadlineExceeded)
 
 // beginPlan is like begin, for a dry run.
 func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*pipelinedTx, error) {

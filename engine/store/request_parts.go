@@ -21,7 +21,7 @@ func (s *Store) KeepPart(ctx context.Context, request [16]byte, part int, body [
 	}
 	err := s.queries.KeepPart(ctx, db.KeepPartParams{Request: uid.Workflow(request), Part: int32(part), Body: body})
 	if err != nil {
-		return fmt.Errorf("keep part %d of a request: %w", part, err)
+		return fmt.Errorf("store part %d of a request: %w", part, err)
 	}
 	return nil
 }

@@ -208,7 +208,7 @@ func (s *Store) detachAndDrop(ctx context.Context, parent string, d tables.Day) 
 	}
 	reattached, err := s.dropDetached(ctx, parent, d)
 	if err == nil && reattached {
-		err = fmt.Errorf("a job from that day was retried, so the day's partitions are kept")
+		err = fmt.Errorf("cannot drop an expired day's partitions yet, because a job from that day was retried")
 	}
 	return err
 }

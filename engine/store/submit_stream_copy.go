@@ -79,7 +79,7 @@ func (st *streamedSubmission) sendEdges(ctx context.Context, thresholdBytes int)
 	}
 	err := st.copyNow(ctx, &st.edges, "edges", create.EdgeColumns)
 	if pg.Code(err) == pg.CodeUnique {
-		return tables.Invalid("two edges between the same pair of nodes: give one edge with both conditions")
+		return tables.Invalid("two edges between the same pair of nodes: merge them into one edge with both conditions")
 	}
 	return err
 }

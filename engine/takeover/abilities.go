@@ -15,7 +15,7 @@ const CodeTooOld = "HD003"
 func (r *Reader) AbilitiesInUse(ctx context.Context) (uint64, error) {
 	level, err := r.queries.AbilitiesInUse(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("read the level of abilities in use: %w", err)
+		return 0, fmt.Errorf("read the cluster's feature level: %w", err)
 	}
 	return uint64(level), nil
 }
@@ -25,7 +25,7 @@ func (r *Reader) AbilitiesInUse(ctx context.Context) (uint64, error) {
 func (r *Reader) RaiseAbilities(ctx context.Context, cluster uid.Workflow, epoch, level uint64) error {
 	err := r.queries.RaiseAbilities(ctx, db.RaiseAbilitiesParams{Cluster: cluster, Epoch: int64(epoch), Level: int64(level)})
 	if err != nil {
-		return fmt.Errorf("raise the level of abilities to %d: %w", level, err)
+		return fmt.Errorf("raise the cluster's feature level to %d: %w", level, err)
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func (r *Reader) TakeBearings(ctx context.Context, reign model.Reign, noted Cloc
 		err = ErrFenced
 	}
 	if err != nil {
-		return Bearings{}, fmt.Errorf("compare the database with the last leader's: %w", err)
+		return Bearings{}, fmt.Errorf("check whether the database was copied or restored since the previous leader: %w", err)
 	}
 	return b, nil
 }

@@ -61,7 +61,7 @@ func (r *Reader) Timeline(ctx context.Context) (int32, error) {
 func (r *Reader) Owner(ctx context.Context) (cluster uid.Workflow, epoch uint64, err error) {
 	state, err := r.queries.FenceState(ctx)
 	if err != nil {
-		return cluster, 0, fmt.Errorf("read whose database it is: %w", err)
+		return cluster, 0, fmt.Errorf("read which cluster owns the database: %w", err)
 	}
 	if state.ClusterID != nil {
 		cluster = *state.ClusterID
@@ -73,11 +73,11 @@ func (r *Reader) Owner(ctx context.Context) (cluster uid.Workflow, epoch uint64,
 // over becomes the new owner, and the old one is refused from then on.
 func (r *Reader) Disown(ctx context.Context, owner uid.Workflow) (wasOwner bool, err error) {
 	if err := r.queries.RetireLeases(ctx, &owner); err != nil {
-		return false, fmt.Errorf("set aside what the owner's attempts have logged: %w", err)
+		return false, fmt.Errorf("set aside the job logs written under the previous cluster: %w", err)
 	}
 	rows, err := r.queries.DisownFence(ctx, &owner)
 	if err != nil {
-		return false, fmt.Errorf("take the database from its owner: %w", err)
+		return false, fmt.Errorf("take over the database from the cluster that owns it: %w", err)
 	}
 	return rows > 0, nil
 }

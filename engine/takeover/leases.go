@@ -42,7 +42,7 @@ func (r *Reader) Leases(ctx context.Context, leases []fsm.Lease) ([]LeaseFact, e
 			})
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read the rows of leases: %w", err)
+			return nil, fmt.Errorf("read the leased jobs: %w", err)
 		}
 	}
 	return facts, nil

@@ -52,7 +52,7 @@ func (e *Ends) Queue(b *pgx.Batch) {
 // lostKeyError explains that a run cannot be revived, because another run has taken its key.
 func lostKeyError(r db.LostKeysView) error {
 	if r.HolderIsNull() {
-		return fmt.Errorf("%w: another workflow held its unique key %q a moment ago; try again", model.ErrRefused, r.Key())
+		return fmt.Errorf("%w: cannot restart this run, because another workflow held its unique key %q a moment ago; try again", model.ErrRefused, r.Key())
 	}
 	return model.KeyTakenBy(r.Holder(), r.Key())
 }

@@ -22,7 +22,7 @@ type KeyTakenError struct {
 }
 
 func (e *KeyTakenError) Error() string {
-	return fmt.Sprintf("workflow %s holds the unique key, and may end at any time", e.Holder)
+	return fmt.Sprintf("the unique key is in use by workflow %s, which may finish at any time", e.Holder)
 }
 
 // Take gives each free key to the first plan that wants it. Call it in the transaction that creates the runs.

@@ -59,7 +59,7 @@ func (k *Keys) Find(ctx context.Context, key string) (run uid.Workflow, holds bo
 func (k *Keys) Of(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]string, error) {
 	rows, err := k.queries.KeysOfRuns(ctx, ids)
 	if err != nil {
-		return nil, fmt.Errorf("unique keys of %d runs: %w", len(ids), err)
+		return nil, fmt.Errorf("read the unique keys of %d runs: %w", len(ids), err)
 	}
 	keys := make(map[uid.Workflow]string, len(rows))
 	for _, r := range rows {

@@ -162,7 +162,7 @@ func (v *Views) readFormerArgs(ctx context.Context, id uid.Job, actions []*heddl
 	}
 	rows, err := v.readDB.FormerArgs(ctx, db.FormerArgsParams{WorkflowID: id.Workflow, Node: id.Node, MaxRows: maxFormerArgs})
 	if err != nil {
-		return nil, fmt.Errorf("former arguments of job %s: %w", id, err)
+		return nil, fmt.Errorf("read the previous arguments of job %s: %w", id, err)
 	}
 	for _, r := range rows {
 		all = append(all, &heddlev1.FormerArgs{ChangedAt: tables.ProtoTimeOfColumn(r.At), ChangedBy: r.Author, Note: r.Note, Args: r.Args})

@@ -21,7 +21,7 @@ func (fs *failures) applyDecisions(ctx context.Context, q *db.Queries) error {
 	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return f.node.flags&tables.FlagReplaced != 0 })
 	for _, step := range []func(context.Context, *db.Queries) error{fs.dropResolved, fs.flagTolerated, fs.flagHolds, fs.flagUndone} {
 		if err := step(ctx, q); err != nil {
-			return fmt.Errorf("what has become of failures: %w", err)
+			return fmt.Errorf("read the resolution status of failed jobs: %w", err)
 		}
 	}
 	return nil

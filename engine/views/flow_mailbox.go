@@ -23,7 +23,7 @@ const maxUnreadSignals = 100
 func (v *Views) readUnreadSignals(ctx context.Context, id uid.Job) ([]*heddlev1.UnreadSignal, error) {
 	rows, err := v.readDB.UnreadSignals(ctx, db.UnreadSignalsParams{ID: id.Workflow, Node: id.Node, MaxRows: maxUnreadSignals})
 	if err != nil {
-		return nil, fmt.Errorf("unread messages of flow %s: %w", id, err)
+		return nil, fmt.Errorf("read the unread messages of flow %s: %w", id, err)
 	}
 	signals := make([]*heddlev1.UnreadSignal, len(rows))
 	for i, r := range rows {

@@ -34,7 +34,7 @@ func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1
 	defer done()
 	walk := pathWalk{v: v, workflow: w, summaries: map[int32]*nodeSummary{}, seen: map[int32]bool{}}
 	if err := walk.walkBack(ctx); err != nil {
-		return nil, fmt.Errorf("critical path of workflow %s: %w", id, err)
+		return nil, fmt.Errorf("compute the critical path of workflow %s: %w", id, err)
 	}
 	slices.Reverse(walk.path)
 	resp := &heddlev1.CriticalPathResponse{More: walk.more}

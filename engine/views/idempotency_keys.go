@@ -53,7 +53,7 @@ func (v *Views) IdempotencyKeys(ctx context.Context, req *heddlev1.JobServiceKey
 	if f.openAt != nil {
 		found.rows, err = v.filterRepeatable(ctx, found.rows, *f.openAt)
 		if err != nil {
-			return nil, fmt.Errorf("find where runs come from: %w", err)
+			return nil, fmt.Errorf("find the origins of runs: %w", err)
 		}
 	}
 	work, err := v.readIdempotencyKeys(ctx, f, found)

@@ -161,7 +161,7 @@ func (v *Views) CountJobsAhead(ctx context.Context, id uid.Job, limit int) (int,
 		Lim:      int32(limit + leases.LeaseCount()),
 	})
 	if err != nil {
-		return 0, fmt.Errorf("count the jobs before %s: %w", id, err)
+		return 0, fmt.Errorf("count the jobs queued ahead of %s: %w", id, err)
 	}
 	n := 0
 	for _, j := range found {

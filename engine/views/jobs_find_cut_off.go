@@ -30,7 +30,7 @@ func readCutOffs(ctx context.Context, q *db.Queries, keys []paging.Key) (cutOffs
 	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := q.CutOffAttempts(ctx, params)
 	if err != nil {
-		return nil, fmt.Errorf("attempts that were cut off: %w", err)
+		return nil, fmt.Errorf("find interrupted attempts: %w", err)
 	}
 	found := cutOffs{}
 	for _, r := range rows {

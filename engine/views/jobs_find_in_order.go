@@ -49,7 +49,7 @@ func (f *jobFilter) setOrder(order heddlev1.JobOrder) error {
 	case !isKnown:
 		return tables.Invalid("order %d is unknown", order)
 	case f.workflow == nil || f.uniqueKey != "":
-		return tables.Invalid("order is %v, which is for the jobs of one workflow; set workflow_id, and no unique key", order)
+		return tables.Invalid("order is %v, which can only sort the jobs of one workflow; set workflow_id, and omit the unique key", order)
 	}
 	f.order, f.ranks = order, map[int32]int64{}
 	return nil

@@ -47,7 +47,7 @@ func (v *Views) explainWait(ctx context.Context, row *jobRow, now time.Time) (*h
 	} else {
 		var name string
 		if err := json.Unmarshal(args, &name); err != nil {
-			return nil, fmt.Errorf("the name of its signal: %w", err)
+			return nil, fmt.Errorf("read the name of the awaited signal: %w", err)
 		}
 		code = "signal"
 		text = fmt.Sprintf("it is waiting for the signal %q", name)

@@ -201,7 +201,7 @@ func (v *Views) showAwaitedLocks(ctx context.Context, standings map[uid.Job]*hed
 	}
 	claims, err := v.readDB.AwaitedClaims(ctx, params)
 	if err != nil {
-		return fmt.Errorf("the locks that flows wait for: %w", err)
+		return fmt.Errorf("read the locks that flows wait for: %w", err)
 	}
 	for _, claim := range claims {
 		s := asked[claim.Ord-1]

@@ -58,7 +58,7 @@ func (v *Views) nameScopes(ctx context.Context, id uid.Workflow, from dag.ID) (s
 	if from != dag.Root {
 		nodes, err := v.mainDB.Surroundings(ctx, db.SurroundingsParams{ID: id, Node: int32(from)})
 		if err != nil {
-			return nil, fmt.Errorf("batches around node %d of workflow %s: %w", from, id, err)
+			return nil, fmt.Errorf("find the batches that contain node %d of workflow %s: %w", from, id, err)
 		}
 		if len(nodes) == 0 {
 			return nil, notFoundJob(uid.Job{Workflow: id, Node: int32(from)})

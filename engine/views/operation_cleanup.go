@@ -28,7 +28,7 @@ func withoutCleanup(ctx context.Context, q *db.Queries, rows []jobRow, cancelled
 	if len(params.Ids) > 0 {
 		found, err := q.CleanupContainers(ctx, params)
 		if err != nil {
-			return nil, fmt.Errorf("find the jobs that clean up: %w", err)
+			return nil, fmt.Errorf("find the cleanup jobs: %w", err)
 		}
 		for _, container := range found {
 			cleansUp[paging.Key{ID: container.ID, Node: container.Node}] = true

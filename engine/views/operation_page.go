@@ -166,7 +166,7 @@ func (v *Views) pageOfIDs(ctx context.Context, op *RunningOperation) (*model.Ope
 	if op.Cursor != "" {
 		n, err := strconv.Atoi(op.Cursor)
 		if err != nil || n < 0 || n > len(ids) {
-			return nil, fmt.Errorf("cursor %q is none of %d ids", op.Cursor, len(ids))
+			return nil, fmt.Errorf("cursor %q is not a valid position in the list of %d IDs", op.Cursor, len(ids))
 		}
 		from = n
 	}

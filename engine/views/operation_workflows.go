@@ -34,7 +34,7 @@ func checkTaggedWorkflows(action heddlev1.Action, sel *heddlev1.Selection) error
 	case !sel.GetTaggedWorkflows():
 		return nil
 	case action != heddlev1.Action_ACTION_CANCEL && action != heddlev1.Action_ACTION_DELETE:
-		return tables.Invalid("selection.tagged_workflows is only for a cancel or a delete; omit it")
+		return tables.Invalid("selection.tagged_workflows is only for a cancel or a delete operation; omit it")
 	case sel.GetFilter().GetTag() == "":
 		return tables.Invalid("selection.tagged_workflows is set, but filter.tag is not; name the tag")
 	}

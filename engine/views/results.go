@@ -41,7 +41,7 @@ func (v *Views) Results(ctx context.Context, q model.ResultsQuery, send func(*he
 	}
 	batch, err := v.openBatchResults(ctx, q.Workflow, node, q.Kind, q.After)
 	if err != nil {
-		return fmt.Errorf("results of batch %d of workflow %s: %w", node, q.Workflow, err)
+		return fmt.Errorf("read the results of batch %d of workflow %s: %w", node, q.Workflow, err)
 	}
 	hasSent := false
 	sendPage := func(results []*heddlev1.Result) error {
@@ -69,7 +69,7 @@ func (v *Views) resolveResults(ctx context.Context, q model.ResultsQuery) (node 
 func (v *Views) sendJobResult(ctx context.Context, q model.ResultsQuery, node dag.ID, send func(*heddlev1.ResultsResponse) error) error {
 	rows, err := v.mainDB.OneResult(ctx, db.OneResultParams{WorkflowID: q.Workflow, Node: int32(node)})
 	if err != nil {
-		return fmt.Errorf("result of job %d of workflow %s: %w", node, q.Workflow, err)
+		return fmt.Errorf("read the result of job %d of workflow %s: %w", node, q.Workflow, err)
 	}
 	sendPage := func(results []*heddlev1.Result) error {
 		return send(&heddlev1.ResultsResponse{Results: results, Kind: q.Kind})

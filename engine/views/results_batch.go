@@ -95,7 +95,7 @@ func (b *batchResults) sendAll(ctx context.Context, send func([]*heddlev1.Result
 		)
 		members, hasMore, err = b.nextPage(ctx)
 		if err != nil {
-			return fmt.Errorf("results of batch %d of workflow %s: %w", b.batch, b.params.WorkflowID, err)
+			return fmt.Errorf("read the results of batch %d of workflow %s: %w", b.batch, b.params.WorkflowID, err)
 		}
 		if err := b.views.sendResults(ctx, b.params.WorkflowID, members, send); err != nil {
 			return err

@@ -27,7 +27,7 @@ func (v *Views) readRunKeys(ctx context.Context, jobs []uid.Job) (runKeys, error
 	}
 	rows, err := v.readDB.KeysOfRuns(ctx, ids)
 	if err != nil {
-		return nil, fmt.Errorf("the unique keys of %d runs: %w", len(ids), err)
+		return nil, fmt.Errorf("read the unique keys of %d runs: %w", len(ids), err)
 	}
 	keys := make(runKeys, len(rows))
 	for _, r := range rows {

@@ -183,7 +183,7 @@ func describeTarget(w *targets.Wait, shown *heddlev1.Target) string {
 		text += phaseWords[w.Other.Phase]
 	}
 	if isMissing && w.HasOnlyGrace() {
-		text += "; the wait fails if that lasts for a minute"
+		text += "; the wait fails if the run is still missing after a minute"
 	}
 	return text
 }

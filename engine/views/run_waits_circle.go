@@ -50,7 +50,7 @@ func (v *Views) explainCircle(ctx context.Context, waits []uid.Job) ([]*heddlev1
 		reason.Text += ": " + described.text
 		reason.Runs = described.runs
 	}
-	reason.Text += "; unless one of these waits ends in another way, such as by a timeout, you must cancel one"
+	reason.Text += "; cancel one of the waits to break the cycle, unless one will end by itself, such as by a timeout"
 	return []*heddlev1.Reason{reason}, nil
 }
 

@@ -14,7 +14,7 @@ import (
 func (v *Views) Excludes(ctx context.Context, run uid.Workflow) (bool, error) {
 	row, err := v.mainDB.PlacesOfRun(ctx, run)
 	if err != nil {
-		return false, fmt.Errorf("read what run %s holds: %w", run, err)
+		return false, fmt.Errorf("check whether run %s is mutually exclusive with other runs: %w", run, err)
 	}
 	if row.Keyed || row.Schedule == nil {
 		return row.Keyed, nil

@@ -89,7 +89,7 @@ func (ws *Waits) Link(ctx context.Context, reign model.Reign, job uid.Job, hash 
 		case err != nil:
 			return err
 		case node.Route != model.RouteApproval:
-			return fmt.Errorf("%w: the node is not waiting for a decision", model.ErrRefused)
+			return fmt.Errorf("%w: the node is not waiting for a decision on an approval request", model.ErrRefused)
 		case node.State == tables.StateEnded:
 			return fmt.Errorf("%w: the node has already finished", model.ErrRefused)
 		}
@@ -147,7 +147,7 @@ func (node *lockedWait) awaited() (wait approval.Wait, err error) {
 		return approval.Wait{IsApproval: true}, nil
 	}
 	if err := json.Unmarshal(node.Args, &wait.Signal); err != nil {
-		return wait, fmt.Errorf("the name of its signal: %w", err)
+		return wait, fmt.Errorf("read the name of the awaited signal: %w", err)
 	}
 	return wait, nil
 }

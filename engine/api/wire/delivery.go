@@ -34,7 +34,7 @@ func (l Limits) convertDeliveries(all []*heddlev1.Delivery, callByPlace map[int3
 func (l Limits) checkDelivery(m *heddlev1.Delivery, call *heddlev1.Call) error {
 	switch {
 	case !flow.IsDelivery(call.GetType()) || call.GetOutcome() != 0:
-		return Invalid("place", "%d does not identify an open tell or detach call in this round", m.GetPlace())
+		return Invalid("place", "%d does not identify an unfinished Tell or Detach call in this flow replay", m.GetPlace())
 	case call.GetType() == heddlev1.CallType_CALL_TYPE_DETACH:
 		_, err := l.DetachedChild(m.GetChild())
 		return Within("child", err)
@@ -54,7 +54,7 @@ func (l Limits) DetachedChild(m *heddlev1.Submission) (*model.Submission, error)
 	case flow.Spec(m) == nil:
 		return nil, Invalid("", "has no job or flow; set one of them")
 	case m.GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_REFUSE:
-		return nil, Invalid("on_conflict", "is %s, but a detached child can only join the run that holds its unique key, or be rejected", m.GetOnConflict())
+		return nil, Invalid("on_conflict", "is %s, which a detached child does not support; if its unique key is in use, the child can only join the existing run or be rejected", m.GetOnConflict())
 	}
 	sub, err := l.Submission(m)
 	return &sub, err
@@ -117,9 +117,9 @@ func (l Limits) FlowToStart(m *heddlev1.Submission, by *model.Restriction) (*mod
 	case m.GetFlow() == nil:
 		return nil, Invalid("flow", "is not set; only a flow has a mailbox")
 	case m.GetUnique() == "":
-		return nil, Invalid("unique", "is empty; the message goes to the run that holds this key")
+		return nil, Invalid("unique", "is empty; set the unique key of the run that should receive the message")
 	case m.GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN:
-		return nil, Invalid("on_conflict", "is %s, but the message goes to the run that holds the key; omit it", m.GetOnConflict())
+		return nil, Invalid("on_conflict", "is %s, but a message always goes to the run that holds the unique key; omit this field", m.GetOnConflict())
 	}
 	sub, err := l.Submission(m)
 	sub.By = by

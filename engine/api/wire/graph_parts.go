@@ -51,7 +51,7 @@ func (l Limits) convertJobOfPart(spec *heddlev1.NodeSpec, defaults *jobDefaults,
 	hasOptions := spec.GetHold() || spec.GetCleanup() || spec.GetProducer()
 	switch {
 	case spec.GetBatch() != nil || spec.GetWait() != nil || hasEdges || hasOptions:
-		return Invalid("", "is a batch or a wait, or sets after, join, hold, cleanup or producer; send it in the graph that names the parts")
+		return Invalid("", "is a batch or a wait, or sets after, join, hold, cleanup or producer; an uploaded part can contain only plain jobs, so send this node in the main graph")
 	case spec.GetIn() != "":
 		return Invalid("in", "%q is set; in a part, set container to the number of the batch instead", clipForError(spec.GetIn()))
 	case spec.GetContainer() > 0:

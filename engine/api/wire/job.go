@@ -99,7 +99,7 @@ func (l Limits) convertFlowAsSent(spec *heddlev1.JobSpec, defaults *jobDefaults,
 		return Invalid("kind", "%q begins with %q, which the engine adds; omit that prefix", spec.GetKind(), flow.Prefix)
 	}
 	if len(spec.GetUses()) > 0 {
-		return Invalid("uses", "%q is set, but a flow holds no resources while it waits; set it on the jobs that the flow starts", spec.GetUses())
+		return Invalid("uses", "%q is set, but a flow holds no resources while it waits; set this option on the jobs that the flow starts", spec.GetUses())
 	}
 	if err := l.convertJobAsSent(spec, defaults, out); err != nil {
 		return err

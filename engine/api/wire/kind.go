@@ -33,7 +33,7 @@ func (l Limits) KindDefaults(d *heddlev1.KindDefaults) error {
 	}
 	keyed := &heddlev1.Submission{UniqueFor: d.GetUniqueFor(), OnConflict: d.GetOnConflict(), FreeOnFailure: d.GetFreeOnFailure()}
 	if !d.GetUniqueByArgs() && proto.Size(keyed) > 0 {
-		return Invalid("unique_by_args", "is not set, but unique_for, on_conflict or free_on_failure is; set it, or omit those fields")
+		return Invalid("unique_by_args", "is not set, but unique_for, on_conflict and free_on_failure need it; set this field, or omit those options")
 	}
 	keyed.Unique = name
 	_, err := convertUnique(keyed, "")

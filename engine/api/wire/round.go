@@ -131,7 +131,7 @@ func checkReadOrders(calls []*heddlev1.Call) error {
 			return withinItem("calls", i, Invalid("notes.read_order", "%d is negative", order))
 		}
 		if other, taken := nameByOrder[order]; taken {
-			return withinItem("calls", i, Invalid("notes.read_order", "%d is already used by the call %q; give each result the next number", order, clipForError(other)))
+			return withinItem("calls", i, Invalid("notes.read_order", "%d is already used by the call %q; number the call results consecutively, in the order in which the flow read them", order, clipForError(other)))
 		}
 		if order > 0 {
 			nameByOrder[order] = call.GetName()
@@ -186,7 +186,7 @@ func (l Limits) checkCall(call *heddlev1.Call) error {
 	}
 	hasArgsOfNode := len(call.GetArgs()) > 0 && call.GetType() != heddlev1.CallType_CALL_TYPE_DETACH
 	if hasArgsOfNode || len(call.GetMembers()) > 0 || call.GetCounts() != nil || call.GetMayHaveRun() {
-		return Invalid("", "has args, members, counts or may_have_run, which the engine takes from the call's node; omit them")
+		return Invalid("", "has args, members, counts or may_have_run, which the engine fills in itself; omit these fields")
 	}
 	return l.checkBodySize("result", len(call.GetResult()))
 }
@@ -201,11 +201,11 @@ func (l Limits) convertCallNodes(m *heddlev1.CallNodes, call *heddlev1.Call, has
 	hasNode := hasNewNode || call.GetNode() > 0
 	switch {
 	case !flow.HasNode(call.GetType()):
-		return out, Invalid("place", "%d does not identify a call in this round that has a node", m.GetPlace())
+		return out, Invalid("place", "%d does not identify a call in this flow replay that creates a graph node, such as a job or batch", m.GetPlace())
 	case isOwnNode && hasNewNode:
-		return out, Invalid("into", "is not set, but call %d has its node already", m.GetPlace())
+		return out, Invalid("into", "is not set, but call %d has its node already; to add more nodes, specify the batch to add them to", m.GetPlace())
 	case !isOwnNode && (m.GetInto() < 0 || !hasNode):
-		return out, Invalid("into", "%d does not lead to a batch of call %d", m.GetInto(), m.GetPlace())
+		return out, Invalid("into", "%d does not identify a batch that belongs to call %d", m.GetInto(), m.GetPlace())
 	case !isOwnNode:
 		out.Into = m.GetInto()
 		if len(m.GetGraph().GetNodes()) == 0 {
@@ -236,7 +236,7 @@ func checkOwnNode(nodes []model.NewNode, callName string) error {
 	for i, node := range nodes {
 		isOutermost := node.Container >= 0 // the new batches have negative numbers
 		if isOutermost != (i == 0) {
-			return Invalid("graph", "must be one node, with all others inside it")
+			return Invalid("graph", "must be one node at the top level, with all other nodes nested inside it")
 		}
 	}
 	if nodes[0].Name != callName {
@@ -294,7 +294,7 @@ func checkAwaited(awaited *heddlev1.Awaited, getsNode map[int32]bool) error {
 	case !awaited.GetAnyCall() && calls+signals > flow.Events:
 		return Invalid("", "%d events are over the limit of %d; set any_call to wait for more calls", calls+signals, flow.Events)
 	case awaited.GetAnyCall() && calls == 0:
-		return Invalid("any_call", "is set, but no call is listed; list those that the round waits for, since one may have finished meanwhile")
+		return Invalid("any_call", "is set, but no call is listed; list the calls that the flow is waiting for, so that the engine can check whether one has already finished")
 	case calls > maxCalls:
 		return Invalid("", "%d calls are over the limit of %d", calls, maxCalls)
 	}
@@ -305,7 +305,7 @@ func checkAwaited(awaited *heddlev1.Awaited, getsNode map[int32]bool) error {
 	}
 	for _, place := range awaited.GetPlaces() {
 		if !getsNode[place] {
-			return Invalid("places", "%d does not identify a call whose node is sent with this round", place)
+			return Invalid("places", "%d does not identify a call whose node is sent with this flow replay", place)
 		}
 	}
 	if until := awaited.GetUntilUs(); until < 0 || until > model.Never.UnixMicro() {

@@ -151,7 +151,7 @@ func (r *Recorder) FirstRuns(ctx context.Context, runs ...uid.Workflow) map[uid.
 	}
 	firstRuns, err := r.config.FirstRuns(ctx, runs)
 	if err != nil && ctx.Err() == nil {
-		r.config.Logger.Warn("cannot read the first runs of flows for the audit log", "error", err)
+		r.config.Logger.Warn("cannot look up the original run IDs of continued flows for the audit log", "error", err)
 	}
 	return firstRuns
 }

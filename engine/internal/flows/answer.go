@@ -43,7 +43,7 @@ func EncodeAnswer(ctx context.Context, q *db.Queries, id uid.Workflow, call *hed
 func useAnswer(call *heddlev1.Call, encoded []byte) error {
 	stored := &heddlev1.Call{}
 	if err := proto.Unmarshal(encoded, stored); err != nil {
-		return fmt.Errorf("the answer of call %q: %w", call.GetName(), err)
+		return fmt.Errorf("read the result of flow call %q: %w", call.GetName(), err)
 	}
 	flow.CopyAnswer(call, stored)
 	return nil

@@ -33,7 +33,7 @@ func ResolveAll(ctx context.Context, q *db.Queries, runs []uid.Workflow) (map[ui
 	}
 	rows, err := q.ResolveRuns(ctx, runs)
 	if err != nil {
-		return nil, fmt.Errorf("find the chain of run %s: %w", runs[0], err)
+		return nil, fmt.Errorf("find the continue-as-new chain of run %s: %w", runs[0], err)
 	}
 	chains := make(map[uid.Workflow]Chain, len(rows))
 	for _, r := range rows {

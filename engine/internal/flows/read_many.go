@@ -131,7 +131,7 @@ func readMembers(ctx context.Context, tx pgx.Tx, jobs []uid.Job, states []*heddl
 		return false, nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the maps of flows: %w", err)
+		return nil, fmt.Errorf("read the Map calls of flows: %w", err)
 	}
 	return states, nil
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-var errDoesNotFit = errors.New("the flow is too large to be read with others")
+var errDoesNotFit = errors.New("the flow's call history is too large for a request that reads several flows; read this flow in a separate request")
 
 // page gathers the rows that one read returns for one flow.
 type page struct {

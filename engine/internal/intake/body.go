@@ -337,5 +337,5 @@ func gunzip(into *bytes.Buffer, compressed []byte, maxBytes int) error {
 }
 
 func tooLargeError(maxBytes int) error {
-	return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("the message is larger than the limit of %d bytes; send less at once", maxBytes))
+	return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf("the message is larger than the limit of %d bytes; split it into smaller requests", maxBytes))
 }

@@ -192,7 +192,7 @@ func (j *Joiner) dropParts(ctx context.Context, requestID uuid.UUID) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dropPartsTimeout)
 	defer cancel()
 	if err := j.Parts.DropParts(ctx, requestID); err != nil {
-		j.Logger.DebugContext(ctx, "cannot delete the parts of a request, so they are kept for an hour", "error", err)
+		j.Logger.DebugContext(ctx, "cannot delete the stored parts of a multipart request; they expire after an hour", "error", err)
 	}
 }
 

@@ -106,7 +106,7 @@ type told struct {
 func readTold(ctx context.Context, q *db.Queries) ([]*told, error) {
 	rows, err := q.ToldProblems(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("read the problems that were told: %w", err)
+		return nil, fmt.Errorf("read which problem notifications were already sent: %w", err)
 	}
 	known := make([]*told, len(rows))
 	for i, r := range rows {

@@ -195,7 +195,7 @@ func findDenied(ctx context.Context, q *db.Queries, waits []Wait) (map[int]*mode
 		if by == nil {
 			var r heddlev1.TargetReach
 			if err := proto.Unmarshal(w.Reach, &r); err != nil {
-				return nil, fmt.Errorf("read who has made the wait %s: %w", w.Job(), err)
+				return nil, fmt.Errorf("decode the permissions of the caller that created wait node %s: %w", w.Job(), err)
 			}
 			by = &model.Restriction{Caller: r.GetCaller(), Queues: r.GetQueues(), Tenant: r.GetTenant(), SeesScope: r.GetSeesScope(), RunsJobs: r.GetRunsJobs()}
 			makers[string(w.Reach)] = by

@@ -33,7 +33,7 @@ func followPeriods(ctx context.Context, q *db.Queries, waits []Wait, withResults
 	}
 	rows, err := q.ProgressOfTargetSchedules(ctx, params)
 	if err != nil {
-		return fmt.Errorf("read the periods of %d runs that others wait for: %w", len(asked), err)
+		return fmt.Errorf("read the schedule periods of %d awaited runs: %w", len(asked), err)
 	}
 	denied, err := findDenied(ctx, q, waits)
 	if err != nil {
@@ -104,7 +104,7 @@ func takeStandIns(ctx context.Context, q *db.Queries, waits []scheduledWait, wit
 	}
 	rows, err := q.StandInRuns(ctx, params)
 	if err != nil {
-		return fmt.Errorf("look for later runs that %d waits can take: %w", len(asked), err)
+		return fmt.Errorf("look for later scheduled runs that can satisfy %d wait nodes: %w", len(asked), err)
 	}
 	runOf := map[*Wait]uid.Workflow{}
 	for _, row := range rows {

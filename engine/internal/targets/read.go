@@ -123,7 +123,7 @@ func readWaits(ctx context.Context, q *db.Queries, jobs []uid.Job, withResults b
 	}
 	rows, err := q.ReadRunWaits(ctx, params)
 	if err != nil {
-		return nil, fmt.Errorf("read %d waits for other runs: %w", len(jobs), err)
+		return nil, fmt.Errorf("read %d nodes that are waiting for other runs: %w", len(jobs), err)
 	}
 	waits := make([]Wait, len(rows))
 	addresses := make([]address, len(rows))
@@ -162,7 +162,7 @@ func readStates(ctx context.Context, q *db.Queries, addresses []address, withRes
 	}
 	rows, err := readTargets(ctx, q, params)
 	if err != nil {
-		return nil, fmt.Errorf("read %d runs that others wait for: %w", len(distinct), err)
+		return nil, fmt.Errorf("read %d awaited runs: %w", len(distinct), err)
 	}
 	for i, a := range distinct {
 		*states[a] = State{ReadTargetsRow: rows[i], Phase: phaseOf(a, &rows[i])}
