@@ -81,7 +81,7 @@ func (c *checker) useIn(root ast.Node) (use flowUse) {
 }
 
 const startsGoroutine = "a goroutine runs in a different order on every replay, and must not use the flow; " +
-	"Start several children and Get their results, or move the goroutine into a step"
+	"call Start for each child job and then Get for each result, or move the goroutine into a step"
 
 func (c *checker) checkGoroutineOfGroup(call *ast.CallExpr) {
 	switch c.calleeName(call) {
@@ -112,12 +112,13 @@ func (c *checker) objectOf(expr ast.Expr) types.Object {
 
 func (c *checker) checkDefer(statement *ast.DeferStmt) {
 	if c.useIn(statement.Call) > usesNoFlow {
-		c.report(statement, "a deferred call is not made if the flow is cancelled; clean up in f.Undo, and before the function returns nil")
+		c.report(statement, "a deferred call is not made if the flow is cancelled; "+
+			"instead of defer, register the cleanup with f.Undo, and also run it before the flow function returns nil")
 	}
 	onlySet := assignedIn(statement)
 	for node := range ast.Preorder(statement) {
 		if name, isName := node.(*ast.Ident); isName && !slices.Contains(onlySet, ast.Expr(name)) && c.isNamedErrorOutside(name, statement) {
-			c.report(statement, "a deferred function sees a nil %s whenever the flow waits or is cancelled, as if it had succeeded; handle failures in f.Undo", name.Name)
+			c.report(statement, "a deferred function sees a nil %s whenever the flow waits or is cancelled, as if the flow had succeeded; handle failures in f.Undo", name.Name)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (c *checker) checkUndos(statements []ast.Stmt, body *ast.BlockStmt) {
 		case c.calleeName(call) == undoMethod:
 			if work != nil && c.undoesWorkAbove(call, work, result, body) {
 				c.report(call, "this Undo is below %s, so it is not registered if a cancellation or a crash interrupts that call; "+
-					"move it above the call, and identify the work to undo by an ID that you choose in advance",
+					"move the Undo above the call, and identify the work to undo by an ID that you choose in advance",
 					types.ExprString(work.Fun))
 			}
 			work = nil

@@ -42,7 +42,7 @@ func newAddedGroup(headers map[string]string) *Group {
 // buildAddition returns the result of encodeAddition for the nodes that fn adds to an empty group.
 func buildAddition(target additionTarget, fn func(g *Group)) (*heddlev1.Graph, error) {
 	if fn == nil {
-		return nil, invalid(errors.New("the function that adds the nodes is nil"))
+		return nil, invalid(errors.New("the function that adds the workflow nodes is nil"))
 	}
 	g := newAddedGroup(nil)
 	fn(g)

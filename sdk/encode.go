@@ -158,7 +158,7 @@ func noRetryIfInvalid(err error) error {
 // checkLone returns an error if the job only makes sense in a graph.
 func (j *Job) checkLone() error {
 	if j.wait != nil {
-		return errors.New("a wait submitted on its own would do nothing; add it to a workflow")
+		return errors.New("a wait (such as a timer or signal wait) submitted on its own would do nothing; add it to a workflow")
 	}
 	if j.hasOwnName {
 		return fmt.Errorf("name %q: a job submitted on its own cannot have a name; leave it empty", j.opts.Name)

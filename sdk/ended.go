@@ -83,7 +83,7 @@ func (o EndedOptions) check(id string) error {
 	case o.Path == "":
 		return nil
 	case strings.Contains(id, "/"):
-		return fmt.Errorf("path %q: the ID %s already refers to a node; pass the ID of its run instead", o.Path, id)
+		return fmt.Errorf("path %q: the ID %s already refers to a node inside a run; to use a path, pass the ID of the run itself", o.Path, id)
 	case strings.Contains("/"+o.Path+"/", "//"), !utf8.ValidString(o.Path), strings.ContainsRune(o.Path, 0):
 		return fmt.Errorf(`path %q: must be node names separated by "/", such as "load/orders"`, o.Path)
 	}

@@ -110,7 +110,7 @@ func explainFailedFast(w *heddlev1.Workflow, path string) (reasons []Reason) {
 	}
 	for _, b := range batches {
 		if b.GetFailedFast() && b.GetStopped() > 0 && len(reasons) < maxExplainedJobs {
-			text := fmt.Sprintf("the batch %q has failed fast and stopped %d of its members; to resume them, retry or dismiss its failed jobs", b.GetPath(), b.GetStopped())
+			text := fmt.Sprintf("the batch %q has failed fast and stopped %d of its members; to resume them, retry or dismiss the batch's failed jobs", b.GetPath(), b.GetStopped())
 			reasons = append(reasons, Reason{Code: "failed fast", Text: text, Nodes: []int{int(b.GetNode())}})
 		}
 	}
@@ -177,11 +177,11 @@ func explainWithoutJobs(w *heddlev1.Workflow, path string) []Reason {
 			all = append(all, Reason{Code: "incoming", Text: fmt.Sprintf("jobs are still being added to the batch %q", b.GetPath()), Nodes: []int{int(b.GetNode())}})
 		}
 		if b.GetOpen() && stateOf(b.GetState()).Outcome() == 0 {
-			all = append(all, Reason{Code: "open", Text: fmt.Sprintf("the batch %q is open; to let it finish, call Run.Seal", b.GetPath()), Nodes: []int{int(b.GetNode())}})
+			all = append(all, Reason{Code: "open", Text: fmt.Sprintf("the batch %q is open for more jobs; to let it finish, call Run.Seal", b.GetPath()), Nodes: []int{int(b.GetNode())}})
 		}
 	}
 	if path == "" && w.GetOpen() {
-		all = append(all, Reason{Code: "open", Text: "the workflow is open; to let it finish, call Run.Seal"})
+		all = append(all, Reason{Code: "open", Text: "the workflow is open for more jobs; to let it finish, call Run.Seal"})
 	}
 	return all
 }

@@ -89,7 +89,7 @@ func (g *fieldGaps) ownExtras() []string {
 type renamedError struct{ from, to string }
 
 func (e *renamedError) Error() string {
-	return fmt.Sprintf("the stored field %q is not in the type, and the type's field %q has no stored value", e.from, e.to)
+	return fmt.Sprintf("the stored field %q is not in the type, and the type's field %q has no stored value, which suggests a renamed field", e.from, e.to)
 }
 
 // All returns the gaps as a flow stores them. If a sender's fields are too many or too long for that, it only says so.

@@ -199,7 +199,7 @@ func (k untypedKind) againWith(args any, opts []JobOptions) error {
 	again := &round.AgainError{Kind: k.name, Args: job.args, OptionsErr: errors.Join(job.err, job.opts.check())}
 	for _, o := range opts {
 		if o.Name != "" || !o.RunAt.IsZero() || o.Delay != 0 || o.WaitTimeout != 0 || o.Deadline != 0 || o.uniqueOptions() != (uniqueOptions{}) {
-			again.OptionsErr = errors.New("Name, RunAt, Delay, WaitTimeout, Deadline and the unique key cannot be changed after submission; remove them from the options")
+			again.OptionsErr = errors.New("Name, RunAt, Delay, WaitTimeout, Deadline and the unique key cannot be changed after submission; remove them from the options passed to Again")
 		}
 	}
 	again.Options = job.spec(job.opts.proto())

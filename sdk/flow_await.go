@@ -60,7 +60,7 @@ func Await[R any](f *Flow, ended Job) *Future[R] {
 func startAwait(f *Flow, defaultName string, ended Job, known *attempt.Known) untypedFuture {
 	awaited := ended.wait.GetEnded()
 	if awaited == nil {
-		f.round.ExitStuck("Await needs a wait from Ended or EndedKey; to run a job and wait for it, use Kind.Run")
+		f.round.ExitStuck("Await needs a wait created with Ended or EndedKey; to run a job and wait for it, use Kind.Run")
 	}
 	key := round.CallKey{Name: cmp.Or(ended.opts.Name, defaultName), IsExact: ended.hasOwnName, Type: heddlev1.CallType_CALL_TYPE_AWAIT}
 	if _, isID := target.ParseID(awaited.GetId()); awaited.GetId() != "" && !isID {
@@ -107,7 +107,7 @@ func readAnswerOfAwait(f *Flow, c *round.Call, known *attempt.Known, into any) e
 		return nil // a result that the other run has lost must not hold up a flow that ignores it
 	}
 	if len(c.GetResult()) == 0 && !c.Guessed() && !pointsToNone(into) {
-		f.round.Warn("the awaited run has no result, so the flow gets the zero value; await it with the kind that it was submitted as, or with heddle.None", "call", c.GetName())
+		f.round.Warn("the awaited run has no result, so the flow gets the zero value; call Await with the run's own kind, or use heddle.None if you expect no result", "call", c.GetName())
 	}
 	decodeOrExitStuck(c, known, c.GetResult(), into)
 	return nil

@@ -69,7 +69,7 @@ func fillerOf(f *Flow, fill func(context.Context, *Group), opts []BatchOptions) 
 		batch.batchNode.cleanup = cleanup
 		fill(ctx, &batch.Group)
 		if n := len(top.builder.nodes) - 1; n > flow.Calls {
-			return NoRetry(invalid(fmt.Errorf("the batch has %d nodes, but at most %d are allowed outside sequences; add jobs without edges with AddAll or AddSeq", n, flow.Calls)))
+			return NoRetry(invalid(fmt.Errorf("the batch has %d nodes, but at most %d can be added individually; use AddAll or AddSeq for jobs that have no dependencies", n, flow.Calls)))
 		}
 		checked := func(graph *heddlev1.Graph, into *int32) error {
 			for _, n := range graph.GetNodes() {

@@ -114,7 +114,8 @@ func (e *callError) Is(target error) bool {
 		return true
 	}
 	if text := attempt.TextOf(target); strings.HasSuffix(": "+e.end.Message, ": "+text) && isPlainError(target) && !errors.Is(e.end, target) {
-		e.call.Round().Warn("errors.Is cannot find this error in the stored error of a call, although their texts match; create it with heddle.NewError", "call", e.name)
+		e.call.Round().Warn("errors.Is cannot find this error in the stored error of a call, although their texts match; "+
+			"to keep a sentinel error recognizable after it is stored, create it with heddle.NewError", "call", e.name)
 	}
 	return false
 }

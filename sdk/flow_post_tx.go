@@ -38,7 +38,7 @@ func postInTransaction(ctx context.Context, client any, m txpost.Message, write 
 func recipientOfPost(m *txpost.Message) (*recipient, error) {
 	switch job, starts := m.Start.(Job); {
 	case m.Path != "" && m.RunID == "":
-		return nil, invalid(errors.New("a Path needs the id of the run; use Post"))
+		return nil, invalid(errors.New("a Path needs the id of the run; use Post, which takes a run ID"))
 	case textcut.ForPostgres(m.Path) != m.Path:
 		return nil, invalid(errors.New("the Path must be UTF-8 without zero bytes"))
 	case starts:

@@ -179,7 +179,7 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 		return fmt.Errorf("add now: %w", err)
 	}
 	if key == "" {
-		return fmt.Errorf("add now: %w", invalid(errors.New("key: empty; every AddNow needs a key that is unique in the job")))
+		return fmt.Errorf("add now: %w", invalid(errors.New("key: empty; every AddNow needs a key that is unique in the job, so that a retry does not add the same work twice")))
 	}
 	if err := checkText("key", key); err != nil {
 		return fmt.Errorf("add now: %w", invalid(err))

@@ -222,7 +222,7 @@ func (f *JobFilter) proto() (*heddlev1.JobFilter, error) {
 	}
 	switch {
 	case f.Batch < 0 || f.Batch > math.MaxInt32:
-		errs = append(errs, fmt.Errorf("batch: %d is not the number of a batch; take it from BatchStatus.Node", f.Batch))
+		errs = append(errs, fmt.Errorf("batch: %d is not the node number of a batch; take it from BatchStatus.Node", f.Batch))
 	case f.Batch > 0:
 		m.Batch = new(int32(f.Batch))
 	}

@@ -112,7 +112,7 @@ func (k untypedKind) job(args any, opts []JobOptions) Job {
 		j.err = fmt.Errorf("defaults of kind %q: %w", k.name, errKeyOfKind)
 	}
 	if k.isFlow && j.err == nil && len(j.opts.Uses) > 0 {
-		j.err = fmt.Errorf("flow %q: uses %q: a flow cannot hold resources; set Uses on the jobs that it starts", k.name, j.opts.Uses)
+		j.err = fmt.Errorf("flow %q: uses %q: a flow cannot hold resources, because rate and concurrency limits apply only to jobs; set Uses on the jobs that it starts", k.name, j.opts.Uses)
 	}
 	return j
 }

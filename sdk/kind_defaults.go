@@ -80,11 +80,12 @@ func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 func (o *JobOptions) checkStorable() error {
 	switch {
 	case !o.uniqueOptions().canBeDefaults():
-		return errors.New("a unique key or its options are set, but all jobs of a kind cannot share one key; set UniqueByValues instead, or set Unique on each job")
+		return errors.New("a unique key or its options are set, but all jobs of a kind cannot share one key, since they would count as duplicates; " +
+			"set UniqueByValues instead, or set Unique on each job")
 	case o.UniqueByArgs && !o.UniqueByValues:
-		return errors.New("UniqueByArgs is set, but only the Go SDK can compute its keys, so jobs from other clients would not be deduplicated; set UniqueByValues instead")
+		return errors.New("UniqueByArgs is set, but only the Go SDK can compute such unique keys, so jobs from other clients would not be deduplicated; set UniqueByValues instead")
 	case !o.RunAt.IsZero():
-		return errors.New("RunAt is set, but a time cannot be a stored default; use Delay, or set RunAt on each job")
+		return errors.New("RunAt is set, but a fixed time cannot be a stored default of a job kind; use Delay, or set RunAt on each job")
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func (k untypedKind) lastResult(ctx context.Context, into any) error {
 	case !res.GetScheduled():
 		return NoRetry(fmt.Errorf("%s: %w: this run was not started by a schedule; to start a run manually, trigger its schedule", op, ErrNoResult))
 	case res.GetAmbiguous():
-		return NoRetry(fmt.Errorf("%s: %w: run %s has several matching jobs; give each job a distinct Name, and call LastResult from that job", op, ErrInvalid, res.GetWorkflowId()))
+		return NoRetry(fmt.Errorf("%s: %w: run %s has several matching jobs; give each job a distinct Name, and call LastResult from the job whose previous result you need", op, ErrInvalid, res.GetWorkflowId()))
 	case res.GetWorkflowId() == "":
 		return nil
 	}

@@ -66,7 +66,7 @@ func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []S
 		c.warnOfSchedule(w.GetName(), w.GetText())
 	}
 	if gone := res.GetDeleted(); len(gone) > 0 {
-		c.cfg.Logger.Info("deleted schedules that their owner no longer lists", "owner", owner, "schedules", gone)
+		c.cfg.Logger.Info("deleted schedules that their owner no longer lists in ApplySchedules", "owner", owner, "schedules", gone)
 	}
 	return err
 }

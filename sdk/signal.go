@@ -124,7 +124,7 @@ func (s Signal[T]) ResultOf(ctx context.Context, run *Run, path string) (T, erro
 // the node fails when it is reached. Reject returns ErrRefused if the node has already received its signal.
 func (r *Run) Reject(ctx context.Context, path, reason string) error {
 	if reason == "" {
-		return invalid(errors.New("reason: empty; say why the node fails"))
+		return invalid(errors.New("reason: empty; say why you are rejecting the wait or approval"))
 	}
 	_, err := r.signal(ctx, "reject", heddlev1.State_STATE_FAILED, &heddlev1.SignalRequest{Path: path, Reject: reason})
 	return err

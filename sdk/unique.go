@@ -67,7 +67,8 @@ func (o *WorkflowOptions) uniqueOptions() uniqueOptions {
 
 var (
 	errUniqueInGraph = errors.New("unique: a unique key or its options are set, but only a workflow, or a job that is submitted on its own, can have a unique key")
-	errKeyOfKind     = errors.New("unique: Unique or a related option is set, but all jobs of a kind cannot share one key; set UniqueByArgs instead, or set Unique on each job")
+	errKeyOfKind     = errors.New("unique: Unique or a related option is set, but all jobs of a kind cannot share one key, since they would count as duplicates; " +
+		"set UniqueByArgs instead, or set Unique on each job")
 )
 
 // canBeDefaults reports whether the options can be the defaults of a kind.
@@ -80,7 +81,7 @@ func (o uniqueOptions) checkInGraph() error {
 	switch {
 	case o.byArgs != "":
 		return errors.New("unique: " + o.byArgs + " is set, but only a workflow, or a job that is submitted on its own, can have a unique key; " +
-			"remove the option or, if it is a kind default, declare a second Kind with the same name and without the option")
+			"remove the option or, if it comes from the kind's defaults, use a second Kind that has the same name but omits the option")
 	case o != uniqueOptions{}:
 		return errUniqueInGraph
 	}

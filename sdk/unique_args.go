@@ -51,7 +51,7 @@ func warnOfSet(c *Client, kind, setPath string) {
 		log, throttle = c.cfg.Logger, &c.setWarnings
 	}
 	if throttle.News(kind) {
-		log.Warn("UniqueByValues ignores the members of a set, so jobs that differ only in that set are dropped as duplicates; "+
+		log.Warn("UniqueByValues ignores the members of a set (a map with empty values), so jobs that differ only in that set are dropped as duplicates; "+
 			"make the field a sorted slice or a map with true values, or set Unique on each job", "kind", kind, "field", setPath)
 	}
 }

@@ -82,7 +82,7 @@ func TestUniqueByArgsOptions(t *testing.T) {
 		work Work
 		want string
 	}{
-		{graph, "declare a second Kind"},
+		{graph, "use a second Kind"},
 		{sequence, "UniqueByArgs is set"},
 		{keyed.Job(1, JobOptions{Unique: "own", UniqueByArgs: true}), `"own": set Unique or UniqueByArgs, not both`},
 		{NewKind[int, None]("sync", JobOptions{Unique: "k", UniqueByArgs: true}).Job(1), `defaults of kind "sync"`},

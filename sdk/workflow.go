@@ -197,7 +197,7 @@ func (g *Group) AddFrom(producer Job) {
 	case producer.isFlow:
 		g.builder.addError(n.location(), errors.New("AddFrom needs a plain job, but this is a flow; use a job that fills the batch with Then or AddNow, or add the flow with Add"))
 	case producer.wait != nil:
-		g.builder.addError(n.location(), errors.New("AddFrom needs a plain job, but this is a wait; add it with Add"))
+		g.builder.addError(n.location(), errors.New("AddFrom needs a plain job, but this is a wait node, which has no handler that could add jobs to the batch; add it with Add"))
 	default:
 		n.producer = true
 	}
@@ -332,7 +332,8 @@ func (n *Node) addParents(j joinRule, count int, parents []Parent) {
 		n.builder.addError(n.location(), errors.New("AfterAny and AfterAtLeast need at least one parent"))
 		return
 	case n.join != joinNone && (n.join != j || j == joinAtLeast):
-		n.builder.addError(n.location(), errors.New("a node can use either After, or AfterAny, or one AfterAtLeast; to combine two, put an empty batch in between"))
+		n.builder.addError(n.location(), errors.New("a node can use either After, or AfterAny, or one AfterAtLeast; "+
+			"to combine two conditions, put one on an empty batch, and make that batch a parent of the node"))
 		return
 	case j == joinAtLeast && (count < 1 || count > len(parents)):
 		n.builder.addError(n.location(), fmt.Errorf("AfterAtLeast(%d) of %d parents: must be 1 to %d", count, len(parents), len(parents)))
@@ -358,11 +359,11 @@ func (n *Node) addParent(p Parent) {
 	case c.node == nil && c.path == "":
 		n.builder.addError(n.location(), errors.New("one of the parents is empty; pass a node, a batch, or a condition from On or Existing"))
 	case c.on == 0 || c.on&^Always != 0:
-		n.builder.addError(n.location(), fmt.Errorf("set of outcomes %d: must be 1 to %d", c.on, Always))
+		n.builder.addError(n.location(), fmt.Errorf("set of outcomes %d: must be 1 to %d; combine constants such as Succeeded and Failed", c.on, Always))
 	case c.node == nil && !n.builder.allowsExisting:
 		n.builder.addError(n.location(), fmt.Errorf("parent %q: Existing only works for nodes that are appended to a workflow", c.path))
 	case c.node != nil && c.node.builder != n.builder:
-		n.builder.addError(n.location(), fmt.Errorf("parent %s belongs to another graph; to continue a workflow that was submitted, use Run.Append and Existing, or Ended", c.node.location()))
+		n.builder.addError(n.location(), fmt.Errorf("parent %s belongs to another graph; to depend on a node of a submitted workflow, use Run.Append with Existing, or wait for the node with Ended", c.node.location()))
 	default:
 		n.parents = append(n.parents, c)
 		if c.node != nil {

@@ -16,9 +16,10 @@ const RecipientBytes = 256
 // The errors of deliveries that the engine and sdktest share.
 const (
 	NoOpenFlowText = "the flow has finished or never existed"
-	WithdrawnText  = "it was withdrawn before it could be delivered"
-	NoParentText   = "the flow is not the child of another flow; pass a detached child the Address of the flow that started it"
-	OwnKeyText     = "the flow's own run holds that unique key; give the child another key, or return Again"
+	WithdrawnText  = "the request was withdrawn before it could be delivered"
+	NoParentText   = "the flow is not the child of another flow, so it has no parent to send to; " +
+		"if it was started with Detach, pass the starting flow's Address in its arguments"
+	OwnKeyText = "the flow's own run holds that unique key, so the child cannot start; give the child another key, or return Again to restart this flow"
 )
 
 // RefusedPostLog is the log message for a post in a user's transaction that cannot be delivered. No caller is left to tell.
@@ -100,7 +101,7 @@ func KeepDelivery(stored, written *heddlev1.Call) {
 // DescribeDelivery says what an open tell or detach is waiting for, and why that may take long.
 func DescribeDelivery(c *heddlev1.Call) string {
 	if c.GetType() == heddlev1.CallType_CALL_TYPE_DETACH {
-		return fmt.Sprintf("the start of %q, which is delayed while the holder of its unique key is stopping", c.GetName())
+		return fmt.Sprintf("the start of %q, which is delayed while another run with the same unique key is stopping", c.GetName())
 	}
-	return fmt.Sprintf("the delivery of %q to %s, which is delayed while that mailbox is full", c.GetName(), c.GetRecipient())
+	return fmt.Sprintf("the delivery of %q to %s, which is delayed while the recipient's mailbox is full", c.GetName(), c.GetRecipient())
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrWaived refuses to declare a flow succeeded whose undo functions were waived. Such a Dismiss may be a repeat of the waiver.
-var ErrWaived = errors.New("the flow finished after its undo functions were waived, so it cannot count as succeeded; " +
+var ErrWaived = errors.New("the flow finished after someone let it skip undo functions, so it cannot count as succeeded; " +
 	"undo its work manually, and then dismiss its compensation status (mark) with heddle dismiss-mark or DismissMark")
 
 // CheckDismissal returns nil if a Dismiss with this result may waive what an open flow is stuck on: undo functions, or calls below a Since.
@@ -71,13 +71,14 @@ type Reader struct {
 func (r Reader) CheckReplace(place int32) error {
 	switch {
 	case !r.IsOpen:
-		return errors.New("the call succeeded, and its flow has already finished")
+		return errors.New("the call succeeded, and its flow has already finished, so the call's result can no longer be replaced")
 	case r.IsRunning:
 		return ErrRunning
 	}
 	for _, c := range r.Calls {
 		if slices.Contains(c.GetAfter(), place) {
-			return fmt.Errorf("the flow already read this result and then made the call %q; change the code so that it can read the stored result", c.GetName())
+			return fmt.Errorf("the flow already read this result and then made the call %q, so the result can no longer be replaced; "+
+				"change the code so that it can read the stored result", c.GetName())
 		}
 	}
 	return nil

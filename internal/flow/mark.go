@@ -54,7 +54,7 @@ func (r *Remains) Verdict() Verdict {
 	case !r.ByFunction && hasUndos && ForceIsMarked.Applies():
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "it was cancelled with force before its undo functions finished", true}
 	case r.Undoing.GetWaived(), start.GetNotes().GetUndoing().GetWaived():
-		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "someone dismissed the stuck flow, which waived the undo functions that its code no longer registers", true}
+		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "someone dismissed the stuck flow, which skipped the undo functions that its code no longer registers", true}
 	case r.ByFunction && r.Undoing == nil && start == nil && r.Undos > 0:
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "a worker with an older SDK finished the flow without running its undo functions", true}
 	}
@@ -83,7 +83,7 @@ type doubt struct {
 func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 	var all []doubt
 	if wasCutOff := start == nil && r.CutOff || start.GetNotes().GetAfterLostAttempt(); wasCutOff && LostWorkIsUnsure.Applies() {
-		all = append(all, doubt{"an attempt was lost, so a step may have run without its result being stored", true})
+		all = append(all, doubt{"an attempt was lost (for example, in a worker crash), so a step may have run without its result being stored", true})
 	}
 	lastWork := r.lastWork()
 	unaccounted := r.unaccountedInterruptions()
@@ -111,10 +111,10 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 	}
 	moved := (r.Undoing.GetMoved() || atStart.GetMoved()) && MovedUndosAreUnsure.Applies()
 	if moved || r.UndosSeen > r.Undos && UndosOfFailedRoundsCount.Applies() || r.lacksUndoOfLastLap() {
-		all = append(all, doubt{"its code changed, and its last replay may have missed an undo function that an earlier replay registered", true})
+		all = append(all, doubt{"the flow's code changed, and its last replay may have missed an undo function that an earlier replay registered", true})
 	}
 	if r.ByFunction && r.Undos > 0 && start != nil && atStart == nil {
-		all = append(all, doubt{"a worker with an older SDK ran its undo functions, but did not report how many", true})
+		all = append(all, doubt{"a worker with an older SDK ran the flow's undo functions, but did not report how many, so some may have been missed", true})
 	}
 	if !r.ByFunction && r.lastCallLacksNotes() && slices.ContainsFunc(r.Calls, func(c *heddlev1.Call) bool { return IsWork(c.GetType()) }) {
 		all = append(all, doubt{"it was cancelled with force, and its worker's SDK does not report whether it had undo functions", true})

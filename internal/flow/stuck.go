@@ -88,7 +88,7 @@ func (s *Stuck) CancelWaits() string {
 func (s *Stuck) obstacle() string {
 	switch {
 	case s.Declined():
-		return "until a worker with newer code runs it (unless only an unread message was declined)"
+		return "until a worker with newer code runs it (unless only an unread message needs the newer code)"
 	case s.Registered == nil:
 		return "on a worker whose SDK cannot undo the work of a stuck flow"
 	case s.wrongUndos() && s.Undoing:
@@ -115,7 +115,7 @@ func (s *Stuck) skipped() string {
 }
 
 // DeployNewerCode is the first way out for a declined job or flow.
-const DeployNewerCode = "deploy code that knows the field or change (if it was removed on purpose, list it in Versioned)"
+const DeployNewerCode = "deploy code that knows the field or f.Since change (if you removed the field or change on purpose, list it in Versioned)"
 
 // WaysOut says what somebody can do about the flow.
 func (s *Stuck) WaysOut() string {
@@ -167,7 +167,7 @@ const (
 	// RetryUndoing is for a flow whose undo function has failed, and which no flow has called.
 	RetryUndoing = "fix the cause and retry the flow, which resumes compensation; or " + UndoByHand
 	// UndoChildByHand is for such a flow inside another.
-	UndoChildByHand = UndoByHand + "; a retry cannot resume compensation after the parent flow has continued or has undone its own work"
+	UndoChildByHand = UndoByHand + "; a retry cannot resume compensation in a child flow once its parent has continued or run its own undo functions"
 )
 
 // MarkReason explains the mark of a flow. wayOut is empty unless the mark is a problem that nobody has dismissed.

@@ -46,7 +46,7 @@ func WithTags(ofJob []string, set *heddlev1.FlowTags) []string {
 // CheckTagCount returns an error if a flow would have too many tags. A name counts even if its value is empty.
 func CheckTagCount(ofJob []string, set *heddlev1.FlowTags) error {
 	if n := len(WithoutTags(ofJob, set)) + len(set.GetTags()); n > bounds.Tags {
-		return fmt.Errorf("the flow would have %d tags, but at most %d are allowed; use fixed names, and put data into the values", n, bounds.Tags)
+		return fmt.Errorf("the flow would have %d tags, but at most %d are allowed; use fixed names for tags, and put variable data into the tag values", n, bounds.Tags)
 	}
 	return nil
 }

@@ -43,14 +43,14 @@ func (h *History) Check(calls []*heddlev1.Call, withNewNode map[int32]bool, aban
 			continue
 		}
 		if _, stored := h.PlaceOf[c.GetName()]; stored || newNames[c.GetName()] {
-			return fmt.Errorf("the flow already has a call named %q; number a repeated name, as in %q", c.GetName(), c.GetName()+"#2")
+			return fmt.Errorf("the flow already has a call named %q; add a number to a repeated name, as in %q", c.GetName(), c.GetName()+"#2")
 		}
 		newNames[c.GetName()] = true
 	}
 	slices.Sort(newPlaces)
 	for i, place := range newPlaces {
 		if next := h.Count + int32(i); place != next {
-			return fmt.Errorf("a new call has the place %d, but the next free one is %d; number the calls from 0, without gaps", place, next)
+			return fmt.Errorf("a new call has the place %d, but the next free place in the flow's history is %d; number the calls from 0, without gaps", place, next)
 		}
 	}
 	return nil
@@ -59,7 +59,7 @@ func (h *History) Check(calls []*heddlev1.Call, withNewNode map[int32]bool, aban
 // checkChange returns an error if c may not replace the stored call at its place.
 func (h *History) checkChange(old, c *heddlev1.Call) error {
 	if c.GetName() != old.GetName() || c.GetType() != old.GetType() || c.GetKind() != old.GetKind() || c.GetUndo() != old.GetUndo() {
-		return fmt.Errorf("place %d has the call %q, whose name, type, kind and undo cannot change; give a new call the place %d", old.GetPlace(), old.GetName(), h.Count)
+		return fmt.Errorf("place %d has the call %q already, and a stored call's name, type, kind and undo fields cannot change; give a new call the place %d", old.GetPlace(), old.GetName(), h.Count)
 	}
 	// A retry of the flow lets a failed step run again, unless the function has gone on after the failure.
 	mayRunAgain := old.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED && !old.GetUsed() && old.GetLife() < h.Life

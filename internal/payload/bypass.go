@@ -15,6 +15,7 @@ func NoteClientWithCodecs() { bypassNeedsWarning.Store(true) }
 // WarnOfBypass is called for a submission without a client. It warns once if the program has a client with codecs.
 func WarnOfBypass() {
 	if bypassNeedsWarning.Swap(false) {
-		slog.Default().Warn("a submission in a transaction is stored unencrypted, although this program has codecs; set Options.Client of sdkpgx or sdksql")
+		slog.Default().Warn("a submission in a transaction is stored unencrypted, although this program has codecs; " +
+			"set Options.Client of sdkpgx or sdksql to the client that has the codecs")
 	}
 }

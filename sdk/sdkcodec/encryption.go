@@ -94,11 +94,11 @@ func (e *Encryption) Decode(_ context.Context, encrypted []byte) ([]byte, error)
 	}
 	key := e.keys[string(name)]
 	if key == nil {
-		return nil, fmt.Errorf("the key %.32q is not in this program's key file; restart it with a file that has the key", name)
+		return nil, fmt.Errorf("the key %.32q is not in this program's key file; restart the program with a file that has the key", name)
 	}
 	value, err := key.cipher.Open(nil, rest[:nonceBytes], rest[nonceBytes:], name)
 	if err != nil {
-		return nil, fmt.Errorf("the encrypted value is corrupt, or the key %q had a different secret when it was encrypted", name)
+		return nil, fmt.Errorf("the encrypted value is corrupt, or the key %q had a different secret when the value was encrypted", name)
 	}
 	return value, nil
 }

@@ -63,7 +63,7 @@ func TestBadKeyFilesAreRefusedWithoutTheirSecrets(t *testing.T) {
 	for file, says := range map[string]string{
 		"": "there is no key", "$": "line 1: expected", "key a $": `add "use NAME" with one of a, none`, "key a $\nuse $": "line 2: there is no key",
 		"key $ a": "the name of a key", "key none $": "the name of a key", "key a A$": "not 32 bytes", "hash AAAA": "not 32 bytes",
-		"key a $\nkey a $": "the same name", "use a\nuse b": "keep one", "hash $\nhash $": "keep one",
+		"key a $\nkey a $": "the same name", "use a\nuse b": "keep only one", "hash $\nhash $": "keep only one",
 	} {
 		_, err := NewEncryption([]byte(strings.ReplaceAll(file, "$", secret)))
 		if err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), secret[:10]) {

@@ -213,7 +213,7 @@ func TestAReplyThatNeverPassesFailsItsMails(t *testing.T) {
 // A trial is never put off, and its error says what to do.
 func TestTrialFailsWithTheCause(t *testing.T) {
 	for _, c := range []struct{ verb, reply, want string }{
-		{"AUTH", "535 5.7.8 wrong password", "correct them and restart the worker"},
+		{"AUTH", "535 5.7.8 wrong password", "correct the credentials and restart the worker"},
 		{"HELLO", "421 4.3.2 shutting down", "421 4.3.2"},
 		{"MAIL", "553 5.7.1 not yours", "lets you send as shop@example.com, or change Config.From"},
 		{".", "554 Email address is not verified: shop@example.com", "lets you send as shop@example.com"},

@@ -58,7 +58,7 @@ func (d *handover) run(ctx context.Context, c *connection) error {
 		}
 	}
 	if header := d.headerBeyondASCII(); !utf8 && header != "" {
-		return heddle.NoRetry(fmt.Errorf("it cannot accept the address in %s, because it lacks SMTPUTF8; use one with only ASCII before the @", textcut.Excerpt(header)))
+		return heddle.NoRetry(fmt.Errorf("it cannot accept the address in %s, because it lacks SMTPUTF8; use an address with only ASCII before the @", textcut.Excerpt(header)))
 	}
 	d.unexplained = nil
 	body := email.Write(d.headers, d.Envelope, d.content, utf8)

@@ -108,7 +108,7 @@ func (m *Mailer) prepare(ctx context.Context, job heddle.Info, public Message) (
 func (d *handover) doubt(err error) error {
 	others := ""
 	if len(d.accepted) > 0 {
-		others = fmt.Sprintf("; it was delivered to %d others, and not sent to %d", len(d.accepted), len(d.Rcpts)-len(d.accepted)-len(d.unknown))
+		others = fmt.Sprintf("; it was delivered to %d other recipients, and not sent to %d", len(d.accepted), len(d.Rcpts)-len(d.accepted)-len(d.unknown))
 	}
 	err = fmt.Errorf("the email to %s %w: it was sent in full, but the server did not reply: %w%s; look for %s in the server's log before you retry the job",
 		textcut.Excerpt(strings.Join(d.unknown, ", ")), ErrInDoubt, err, others, d.headers["Message-Id"])

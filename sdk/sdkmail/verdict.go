@@ -137,7 +137,7 @@ func (m *Mailer) slowDown(ctx context.Context, s *seat, back *setback) (inVain b
 	isNews, inVain := m.pool.slowDown(s, back.crowded())
 	if isNews {
 		heddle.Logger(ctx).Warn("mails slowed down", "error", loggable(ctx, "mail server "+m.cfg.Addr+": "+back.Error(), back),
-			"hint", m.cfg.named("the worker adjusts its sending rate automatically; to avoid these rejections, set a limit or Config.Connections"))
+			"hint", m.cfg.named("the worker adjusts its sending rate automatically; to avoid these rejections, set a rate limit or Config.Connections"))
 	}
 	return inVain && !back.crowded() // other workers may be using the connections
 }
@@ -165,7 +165,7 @@ func (m *Mailer) describe(d *handover, back *setback) string {
 	case back.refusedLogin() && m.cfg.TokenFile != "":
 		why = m.cfg.named("it refuses the token in Config.TokenFile: ") + why + "; renew the token"
 	case back.refusedLogin():
-		why = m.cfg.named("it refuses Config.User and Config.Password: ") + why + "; correct them and restart the worker"
+		why = m.cfg.named("it refuses Config.User and Config.Password: ") + why + "; correct the credentials and restart the worker"
 	case code(back) == 530 && m.cfg.User == "":
 		why += m.cfg.named("; restart the worker with Config.User and Config.Password")
 	case back.aboutSender(), code(back) >= 500 && back.names(d.known.sender):

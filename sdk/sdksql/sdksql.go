@@ -92,7 +92,7 @@ func queries(tx Tx) inbox.Tx {
 		return inbox.NoTx("nil")
 	}
 	if _, is := tx.(driver.Tx); !is {
-		return inbox.NoTx(fmt.Sprintf("%T is not a transaction; begin one, and pass that", tx))
+		return inbox.NoTx(fmt.Sprintf("%T is not a transaction; begin a transaction, and pass it instead", tx))
 	}
 	return func(ctx context.Context, query string, args []any, row ...any) error {
 		rows, err := tx.QueryContext(ctx, query, args...)

@@ -56,7 +56,7 @@ func (e *Engine) servePost(req *heddlev1.PostRequest) (*heddlev1.PostResponse, e
 	case req.GetSignal() == "" || max(len(req.GetSignal()), len(req.GetId())) > bounds.Text:
 		return nil, fmt.Errorf("%w: the signal and the id must have 1 to %d bytes", heddle.ErrInvalid, bounds.Text)
 	case req.GetStart() != nil && (req.GetStart().GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN || req.GetPath() != ""):
-		return nil, fmt.Errorf("%w: OnConflict or Path is set, but the message goes to the run that holds the key; leave both unset", heddle.ErrInvalid)
+		return nil, fmt.Errorf("%w: OnConflict or Path is set, but the message goes to the run that holds the unique key; leave both unset", heddle.ErrInvalid)
 	case e.isForLock(req):
 		return nil, fmt.Errorf("%w: %s", heddle.ErrRefused, builtin.PostToLockText)
 	}

@@ -9,7 +9,7 @@ func (r *Run) awaitNewerCode(id dag.ID) {
 	e.t.Helper()
 	j.declined = true
 	if !e.allowsStuck {
-		e.t.Fatalf("sdktest: %s was declined, and a real engine would retry it until its code is changed: %s", r.calledFlow(id), j.err)
+		e.t.Fatalf("sdktest: %s was declined because it needs newer code (see Versioned), and a real engine would retry it until its code is changed: %s", r.calledFlow(id), j.err)
 	}
 	e.stuckJobs = append(e.stuckJobs, stuckJob{r, id, j})
 	if !j.deadline.IsZero() {

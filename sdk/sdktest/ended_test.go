@@ -250,13 +250,13 @@ func TestPreviewOfAwait(t *testing.T) {
 		t.Errorf("without a change: %v", err)
 	}
 	for want, waits := range map[string][]heddle.Job{
-		"the unique key of the other run differs": {heddle.EndedKey("stock")},
-		"the id of the other run differs":         {heddle.Ended(other.ID())},
-		"the path in the other run differs":       {heddle.EndedKey("orders", heddle.EndedOptions{Path: "load"})},
-		`would make the new Await "early"`:        {heddle.EndedKey("orders", heddle.EndedOptions{Name: "early"}), stored},
-		"a string that is not the id of a run":    {heddle.Ended("orders")},
-		"must not be negative":                    {heddle.EndedKey("orders", heddle.EndedOptions{Name: "early", Within: -1})},
-		"needs a wait from Ended or EndedKey":     {importRows.Job(1)},
+		"the unique key of the other run differs":     {heddle.EndedKey("stock")},
+		"the id of the other run differs":             {heddle.Ended(other.ID())},
+		"the path in the other run differs":           {heddle.EndedKey("orders", heddle.EndedOptions{Path: "load"})},
+		`would make the new Await "early"`:            {heddle.EndedKey("orders", heddle.EndedOptions{Name: "early"}), stored},
+		"a string that is not the id of a run":        {heddle.Ended("orders")},
+		"must not be negative":                        {heddle.EndedKey("orders", heddle.EndedOptions{Name: "early", Within: -1})},
+		"needs a wait created with Ended or EndedKey": {importRows.Job(1)},
 	} {
 		deploy(waits...)
 		findings := e.Preview().Of(run.ID() + "/1")

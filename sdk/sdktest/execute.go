@@ -250,7 +250,7 @@ func (r *Run) end(id dag.ID, o dag.Outcome) {
 		r.startNext(o)
 	}
 	if _, err := r.apply(dag.Event{Kind: dag.Report, Node: id, Outcome: o}); err != nil {
-		r.e.t.Fatalf("sdktest: end of node %d: %v", id, err)
+		r.e.t.Fatalf("sdktest: cannot finish workflow node %d: %v", id, err)
 	}
 }
 

@@ -37,7 +37,7 @@ func (r *Run) explainAll(id dag.ID) []heddle.Reason {
 	}
 	for _, n := range r.sim.Nodes() {
 		if len(all) == 0 && n.Open && n.State != dag.Ended && r.inside(n.ID, id) {
-			return []heddle.Reason{{Code: "open", Text: r.called(n.ID) + " is open; to let it finish, call Seal", Nodes: []int{int(n.ID)}}}
+			return []heddle.Reason{{Code: "open", Text: r.called(n.ID) + " is open for more jobs; to let it finish, call Seal", Nodes: []int{int(n.ID)}}}
 		}
 	}
 	return all
@@ -166,7 +166,7 @@ func (r *Run) explainQueued(id dag.ID) heddle.Reason {
 	for batch.Queued {
 		batch = r.sim.Node(batch.Batch)
 	}
-	text := fmt.Sprintf("%s is waiting for a place in %s, whose concurrency is %d", r.called(id), r.called(batch.ID), batch.Concurrency)
+	text := fmt.Sprintf("%s is waiting for a place in %s, whose concurrency limit is %d", r.called(id), r.called(batch.ID), batch.Concurrency)
 	return heddle.Reason{Code: "concurrency", Text: text, Nodes: []int{int(batch.ID)}}
 }
 

@@ -292,7 +292,7 @@ func (r *Run) checkReached(id dag.ID) {
 		}
 	}
 	if len(names) > 0 {
-		r.e.t.Errorf("sdktest: a replay of %s did not reach its stored calls %q; keep their names, and read clocks and random numbers in a step; "+
+		r.e.t.Errorf("sdktest: a replay of %s did not reach its stored calls %q; do not rename calls, and read clocks and random numbers in a step; "+
 			"if a deploy removes the calls on purpose, call AllowUnreached",
 			r.calledFlow(id), names)
 	}

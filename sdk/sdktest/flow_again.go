@@ -115,7 +115,7 @@ func (r *Run) successor(spec *heddlev1.JobSpec, headers map[string]string) *Run 
 	s.Id, s.Headers, s.Work = uid.New().String(), headers, &heddlev1.Submission_Flow{Flow: spec}
 	next, err := r.e.begin(s)
 	if err != nil {
-		r.e.t.Fatalf("sdktest: the next run of %s: %v", r.calledFlow(1), err)
+		r.e.t.Fatalf("sdktest: cannot start the next run of %s: %v", r.calledFlow(1), err)
 	}
 	next.work = r.work
 	return next
@@ -125,11 +125,11 @@ func (r *Run) successor(spec *heddlev1.JobSpec, headers map[string]string) *Run 
 func (r *Run) rewind(id dag.ID, from *heddlev1.Call) error {
 	switch {
 	case r.sim.Node(id).State != dag.Ended:
-		return errors.New("the flow has not finished; to run it again from this call, cancel it with force first, which undoes nothing")
+		return errors.New("the flow has not finished; to run it again from this call, cancel it with force first, which skips its undo functions")
 	case !flow.CanRewind(r.jobs[id].flow.calls, int(from.GetPlace())):
 		wayOut := "use RetryFresh to run the whole flow again"
 		if child := r.jobs[dag.ID(from.GetNode())]; child != nil && child.flow != nil && child.flow.mark.Problem {
-			wayOut = "that call has a compensation status (mark), so " + flow.UndoByHand
+			wayOut = "that call is a child flow with incomplete compensation, so " + flow.UndoByHand
 		}
 		return flow.ExplainNoRewind(from.GetName(), wayOut)
 	}

@@ -107,7 +107,7 @@ func (e *Engine) postValueOrStart(signal string, job heddle.Job, value any, opts
 	case start.GetUnique() == "":
 		e.t.Fatalf("sdktest: post %s: the flow has no unique key, which is needed to route the message to its run; set JobOptions.Unique or UniqueByArgs", m.signal)
 	case start.GetOnConflict() > heddlev1.OnConflict_ON_CONFLICT_JOIN || o.Path != "":
-		e.t.Fatalf("sdktest: post %s: OnConflict or Path is set, but the message goes to the run that holds the key; leave both unset", m.signal)
+		e.t.Fatalf("sdktest: post %s: OnConflict or Path is set, but the message goes to the run that holds the unique key; leave both unset", m.signal)
 	}
 	if err := e.passHooks(m, heddle.OutgoingMessage{Method: "PostOrStart", Key: job.Options().Unique}); err != nil {
 		return nil, err
@@ -140,9 +140,9 @@ func (r *Run) decodePublished(path string, into any) {
 	defer r.e.lock()()
 	id := r.findFlow(path)
 	if raw := r.jobs[id].flow.published; raw == nil {
-		r.e.t.Fatalf("sdktest: %s has not published anything yet; call Drain first, and Flow.Publish in its function", r.called(id))
+		r.e.t.Fatalf("sdktest: %s has not published anything yet; call Drain first, and check that the flow function calls Flow.Publish", r.called(id))
 	} else if err := json.Unmarshal(raw, into); err != nil {
-		r.e.t.Fatalf("sdktest: decode what %s has published: %v", r.called(id), err)
+		r.e.t.Fatalf("sdktest: cannot decode the published state of %s: %v", r.called(id), err)
 	}
 }
 
@@ -253,7 +253,7 @@ func (e *Engine) reply(m *message, into any) error {
 		return attempt.WithCodes(fmt.Errorf("post %s: %w: %s", m.signal, heddle.ErrRejected, m.reply.GetError()), m.reply.GetErrorCodes())
 	case len(m.reply.GetValue()) > 0:
 		if err := json.Unmarshal(m.reply.GetValue(), into); err != nil {
-			e.t.Fatalf("sdktest: post %s: decode the reply: %v", m.signal, err)
+			e.t.Fatalf("sdktest: post %s: cannot decode the reply: %v", m.signal, err)
 		}
 	case state == heddlev1.MessageState_MESSAGE_STATE_REPLIED:
 	case state == heddlev1.MessageState_MESSAGE_STATE_NO_REPLY:

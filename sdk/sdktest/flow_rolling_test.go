@@ -524,7 +524,7 @@ type testWithOutput struct {
 func (t testWithOutput) Output() io.Writer { return t.output }
 
 func TestAnErrorBesideAgainIsReported(t *testing.T) {
-	const warning = "return only one of them; the error is: sold out"
+	const warning = "return either Again or an error, not both; the ignored error is: sold out"
 	for _, checks := range []bool{false, true} {
 		var log strings.Builder
 		d := newDeployment(t)

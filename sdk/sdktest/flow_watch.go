@@ -21,7 +21,7 @@ func (e *Engine) serveNextPublished(req *heddlev1.ProgressServicePublishedReques
 		}
 		q := e.next()
 		if q == nil || len(e.retries) == 0 && (*q)[0].due.After(e.now) {
-			return nil, idleError{fmt.Errorf("sdktest: the state does not change, because %s; post or call Advance in the loop, or exit the loop", r.explain(node)[0].Text)}
+			return nil, idleError{fmt.Errorf("sdktest: the state does not change, because %s; post a message or call Advance inside the watch loop, or exit the loop", r.explain(node)[0].Text)}
 		}
 		e.step(q, n)
 	}

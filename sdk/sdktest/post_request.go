@@ -139,7 +139,7 @@ func (r *Run) checkRoom(id dag.ID, m *message) error {
 	}
 	f := r.jobs[id].flow
 	if why := f.mailbox().Refusal(m.signal, len(m.value), slices.Contains(f.listens, m.signal)); why != "" {
-		return fmt.Errorf("%w: %s %s; let it receive some first", heddle.ErrOverloaded, r.called(id), why)
+		return fmt.Errorf("%w: %s %s; let the flow receive some messages first", heddle.ErrOverloaded, r.called(id), why)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (r *Run) rerun(path string, args []byte) error {
 	event := dag.Event{Kind: dag.Rerun, Node: r.find(path)}
 	j := r.jobs[event.Node]
 	if len(args) > 0 && j.spec == nil {
-		return errors.New("a batch or a wait has no arguments to replace")
+		return errors.New("a batch or a wait node has no arguments to replace")
 	}
 	d, err := r.sim.Decide(event)
 	if err != nil {

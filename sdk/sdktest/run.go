@@ -385,7 +385,7 @@ func (r *Run) find(path string) dag.ID {
 	r.e.t.Helper()
 	id, err := r.resolve(dag.Root, path)
 	if err != nil && r.nodeless(path) != nil {
-		r.e.t.Fatalf("sdktest: %q is a step or a wait of a flow, and has no node; name the flow instead", path)
+		r.e.t.Fatalf("sdktest: %q is a step or a wait of a flow, and has no node of its own in the workflow; pass the path of the flow instead", path)
 	} else if err != nil {
 		r.e.t.Fatalf("sdktest: %v%s", err, r.callsNear(path))
 	}
@@ -560,7 +560,7 @@ func (r *Run) decodeResult(k namedKind, path string, into any) {
 			r.e.t.Fatalf("sdktest: result of %q: the job succeeded, but its result was lost: %s", path, why)
 		}
 		if err := json.Unmarshal(raw, into); err != nil {
-			r.e.t.Fatalf("sdktest: decode the result of %q as one of kind %q: %v", path, k.Name(), err)
+			r.e.t.Fatalf("sdktest: cannot decode the result of %q as the result type of kind %q: %v", path, k.Name(), err)
 		}
 	}
 }

@@ -171,7 +171,7 @@ func (e *Engine) fire(s *Schedule) {
 		for _, r := range s.runs {
 			if uid.Workflow(r.id) == id {
 				if _, err := r.apply(dag.Event{Kind: dag.Cancel, Node: r.find("")}); err != nil {
-					e.t.Fatalf("sdktest: cancel a run of a schedule: %v", err)
+					e.t.Fatalf("sdktest: cannot cancel a scheduled run: %v", err)
 				}
 			}
 		}
@@ -183,7 +183,7 @@ func (s *Schedule) start(at time.Time) {
 	work := proto.CloneOf(s.definition.GetWork())
 	work.Id = uid.New().String()
 	if err := s.e.kinds.applyTo(work, heddlev1.OnConflict_ON_CONFLICT_REFUSE); err != nil {
-		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)
+		s.e.t.Fatalf("sdktest: cannot start a scheduled run: %v", err)
 	}
 	s.rules.Stamp(work, at, s.lastRan())
 	if uniqueFor := work.GetUniqueFor(); uniqueFor != nil {
@@ -193,7 +193,7 @@ func (s *Schedule) start(at time.Time) {
 	s.startingTime = at
 	r, err := s.e.submit(work)
 	if err != nil {
-		s.e.t.Fatalf("sdktest: start a run of a schedule: %v", err)
+		s.e.t.Fatalf("sdktest: cannot start a scheduled run: %v", err)
 	}
 	s.ran = append(s.ran, timedRun{at, r})
 	if r.ID() != work.GetId() { // it has joined the holder of its unique key
@@ -243,7 +243,7 @@ func (s *Schedule) dropLate() {
 			return false
 		}
 		if _, err := t.run.apply(dag.Event{Kind: dag.Cancel, Node: t.run.find(""), Force: true}); err != nil {
-			s.e.t.Fatalf("sdktest: cancel a run of a schedule: %v", err)
+			s.e.t.Fatalf("sdktest: cannot cancel a scheduled run: %v", err)
 		}
 		return true
 	})
@@ -258,7 +258,7 @@ func (r *Run) stayAlone() {
 		}
 		for _, other := range s.runs {
 			if other.state != r.state && !other.over() {
-				r.e.t.Fatalf("sdktest: runs of the schedule %q must not overlap, and its run %s is still going", s.name, other.ID())
+				r.e.t.Fatalf("sdktest: cannot resume the finished run: runs of the schedule %q must not overlap, and its run %s is still going", s.name, other.ID())
 			}
 		}
 	}

@@ -194,7 +194,7 @@ func (e *Engine) Submit(w heddle.Work) *Run {
 	s, first := e.encode(w)
 	_, second := e.encode(w)
 	if !bytes.Equal(first, second) {
-		e.t.Fatal("sdktest: the workflow changed when it was read again: sequences given to AddAll must yield the same jobs every time")
+		e.t.Fatal("sdktest: the workflow changed when it was read again: iterators given to AddAll must yield the same jobs every time")
 	}
 	defer e.lock()()
 	r, err := e.accept(s)

@@ -70,7 +70,7 @@ func (r *Run) Approve(path string, d heddle.Decision) {
 	defer r.e.lock()()
 	q := r.jobs[r.find(path)].wait.GetQuestion()
 	if q == nil {
-		r.e.t.Fatalf("sdktest: %s is not waiting for a decision", r.called(r.find(path)))
+		r.e.t.Fatalf("sdktest: %s is not waiting for a decision, so it cannot be approved or rejected", r.called(r.find(path)))
 	}
 	given, err := json.Marshal(d.Values)
 	if err != nil {
@@ -109,7 +109,7 @@ func (r *Run) offer(id dag.ID, s approval.Signal) (counts bool, err error) {
 	j, n := r.jobs[id], r.sim.Node(id)
 	switch {
 	case j.flow != nil:
-		return false, fmt.Errorf("%s has a mailbox, and is not a wait node; use sdktest.Post", r.called(id))
+		return false, fmt.Errorf("%s is a flow, not a wait node; use sdktest.Post to send it a message", r.called(id))
 	case !forSomebody(j.wait):
 		return false, fmt.Errorf("%s does not wait for a signal", r.called(id))
 	}

@@ -182,7 +182,7 @@ func (s *simServer) decide(req *heddlev1.ApprovalServiceDecideRequest) (*heddlev
 	if signal.IsYes {
 		question := r.jobs[id].wait.GetQuestion()
 		if question == nil {
-			return nil, fmt.Errorf("%s is not waiting for a decision", r.called(id))
+			return nil, fmt.Errorf("%s is not waiting for a decision, so it cannot be approved or rejected", r.called(id))
 		}
 		signal.Value, err = s.e.encodeApproval(question, decision)
 		if err != nil {

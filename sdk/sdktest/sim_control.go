@@ -108,7 +108,7 @@ func (s *simServer) advance(ctx context.Context, req controlRequest) error {
 func (s *simServer) crash(ctx context.Context, _ controlRequest) error {
 	a := s.callingAttempt(ctx)
 	if a == nil {
-		return errors.New("only a running attempt can crash; call this from a handler or a step")
+		return errors.New("only a running attempt can crash; request the crash from a handler or a step")
 	}
 	s.endAttempt(a, &heddlev1.AttemptReport{Ending: heddlev1.Ending_ENDING_FAILED, Error: ErrWorkerLost.Error(), CutOff: true}, ErrWorkerLost)
 	return nil

@@ -72,9 +72,9 @@ func (r *Run) whyIdle(id dag.ID) error {
 		texts = append(texts, reason.Text)
 	}
 	if h := r.e.holders[r.unique.GetUnique()]; h != nil && h.next != nil && h.next.state == r.state {
-		texts = []string{fmt.Sprintf("the run starts after %s, which holds its unique key", h.run.ID())}
+		texts = []string{fmt.Sprintf("the run starts after %s, which holds the same unique key", h.run.ID())}
 	}
-	return idleError{fmt.Errorf("nothing can continue, because %s; advance the clock, or send the awaited signal or message", strings.Join(texts, "; "))}
+	return idleError{fmt.Errorf("nothing can continue in the simulation, because %s; advance the clock, or send the awaited signal or message", strings.Join(texts, "; "))}
 }
 
 func (s *simServer) published(req *heddlev1.PublishedRequest) (*heddlev1.PublishedResponse, error) {

@@ -106,7 +106,7 @@ func (s *simServer) poll(ctx context.Context, req *heddlev1.PollRequest) (*heddl
 		return offered >= 0 || !s.sessions[req.GetSession()]
 	})
 	if !s.sessions[req.GetSession()] {
-		return nil, fmt.Errorf("%w: session %d; open a new one", heddle.ErrNotFound, req.GetSession())
+		return nil, fmt.Errorf("%w: session %d; open a new worker session", heddle.ErrNotFound, req.GetSession())
 	}
 	res := &heddlev1.PollResponse{
 		Epoch: simEpoch, NowUs: s.e.now.UnixMicro(), MaxBody: attempt.DefaultMaxResultBytes, Revision: ability.Revision(ability.Now),

@@ -27,7 +27,7 @@ func Stub[A, R any](e *Engine, k AnyKind[A, R], result R) {
 func Fail[A, R any](e *Engine, k AnyKind[A, R], err error) {
 	e.t.Helper()
 	if err == nil {
-		e.t.Fatalf("sdktest: Fail of kind %q with a nil error; use Stub for a handler that succeeds", k.Name())
+		e.t.Fatalf("sdktest: Fail was called for kind %q with a nil error; use Stub for a handler that succeeds", k.Name())
 	}
 	var none R
 	handle(e, k, none, err)

@@ -164,9 +164,9 @@ func lacks(name string, got, want reflect.Value) string {
 		return ""
 	}
 	if want.Kind() == reflect.String {
-		return fmt.Sprintf("one has these arguments, but %s is %q, want %q", name, got, want)
+		return fmt.Sprintf("one job has these arguments, but %s is %q, want %q", name, got, want)
 	}
-	return fmt.Sprintf("one has these arguments, but %s is %v, want %v", name, got, want)
+	return fmt.Sprintf("one job has these arguments, but %s is %v, want %v", name, got, want)
 }
 
 // accept is submit for what Submitted lists. An id that comes again changes nothing.

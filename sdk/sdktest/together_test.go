@@ -87,7 +87,7 @@ func TestAFullMailboxDelaysATell(t *testing.T) {
 	}
 	large, cancelled, small := e.Submit(shopper.Job(strings.Repeat("a", 1000))), e.Submit(shopper.Job("b")), e.Submit(shopper.Job("c"))
 	e.Drain()
-	if why := fmt.Sprint(small.Explain("")); !strings.Contains(why, "that mailbox is full") {
+	if why := fmt.Sprint(small.Explain("")); !strings.Contains(why, "the recipient's mailbox is full") {
 		t.Errorf("Explain says %s", why)
 	}
 	cancelled.Cancel()

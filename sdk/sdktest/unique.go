@@ -152,7 +152,7 @@ func (r *Run) keep() {
 	}
 	h := r.e.holders[key]
 	if h != nil && h.run.state != r.state && (!h.run.over() || r.e.now.Before(h.until)) {
-		r.e.t.Fatalf("sdktest: %s holds the unique key %q now", h.run.ID(), key)
+		r.e.t.Fatalf("sdktest: cannot resume the finished run, because run %s holds the unique key %q now; try again after that run releases the key", h.run.ID(), key)
 	}
 	if h == nil || h.run.state != r.state {
 		r.e.holders[key] = &holder{run: r, until: r.until}

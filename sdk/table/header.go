@@ -101,7 +101,7 @@ func (h *header) refuseTitle(head []record) error {
 		if filled(r) > 1 {
 			wayOut := "set header-row to the row with the column names"
 			if !h.sheet {
-				wayOut += ", or delimiter to a character that the text does not contain"
+				wayOut += ", or, if the table has only one column, set delimiter to a character that the text does not contain"
 			}
 			return fmt.Errorf("%s has one cell, %s, but %s has %d; %s", h.place(h.number), list(h.names), h.place(r.number), filled(r), wayOut)
 		}

@@ -57,7 +57,8 @@ func (p *repeats) check(r record) (same bool, err error) {
 		return !slices.Contains(found, h.index[plain(name)])
 	})
 	if n := len(found); n == len(h.index) || n == filled(r) || hasNeeded && n*2 > max(len(h.index), filled(r)) {
-		return false, fmt.Errorf("%s is a second header, whose columns differ from %s in name or order: %s; give both parts the same columns, or save each part in a separate file",
+		return false, fmt.Errorf("%s is a second header, whose columns differ from %s in name or order: %s; "+
+			"use the same columns in both headers, or save each table in a separate file",
 			h.place(r.number), h.place(h.number), list(r.cells))
 	}
 	return false, nil

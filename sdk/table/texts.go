@@ -75,7 +75,7 @@ func (b *workbook) readTexts(part string) error {
 			return fmt.Errorf("%s: %w", part, err)
 		}
 		if b.texts.bytes+len(all) > maxTexts {
-			return fmt.Errorf("it has more than %d MiB of text; save the sheet as CSV", maxTexts>>20)
+			return fmt.Errorf("the workbook has more than %d MiB of text; save the sheet as CSV", maxTexts>>20)
 		}
 		ends = append(ends, int32(len(all)))
 		if len(ends) == pageTexts {

@@ -90,7 +90,7 @@ func (d Defaults) Envelope(l Message) (e Envelope, err error) {
 	case len(seen) == 0:
 		return e, errors.New("to, cc and bcc: all are empty; name at least one recipient")
 	case len(e.Rcpts) == 0:
-		return e, errors.New("only: none of these addresses is in to, cc or bcc")
+		return e, errors.New("only: none of these addresses is in to, cc or bcc, so the email has no recipient")
 	}
 	return e, nil
 }

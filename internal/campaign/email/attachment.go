@@ -44,7 +44,7 @@ func (l Message) files() (inline, attached []Part, err error) {
 		case a.CID == "":
 			attached = append(attached, p)
 		case l.HTML == "":
-			return nil, nil, fmt.Errorf("attachments[%d]: cid: %q is for an image in html, which is empty; set html, or remove cid", i, a.CID)
+			return nil, nil, fmt.Errorf("attachments[%d]: cid: %q is for an inline image, but the email has no html body; set html, or remove cid", i, a.CID)
 		case slices.ContainsFunc(l.Attachments[:i], func(b Attachment) bool { return b.CID == a.CID }):
 			return nil, nil, fmt.Errorf("attachments[%d]: cid: %q is used twice; give each image a unique cid", i, a.CID)
 		default:

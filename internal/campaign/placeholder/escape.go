@@ -243,7 +243,7 @@ func (t Text) checkURL(values Values) error {
 		return nil
 	}
 	if len(t.Refs()) > 0 {
-		return fmt.Errorf("%q is not an http or https URL; if a value has the scheme or the host, add |raw to its placeholder", text)
+		return fmt.Errorf("%q is not an http or https URL; if the scheme or host comes from a placeholder, add |raw to that placeholder", text)
 	}
 	return fmt.Errorf("%q is not an http or https URL", text)
 }

@@ -35,7 +35,7 @@ func (h hello) encode() []byte {
 }
 
 // errVersion says that the other side speaks a later version.
-var errVersion = errors.New("it uses a different version of the cluster protocol; run the same version of the engine on all nodes")
+var errVersion = errors.New("the other node uses a different version of the cluster protocol; run the same version of the engine on all nodes")
 
 // readHello reads what follows the first byte, and not a byte more.
 func readHello(r io.Reader) (h hello, err error) {

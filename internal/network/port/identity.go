@@ -227,7 +227,7 @@ func Names(c *x509.Certificate, node string) error {
 		names = append(names, uri.String())
 	}
 	names = append(c.DNSNames[:len(c.DNSNames):len(c.DNSNames)], names...)
-	return fmt.Errorf("it does not name node %q but %q: add the DNS name %q or the URI %q to the certificate's subject alternative names", node, names, node, "heddle:"+node)
+	return fmt.Errorf("it does not name node %q (its names are %q); add the DNS name %q or the URI %q to the certificate's subject alternative names", node, names, node, "heddle:"+node)
 }
 
 // shown is the certificate for who calls.

@@ -27,7 +27,7 @@ func TestIdentityRefused(t *testing.T) {
 			return ca.Issue(t, "a", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })
 		}, "expired at"},
 		{"of another CA", func() porttest.Files { f := ca.Issue(t, "a", nil); f.CA = other.File; return f }, "unknown authority"},
-		{"names another node", func() porttest.Files { return ca.Issue(t, "b", nil) }, `does not name node "a" but ["b"]`},
+		{"names another node", func() porttest.Files { return ca.Issue(t, "b", nil) }, `does not name node "a" (its names are ["b"])`},
 		{"names nobody", func() porttest.Files { return ca.Issue(t, "", func(c *x509.Certificate) { c.DNSNames = nil }) }, `add the DNS name "a" or the URI "heddle:a"`},
 		{"for servers only", func() porttest.Files {
 			return ca.Issue(t, "a", func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] })

@@ -47,7 +47,7 @@ func TestRefusals(t *testing.T) {
 		{name: "the dialler's certificate names another", dials: Config{Node: "a", Identity: secure(ca, "a", "x")}, listen: Config{Node: "b", Identity: secure(ca, "b", "b")},
 			says: `does not name node "a"`, logs: "heddle:a"},
 		{name: "the listener's certificate names another", dials: Config{Node: "a", Identity: secure(ca, "a", "a")}, listen: Config{Node: "b", Identity: secure(ca, "b", "x")},
-			says: `does not name node "b" but ["x"]`},
+			says: `does not name node "b" (its names are ["x"])`},
 		{name: "no CA at the listener", dials: Config{Node: "a", Identity: secure(ca, "a", "a")},
 			listen: Config{Node: "b", Identity: func() *Identity { f := ca.Issue(t, "b", nil); f.CA = ""; return identity(t, "b", f) }()},
 			says:   "that node has no --tls-ca"},

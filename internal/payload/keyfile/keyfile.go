@@ -42,7 +42,7 @@ type File struct {
 func New(now time.Time) *File {
 	f := &File{Secrets: map[string][]byte{}, HashSecret: randomBytes(secretBytes), useLine: 1}
 	f.lines = []string{
-		"# Keys for the payloads of Heddle. Keep this file secret, and keep a copy: nothing else can decrypt them.",
+		"# Keys for the payloads of Heddle. Keep this file secret, and keep a copy: the payloads cannot be decrypted without it.",
 		"",
 		"hash " + base64.StdEncoding.EncodeToString(f.HashSecret),
 	}
@@ -81,7 +81,7 @@ func (f *File) parseLine(index int) (err error) {
 	switch words := strings.Fields(line); {
 	case len(words) == 0:
 	case words[0] == "use" && f.InUse != "", words[0] == "hash" && f.HashSecret != nil:
-		return fmt.Errorf("an earlier line begins with %q too; keep one of them", words[0])
+		return fmt.Errorf("an earlier line begins with %q too; keep only one of the two lines", words[0])
 	case words[0] == "use" && len(words) == 2:
 		f.InUse = words[1]
 		f.useLine = index

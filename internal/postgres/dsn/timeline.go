@@ -46,7 +46,8 @@ func (t *timelines) check(ctx context.Context, conn *pgconn.PgConn, config *pgco
 	system, own, _ := strings.Cut(string(answer), " ")
 	if latest := t.note(system, own); own < latest {
 		return refusal(sqlstate.ReadOnlyTransaction, fmt.Sprintf(
-			"the server is a former primary, with the timeline %s instead of %s; to use it anyway, stop the promoted server and restart the engines", own, latest))
+			"the server is a former primary, with the timeline %s instead of %s, so its data may be out of date after a failover; "+
+				"to use it anyway, stop the promoted server and restart the engines", own, latest))
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func programCacheDir(cache string, cred *credential) (string, error) {
 		err = checkReachable(dir, cred)
 	}
 	if err != nil {
-		return "", fmt.Errorf("no usable directory for the programs: %w; %w", cacheErr, err)
+		return "", fmt.Errorf("no usable directory for the PostgreSQL programs: %w; %w", cacheErr, err)
 	}
 	return dir, nil
 }

@@ -120,7 +120,7 @@ func (d distribution) unpack(scratch string) (string, error) {
 	defer os.RemoveAll(replacements)
 	unpacked, err := fetchAndUnpack(replacements, scratch)
 	if err != nil {
-		return "", fmt.Errorf("use the archive in %s: %w; download it again: %w", d.archives, cachedErr, err)
+		return "", fmt.Errorf("cannot use the archive in %s: %w; downloading it again also failed: %w", d.archives, cachedErr, err)
 	}
 	for _, name := range archivesIn(replacements) {
 		if err := os.Rename(filepath.Join(replacements, name), filepath.Join(d.archives, name)); err != nil {

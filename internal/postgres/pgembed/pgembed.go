@@ -147,7 +147,7 @@ func (s *Server) initialise(ctx context.Context) error {
 	if _, err := os.Stat(filepath.Join(s.data(), "PG_VERSION")); err == nil {
 		pw, err := os.ReadFile(pwfile)
 		if err != nil {
-			return fmt.Errorf("read the password of the data directory: %w", err)
+			return fmt.Errorf("cannot read the password of the data directory: %w", err)
 		}
 		s.password = strings.TrimSpace(string(pw))
 		return nil

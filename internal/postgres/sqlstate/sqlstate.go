@@ -62,8 +62,8 @@ var meanings = map[string]Meaning{
 	"08":    {Kind: Away},
 	"08004": {Kind: Away, Cure: "if Postgres or its pooler has no free connection, lower --max-conns on all nodes; otherwise, check its log"},
 	"08H01": {Kind: Away, Cure: "the engine's log has the error that Config.BeforeConnect returned"},
-	"08P01": {Cure: "a pooler such as PgBouncer rejects settings in --postgres that it does not know, and loses the engine's " +
-		"session settings in transaction mode; use its session mode, or connect to Postgres directly"},
+	"08P01": {Cure: "a pooler such as PgBouncer rejects unknown settings in --postgres and, in transaction mode, loses the engine's session settings; " +
+		"use the pooler's session mode, or connect to Postgres directly"},
 
 	"21": {Kind: Data}, // cardinality violation, such as one key twice in an upsert
 	"22": {Kind: Data}, // data exception
@@ -86,14 +86,14 @@ var meanings = map[string]Meaning{
 
 	"42501": {Cure: `grant the missing privileges to the user in --postgres; the section "Postgres" of OPERATIONS.md has the SQL`},
 	"42704": {Cure: "if the message names a parameter, correct or remove it in --postgres"},
-	"42883": {Cure: "use PostgreSQL itself, version 15 or later, and check \"engine migrate status\": a function is missing"},
-	"42P01": {Cure: "check \"engine migrate status\": a table is missing"},
+	"42883": {Cure: "an SQL function is missing; use PostgreSQL itself, version 15 or later, and check \"engine migrate status\""},
+	"42P01": {Cure: "a table is missing; check \"engine migrate status\""},
 
 	"53":    {Kind: Full},
 	"53100": {Kind: Full, Cure: "free up disk space on the Postgres server"},
 	"53300": {Kind: Full, Cure: "raise the connection limit of Postgres or of the engine's role, or lower --max-conns on all nodes"},
 
-	"55000": {Cure: "change the Postgres state or setting that the message names"},
+	"55000": {Cure: "change the Postgres state or setting named in this error"},
 	"55006": {Kind: Conflict},
 	"55P03": {Kind: Conflict},
 

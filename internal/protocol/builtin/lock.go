@@ -14,7 +14,7 @@ const (
 )
 
 // PostToLockText says why a message from outside a flow is refused.
-const PostToLockText = "that flow is part of a lock, and accepts no external messages; to release the lock, cancel the flow that holds it"
+const PostToLockText = "that flow is part of a lock that Heddle manages, so you cannot post messages to it; to release the lock, cancel the flow that holds it"
 
 // LockOfKeeper returns what people call the lock whose keeper has a unique key, such as "accounts/42". It leaves out a hashed key.
 func LockOfKeeper(keeperKey string) string {

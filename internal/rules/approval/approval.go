@@ -114,7 +114,7 @@ func field(f *heddlev1.Field) error {
 		return invalid("choices", "%d choices are over the limit of %d", n, maxChoices)
 	}
 	if len(f.GetChoices()) > 0 && f.GetType() != heddlev1.FieldType_FIELD_TYPE_UNSPECIFIED {
-		return invalid("choices", "are set, but the field type is not text; omit the type")
+		return invalid("choices", "are set, but only a text field can have choices; omit the type")
 	}
 	for i, c := range f.GetChoices() {
 		if err := needed(fmt.Sprintf("choices[%d]", i), c); err != nil {
@@ -170,7 +170,7 @@ func Values(q *heddlev1.Question, text string) (map[string]any, error) {
 		}
 	}
 	for name := range given {
-		return nil, invalid("values_json", "the question has no field %q", name)
+		return nil, invalid("values_json", "the approval form has no field %q", name)
 	}
 	return values, nil
 }

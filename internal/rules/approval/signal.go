@@ -36,9 +36,9 @@ type Answer struct {
 func (w Wait) Accept(s Signal) (Answer, error) {
 	switch {
 	case w.IsApproval && (s.Name != "" || !s.IsYes && s.Reject == ""):
-		return Answer{}, errors.New("the node waits for a decision, not for a signal; approve or reject it")
+		return Answer{}, errors.New("the node waits for a decision, not for a signal; approve or reject it instead, because it is an approval")
 	case !w.IsApproval && s.IsYes:
-		return Answer{}, fmt.Errorf("the node waits for the signal %q, not for a decision", w.Signal)
+		return Answer{}, fmt.Errorf("the node waits for the signal %q, not for a decision; send the signal instead", w.Signal)
 	case s.Name != "" && s.Name != w.Signal:
 		return Answer{}, fmt.Errorf("the node waits for the signal %q, not for %q", w.Signal, s.Name)
 	case s.Reject == "":
@@ -80,7 +80,7 @@ func (w Wait) AcceptLate(end End, late Answer) (isRepeat bool, err error) {
 	likeness := w.compare(Answer{Body: end.Result}, late)
 	if likeness == Different && end.RunHasEnded {
 		return false, errors.New("the workflow has finished, and the node already received a different value; " +
-			"if this value is for a later run, send it again after that run is submitted")
+			"if your signal is meant for a later run, send it again after that run is submitted")
 	}
 	return likeness == Repeated, nil
 }

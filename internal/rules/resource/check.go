@@ -42,7 +42,7 @@ func (l *Lane) Check() error {
 		uses = slices.Delete(uses, at, at+1)
 	}
 	if len(uses) > maxUses {
-		return &Fault{"uses", fmt.Sprintf("%d names, but at most %d are allowed; remove the resources that no limit uses", len(uses), maxUses)}
+		return &Fault{"uses", fmt.Sprintf("%d names, but at most %d are allowed; remove the resources that have no rate or concurrency limit", len(uses), maxUses)}
 	}
 	size := len(l.Tenant)
 	if !IsOfSeries(l.Key) {
@@ -77,7 +77,7 @@ func misnamed(name string) string {
 	}
 	for _, prefix := range []string{Queue, Kind, Key, Tenant} {
 		if strings.HasPrefix(name, prefix) {
-			return fmt.Sprintf("%q begins with %q, a prefix reserved for the resources that every job uses automatically; choose another name, or set the %s of the job",
+			return fmt.Sprintf("%q begins with %q, a prefix reserved for limits on queues, kinds, keys and tenants; choose another name, or set the %s of the job",
 				name, prefix, strings.TrimSuffix(prefix, "/"))
 		}
 	}

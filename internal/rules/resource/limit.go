@@ -47,7 +47,7 @@ func (l *Limit) Check() error {
 		return &Fault{"weight", fmt.Sprintf(`%v is set, but only keys and tenants have weights; start the match pattern %q with "key/" or "tenant/", or remove weight`, l.Weight, l.Match)}
 	}
 	if l.Running == 0 && l.Rate == 0 && l.Weight == 0 {
-		return &Fault{"running", fmt.Sprintf("is not set, and neither are rate and weight; set one of them, or delete the limit %q", l.Match)}
+		return &Fault{"running", fmt.Sprintf("is not set, and neither are rate and weight, so nothing would be limited; set one of the three, or delete the limit %q", l.Match)}
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func mismatched(match string) string {
 func CheckName(name string) error {
 	problem := mismatched(name)
 	if problem == "" && strings.HasSuffix(name, "*") {
-		problem = fmt.Sprintf("%q matches more than one resource; name a single one", name)
+		problem = fmt.Sprintf("%q matches more than one resource; name a single one, without the * wildcard", name)
 	}
 	if problem != "" {
 		return &Fault{"resource", problem}

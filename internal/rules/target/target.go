@@ -91,12 +91,12 @@ func Missing(t *heddlev1.Target) string {
 
 // OfEarlierPeriod is the error of a scheduled wait whose key leads only to a run of an earlier period, and whose target's schedule is paused.
 func OfEarlierPeriod(t *heddlev1.Target) string {
-	return describeRun(t) + " is from an earlier period, and its schedule is paused; trigger that schedule, and retry this wait"
+	return describeRun(t) + " is from an earlier period, and its schedule is paused; trigger that schedule to start a current run, and retry this wait"
 }
 
 // OfLostPeriod is the error of a scheduled wait whose target's schedule has let a time pass without a run.
 func OfLostPeriod(t *heddlev1.Target, lost time.Time) string {
-	return fmt.Sprintf("%s is from another period, because its schedule skipped or missed the occurrence at %s, or could not start it; "+
+	return fmt.Sprintf("%s is from another period than this wait needs, because its schedule started no run for %s; "+
 		"backfill or trigger that schedule, and retry this wait", describeRun(t), lost.UTC().Format(time.RFC3339))
 }
 

@@ -40,7 +40,7 @@ func Warning(expr string) string {
 	}
 	written := strings.Fields(expr)
 	written[len(written)-1] = string(both) + text[5]
-	return fmt.Sprintf("%q sets both day fields, so a day needs to match only one of them: it runs %s; to run only on days that match both, write %q", expr, s.Words(), strings.Join(written, " "))
+	return fmt.Sprintf("%q sets both day fields, so either the day of the month or the weekday is enough to match: it runs %s; to run only on days that match both, write %q", expr, s.Words(), strings.Join(written, " "))
 }
 
 // both stands before the day of the week if a day must match the day of the month, too.

@@ -65,7 +65,7 @@ func TestMovingDays(t *testing.T) {
 }
 
 func TestWarning(t *testing.T) {
-	const want = `"1 9 1-7 * 1" sets both day fields, so a day needs to match only one of them: it runs at 09:01 on the 1st to 7th and on every Monday; to run only on days that match both, write "1 9 1-7 * +1"`
+	const want = `"1 9 1-7 * 1" sets both day fields, so either the day of the month or the weekday is enough to match: it runs at 09:01 on the 1st to 7th and on every Monday; to run only on days that match both, write "1 9 1-7 * +1"`
 	if got := Warning("1 9 1-7 * 1"); got != want {
 		t.Errorf("got %s", got)
 	}

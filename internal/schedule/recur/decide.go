@@ -167,7 +167,7 @@ func (d *deciding) start(w Wait, waits bool) {
 	if waits {
 		d.out.Waiting++
 	} else {
-		d.add(Fire{At: w.At, Fate: heddlev1.Fate_FATE_WAITING, Asked: w.Asked, Reason: "it will start shortly, after other runs"})
+		d.add(Fire{At: w.At, Fate: heddlev1.Fate_FATE_WAITING, Asked: w.Asked, Reason: "the run will start shortly, after other runs"})
 	}
 }
 

@@ -40,7 +40,7 @@ func (r *Rules) Warnings(work *heddlev1.Submission, now time.Time) []string {
 	w.key(work, now)
 	w.pauses(work)
 	if n := len(work.GetHeaders()); n > bounds.Headers-ownHeaders {
-		w.warn("work.headers", "%d headers leave no room for the header with the scheduled time, so no run can be created; use at most %d", n, bounds.Headers-ownHeaders-1)
+		w.warn("work.headers", "%d headers leave no room for the scheduled-time header that Heddle adds, so no run can be created; use at most %d", n, bounds.Headers-ownHeaders-1)
 	}
 	return w.all
 }
@@ -65,17 +65,17 @@ func (w *warner) times(now time.Time) {
 		w.warn("end", "there is no occurrence before %s, so the schedule never runs; set a later end", w.end.In(w.Zone).Format(time.RFC3339))
 	}
 	if w.onCreate && w.OnCreate().IsZero() && now.Before(w.start) {
-		w.warn("run_on_create", "no run starts before %s, so none starts when the schedule is created; remove start or run_on_create", w.start.In(w.Zone).Format(time.RFC3339))
+		w.warn("run_on_create", "no run starts before %s, so run_on_create has no effect; remove start or run_on_create", w.start.In(w.Zone).Format(time.RFC3339))
 	}
 	// Later, nobody expects those times any longer.
 	if fresh := now.Sub(w.created) < day; fresh && w.missed == heddlev1.Missed_MISSED_ALL && !w.start.IsZero() && !w.Last(w.start.Add(-time.Second), w.created).IsZero() {
-		w.warn("start", "the occurrences from %s until the schedule was created do not count as missed, and do not run; start them with a backfill", w.start.In(w.Zone).Format(time.RFC3339))
+		w.warn("start", "the occurrences from %s until the schedule was created do not run automatically, because they do not count as missed; start them with a backfill", w.start.In(w.Zone).Format(time.RFC3339))
 	}
 	if every := w.Spec.Every(); every > 0 && every%day == 0 && changesClocks(w.Zone, now) {
 		w.warn("zone", `@every %s ignores the zone, so the runs move by an hour when the clocks in %s change; use a cron expression with a time of day, such as "30 2 * * *"`, text(every), w.Zone)
 	}
 	if w.longest > 0 && w.jitter > w.longest/2 {
-		w.warn("jitter", "%s is more than half of the time between two runs, so no run is delayed by more than %s; set it to that or less", text(w.jitter), text(w.longest/2))
+		w.warn("jitter", "%s is more than half of the time between two runs, so the random delay is capped at %s; lower jitter to that value or less", text(w.jitter), text(w.longest/2))
 	}
 }
 
@@ -96,7 +96,7 @@ func (w *warner) lateness() {
 		w.warn("missed", `"skip" drops an occurrence when no engine has run for %s, although start_within allows %s; set missed to "once"`, text(Grace), text(w.within))
 	}
 	if w.missed == heddlev1.Missed_MISSED_ALL && w.overlap == heddlev1.Overlap_OVERLAP_QUEUE && !w.catchesUp && w.queueMax < catchUp {
-		w.warn("queue_max", "%d also limits how many missed occurrences are queued, so some may not run; leave it unset", w.queueMax)
+		w.warn("queue_max", "%d also limits how many missed occurrences are queued, so some might not run after an outage; leave queue_max unset", w.queueMax)
 	}
 }
 
@@ -108,7 +108,7 @@ func (w *warner) key(work *heddlev1.Submission, now time.Time) {
 	held := work.GetUniqueFor().AsDuration()
 	switch {
 	case held > w.shortest && w.KeyStopsATime(now, held):
-		w.warn("work.unique_for", "a run holds its unique key for %s, but the next occurrence can be due after %s, and would then start no run; shorten or remove unique_for", text(held), text(w.shortest))
+		w.warn("work.unique_for", "a run holds its unique key for %s, but the next occurrence can be due after %s and starts no run while the key is held; shorten or remove unique_for", text(held), text(w.shortest))
 	case w.overlap == heddlev1.Overlap_OVERLAP_ALLOW:
 		w.warn("work.unique", "the unique key %q prevents concurrent runs, although the overlap policy is allow: an occurrence starts "+
 			"no run while the key is held; remove the key, or use the overlap policy queue", work.GetUnique())
@@ -125,10 +125,10 @@ func (w *warner) pauses(work *heddlev1.Submission) {
 			longest = max(longest, wait.GetFor().AsDuration())
 		}
 		if id := wait.GetEnded().GetId(); id != "" {
-			w.warn(fmt.Sprintf("work.graph.nodes[%d].wait.ended.id", i), "every run waits for the same run, %s, and fails once retention has removed that run; wait for a unique key instead", id)
+			w.warn(fmt.Sprintf("work.graph.nodes[%d].wait.ended.id", i), "every run waits for the same run, %s, so scheduled runs will fail once that run's retention ends and it is deleted; wait for a unique key instead", id)
 		}
 		if until := wait.GetUntil(); until != nil {
-			w.warn(fmt.Sprintf("work.graph.nodes[%d].wait.until", i), "%s is the same for every run; wait for a duration instead", until.AsTime().In(w.Zone).Format(time.RFC3339))
+			w.warn(fmt.Sprintf("work.graph.nodes[%d].wait.until", i), "%s is the same for every run, so runs that start after that time do not wait; wait for a duration instead", until.AsTime().In(w.Zone).Format(time.RFC3339))
 		}
 	}
 	if w.shortest == 0 || longest < w.shortest || w.overlap == heddlev1.Overlap_OVERLAP_ALLOW {

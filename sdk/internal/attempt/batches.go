@@ -15,7 +15,7 @@ func LargeAdditionAdvice(engineLacksBatches bool) string {
 	if engineLacksBatches {
 		return "; to add more jobs than fit into one request, upgrade all engines in the cluster"
 	}
-	return "; nested batches, jobs with dependencies and their edges must fit into one request, so split them across several calls to AddNow or Append"
+	return "; nested batches and jobs with dependencies must fit into one request, so split them across several calls to AddNow or Append"
 }
 
 // RequireBatches returns an error that wraps dag.ErrRefused if an engine is below ability.Batches. what names the work in it.

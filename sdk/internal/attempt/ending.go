@@ -151,7 +151,7 @@ func TextOf(err error) (text string) {
 		if p := recover(); p != nil {
 			text = fmt.Sprintf("the handler returned an error of type %T whose Error method panics: %v", err, p)
 			if v := reflect.ValueOf(err); v.Kind() == reflect.Pointer && v.IsNil() {
-				text = fmt.Sprintf("the handler returned a nil pointer of type %T as its error, which is not a nil error; to succeed, return nil itself (panic: %v)", err, p)
+				text = fmt.Sprintf("the handler returned a nil pointer of type %T as its error, which Go treats as a non-nil error; to succeed, return nil itself (panic: %v)", err, p)
 			}
 		}
 	}()

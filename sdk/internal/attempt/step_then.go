@@ -8,7 +8,7 @@ import (
 )
 
 // errThenInStep refuses Then inside a step. A later attempt would get the step's stored result, and add no nodes.
-var errThenInStep = errors.New("a step cannot add nodes with Then, because a later attempt skips the step and would lose them; call Then after the step, or use AddNow")
+var errThenInStep = errors.New("a step cannot add nodes with Then, because a retry skips completed steps and would lose the added nodes; call Then after the step, or use AddNow")
 
 // runStep runs the function of a step. calledByStep looks for this method on the stack, by its name.
 func (s *stepState) runStep(ctx context.Context, do func(context.Context) ([]byte, error)) ([]byte, error) {

@@ -214,7 +214,8 @@ func (a *Attempt) FinishInTx(ctx context.Context, result []byte, write func(life
 		return err
 	}
 	if a.ThenGraph != nil {
-		return errors.New("nodes added with Then are not part of the transaction; submit the follow-up work with sdkpgx.Submit or sdksql.Submit in the same transaction")
+		return errors.New("cannot combine Then with Done: nodes added with Then are not part of the transaction; " +
+			"submit the follow-up work with sdkpgx.Submit or sdksql.Submit in the same transaction")
 	}
 	life, err := a.stepState().beginFinish(ctx, a)
 	if err != nil {

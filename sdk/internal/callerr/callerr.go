@@ -135,7 +135,7 @@ func withGoAdvice(code connect.Code, message string) string {
 	case code == connect.CodeUnauthenticated && errtext.AsksForToken(message):
 		return message + "; in Go, set ClientConfig.Token"
 	case code == connect.CodeInvalidArgument && errtext.HasArgsOverLimit(message):
-		return message + "; keep large data elsewhere and pass its key, or start the engine with a higher --max-body"
+		return message + "; keep large data elsewhere and pass a reference to it, or start the engine with a higher --max-body"
 	}
 	return message
 }

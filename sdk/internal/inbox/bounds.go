@@ -108,7 +108,7 @@ func (b *engineBounds) check(w *encodedWork) error {
 func (b *engineBounds) checkJob(where string, job *heddlev1.JobSpec) error {
 	if size := len(job.GetArgs()); size > b.MaxBody {
 		return invalid("%s of kind %q has %d bytes of arguments, but at most %d are allowed; "+
-			"store the data elsewhere and pass a key, or start the engine with a larger --max-body",
+			"store the data elsewhere and pass a reference, or start the engine with a larger --max-body",
 			where, job.GetKind(), size, b.MaxBody)
 	}
 	return nil

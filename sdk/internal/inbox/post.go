@@ -64,10 +64,10 @@ func checkMessage(ctx context.Context, tx Tx, schema string, m *heddlev1.PostReq
 	case !hasInbox:
 		return NoTable(Table(schema, "outbox"))
 	case !hasOutbox, engines.Level < ability.Together:
-		return fmt.Errorf("%w: the engines of this database do not support that yet; upgrade all of them", heddle.ErrRefused)
+		return fmt.Errorf("%w: the engines of this database do not support posting messages in a transaction yet; upgrade all of them", heddle.ErrRefused)
 	case size > engines.MaxBody:
 		return fmt.Errorf("%w: the value or the flow's arguments have %d bytes, but at most %d are allowed; "+
-			"store the data elsewhere and pass a key, or start the engine with a larger --max-body",
+			"store the data elsewhere and pass a reference, or start the engine with a larger --max-body",
 			heddle.ErrInvalid, size, engines.MaxBody)
 	}
 	return nil

@@ -131,7 +131,7 @@ func (l *losses) walkStruct(v reflect.Value) {
 	case hasOwnFields && l.dropped == "":
 		l.dropped = hiddenField
 	case !hasOwnFields && encodesItself(v.Type(), true):
-		l.emptied = EmptiedError(fmt.Sprintf("a %v would arrive empty, because its marshal method has a pointer receiver; use a pointer", v.Type()))
+		l.emptied = EmptiedError(fmt.Sprintf("a %v would arrive empty after JSON encoding, because its marshal method has a pointer receiver; use a pointer", v.Type()))
 	case !hasOwnFields:
 		l.emptied = EmptiedError(fmt.Sprintf(`a %v would arrive empty, because JSON omits unexported fields; export them, or omit the value with the tag json:"-"`, v.Type()))
 	}

@@ -151,7 +151,7 @@ func (r *Round) findCall(key CallKey) (name string, stored *Call) {
 	case !c.GetUndo() && r.undoing && flow.UndosHaveOwnAnswers.Applies():
 		r.ExitStuck("an undo function used the name %q, which the flow function also uses; give each call a unique name, or omit the name", name)
 	case c.GetType() != key.Type || c.GetKind() != key.Kind:
-		r.ExitStuck("the call %q is stored as %s, but is now %s; give one of them another name", name, describeCall(c.GetType(), c.GetKind()), describeCall(key.Type, key.Kind))
+		r.ExitStuck("the call %q is stored as %s, but is now %s in the flow's code; give the new call another name", name, describeCall(c.GetType(), c.GetKind()), describeCall(key.Type, key.Kind))
 	case c.reached:
 		r.ExitStuck("the flow used the name %q twice; give each call a unique name, or omit the name", name)
 	}
@@ -211,9 +211,10 @@ func (r *Round) exitIfTooLarge() {
 	}
 	switch {
 	case len(r.calls) >= maxCalls:
-		r.ExitTooLarge("the flow has made %d calls, which is the limit; return Again before a loop reaches the limit, and use Map or Batch for many jobs", maxCalls)
+		r.ExitTooLarge("the flow has made %d calls, which is the limit; in a long loop, return Again to continue with an empty history; to run many jobs, use Map or Batch", maxCalls)
 	case r.bytesSeen > maxBytes:
-		r.ExitTooLarge("the arguments and results of the flow's calls exceed %d MiB; return Again earlier, or store large values elsewhere and pass a key", maxBytes>>20)
+		r.ExitTooLarge("the arguments and results of the flow's calls exceed %d MiB; "+
+			"return Again earlier to continue with an empty history, or store large values elsewhere and pass a reference", maxBytes>>20)
 	}
 }
 
@@ -379,7 +380,7 @@ func (r *Round) Start(child ChildSpec) *Call {
 		return r.neverStoredCall(name)
 	}
 	if size := r.StoredBytes(child.Args); size > r.MaxBodyBytes() {
-		r.ExitTooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; store the data elsewhere and pass a key", name, size, r.MaxBodyBytes())
+		r.ExitTooLarge("the call %q has %d bytes of arguments, but at most %d are allowed; store the data elsewhere and pass a reference", name, size, r.MaxBodyBytes())
 	}
 	r.checkRenamed(name, &child)
 	graph, err := child.BuildNode(name, r.undoing)
@@ -410,7 +411,7 @@ func (r *Round) checkRenamed(name string, child *ChildSpec) {
 			continue
 		}
 		if c.GetType() == child.Type && c.GetKind() == child.Kind && child.differenceFrom(c) == "" {
-			r.ExitStuck("the new call %q has the same kind and arguments as the stored call %q, which this replay did not reach; "+
+			r.ExitStuck("the new call %q has the same kind and arguments as the stored call %q, which this replay did not reach, so the same work could run twice; "+
 				"if you renamed the call, keep the old name until the flows that use it have finished",
 				name, c.GetName())
 		}

@@ -110,7 +110,7 @@ func (r *Round) buildDelivery(name string, spec *DeliverySpec) (*heddlev1.Delive
 	message := delivery.GetMessage()
 	for _, value := range [][]byte{spec.Args, message.GetValue(), message.GetStart().GetFlow().GetArgs()} {
 		if size := r.StoredBytes(value); size > r.MaxBodyBytes() {
-			r.ExitTooLarge("the call %q sends %d bytes, but at most %d are allowed; store the data elsewhere and pass a key", name, size, r.MaxBodyBytes())
+			r.ExitTooLarge("the call %q sends %d bytes, but at most %d are allowed; store the data elsewhere and pass a reference", name, size, r.MaxBodyBytes())
 		}
 	}
 	return delivery, err

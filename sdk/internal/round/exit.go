@@ -114,9 +114,9 @@ func (r *Round) checkCaller() {
 	}
 	var misuse error
 	if r.inStepOrFill.Load() {
-		misuse = errors.New("the flow made a call inside a step or while it was filling a batch; replays skip that code, so move the call outside the step or batch")
+		misuse = errors.New("the flow made a call inside a step or inside the function that fills a batch; replays skip that code, so move the call outside the step or batch")
 	} else if !r.isOnOwnGoroutine() {
-		misuse = errors.New("the flow made a call from another goroutine; to run work concurrently, Start several jobs and then Get their results")
+		misuse = errors.New("the flow made a call from another goroutine; to run work concurrently, call Start for each job and then Get for each result")
 	}
 	if misuse != nil {
 		select {

@@ -33,7 +33,7 @@ func (a *AgainError) check(kind string, argsBytes, maxBytes int) error {
 	case a.OptionsErr != nil:
 		return fmt.Errorf("AgainWith: %v", a.OptionsErr)
 	case argsBytes > maxBytes:
-		return fmt.Errorf("the arguments for Again have %d bytes, but at most %d are allowed; store the state elsewhere, and pass a key", argsBytes, maxBytes)
+		return fmt.Errorf("the arguments for Again have %d bytes, but at most %d are allowed; store the state elsewhere, and pass a reference", argsBytes, maxBytes)
 	case flow.Prefix+a.Kind != kind:
 		return fmt.Errorf("%s returned Again of the kind %q; a flow can only continue as new with its own kind", kind, a.Kind)
 	}
@@ -98,7 +98,7 @@ func checkAgainIsAlone(returned error) error {
 		}
 		for _, part := range joined.Unwrap() {
 			if !errors.As(part, new(*AgainError)) {
-				return fmt.Errorf("the flow returned Again together with an error, which is ignored; return only one of them; the error is: %s", attempt.TextOf(part))
+				return fmt.Errorf("the flow returned Again together with an error; return either Again or an error, not both; the ignored error is: %s", attempt.TextOf(part))
 			}
 			if err := checkAgainIsAlone(part); err != nil {
 				return err

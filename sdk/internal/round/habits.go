@@ -103,7 +103,7 @@ func (r *Round) noteSignalSeen(c *Call, signal string) {
 		}
 		h.timesSeen[signal]++
 		if h.timesSeen[signal] == 2 {
-			r.Warn("First returned a signal twice for the same message; call Receive after First, or the message stays in the mailbox", "signal", signal)
+			r.Warn("First returned a signal twice for the same message; call Receive after First, because First does not remove the message from the flow's mailbox", "signal", signal)
 		}
 	}
 }

@@ -45,7 +45,7 @@ type branches struct {
 }
 
 // errOldBranch ends a run of the function that another one is to replace.
-var errOldBranch = errors.New("this replay did not reach the calls that older code made without one of the flow's f.Since checks; the next replay will try again")
+var errOldBranch = errors.New("this replay took the new branch of an f.Since check, but the flow's history has calls from the old branch; the next replay will try again")
 
 // findGuards returns the guards among the stored calls.
 func findGuards(calls []*Call) []*guard {
@@ -118,7 +118,7 @@ func (r *Round) checkNewBranchIsKept() error {
 				continue
 			}
 			err := fmt.Errorf("the flow made the call %q after %q, but this worker's code %s; "+
-				"the flow is waiting for a worker that has the f.Since, so finish the deploy or restore that line%s", c.GetName(), g.marker.GetName(), difference, errtext.PassOver)
+				"the flow is waiting for a worker that has the f.Since, so finish the deploy or restore the f.Since line%s", c.GetName(), g.marker.GetName(), difference, errtext.PassOver)
 			return errcode.Attach(errcode.SinceMissing, err)
 		}
 	}

@@ -62,7 +62,8 @@ func (r *Round) exitIfPlaceIsGone(newCall string) {
 	}
 	for _, held := range r.locks.held {
 		if r.HasCall(ReleaseCall(held.call)) {
-			r.ExitStuck("the flow already released the lock acquired in the call %q, but its code now makes the new call %q under that lock; wrap the new call in f.Since", held.call, newCall)
+			r.ExitStuck("the flow already released the lock acquired in the call %q, but its code now makes the new call %q under that lock; "+
+				"wrap the new call in f.Since, so that existing flows skip it", held.call, newCall)
 		}
 	}
 }

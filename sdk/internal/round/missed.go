@@ -60,7 +60,7 @@ func (r *Round) checkNoCallIsMissed(end *exit) error {
 	if missed == nil {
 		return nil
 	}
-	action, advice := "stops", "restore the old code, or use f.Since to keep it for existing flows"
+	action, advice := "stops", "restore the old code, or use f.Since to keep the old behaviour for existing flows"
 	switch {
 	case end.kind == exitStuck:
 		action, advice = "fails", "fix the code"

@@ -66,7 +66,8 @@ func (r *Round) warnOfDroppedField() {
 		return
 	}
 	if field := r.stateGaps.Dropped(r.argsGaps); field != "" {
-		r.attempt.Logger().Warn("Again dropped a field of the flow's arguments that this code does not define; if a newer release added the field, its value is lost", "field", field)
+		r.attempt.Logger().Warn("Again dropped a field from the flow's arguments, because this worker's argument type lacks the field; "+
+			"if a newer release added the field, its value is lost", "field", field)
 	}
 }
 
@@ -118,7 +119,7 @@ func (r *Round) gapsAtFirstRead(gaps Gaps, what string) *heddlev1.FieldGaps {
 	if r.preview != nil {
 		r.preview.addFinding(ReadsZero, fmt.Sprintf("would read zero for %q in %s, and ignore %q", all.GetMissing()[0], what, all.GetExtra()[0]))
 	} else if r.attempt.BaseLogger != nil && r.enginesHave(ability.FlowNotes) {
-		r.attempt.Logger().Warn("the flow read the zero value for one field and ignored another; a release may have renamed the field", "in", what, "zero", all.GetMissing()[0], "ignored", all.GetExtra()[0])
+		r.attempt.Logger().Warn("the flow read the zero value for one field and ignored another, unknown field in the stored data; a release may have renamed the field", "in", what, "zero", all.GetMissing()[0], "ignored", all.GetExtra()[0])
 	}
 	return all
 }

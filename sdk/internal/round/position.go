@@ -134,7 +134,8 @@ func (r *Round) checkMayProceed(what string) error {
 	case r.locks.isRenewing:
 		return nil
 	case r.undoing && r.undoHasSince && r.unreachedUndoCalls > 0:
-		return fmt.Errorf("an undo function took the new branch of f.Since, but its code now %s before replaying its stored calls; restore the code that started the compensation", what)
+		return fmt.Errorf("an undo function took the new branch of f.Since, but its code now %s before replaying its stored calls; "+
+			"restore the code that was deployed when compensation started", what)
 	case r.undoing:
 		return nil
 	case r.owedRejection != nil:
@@ -143,7 +144,7 @@ func (r *Round) checkMayProceed(what string) error {
 		return notRejectedAgain(r.rejectionOwedToTake(), what)
 	case r.isStrict() && r.position.isBehind() && flow.StrictRefusesLateCalls.Applies():
 		return fmt.Errorf("the flow is strict and has stored the call %q, but its code now %s before reaching the stored call; "+
-			"restore the old code, or use f.Since to keep it for existing flows",
+			"restore the old code, or use f.Since to keep the old behaviour for existing flows",
 			r.nextAhead(), what)
 	}
 	return r.checkNoCallIsPassedOver()

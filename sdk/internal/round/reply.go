@@ -57,7 +57,8 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 		r.ExitStuck("Reply was called before the flow had received a message")
 	}
 	if c.isTake { // the reply may be meant for an earlier Receive, and must not reach another sender
-		r.ExitStuck("f.Reply was called, but the call %q received the last message with Take; use that message's Reply method, or reply to a Receive before the next Take", c.GetName())
+		r.ExitStuck("f.Reply was called, but the call %q received the last message with Take; "+
+			"use that message's Reply method or, to reply to an earlier Receive, call f.Reply before the Take", c.GetName())
 	}
 	r.replyTo(c, encode, rejection)
 }

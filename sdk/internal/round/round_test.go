@@ -125,7 +125,7 @@ func TestSteps(t *testing.T) {
 		},
 		"a step ends at its timeout": {{after: hasTimeout, code: hangs, want: `try later: "a": ...timeout...`}},
 		"a step whose answer cannot be stored is cut off": {
-			{after: func(e *fakeEngine) { e.writeErr = errNo }, code: do(step("a"), step("b")), want: "run a; cut off; stuck: store the calls of the flow: no"},
+			{after: func(e *fakeEngine) { e.writeErr = errNo }, code: do(step("a"), step("b")), want: "run a; cut off; stuck: cannot store the calls of the flow: no"},
 		},
 		"an outdated round runs no step": {
 			{after: atNextWrite(writtenByOther), code: do(start("a"), step("b")), want: "next round at once"},
@@ -248,7 +248,7 @@ func TestMistakesOfTheFunction(t *testing.T) {
 		},
 		"a panic after parking does not count": {{code: deferring(panics, child("a")), want: "start a; park for a"}},
 		"a call in a step":                     {{code: stepThat("a", start("b")), want: "run a; stuck: ...a call inside a step..."}},
-		"a call in a Fill":                     {{code: batch("a", 1, start("b")), want: "fill a; stuck: ...while it was filling a batch..."}},
+		"a call in a Fill":                     {{code: batch("a", 1, start("b")), want: "fill a; stuck: ...inside the function that fills a batch..."}},
 		"a call from another goroutine":        {{code: onOtherGoroutine, want: "stuck: ...a call from another goroutine..."}},
 		"a state that is not JSON":             {{code: do(publish(errors.New), child("a")), want: "stuck: the published state cannot be encoded..."}},
 	})

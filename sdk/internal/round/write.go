@@ -185,7 +185,7 @@ func (r *Round) send(out *heddlev1.Round) *exit {
 	res, err := r.engine.StoreCalls(r.ctx, out)
 	switch {
 	case err != nil:
-		return &exit{kind: exitFailed, err: fmt.Errorf("store the calls of the flow: %v", err)}
+		return &exit{kind: exitFailed, err: fmt.Errorf("cannot store the calls of the flow: %v", err)}
 	case res.GetOutdated():
 		return &exit{kind: exitParked}
 	}

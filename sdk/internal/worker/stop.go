@@ -46,7 +46,7 @@ func (w *worker) stop(ctx context.Context, s *session, mode stopMode) error {
 		w.log.Warn("worker stopped, but the engine has not acknowledged all reports", "session", s.id)
 	}
 	if s.holdsOnlyAttempt() {
-		w.log.Warn("session left to expire, because closing it would let a single-attempt job run again", "session", s.id)
+		w.log.Warn("worker session left to expire, because closing the session would let a single-attempt job run again", "session", s.id)
 	} else if err := s.close(context.WithoutCancel(ctx)); err != nil {
 		w.log.Warn("session not closed", "session", s.id, "error", err)
 	}

@@ -43,7 +43,7 @@ test("every wait says why nothing can go on", async () => {
   const waits = [run.result(), run.wait(), signal("other").request(run), run.watchPublished()[Symbol.asyncIterator]().next()];
   await Promise.all(waits.map((wait) => assert.rejects(wait, /the flow is waiting for a message of the signal "go"/)));
   await assert.rejects(Work.call(t.client, "late", { delay: "1h" }), /nothing can continue.* in 1h0m0s; advance the clock/);
-  await assert.rejects(Main.call(t.client, undefined, { unique: "key", onConflict: "runAgain" }), /holds its unique key/);
+  await assert.rejects(Main.call(t.client, undefined, { unique: "key", onConflict: "runAgain" }), /holds the same unique key/);
   await Go.post(run, "now");
   assert.equal(await run.result(), "now");
 });

@@ -36,7 +36,7 @@ function textOf(content: string | Uint8Array): string {
 function parseLine(file: KeyFile, words: string[]): void {
   const [keyword, first = "", second = ""] = words;
   if ((keyword === "use" && file.inUse) || (keyword === "hash" && file.hashSecret)) {
-    throw new InvalidError(`an earlier line begins with "${keyword}" too; keep one of them`);
+    throw new InvalidError(`an earlier line begins with "${keyword}" too; keep only one of the two lines`);
   } else if (keyword === "use" && words.length === 2) {
     file.inUse = first;
   } else if (keyword === "hash" && words.length === 2) {

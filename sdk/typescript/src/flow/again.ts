@@ -47,7 +47,7 @@ export class Again {
     const { kind } = round.host.lease;
     if (kind !== this.#kind) throw stuck(`${kind} returned again() of ${quote(this.#kind)}; a flow can only continue as new with its own kind`);
     const excess = await round.excessOf(this.args);
-    if (excess) throw stuck(`the arguments for again() have ${excess}; store the state elsewhere, and pass a key`);
+    if (excess) throw stuck(`the arguments for again() have ${excess}; store the state elsewhere, and pass a reference`);
   }
 }
 

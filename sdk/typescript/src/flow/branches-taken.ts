@@ -14,7 +14,7 @@ const deployTimeUs = 2 * 3_600_000_000;
 
 /** Ends a run of the function that another one is to replace. */
 const oldBranchText =
-  "this replay did not reach the calls that older code made without one of the flow's f.since checks; the next replay will try again";
+  "this replay took the new branch of an f.since check, but the flow's history has calls from the old branch; the next replay will try again";
 
 /** Which branches one run of the function takes. */
 export interface BranchChoice {
@@ -142,7 +142,7 @@ export class BranchesTaken {
       return (
         `the flow made the call ${quote(call.name)} after ${quote(marker.name)}, but this worker's code ${difference}; ` +
         "the flow is waiting for a worker that has the f.since, " +
-        `so finish the deploy or restore that line${waive}${passOver}`
+        `so finish the deploy or restore the f.Since line${waive}${passOver}`
       );
     }
     return undefined;

@@ -75,7 +75,7 @@ export function whyTooLarge(round: Round, job: Job): string | undefined {
   const { args } = job;
   const { maxBody } = round.state;
   if (round.leastStoredBytes(args) <= maxBody) return undefined;
-  return `has ${args.length} bytes of arguments, but at most ${maxBody} are allowed; store the data elsewhere and pass a key`;
+  return `has ${args.length} bytes of arguments, but at most ${maxBody} are allowed; store the data elsewhere and pass a reference`;
 }
 
 /** Returns the job of a child. One that may be stored is judged as it was then. A new one has to fit its schema today. */
@@ -126,7 +126,7 @@ function checkNotRenamed(round: Round, name: string, job: Job, schema: Schema<un
     if (!isAlike || argsDifference(schema, data.args, job)) continue;
     throw stuck(
       `the new call ${quote(name)} has the same kind and arguments as the stored call ${quote(data.name)}, which this replay ` +
-        "did not reach; if you renamed the call, keep the old name until the flows that use it have finished",
+        "did not reach, so the same work could run twice; if you renamed the call, keep the old name until the flows that use it have finished",
     );
   }
 }

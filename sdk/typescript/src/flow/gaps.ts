@@ -41,5 +41,5 @@ export function describeRename(gaps: FieldGaps, first = noGaps): string | undefi
   const from = gaps.extra.find((path) => !first.extra.includes(path));
   const to = gaps.missing.find((path) => !first.missing.includes(path));
   if (from === undefined || to === undefined || first.tooMany) return undefined;
-  return `the stored field ${quote(from)} is not in the schema, and the schema's field ${quote(to)} has no stored value`;
+  return `the stored field ${quote(from)} is not in the schema, and the schema's field ${quote(to)} has no stored value, which suggests a renamed field`;
 }

@@ -164,7 +164,7 @@ export abstract class Ledger implements CallOwner {
     }
     if (data.type !== key.type || data.kind !== key.kind) {
       const difference = `is stored as ${describeCall(data)}, but is now ${describeCall(key)}`;
-      throw stuck(`the call ${quote(name)} ${difference}; give one of them another name`);
+      throw stuck(`the call ${quote(name)} ${difference} in the flow's code; give the new call another name`);
     }
     if (reached) throw stuck(`the flow used the name ${quote(name)} twice; ${advice}`);
   }
@@ -224,14 +224,14 @@ export abstract class Ledger implements CallOwner {
       if (!this.#undoHasSince || this.unreachedUndoCalls === 0) return;
       throw stuck(
         `an undo function took the new branch of f.since, but its code now ${action} before replaying its stored calls; ` +
-          "restore the code that started the compensation",
+          "restore the code that was deployed when compensation started",
       );
     }
     this.replies.checkNoRejectionOwed(action);
     if (this.isStrict && this.position.isBehind) {
       throw stuck(
         `the flow is strict and has stored the call ${quote(this.position.nextAhead)}, but its code now ${action} before reaching the stored call; ` +
-          "restore the old code, or use f.since to keep it for existing flows",
+          "restore the old code, or use f.since to keep the old behaviour for existing flows",
       );
     }
     this.checkNoCallIsPassedOver();
@@ -246,11 +246,11 @@ export abstract class Ledger implements CallOwner {
   checkSize(): void {
     const factor = this.isUndoing ? 2 : 1;
     if (this.calls.length >= factor * maxCalls) {
-      const advice = "return again() before a loop reaches the limit, and use map for many jobs";
+      const advice = "in a long loop, return again() to continue with an empty history; to run many jobs, use map";
       throw tooLarge(`the flow has made ${factor * maxCalls} calls, which is the limit; ${advice}`);
     }
     if (this.#bytesSeen > factor * maxBytes) {
-      const advice = "return again() earlier, or store large values elsewhere and pass a key";
+      const advice = "return again() earlier to continue with an empty history, or store large values elsewhere and pass a reference";
       throw tooLarge(`the arguments and results of the flow's calls exceed ${(factor * maxBytes) >> 20} MiB; ${advice}`);
     }
   }

@@ -146,7 +146,7 @@ function reportedMember(members: CallMember[]): CallMember | undefined {
 
 function allMembers({ name, data: { members, counts } }: Call): CallMember[] {
   if (members.length >= Number(counts?.total ?? 0)) return members;
-  const advice = "store large values elsewhere and pass a key";
+  const advice = "store large values elsewhere and pass a reference";
   throw tooLarge(`the arguments and results of the call ${quote(name)} have more than ${maxBytes >> 20} MiB; ${advice}`);
 }
 

@@ -20,7 +20,7 @@ function describeEnd(end: Exit): [action: string, advice: string] {
   if (end.type === "stuck") return ["fails", "fix the code"];
   if (end.type !== "stopped") return ["throws", "wrap the new check in f.since"];
   if (end.newCall) return [`stops at the new call ${quote(end.newCall)}`, "wrap that call in f.since"];
-  return ["stops", "restore the old code, or use f.since to keep it for existing flows"];
+  return ["stops", "restore the old code, or use f.since to keep the old behaviour for existing flows"];
 }
 
 /** Returns a stored step, child or ended wait that the function has ended before. */

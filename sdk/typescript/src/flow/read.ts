@@ -162,7 +162,7 @@ function gapsAtFirstRead(round: Ledger, found: FieldGaps, what: string): FieldGa
   if (ignored !== undefined && absent !== undefined) {
     round.preview?.add("reads zero", `would find no value for ${quote(absent)} in ${what}, and ignore ${quote(ignored)}`);
     const { log } = round.host.context;
-    log.warn("the flow found no value for one field and ignored another; a release may have renamed it", { in: what, absent, ignored });
+    log.warn("the flow found no value for one field and ignored another, unknown field; a release may have renamed the field", { in: what, absent, ignored });
   }
   return gaps;
 }

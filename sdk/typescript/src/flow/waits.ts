@@ -158,7 +158,7 @@ export class Waits {
     if (call.guessed && !call.hasSucceeded) throw new CallError(call);
     const index = call.guessed ? 0 : keys.indexOf(winner);
     if (index < 0) {
-      const advice = "restore the event, or give the call another name";
+      const advice = "restore the event in the code, or give the call another name";
       throw stuck(`the call ${quote(call.name)} was completed by ${winner.replace(":", " ")}, which the code no longer waits for; ${advice}`);
     }
     if (message !== 0n || (call.guessed && type === CallType.RECEIVE)) {

@@ -115,7 +115,7 @@ export abstract class KindDefinition<A = unknown, R = unknown, In = Uninferred<A
   }
 
   #merge(base: JobOptions, over: JobOptions | undefined): JobOptions {
-    if (this.isFlow && over?.uses?.length) throw new InvalidError("uses: a flow cannot hold resources; set uses on its child jobs");
+    if (this.isFlow && over?.uses?.length) throw new InvalidError("uses: a flow cannot hold resources, because limits apply only to jobs; set uses on its child jobs");
     return mergeOptions(base, over);
   }
 }

@@ -105,7 +105,7 @@ export class Runtime {
   async #closeSession(): Promise<void> {
     const { logger } = this.settings;
     if ([...(this.#session?.leased ?? [])].some((attempt) => attempt.gotSlot && attempt.failsIfInterrupted)) {
-      return logger.warn("session left to expire, because closing it would let a single-attempt job run again");
+      return logger.warn("worker session left to expire, because closing the session would let a single-attempt job run again");
     }
     this.tellThread({ type: "close", pollsClosed: this.#session?.pollsClosed ?? 0n });
     const isClosed = await this.changed.until(() => this.#threadIsDone, closeAtStopMs);
