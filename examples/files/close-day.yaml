@@ -1,4 +1,4 @@
-# Every night: fetch the orders, add them up, book the sum. docs/files.md says how to install it.
+# Fetches the orders every night, totals them, and posts the total. docs/files.md explains how to install it.
 name: close-day
 schedule: {cron: 30 2 * * *, zone: Europe/Berlin}
 inputs: {region: eu}

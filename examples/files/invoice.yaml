@@ -1,4 +1,4 @@
-# offer.yaml runs this file after its sleep, and its list is read then.
+# offer.yaml runs this file after its sleep, so the list of buyers is read at that time.
 name: tea-invoice
 jobs:
   mails:

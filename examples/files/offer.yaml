@@ -1,4 +1,4 @@
-# An offer, then a reminder or an invoice. Start "heddle dev --allow-run .", and then: heddle run offer.yaml
+# Sends an offer, then a reminder or an invoice. Start "heddle dev --allow-run .", and then: heddle run offer.yaml
 name: tea-offer
 once: tea-2027
 limits:

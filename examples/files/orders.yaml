@@ -1,4 +1,4 @@
-# An invoice for each paid order in orders.csv, as it comes in. Start "heddle dev --allow-run .", and then: heddle run orders.yaml
+# Sends an invoice for each new paid order in orders.csv. Start "heddle dev --allow-run .", and then: heddle run orders.yaml
 name: invoices
 schedule: {cron: '*/5 * * * *'}
 each: {file: orders.csv, id: order, where: {status: paid}}

@@ -1,4 +1,4 @@
-# offer.yaml runs this file after its sleep, and its lists are read then.
+# offer.yaml runs this file after its sleep, so the recipient and suppression lists are read at that time.
 name: tea-reminder
 jobs:
   mails:

@@ -1,4 +1,4 @@
-# A letter to everybody in people.xlsx. Start "heddle dev --allow-run .", and then: heddle run spring-news.yaml
+# Emails everybody in people.xlsx. Start "heddle dev --allow-run .", and then: heddle run spring-news.yaml
 name: spring-news
 once: spring-2027
 limits:

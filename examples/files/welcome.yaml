@@ -1,4 +1,4 @@
-# Three letters for each newcomer in signups.csv. Start "heddle dev --allow-run .", and then: heddle run welcome.yaml
+# Sends three emails to each new subscriber in signups.csv. Start "heddle dev --allow-run .", and then: heddle run welcome.yaml
 name: welcome
 schedule: {cron: '*/15 * * * *'}
 each: {file: signups.csv, id: email, except: unsubscribed.csv, recheck: true}
@@ -26,7 +26,7 @@ jobs:
     uses: smtp/shop
     kind: smtp
     args:
-      <<: *letter # the sender, the recipient and the headers of the first letter
+      <<: *letter # reuses the sender, recipient and headers of the first email
       subject: How to brew green tea
       text: |
         Take water of 75 degrees, and wait two minutes.
