@@ -170,7 +170,7 @@ func (p *program) outOfDateText(ctx context.Context, e *dial.Engine, w *heddlev1
 
 // rerunOffer says why a node is out of date, and how to repeat it. The rerun is only offered, since the node may have sent emails.
 func (p *program) rerunOffer(n node) string {
-	return "(an upstream job ran again after this one; if this one is safe to repeat: " + p.commandLine("rerun", p.shortID(n.String())) + ")"
+	return "(an upstream job ran again after this one; if this job is safe to repeat: " + p.commandLine("rerun", p.shortID(n.String())) + ")"
 }
 
 // planOrNil returns the plan of one command, or nil after any error. It is for remarks that may be left out.
@@ -207,7 +207,7 @@ func (p *program) sayIfFlowOnlyWakes(ctx context.Context, e *dial.Engine, named 
 		return
 	}
 	if job, err := getJob(ctx, e, named[0].jobNode()); err == nil && isWaitingFlow(job) {
-		p.say("a waiting flow would only wake up and retry its failing calls; its sleeps and waits would not be shortened")
+		p.say("a waiting flow would only wake up and retry its failing steps and child jobs; its sleeps and signal waits would not be shortened")
 	}
 }
 

@@ -14,7 +14,7 @@ func (p *program) approveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "approve ID [KEY=VALUE]",
 		Short: "approve a pending approval",
-		Long: `Approves a node that is waiting for a person's decision. If the approval has a form, fill in its
+		Long: `Approves a workflow node that is waiting for a person's decision. If the approval has a form, fill in its
 fields with pairs such as people=500.`,
 		Example: `heddle approve 01a28863-1f0e/sent
 heddle approve 01a28863-1f0e/budget cents=50000 --note 'as agreed'`,

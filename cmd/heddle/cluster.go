@@ -83,7 +83,7 @@ func (p *program) clusterRemoveCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return p.printResult(res.Msg, args[0], "%s is no longer a member; stop its engine, and delete its data directory before it joins again", args[0])
+		return p.printResult(res.Msg, args[0], "%s is no longer a member; stop its engine, and delete its data directory before you let it rejoin the cluster", args[0])
 	})
 }
 

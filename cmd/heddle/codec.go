@@ -54,7 +54,7 @@ func (p *program) addCodecKey(path string) error {
 		if file == nil {
 			file = keyfile.New(p.now)
 			name = file.InUse
-			nextStep = "created " + path + "; give it to all clients and workers, and keep a backup: payloads cannot be decrypted without it"
+			nextStep = "created " + path + "; give the key file to all clients and workers, and keep a backup: payloads cannot be decrypted without it"
 		} else {
 			name = file.AddKey(p.now)
 			nextStep = "after all programs have restarted with this file, activate the key: heddle codec use-key " + output.ShellWord(path) + " " + name

@@ -68,7 +68,7 @@ func (m *devMail) prepare(root string) (string, error) {
 	case err == nil && !m.catch:
 		return "", fmt.Errorf(`the data directory %s was used to send real emails through %s, and may have unfinished work
 to continue that work, start with --smtp-addr %[2]s and your other SMTP flags
-to catch emails instead, add --catch-mail; the work with real emails does not run in that mode`, root, m.previousServer)
+to catch emails instead, add --catch-mail; that unfinished work then does not run`, root, m.previousServer)
 	}
 	return filepath.Join(root, caughtDir), nil
 }
@@ -91,7 +91,7 @@ func (m *devMail) greetingLines(page string) []string {
 	if m.isCaught() {
 		next := "To send real emails, start with --smtp-addr HOST:PORT."
 		if m.previousServer != "" {
-			next = fmt.Sprintf("Work that sends real emails does not run until you start with --smtp-addr %s, without --catch-mail.", m.previousServer)
+			next = fmt.Sprintf("Any earlier work that sends real emails does not run until you start with --smtp-addr %s, without --catch-mail.", m.previousServer)
 		}
 		return []string{"Emails are CAUGHT, NOT SENT. Read them at " + page, next}
 	}
@@ -100,7 +100,7 @@ func (m *devMail) greetingLines(page string) []string {
 		notes = append(notes, "Previously, emails were sent through "+m.previousServer+". Unfinished work continues with the new server.")
 	}
 	if _, err := os.Stat(filepath.Join(m.dataDir, caughtDir)); err == nil {
-		notes = append(notes, "Work with caught emails is stored separately, and does not run in this mode. To return to it, add --catch-mail.")
+		notes = append(notes, "Work that you submitted while emails were being caught is stored separately, and does not run in this mode. To return to it, add --catch-mail.")
 	}
 	return notes
 }

@@ -19,10 +19,11 @@ func (p *program) explainCommand() *cobra.Command {
 		Long: `Explains why a job is not running.
 
 For a workflow or batch, it explains a sample of the jobs: one for each queue and job kind,
-preferring jobs that are due. It also lists every resource that delays the jobs because it is at its
-limit or closed, longest delay first.
+preferring jobs that are due. It also lists the resources (such as a mail server) that delay the
+jobs, longest delay first. A resource delays jobs when it reaches its rate or concurrency limit, or
+is temporarily closed.
 
-For a flow, it shows which calls the flow is waiting for, and explains each of them.`,
+For a flow, it shows which calls (such as steps and sleeps) the flow is waiting for, and why.`,
 		Example: `heddle explain 01a28863-1f0e
 heddle explain 01a28863-1f0e/emails/letter`,
 		SuggestFor:        []string{"why"},

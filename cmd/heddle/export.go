@@ -21,7 +21,7 @@ func (p *program) exportCommand() *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
 		Use:   "export ID | --flows [WORD...] | --keys [WORD...]",
-		Short: "export the status of each row or job, idempotency keys, or open flows",
+		Short: "export a run's status report, idempotency keys, or unfinished flows",
 		Long: `Prints a report with one line for each row of a run's lists (its input tables), including excluded
 rows. Each line has the row's own columns, followed by heddle_status, heddle_attempts, heddle_error,
 heddle_doubt, heddle_job and heddle_list. If the workflow has no lists, the report has one line for
@@ -119,7 +119,7 @@ heddle export --keys attempt:cutoff created:2d`,
 	}
 	cmd.Flags().BoolVar(&bom, "bom", false, "start with a byte order mark, which Excel needs to display characters such as é")
 	cmd.Flags().BoolVar(&results, "results", false, "add a column for each field of the jobs' results")
-	cmd.Flags().BoolVar(&flows, "flows", false, "print open flows with their calls and messages, to test new code against them")
+	cmd.Flags().BoolVar(&flows, "flows", false, "print the history of unfinished flows, for replay tests of new code")
 	cmd.Flags().BoolVar(&keys, "keys", false, "print the idempotency keys of jobs and steps, such as those that may have run twice")
 	cmd.Flags().IntVar(&limit, "limit", 0, "with --flows, the maximum number of flows to print, newest first")
 	return cmd

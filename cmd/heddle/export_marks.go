@@ -45,8 +45,8 @@ func (p *program) warnOfNextRun(run *account.Run, x *runExport) {
 			p.commandLine("cancel", p.shortID(run.ID)) + ", and export again after the run has finished")
 	}
 	if x.hasLeftOutLater && len(run.Readers) > 0 {
-		p.say("warning: some recipients were excluded during the run; a new run excludes them only from entries that read this export, " +
-			"so also add them to the suppression list (`except`) of any other files that it runs")
+		p.say("warning: some recipients were excluded during the run; this export records that, but your other recipient lists do not, " +
+			"so before a new run, also add them to the suppression list (`except`) of any nested workflow files")
 	}
 }
 

@@ -43,7 +43,7 @@ func (p *program) sayStateOfLiveRun(ctx context.Context, e *dial.Engine, liveRun
 	}
 	res, err := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: liveRun}))
 	if err == nil { // after an error, the field "latest run" still has its id
-		p.say(fmt.Sprintf("this is an earlier run; the flow's state is %q: %s", stateText(res.Msg.GetWorkflow()), p.commandLine("show", liveRun)))
+		p.say(fmt.Sprintf("this is an earlier run of a flow that continued as new; the flow's state is %q: %s", stateText(res.Msg.GetWorkflow()), p.commandLine("show", liveRun)))
 	}
 }
 
@@ -57,7 +57,7 @@ func (p *program) showRuns(ctx context.Context, e *dial.Engine, id string) error
 		return err
 	}
 	if res.Msg.GetNextPageToken() != "" {
-		defer p.say(fmt.Sprintf("these are the last %d runs", maxRunsShown))
+		defer p.say(fmt.Sprintf("showing only the last %d runs", maxRunsShown))
 	}
 	return p.workflowListing(res.Msg.GetRuns()).print(p, res.Msg.GetRuns(), res.Msg)
 }

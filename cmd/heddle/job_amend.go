@@ -121,13 +121,14 @@ func withCells(call placeholder.Call, pairs []string) (string, error) {
 			for _, key := range slices.Sorted(maps.Keys(oldFiles)) {
 				names = append(names, oldFiles[key].Name)
 			}
-			return "", fmt.Errorf("the job belongs to a row of a list, and does not use a column %q; set one of: %s", column, strings.Join(names, ", "))
+			return "", fmt.Errorf("the job was created from a table row, and does not use a column %q; set one of: %s", column, strings.Join(names, ", "))
 		}
 	}
 	for _, file := range oldFiles {
 		for _, cell := range file.Cells {
 			if call.Row[cell] != before[cell] {
-				return "", fmt.Errorf("the column %q selected the attachment %s, which is already stored with the job; to specify which file to attach now, add --set %s",
+				return "", fmt.Errorf("cannot change only the column %q: the job would still send the attachment %s, "+
+					"which was chosen by the old value; to specify which file to attach now, add --set %s",
 					cell, file.Name, output.ShellWord(file.Name+"=PATH"))
 			}
 		}
@@ -146,10 +147,10 @@ func copyJob(ctx context.Context, e *dial.Engine, id string, sub *heddlev1.Submi
 		return err
 	}
 	if j.GetQueue() == "" {
-		return fmt.Errorf("%s is a wait, not a job, so it cannot be submitted again", id)
+		return fmt.Errorf("%s is a wait (such as a sleep or an approval), not a job, so it cannot be submitted again", id)
 	}
 	if _, isRow := rowCall(j); isRow {
-		return fmt.Errorf(`%s is a row of a list, and cannot run without its workflow's template; retry it, or add a row with "heddle run --add-rows"`, id)
+		return fmt.Errorf(`cannot copy the job: %s is a row of a list, and needs the template stored in its workflow; retry it, or add a row with "heddle run --add-rows"`, id)
 	}
 	named := sub.GetJob()
 	options := cmp.Or(j.GetOptions(), &heddlev1.JobOptions{})

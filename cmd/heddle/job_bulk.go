@@ -262,7 +262,7 @@ func (c *change) planIDs(ctx context.Context, ids []string) (*changePlan, error)
 		}
 	}
 	if pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.callPath != "" }) {
-		return nil, usageErrorf("a flow call that is not a job, such as a step, cannot be combined with --state or with batch or workflow IDs; name it by itself")
+		return nil, usageErrorf("a step (or another flow call that is not a job) cannot be combined with --state or with batch or workflow IDs; use a separate command for the step")
 	}
 	pl.needsConfirmation = pl.usesOperations || c.idsCameFromSearch
 	return pl, nil

@@ -98,11 +98,11 @@ func (p *program) triggerCommand() *cobra.Command {
 			return nil, "", err
 		}
 		if verb := map[string]string{builtin.SignalKind: "signal", builtin.ApprovalKind: "approve"}[res.Msg.GetJob().GetKind()]; verb != "" && !s.ended {
-			return nil, "", fmt.Errorf("it is waiting for an event, not for a time; to end the wait: %s", p.commandLine(verb, cmp.Or(s.typedKey, p.shortID(s.jobNode().String()))))
+			return nil, "", fmt.Errorf("cannot trigger this node: it is waiting for an event, not for a time; to end the wait: %s", p.commandLine(verb, cmp.Or(s.typedKey, p.shortID(s.jobNode().String()))))
 		}
 		text := "it is due now"
 		if res.Msg.GetJob().GetState() == heddlev1.State_STATE_BLOCKED {
-			text = "the flow and its failing calls are due now; sleeps are not shortened"
+			text = "the flow and its failing steps and child jobs are due now; sleeps are not shortened"
 		}
 		return describeResponse(c.e.Jobs.RunNow(ctx, connect.NewRequest(command.GetRunNow())))(text)
 	}
@@ -164,17 +164,17 @@ func (p *program) deleteCommand() *cobra.Command {
 			case !hasEnded(w.GetState()):
 				return fmt.Errorf("%s has not finished; cancel it first: %s", id, p.commandLine("cancel", id))
 			case series.IsKey(w.GetUnique()):
-				pl.warnings = append(pl.warnings, "the series still remembers the row, and will not start it again; to allow that: "+p.commandLine("free", "SERIES", "ID"))
+				pl.warnings = append(pl.warnings, "the series still remembers the row as started, and will not start it again; to allow that: "+p.commandLine("free", "SERIES", "ID"))
 			case w.GetUnique() != "":
 				pl.warnings = append(pl.warnings, fmt.Sprintf("deleting %s frees its unique key %q, so the same work can run again", cmp.Or(w.GetName(), id), w.GetUnique()))
 				shared, err := keyHadOtherRuns(ctx, c.e, w)
 				switch {
 				case isDenied(err):
-					pl.warnings = append(pl.warnings, "any other runs that used that key are not deleted; this token is not allowed to list them")
+					pl.warnings = append(pl.warnings, "other runs with the same unique key, if any, are not deleted; this token is not allowed to list them")
 				case err != nil:
 					return err
 				case shared:
-					pl.warnings = append(pl.warnings, "other runs used the same key, and are not deleted; to delete all of them: "+p.commandLine("delete", "unique:"+w.GetUnique()))
+					pl.warnings = append(pl.warnings, "other runs used the same unique key, and are not deleted; to delete all of them: "+p.commandLine("delete", "unique:"+w.GetUnique()))
 				}
 			}
 		}
@@ -274,7 +274,7 @@ The admin page calls this "Resolve", or "Give up" for a failure that is on hold.
 		}
 		req := &heddlev1.GiveUpRequest{WorkflowId: s.node.workflow, Node: number, Note: note}
 		p.say(giveUpNotes(ctx, e, req)...)
-		return describeResponse(e.Workflows.GiveUp(ctx, connect.NewRequest(req)))("given up; work that needs it to succeed is skipped, and the failure is no longer listed as a problem")
+		return describeResponse(e.Workflows.GiveUp(ctx, connect.NewRequest(req)))("given up; work that depends on its success is skipped, and the failure is no longer listed as a problem")
 	})
 	cmd.Flags().StringVar(&note, "note", "", "`reason` to record with the change")
 	return cmd
@@ -299,11 +299,11 @@ func (p *program) nodeToGiveUp(s snapshot) (int32, error) {
 	id := p.shortID(s.node.workflow)
 	switch len(held) {
 	case 0:
-		return 0, fmt.Errorf("no batch of %s is on hold; to give up a job, add its path, as in %[1]s/tests", id)
+		return 0, fmt.Errorf("no batch of %s is on hold after a failure; to give up a job, add its path, as in %[1]s/tests", id)
 	case 1:
 		return held[0].GetNode(), nil
 	}
-	return 0, fmt.Errorf("several batches are on hold; name one of them:\n%s", strings.Join(mapped(held, func(b *heddlev1.Batch) string {
+	return 0, fmt.Errorf("several batches are on hold after a failure; name one of them:\n%s", strings.Join(mapped(held, func(b *heddlev1.Batch) string {
 		return fmt.Sprintf("%s/%d  %s", id, b.GetNode(), b.GetPath())
 	}), "\n"))
 }
@@ -324,8 +324,9 @@ func (p *program) pauseCommand() *cobra.Command {
 		Short: "pause a workflow or series",
 		Long: `Pauses a workflow. Running jobs finish, and no other jobs start.
 
-ID can also be the name of a series, unless a run has the same name as its unique key. Pausing a
-series also applies to rows that start during the pause.
+ID can also be the name of a series (a workflow that runs once for each row of a growing list). The
+pause then also applies to rows that start later. If the name is also the unique key of a run, the
+command pauses that run instead.
 
 To correct the emails of a paused campaign or series, edit its file and run
 "heddle run FILE --replace".`,
@@ -360,12 +361,12 @@ func (p *program) resumeCommand() *cobra.Command {
 func (p *program) sealCommand() *cobra.Command {
 	return p.withRunOrNode(&cobra.Command{
 		Use:        "seal ID",
-		Short:      "close an open batch or workflow to new jobs, so that it can finish",
+		Short:      "stop a batch or workflow from accepting new jobs, so that it can finish",
 		Example:    "heddle seal 01a28975-3a9f/uploads",
 		SuggestFor: []string{"close"},
 	}, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
 		return describeResponse(e.Workflows.Seal(ctx, connect.NewRequest(&heddlev1.SealRequest{
 			WorkflowId: s.node.workflow, Node: s.node.numberOrRoot(),
-		})))("sealed; it finishes when its last member finishes")
+		})))("sealed; it finishes when everything already in it has finished")
 	})
 }

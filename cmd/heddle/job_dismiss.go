@@ -91,7 +91,7 @@ func (d *dismissal) send(ctx context.Context, s snapshot, command *heddlev1.Plan
 	case s.state == heddlev1.State_STATE_SUCCEEDED:
 		text = answerReplacedText
 	case !s.ended && s.jobOrRun != nil && errtext.CodesOf(s.jobOrRun.GetStuck()).Has(errcode.SinceMissing):
-		text = "dismissed; the flow continues without the calls that its code skips"
+		text = "dismissed; the flow continues without the recorded calls that its current code skips"
 	case !s.ended:
 		text = `the missing undo functions are skipped; the flow runs the remaining ones, and finishes with the compensation status "undo skipped"`
 	case s.jobOrRun.GetMarkOpen():

@@ -72,7 +72,7 @@ func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string
 	case r.all || len(args) == 0:
 		return nil, usageErrorf("heddle rerun needs an ID, or search terms such as kind:report created:7d")
 	case !hasWords && len(r.states) > 0:
-		return nil, usageErrorf("--state needs search terms; an ID always selects everything inside it and downstream of it")
+		return nil, usageErrorf("--state needs search terms; with an ID, the rerun always includes all nested and downstream jobs, in any state")
 	case !hasWords:
 		r.idsCameFromSearch = args[0] == "-"
 		return args, nil
@@ -169,7 +169,7 @@ func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
 			}
 			wait := node{w.GetId(), number}
 			if j, _ := getJob(ctx, r.e, wait); j.GetKind() == builtin.EndedKind { // a batch is no job, and no wait
-				pl.warnings = append(pl.warnings, fmt.Sprintf("the wait %s still has the old result of the run that it waited for, which was repeated since; to read the new result: %s",
+				pl.warnings = append(pl.warnings, fmt.Sprintf("the workflow node %s has an outdated result, because the run that it waited for has since been repeated; to read the new result: %s",
 					cmp.Or(j.GetName(), decimal(number)), r.p.commandLine("rerun", r.p.shortID(wait.String()))))
 			}
 		}

@@ -81,7 +81,7 @@ heddle retry kind:flow:sell at:label --from label --dry-run`,
 	flags.StringVar(&r.fromCall, "from", "", "run flows again from this `call`, such as label")
 	flags.BoolVar(&r.fresh, "fresh", false, "discard stored step and call results, so that the steps and calls run again; needs IDs")
 	flags.BoolVar(&r.wait, "wait", false, `watch the work until it finishes, like "heddle watch"; needs exactly one ID`)
-	flags.Int32Var(&r.tryFirst, "try-first", 0, "retry `n` jobs first, and the others only if those succeed")
+	flags.Int32Var(&r.tryFirst, "try-first", 0, "retry `n` jobs first, as a test, and the remaining jobs only if the first ones succeed")
 	flags.StringArrayVar(&r.set, "set", nil, "change a field of the arguments, as `KEY=VALUE` or KEY:=JSON; needs the ID of one job")
 	flags.StringVar(&r.args, "args", "", "replace the arguments with this `JSON`; needs the ID of one job")
 	addTimeoutFlag(cmd, &r.followOptions.timeout)
@@ -150,7 +150,7 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	case r.followOptions.timeout > 0 && !r.wait:
 		return usageErrorf("--timeout needs --wait")
 	case pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.callPath != "" }):
-		return usageErrorf("--try-first applies only to jobs, but you named a flow call that is not a job")
+		return usageErrorf("--try-first applies only to jobs, but you named a step or another flow call that is not a job")
 	case r.fresh && (pl.usesOperations || r.skipDelivered):
 		return usageErrorf("--fresh needs IDs, and cannot be combined with search terms, --state, --try-first or --skip-delivered")
 	}

@@ -40,7 +40,7 @@ func (r *retryChange) reviewAlarms(ctx context.Context, pl *changePlan) error {
 			needsQuestion = needsQuestion || hasCardIn(alarms, heddlev1.State_STATE_SUCCEEDED)
 			r.p.say("  if the on-failure job is safe to run twice (an alert, not a refund), use this command instead, which resets it and repeats nothing else: " + r.p.commandLine("retry", r.p.shortID(target.String()), "--downstream"))
 		} else {
-			r.p.say("  --downstream resets on-failure jobs, but may repeat other work too", r.p.laterFailuresAdvice())
+			r.p.say("  --downstream lets on-failure jobs run again at the next failure, but may repeat other work too", r.p.laterFailuresAdvice())
 		}
 	})
 	if !needsQuestion || !r.p.canAsk || r.dryRun {
@@ -64,7 +64,7 @@ func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan, advise f
 		advise(target, alarms)
 	}
 	if hasWarned && len(targets) > maxRunsCompared {
-		c.p.say(fmt.Sprintf("  only the first %d were checked for on-failure jobs", maxRunsCompared))
+		c.p.say(fmt.Sprintf("  only the first %d runs were checked for on-failure jobs", maxRunsCompared))
 	}
 }
 

@@ -98,7 +98,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 	}
 	if rows.series != "" && !r.repeatsSucceeded() && r.args == "" && len(r.set) == 0 {
 		r.p.say("the emails of a series are retried with their stored row values and template, even if the files have changed",
-			"  to send a corrected text, use "+r.p.commandLine("pause", output.ShellWord(rows.series))+" before the retry, and run the file with --replace after it")
+			"  to send a corrected text, use "+r.p.commandLine("pause", output.ShellWord(rows.series))+" before the retry, and afterwards run the file with --replace")
 		if rows.failedSeriesMail != "" {
 			r.p.say("  to correct an address: " + r.p.commandLine("retry", r.p.shortID(rows.failedSeriesMail), "--set", "email=ADDRESS"))
 		}
@@ -125,7 +125,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 	}
 	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
 	if r.repeatsSucceeded() {
-		return r.p.confirm(r.yes, "If the rerun reaches those rows, they run as they were, without these changes. Continue?")
+		return r.p.confirm(r.yes, "Any rows that the rerun repeats use their stored version, without these changes. Continue?")
 	}
 	return r.p.confirm(r.yes, "Retry the rows as they were, without these changes?")
 }

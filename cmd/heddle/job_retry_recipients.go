@@ -41,7 +41,7 @@ func (r *retryChange) reviewRecipients(ctx context.Context, s snapshot) error {
 		return err
 	}
 	if !rechecks(run, list.Name()) && slices.ContainsFunc(list.List.Except, func(c workfile.ExceptCount) bool { return c.IDs > c.Found }) {
-		r.p.say("warning: the run stored only the suppressed addresses that were in its list; check that the suppression list (`except`) does not contain " + added[0])
+		r.p.say("warning: cannot tell whether the new address has unsubscribed; check that the suppression list (`except`) does not contain " + added[0])
 	}
 	r.p.say(warnings...)
 	if len(warnings) == 0 || !r.p.canAsk || r.dryRun {
@@ -78,7 +78,7 @@ func recipientWarnings(ctx context.Context, run *account.Run, list *account.List
 		warning := ""
 		switch {
 		case isExcluded && name == list.Name() && len(own) == 1: // With several, it may be for the sake of another one.
-			return fmt.Errorf("%s was excluded from %s, so none of its emails can be sent to that address; nothing was changed", who, name)
+			return fmt.Errorf("%s was excluded from %s, so that run cannot email that address; nothing was changed", who, name)
 		case isExcluded:
 			warning = fmt.Sprintf("warning: a row for %s was excluded from %s", who, name)
 		case line.Job != nil && name == list.Name():

@@ -118,8 +118,7 @@ func (r *retryChange) warnOfSkippedWork(ctx context.Context, pl *changePlan) err
 		}
 	}
 	if rows.count > 0 {
-		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s, but it starts all jobs that were skipped because of those rows, "+
-			"such as later stages; the count does not include those jobs",
+		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s. It does start the jobs that those rows were blocking, such as later stages, so more jobs may run than the count shows",
 			workfile.Count(rows.count, "excluded row"), rows.names()))
 	}
 	return nil
@@ -147,7 +146,7 @@ func (r *retryChange) refuseLeftOut(ctx context.Context, n node, args string) er
 			return err
 		}
 		if len(keys) > 0 {
-			return fmt.Errorf("%s was excluded from this run, so none of its emails can be sent to that address; nothing was changed", who)
+			return fmt.Errorf("%s was excluded from this run, so the run cannot email that address; nothing was changed", who)
 		}
 	}
 	return nil

@@ -78,12 +78,12 @@ func (c *change) sayStartedRuns(ctx context.Context, pl *changePlan) error {
 		}
 	}
 	if len(runs) > 0 {
-		c.p.say(fmt.Sprintf("this does not include %s started by the selected work:", howMany(int64(len(runs)), "run")))
+		c.p.say(fmt.Sprintf("the command does not affect %s started by the selected work:", howMany(int64(len(runs)), "run")))
 		c.p.say(mapped(runs[:min(len(runs), maxStartedRunsDescribed)], describeStartedRun)...)
 		c.sayHowToInclude(runs)
 	}
 	if started.GetMore() {
-		c.p.say("the selection is too large to find all the runs that it started; select fewer jobs at a time, for example with a created: filter")
+		c.p.say("cannot list all runs started by the selected jobs, because too many jobs are selected; select fewer jobs at a time, for example with a created: filter")
 	}
 	return nil
 }
@@ -114,6 +114,6 @@ func (c *change) sayHowToInclude(runs []*heddlev1.StartedRun) {
 		c.p.say("runs with a unique key may be shared with other callers; to include them anyway: " + c.p.commandLine(append([]string{c.name}, shared...)...))
 	}
 	if c.action == heddlev1.Action_ACTION_DELETE && slices.ContainsFunc(runs, (*heddlev1.StartedRun).GetOpen) {
-		c.p.say("some of them have not finished; cancel those first")
+		c.p.say("some of these runs have not finished; cancel those first")
 	}
 }

@@ -105,7 +105,7 @@ heddle leave-out --all --file unsubscribed.csv`,
 		SuggestFor: []string{"unsubscribe", "exclude", "suppress", "drop", "leaveout"},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&l.all, "all", false, "apply to every run that still has emails to send or a file to read")
+	flags.BoolVar(&l.all, "all", false, "apply to every run that still has emails to send or a nested workflow file to read")
 	flags.StringVar(&l.file, "file", "", "read the addresses from this `file`: one per line, or a table with an address column")
 	flags.BoolVar(&l.dryRun, "dry-run", false, "show what would change without changing it")
 	flags.BoolVarP(&l.yes, "yes", "y", false, "do not ask for confirmation if invoices would also be stopped")

@@ -41,7 +41,7 @@ func (l *leaveOutCall) warnOfOtherRuns(ctx context.Context, given []node) error 
 	var lines []string
 	if len(runs) > maxOtherRunsSearched {
 		runs = runs[:maxOtherRunsSearched]
-		lines = append(lines, fmt.Sprintf("warning: more than %d runs have emails to send, and the runs beyond that number were not searched", maxOtherRunsSearched))
+		lines = append(lines, fmt.Sprintf("warning: more than %d runs have emails to send, and the runs beyond that number were not searched for these recipients", maxOtherRunsSearched))
 	}
 	others := l.newPreview(addresses)
 	for _, run := range runs {
@@ -59,7 +59,7 @@ func (l *leaveOutCall) warnOfOtherRuns(ctx context.Context, given []node) error 
 		}
 	}
 	if len(lines) > 0 {
-		l.say(append(lines, "to exclude them from all runs: "+l.commandForAll(addresses))...)
+		l.say(append(lines, "to exclude these recipients from all runs: "+l.commandForAll(addresses))...)
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func (run *leftOutRun) stillToSend() string {
 	case at >= 0:
 		return fmt.Sprintf("will still email %s (%s)", run.Jobs[at].Who, run.Jobs[at].Path)
 	case len(unread) > 0:
-		return fmt.Sprintf("may still email them: %s has not read its list yet", unread[0])
+		return fmt.Sprintf("may still email them: %s has not read its recipient list yet", unread[0])
 	}
 	return ""
 }
@@ -99,7 +99,7 @@ func (l *leaveOutCall) confirmReceipts(ctx context.Context, targets []node) erro
 		return nil
 	}
 	l.say(fmt.Sprintf("warning: this also permanently stops emails that look like invoices or receipts: %s", strings.Join(preview.receiptEntries, ", ")),
-		"to stop only one email, name its entry instead of the run, as in: "+l.commandLine("leave-out", "RUN/remind", "ADDRESS"))
+		"to stop only one of the workflow's emails, add its name after the run, as in: "+l.commandLine("leave-out", "RUN/remind", "ADDRESS"))
 	if l.dryRun || !l.canAsk {
 		return nil
 	}

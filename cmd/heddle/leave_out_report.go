@@ -67,10 +67,10 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 			lines = append(lines, strings.TrimSuffix(fmt.Sprintf("  %s: %s: %s; %s", c.Who, status, c.Path, c.Note), "; "))
 		}
 		for _, entry := range run.Unread {
-			lines = append(lines, fmt.Sprintf("  %s has not read its file yet, and %s exclude them too%s", entry, will, proviso))
+			lines = append(lines, fmt.Sprintf("  %s has not read its workflow file yet, and %s exclude these recipients too%s", entry, will, proviso))
 		}
 		for _, job := range run.Adding {
-			lines = append(lines, fmt.Sprintf("  %s has not added all its rows yet, and %s exclude them too%s", job, will, proviso))
+			lines = append(lines, fmt.Sprintf("  %s is still loading its rows, and %s exclude these recipients too%s", job, will, proviso))
 		}
 		if len(run.Unread)+len(run.Adding) > 0 {
 			yet = " yet"
@@ -84,8 +84,8 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 		lines = append(lines, fmt.Sprintf("matched nobody%s: %s", yet, named))
 	}
 	if l.all {
-		lines = append(lines, fmt.Sprintf("searched %s with unsent emails, but not the runs that have sent everything; "+
-			"also add the addresses to the suppression list (`except`), or --add-rows and later runs may email them", workfile.Count(runsSearched, "run")))
+		lines = append(lines, fmt.Sprintf("searched %s with unsent emails; to keep later runs and --add-rows from emailing these addresses, "+
+			"also add them to the suppression list (`except`)", workfile.Count(runsSearched, "run")))
 	}
 	if l.dryRun {
 		lines = append(lines, "nothing was changed")

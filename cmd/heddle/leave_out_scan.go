@@ -279,7 +279,7 @@ func (s *runSearch) addMail(line account.Line, who string, isShared bool) {
 		notes = append(notes, "it "+line.Doubt)
 	}
 	if isShared && c.Status == statusLeftOut {
-		notes = append(notes, "its other recipients do not get it either")
+		notes = append(notes, "the email's other recipients do not get it either")
 	}
 	c.Note = strings.Join(notes, "; ")
 	s.found.Jobs = append(s.found.Jobs, c)
@@ -344,7 +344,7 @@ func (s *runSearch) leaveOutMails(ctx context.Context, mails []*leftOutMail) err
 		case slices.Contains(res.GetSucceeded(), c.node):
 			c.Status = statusSent
 		case slices.Contains(res.GetRunning(), c.node):
-			c.Status, c.Note = statusBeingSent, "it was told to stop, but may still arrive; it will not be retried"
+			c.Status, c.Note = statusBeingSent, "the job was told to stop, but the email may still arrive; it will not be retried"
 		case c.Status != statusLeftOutBefore:
 			c.Status = statusLeftOut
 		}

@@ -65,7 +65,7 @@ func (p *program) completeLimits(includeResources bool) cobra.CompletionFunc {
 func (p *program) limitListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:         "list",
-		Short:       "list limits, their current usage, and closed resources",
+		Short:       "list limits, their current usage, and temporarily closed (paused) resources",
 		Example:     "heddle limit list",
 		SuggestFor:  []string{"ls", "get", "show"},
 		Annotations: allowsCSV,
@@ -194,7 +194,8 @@ heddle limit set tenant/acme --weight 3`,
 	f.StringVar(&flags.running, "running", "", "maximum `number` of jobs that use the resource at once, or unlimited; if empty, a broader matching limit applies")
 	f.StringVar(&flags.rate, "rate", "", "maximum `rate` of job starts, such as 100/1m, or unlimited; if empty, a broader matching limit applies")
 	f.BoolVar(&flags.smooth, "smooth", false, "spread job starts evenly over the rate's period")
-	f.StringVar(&flags.weight, "weight", "", "relative `share` of worker slots for a key or tenant, 0.01 to 100; if empty, the weight of a broader matching limit, or 1")
+	f.StringVar(&flags.weight, "weight", "", "relative `share` of worker slots for a fairness key or tenant, "+
+		"0.01 to 100; if empty, it is inherited from a broader matching limit, or is 1")
 	completeFlag(cmd, "running", fixedCompletions("unlimited"))
 	completeFlag(cmd, "rate", fixedCompletions("unlimited"))
 	completeFlag(cmd, "weight", fixedCompletions())
@@ -287,10 +288,12 @@ func (p *program) limitCloseCommand() *cobra.Command {
 	var durationText string
 	cmd := &cobra.Command{
 		Use:   "close RESOURCE",
-		Short: "temporarily stop starting jobs that use a resource",
-		Long: `Closes a resource temporarily, for example during maintenance. Running jobs finish, but no other job
-that uses the resource starts. When the resource reopens, concurrency ramps up: it starts at one
-job, and grows by one for each job that finishes.`,
+		Short: "temporarily stop starting jobs that use a resource, such as a mail server",
+		Long: `Temporarily closes a resource (a name in the "uses" option of jobs, such as smtp/gmail.com), for
+example during maintenance.
+
+Running jobs finish, but no other job that uses the resource starts. When the resource reopens,
+concurrency ramps up: it starts at one job, and grows by one for each job that finishes.`,
 		Example:           "heddle limit close smtp/gmail.com --for 30m",
 		SuggestFor:        []string{"pause", "stop", "shut"},
 		Args:              namedArgs("RESOURCE"),
@@ -311,7 +314,7 @@ job, and grows by one for each job that finishes.`,
 			return p.printResult(res.Msg, args[0], "%s is closed for %s", args[0], when.Span(d))
 		},
 	}
-	cmd.Flags().StringVar(&durationText, "for", "1h", "`duration` for which the resource stays closed")
+	cmd.Flags().StringVar(&durationText, "for", "1h", "`duration` for which no job that uses the resource starts")
 	completeFlag(cmd, "for", fixedCompletions())
 	return cmd
 }

@@ -76,7 +76,7 @@ func (c *mailboxChange) completeCommand(p *program, cmd *cobra.Command, change f
 	cmd.Args = namedArgs("ID", "[SIGNAL]")
 	cmd.ValidArgsFunction = p.completeIDs()
 	cmd.Flags().Int64SliceVar(&c.numbers, "number", nil, "`numbers` of individual messages, as listed by \"heddle show\"")
-	cmd.Flags().StringVar(&c.note, "note", "", "`text` for the audit log, and for senders that are waiting for a reply")
+	cmd.Flags().StringVar(&c.note, "note", "", "`text` of the reason, shown in the audit log and to senders that are waiting for a reply")
 	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if bySignal := len(args) == 2; bySignal == (len(c.numbers) > 0) {

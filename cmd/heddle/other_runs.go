@@ -88,7 +88,7 @@ func (p *program) printWaiters(run *heddlev1.GetResponse) error {
 		g.Rows = append(g.Rows, []string{p.shortID(node{w.GetWorkflowId(), w.GetNode()}.String()), cmp.Or(w.GetUnique(), w.GetWorkflow()), w.GetName(), part})
 	}
 	if len(all) > maxRows {
-		defer fmt.Fprintf(p.stderr, "more runs are waiting for this one; these are the first %d\n", maxRows)
+		defer fmt.Fprintf(p.stderr, "more runs are waiting for this run; showing only the first %d\n", maxRows)
 	}
 	return p.printBelow(g)
 }

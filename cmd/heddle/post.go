@@ -93,7 +93,7 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 	flags := cmd.Flags()
 	flags.BoolVar(&unique, "unique", false, "treat the first argument as a run's unique key instead of an ID")
 	flags.StringVar(&req.Path, "path", "", "`path` of the flow, if it is part of a larger run")
-	flags.StringVar(&req.Id, "id", "", "message `id` for deduplication; a message posted again with the same ID counts once")
+	flags.StringVar(&req.Id, "id", "", "message `id` for deduplication; a message posted again with the same ID is delivered only once")
 	flags.BoolVarP(&bulk.yes, "yes", "y", false, "with search terms, do not ask for confirmation")
 	flags.BoolVar(&bulk.dryRun, "dry-run", false, "with search terms, show what would change without changing it")
 	flags.DurationVar(&wait, "wait", 0, "how long to wait for the reply, such as 30s")

@@ -86,10 +86,10 @@ heddle run close-day.yaml region=us`,
 	f.BoolVar(&r.checkOnly, "check", false, "only validate the file and its rows; does not need an engine")
 	f.BoolVar(&r.isDryRun, "dry-run", false, "validate without submitting, and show the graph, three sample jobs, the row counts and the minimum duration")
 	f.StringVar(&r.tryTo, "try", "", "send the first three emails of each list as a test, to this `address` only")
-	f.BoolVar(&r.addRows, "add-rows", false, "add new rows from the lists to the existing run, after a new approval")
-	f.BoolVar(&r.dropRows, "drop-rows", false, "permanently exclude unsent rows from the existing run if the files now omit or exclude them")
+	f.BoolVar(&r.addRows, "add-rows", false, "add new rows from the input tables to the existing run, after a new approval")
+	f.BoolVar(&r.dropRows, "drop-rows", false, "permanently drop the existing run's unsent rows that you have since removed or excluded in the files")
 	f.BoolVarP(&r.yes, "yes", "y", false, "with --drop-rows, do not ask for confirmation before dropping a large part of a list")
-	f.BoolVar(&r.replace, "replace", false, "apply your edits to the files: restart a run that has sent nothing, or replace the templates of a paused run or series")
+	f.BoolVar(&r.replace, "replace", false, "apply the edited files to the existing run: restart it if it has sent nothing, or update its templates if the run or series is paused")
 	f.BoolVar(&r.skipBad, "skip-bad-rows", false, "exclude rows with a duplicate ID, an invalid address or a missing value")
 	f.BoolVar(&r.noWait, "no-wait", false, "print the run's ID and exit without watching the run")
 	addTimeoutFlag(cmd, &r.followOptions.timeout)
@@ -167,7 +167,7 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 	}
 	switch {
 	case lacksKey:
-		return fmt.Errorf("no open run is sending from %s, so there is nothing to correct; a run that has not read the file yet will use your edits; nothing was submitted", path)
+		return fmt.Errorf("no open run is sending from %s, so there is nothing to correct and nothing was submitted; runs that read the file later will use your edits", path)
 	case r.tryTo != "":
 		if err := r.warnIfStale(ctx); err != nil {
 			return err
@@ -192,7 +192,7 @@ func (r *fileRun) printVerdict(path string) error {
 	case r.file.OnlyReadsSeries() && !errors.Is(err, fs.ErrNotExist):
 		return usageErrorf("%s cannot start any rows until you fix these errors", path)
 	}
-	return r.out.Line("%s itself is valid, but a list that it reads later is not usable in its current state", path)
+	return r.out.Line("%s itself is valid, but an input table that it reads later currently has errors", path)
 }
 
 func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
@@ -205,11 +205,11 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 	case r.dropRows && r.file.Once == "":
 		return "", usageErrorf("--drop-rows needs a file with a `once` key, which identifies the run; for other files, use heddle leave-out")
 	case r.dropRows:
-		return "", fmt.Errorf("no run has the key %q, so no rows can be dropped; run the file without --drop-rows", r.file.Once)
+		return "", fmt.Errorf("no run has the `once` key %q, so no rows can be dropped; run the file without --drop-rows", r.file.Once)
 	case r.addRows && r.file.Once == "":
 		return "", usageErrorf("--add-rows needs a file with a `once` key, which identifies the run to add the rows to")
 	case r.addRows:
-		return "", fmt.Errorf("no run has the key %q, so no rows can be added; run the file without --add-rows", r.file.Once)
+		return "", fmt.Errorf("no run has the `once` key %q, so no rows can be added; run the file without --add-rows", r.file.Once)
 	}
 	if err := r.readRows(ctx); err != nil {
 		return "", err

@@ -143,7 +143,7 @@ func (r *fileRun) compare(ctx context.Context, run *account.Run) (*fileDiff, err
 	}
 	if outline == nil {
 		outline = partialOutline(run, entries)
-		c.uncompared = append(c.uncompared, "cannot compare options, dependencies, sleeps, approvals or the arguments of jobs without rows: "+
+		c.uncompared = append(c.uncompared, "cannot compare options, dependencies, sleeps, approvals or the arguments of single jobs with the file: "+
 			"the run did not record them, which is normal for runs from an earlier release")
 	}
 	for _, l := range run.Lists {
@@ -229,7 +229,7 @@ func (c *fileDiff) describeRows(e *workfile.Entry, l *listDiff) {
 
 func (g *rowGroup) dropAdvice() string {
 	if g.unsent == 0 {
-		return "the run has already processed them"
+		return "the run has already processed these rows"
 	}
 	return "the run keeps them, unless you use --drop-rows to exclude the " + numberText(g.unsent) + " not yet processed"
 }
@@ -243,7 +243,8 @@ func (r *fileRun) describeReaders(c *fileDiff, run *account.Run) {
 		case job.GetState() == heddlev1.State_STATE_SUCCEEDED:
 			c.hasReadFiles = true
 			readAt := when.Show(job.GetStartedAt().AsTime(), r.now)
-			c.uncompared = append(c.uncompared, fmt.Sprintf("%s already read %s (%s), and keeps that version of the file and its lists; they are not compared", entry, job.GetName(), readAt))
+			c.uncompared = append(c.uncompared, fmt.Sprintf("%s already read %s (%s), and keeps that version of the file and its lists; "+
+				"later edits to them are not shown here", entry, job.GetName(), readAt))
 		case r.movedFileNote(reader) != "":
 			c.edits = append(c.edits, r.movedFileNote(reader))
 		case !hasEnded(run.Workflow.GetState()):
@@ -272,7 +273,7 @@ func (c *fileDiff) summaryLines() (lines []string) {
 	case len(c.uncompared) > 0:
 		lines = append(lines, "no changes were found, but the comparison is incomplete:")
 	default:
-		lines = append(lines, "nothing has changed: the run has the same entries, arguments and rows as this file")
+		lines = append(lines, "nothing has changed: the run has the same jobs, arguments and rows as this file")
 	}
 	for _, group := range [][]string{c.edits, c.rows, c.uncompared} {
 		for _, line := range group {
@@ -315,7 +316,7 @@ func (r *fileRun) previewJoin(ctx context.Context) (lines []string, isStale bool
 	if err != nil || id == "" {
 		return nil, false, err
 	}
-	lines = []string{fmt.Sprintf("the run %s already has the key %q, so this file would join that run instead of starting a new one", r.shortID(id), r.file.Once)}
+	lines = []string{fmt.Sprintf("the run %s already has the key %q, so this file would attach to that run instead of starting a new one", r.shortID(id), r.file.Once)}
 	var c *fileDiff
 	run, err := r.loadRun(ctx, r.e, id)
 	if err == nil {

@@ -30,7 +30,7 @@ func (r *fileRun) correctWithoutKey(ctx context.Context, lacksKey bool) (found b
 	}
 	for _, run := range runs {
 		if !run.Workflow.GetPaused() {
-			return true, fmt.Errorf("the run %s is sending from %s, and is not paused; %s\nto send the file a second time instead, omit --replace",
+			return true, fmt.Errorf("the run %s is sending from %s, and is not paused; %s\nto send all its emails a second time instead, omit --replace",
 				r.shortID(run.ID), r.file.Path, r.correctionAdvice(run))
 		}
 	}

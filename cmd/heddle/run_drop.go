@@ -75,7 +75,7 @@ func (d *listDrop) reasonToAsk() string {
 	case missing > maxGoneWithoutAsking && 10*missing > d.rowCount:
 		return fmt.Sprintf("%s lacks %s of the run's %s, so it may have been truncated", file, numberText(missing), workfile.Count(d.rowCount, "row"))
 	case missing > 0 && d.entry.Rows.LeftOut[workfile.Bad] > d.badBefore:
-		return file + " has new invalid rows, so a row that appears to be removed may only be malformed"
+		return file + " has new invalid rows, so a malformed row could be mistaken for a row that you removed"
 	}
 	return ""
 }
@@ -105,7 +105,7 @@ func (r *fileRun) dropLeftOutRows(ctx context.Context, run *account.Run) error {
 		}
 	}
 	if adding != "" {
-		return fmt.Errorf("%s has not added all its rows yet, so the rows still to be added were not dropped; "+
+		return fmt.Errorf("could not drop all rows, because the job %s is still loading them; "+
 			"repeat the command once that job has succeeded, or use heddle leave-out", adding)
 	}
 	return nil
@@ -115,7 +115,7 @@ func (r *fileRun) dropLeftOutRows(ctx context.Context, run *account.Run) error {
 func (r *fileRun) rereadFiles(run *account.Run) ([]*workfile.File, error) {
 	for _, reader := range run.Readers {
 		if reader.Job.GetState() != heddlev1.State_STATE_SUCCEEDED {
-			r.sayf("%s has not read its file yet, and will use the latest version when it starts", reader.Batch.GetPath())
+			r.sayf("%s has not read its workflow file yet, and will use the latest version when it starts", reader.Batch.GetPath())
 		}
 	}
 	return r.filesReadBy(run)
@@ -130,7 +130,7 @@ func (p *program) filesReadBy(run *account.Run) (files []*workfile.File, err err
 		}
 		var result workfile.RunResult
 		if json.Unmarshal(reader.Job.GetResult(), &result) != nil || result.Read == nil {
-			return files, fmt.Errorf("the run did not record which file %s read; use heddle leave-out", path)
+			return files, fmt.Errorf("cannot drop rows: the run did not record which file %s read; use heddle leave-out", path)
 		}
 		if result.Read.Under != path { // A retry with downstream has replaced it.
 			continue
@@ -185,7 +185,7 @@ func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*work
 			d.compareRow(line, current)
 		} else if line.Status == account.Open && !unknown[name] {
 			unknown[name] = true
-			r.sayf("warning: the files no longer have the list %s, so its rows were not dropped; to stop them: %s", name, r.commandLine("cancel", r.shortID(run.ID)+"/"+name))
+			r.sayf("warning: the files no longer have the list %s, so its rows were not dropped; to cancel those rows: %s", name, r.commandLine("cancel", r.shortID(run.ID)+"/"+name))
 		}
 		return nil
 	})
@@ -201,8 +201,8 @@ func (r *fileRun) confirmDrop(d *listDrop) error {
 			return err
 		}
 		if hasNew {
-			return usageErrorf("the rows of %s have no `id` key, and %s has new or changed rows, "+
-				"so Heddle cannot tell whether you removed or edited %s %s; no row was dropped\nuse heddle leave-out with the addresses",
+			return usageErrorf("the rows of %s have no `id` key, and %s has new or changed rows. Without IDs, "+
+				"Heddle cannot tell whether you removed or edited %s %s; no row was dropped\nuse heddle leave-out with the addresses",
 				path, d.entry.Rows.File, workfile.Count(g.count, "row"), g.names())
 		}
 	}

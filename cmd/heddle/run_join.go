@@ -185,7 +185,8 @@ func (r *fileRun) newcomerNotes(run *account.Run, newcomers *workfile.Newcomers)
 	}
 	for _, e := range newcomers.Lists() {
 		if earlier := earlierLists(e.Name); earlier != "" && e.Rows.Jobs > 0 {
-			lines = append(lines, fmt.Sprintf("%s: a row that is also new in %s first waits for its job there, and for any sleeps in between; no added row runs before the original rows of %[1]s", e.Name, earlier))
+			lines = append(lines, fmt.Sprintf("%s: added rows keep the workflow's order: a row that was also added to %s runs there first, "+
+				"and then waits for any sleeps in between. No added row runs before the original rows of %[1]s", e.Name, earlier))
 		}
 	}
 	for _, reader := range run.Readers {
@@ -196,8 +197,8 @@ func (r *fileRun) newcomerNotes(run *account.Run, newcomers *workfile.Newcomers)
 		case reader.Job.GetState() == heddlev1.State_STATE_SUCCEEDED:
 			lines = append(lines, fmt.Sprintf("warning: %s has already read %s, so it ignores rows that were added to that file's lists afterwards", entry, file))
 		default:
-			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows added to %s. If they are in the lists of %s when it starts, it processes them with the original rows, "+
-				"however recently they were added. To exclude them, add them to that file's suppression list (`except`); %s", entry, earlier, file, seriesAdvice))
+			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows added to %s. If %s also lists those rows, they are processed at the same time as the original rows, "+
+				"even if you only just added them. To exclude them, add them to that file's suppression list (`except`); %s", entry, earlier, file, seriesAdvice))
 		}
 	}
 	return lines
@@ -229,7 +230,7 @@ func (r *fileRun) readNewRows(ctx context.Context, run *account.Run, e *workfile
 		return err
 	}
 	if e.Rows.Moved != 0 {
-		return fmt.Errorf("the rows of %s have no `id` key, and row %d has changed, "+
+		return fmt.Errorf("cannot add rows: the rows of %s have no `id` key, and row %d has changed, "+
 			"so Heddle cannot tell which rows are new; add new rows at the end, and do not edit existing rows", e.Name, e.Rows.Moved)
 	}
 	return nil

@@ -16,7 +16,7 @@ const seriesAdvice = "to email each new row of a growing list, make its file a s
 func (r *fileRun) checkForLateRows(ctx context.Context, run *account.Run, known map[string]*workfile.Known) error {
 	files, err := r.rereadFiles(run)
 	if err != nil {
-		r.sayf("warning: --add-rows does not apply to chained files that the run has already read, and could not check them for new rows: %v", err)
+		r.sayf("warning: could not check the nested workflow files for new rows (--add-rows skips nested files that the run has already read): %v", err)
 	}
 	var faults []error
 	for _, file := range files {
@@ -28,7 +28,7 @@ func (r *fileRun) checkForLateRows(ctx context.Context, run *account.Run, known 
 			if err := e.ReadRows(ctx, known[e.Path()]); err != nil {
 				r.sayf("warning: %s: cannot tell whether its list has new rows: %v", e.Path(), err)
 			} else if late := e.Rows.Jobs; late > 0 {
-				faults = append(faults, fmt.Errorf("%s: %s has %s that will not be sent, because --add-rows does not apply to a chained file that the run has already read",
+				faults = append(faults, fmt.Errorf("%s: %s has %s that will not be sent, because --add-rows does not apply to a nested workflow file that the run has already read",
 					e.Path(), e.Rows.File, workfile.Count(late, "new row")))
 			}
 		}

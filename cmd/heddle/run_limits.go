@@ -22,7 +22,7 @@ func (p *program) missingLimits(ctx context.Context, e *dial.Engine, wanted []*h
 	case isDenied(err) && len(wanted) == 0:
 		return nil, nil, nil
 	case isDenied(err):
-		p.sayf(`this token cannot check the file's limits; ask an operator to create them with "heddle limit set", and remove "limits" from the file`)
+		p.sayf(`this token cannot check the file's rate and concurrency limits; ask an operator to create them with "heddle limit set", and remove "limits" from the file`)
 		return nil, nil, err
 	case err != nil:
 		return nil, nil, err
@@ -80,7 +80,7 @@ func (p *program) createLimits(ctx context.Context, e *dial.Engine, wanted []*he
 	for _, l := range missing {
 		_, err := e.Limits.Put(ctx, connect.NewRequest(&heddlev1.LimitServicePutRequest{Limit: l}))
 		if isDenied(err) {
-			p.sayf("the file needs the limit %s; an operator without a scope can create it: %s", l.GetMatch(), p.commandLine(limittext.Command(&heddlev1.Limit{}, l)))
+			p.sayf("the file needs the limit %s; an operator with an unrestricted token can create it: %s", l.GetMatch(), p.commandLine(limittext.Command(&heddlev1.Limit{}, l)))
 		}
 		if err != nil {
 			return err

@@ -63,7 +63,7 @@ func (p *program) correctionAdvice(run *account.Run) string {
 }
 
 // rowResultsAdvice is for two entries that cannot have an export each, since they need the same list.
-const rowResultsAdvice = `if an entry reads the results of another entry, you may need two runs; see "The same row's result" in docs/files.md`
+const rowResultsAdvice = `if one job in the file reads the results of another, you may need two runs; see "The same row's result" in docs/files.md`
 
 // newRunAdvice says how a new run can do what a run has not done. list is the path of an entry with rows, if there is one.
 func (p *program) newRunAdvice(ctx context.Context, run *account.Run, list string) string {
@@ -73,7 +73,7 @@ func (p *program) newRunAdvice(ctx context.Context, run *account.Run, list strin
 		first = "use " + p.commandLine("cancel", id) + ", "
 	}
 	if list == "" {
-		return first + "remove the completed entries from the file, and give the `once` key a new value"
+		return first + "remove the completed jobs from the file, and give the `once` key a new value"
 	}
 	advice := fmt.Sprintf("%ssave %s > rest.csv, set file: rest.csv and where: {heddle_status: {not: succeeded}} under the `each` key, and give the `once` key a new value", first, p.commandLine("export", id+"/"+list))
 	if slices.ContainsFunc(run.Lists, func(l *account.List) bool { return l.Recheck != nil && len(l.Recheck.Where) > 0 }) {
@@ -81,12 +81,12 @@ func (p *program) newRunAdvice(ctx context.Context, run *account.Run, list strin
 	}
 	repeats, err := rowsDoneByOtherEntries(ctx, run, list)
 	if err != nil {
-		repeats = []string{"other entries may run again for rows that already succeeded"}
+		repeats = []string{"other jobs in the file may run again for rows that already succeeded"}
 	}
 	if len(repeats) == 0 {
 		return advice
 	}
-	return fmt.Sprintf("%s. Do not use the same export for several entries: %s. Remove completed entries, and give each remaining entry its own export; %s",
+	return fmt.Sprintf("%s. Do not use the same export for several jobs in the file: %s. Remove completed jobs, and give each remaining job its own export; %s",
 		advice, strings.Join(repeats, ", and "), rowResultsAdvice)
 }
 
@@ -134,7 +134,7 @@ func (r *fileRun) wantsReplace(ctx context.Context, run *account.Run, c *fileDif
 		return false, nil
 	}
 	if err := r.checkReplacement(ctx, run); err != nil {
-		r.sayf("the files cannot replace the run: %v", err)
+		r.sayf("cannot replace the run with the current files: %v", err)
 		c.replaceWasRefused = true
 		return false, ctx.Err()
 	}

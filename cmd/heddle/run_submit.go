@@ -135,7 +135,7 @@ func hasJSONField(text, field string) bool {
 // submitJSON runs a file with the body of a call of Submit.
 func (r *fileRun) submitJSON(ctx context.Context, path, text string, inputs []string) (err error) {
 	if len(inputs) > 0 || r.addRows || r.skipBad || r.tryTo != "" {
-		return usageErrorf("%s is a JSON submission, which has neither inputs nor rows", path)
+		return usageErrorf("%s is a JSON submission, which has neither inputs nor rows; use a YAML workflow file for those", path)
 	}
 	var req heddlev1.SubmitRequest
 	if err := parseMessage(path, []byte(text), "submissions", &req); err != nil {

@@ -48,7 +48,7 @@ func (r *fileRun) sendTrial(ctx context.Context) error {
 	if slices.ContainsFunc(mails, func(s sampleJob) bool { return s.isRow }) {
 		mails = slices.DeleteFunc(mails, func(s sampleJob) bool { return !s.isRow })
 	} else if len(mails) == 0 && r.file.OnlyReadsSeries() {
-		return usageErrorf("--try sends the emails of one row, but %s has no email, or its list has no valid row; add a row for yourself", r.file.Path)
+		return usageErrorf("--try sends the emails of one row, but %s defines no email, or its list has no valid row; add a row for yourself", r.file.Path)
 	} else if len(mails) == 0 {
 		return usageErrorf("--try sends emails, but %s has no job of the kind smtp; use --dry-run", r.file.Path)
 	}

@@ -95,7 +95,7 @@ func unservedScheduleWarnings(ctx context.Context, e *dial.Engine) []string {
 		name := view.GetSchedule().GetName()
 		whole, err := e.Schedules.Get(ctx, connect.NewRequest(&heddlev1.ScheduleServiceGetRequest{Name: name}))
 		if err == nil && slices.ContainsFunc(whole.Msg.GetSchedule().GetSchedule().GetWork().GetGraph().GetNodes(), readsFile) {
-			return []string{fmt.Sprintf("warning: the schedule %s runs a file, but no worker is allowed to read files; start heddle dev with --allow-run FOLDER", name)}
+			return []string{fmt.Sprintf("warning: the schedule %s runs a workflow file, but no worker is allowed to read files; start heddle dev with --allow-run FOLDER", name)}
 		}
 	}
 	return nil
@@ -115,7 +115,7 @@ func (r *fileRun) movedFileNote(reader account.Reader) string {
 	if slices.Contains(failedOrCancelled, reader.Job.GetState()) {
 		return text + "; to use the new location: " + retry
 	}
-	return text + "; keep the old files up to date, or remove the old folder, wait for the job to fail, and use: " + retry
+	return text + "; keep the old files up to date. To switch to the new location instead, remove the old folder, wait for the job to fail, and use: " + retry
 }
 
 // confirmIfSentTwice warns if running the file may send what a schedule or a waiting run sends too. A terminal asks.
@@ -124,7 +124,7 @@ func (r *fileRun) confirmIfSentTwice(ctx context.Context) error {
 	mailsList := slices.ContainsFunc(f.Entries, (*workfile.Entry).MailsList)
 	switch {
 	case f.Schedule != nil && f.OnlyReadsSeries():
-		r.sayf("this scans the list once; to install the schedule: %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
+		r.sayf("this command checks the list for new rows only once; to install the schedule: %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
 	case f.Schedule != nil:
 		r.sayf("warning: this runs %s now, and again each time you repeat the command; it installs no schedule", f.Path)
 		r.sayf("  to install it:         %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
@@ -149,7 +149,7 @@ func (r *fileRun) warnOfWaitingRun(ctx context.Context) bool {
 		if err == nil && isSameFile(runArgsOf(job).File, r.file.Path) {
 			id := r.shortID(job.GetWorkflowId())
 			r.sayf("warning: the run %s will also run %s, regardless of the file's `once` key, "+
-				"so the recipients would be emailed twice; to let that run send now instead: %s",
+				"so the recipients would be emailed twice; to make that run send now, instead of starting another: %s",
 				id, r.file.Path, r.commandLine("trigger", id))
 			return true
 		}

@@ -40,7 +40,7 @@ func (p *program) scheduleBackfillCommand() *cobra.Command {
 	)
 	cmd := p.withSchedule(&cobra.Command{
 		Use:   "backfill NAME",
-		Short: "run past occurrences that did not run",
+		Short: "run a schedule's past occurrences that never ran",
 		Long: `Runs the past occurrences of a schedule that did not run, oldest first. The command first counts
 them and asks for confirmation. To stop a backfill, use "heddle schedule stop-backfill".`,
 		Example: "heddle schedule backfill close-books --from 7d --dry-run\nheddle schedule backfill close-books --from 2026-12-01 --to 2026-12-08 --yes",
@@ -95,7 +95,7 @@ them and asks for confirmation. To stop a backfill, use "heddle schedule stop-ba
 func (p *program) scheduleStopBackfillCommand() *cobra.Command {
 	return p.withSchedule(&cobra.Command{
 		Use:   "stop-backfill NAME",
-		Short: "remove the backfilled occurrences that have not started",
+		Short: "stop a backfill, discarding the runs that have not started",
 		Long: `Stops a backfill by removing the occurrences that have not started. Runs that have started continue.
 You can backfill the removed occurrences again later.`,
 		Example: "heddle schedule stop-backfill close-books",

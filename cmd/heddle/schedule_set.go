@@ -54,11 +54,11 @@ heddle schedule set ping --cron @hourly`,
 	f.StringVar(&s.zone, "zone", "", "time `zone` such as Europe/Berlin; if empty, UTC")
 	f.StringVar(&s.file, "file", "", "`file` with the workflow to run, as JSON; - reads it from stdin")
 	f.StringVar(&s.overlap, "overlap", "", "`policy` for when an earlier run is still in progress: skip (the default for new schedules), queue, allow or cancel")
-	f.Int32Var(&s.queueMax, "queue-max", 0, "with --overlap queue, the maximum `number` of waiting occurrences; 0 allows one, plus all missed occurrences with --missed all")
+	f.Int32Var(&s.queueMax, "queue-max", 0, "with --overlap queue, the maximum `number` of queued runs; 0 means one run (with --missed all, missed runs are also queued)")
 	f.StringVar(&s.missed, "missed", "", "`policy` for occurrences missed while no engine was running: "+
 		"\"once\" runs the latest (the default for new schedules), \"skip\" runs none, and \"all\" runs every one")
 	f.StringVar(&s.jitter, "jitter", "", "delay each run by up to this `duration`")
-	f.StringVar(&s.within, "start-within", "", "drop an occurrence if its first job cannot start within this `duration`; if empty, there is no limit")
+	f.StringVar(&s.within, "start-within", "", "drop a scheduled run if its first job cannot start within this `duration`; if empty, there is no limit")
 	f.StringVar(&s.start, "start", "", "`time` at which the schedule starts, such as 2026-12-18, 2026-12-18T14:00, or 3d (in three days)")
 	f.StringVar(&s.end, "end", "", "start no runs at or after this `time`; if empty, the schedule never ends")
 	f.BoolVar(&s.onCreate, "run-on-create", false, "if the schedule is new, also start a run now")

@@ -35,10 +35,10 @@ func isNameOfSeries(ctx context.Context, e *dial.Engine, word string) bool {
 func (p *program) freeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "free SERIES ID",
-		Short: "let a series start a row again",
+		Short: "let a series (a per-row workflow) start again for one row",
 		Long: `A series starts each row of its list only once. It stores a key for the row, and keeps that key even
 after the row's run is deleted. This command frees the key. If the row is still in the list, the
-next scan starts the series for that row from the beginning.
+next scan of the list restarts the series for that row from the beginning.
 
 ID is the row's ID, such as an email address.`,
 		Example:    "heddle free welcome ada@example.com",
@@ -53,7 +53,7 @@ ID is the row's ID, such as an email address.`,
 			return err
 		}
 		if res.Msg.GetChanged() > 0 {
-			return p.out.Line("%s%s was freed in the series %s; if the row is in the list, the next scan starts it again", p.enginePrefix(), output.Plain(id), output.Plain(name))
+			return p.out.Line("%s%s was freed in the series %s; if the row is in the list, the next scan of the list starts it again", p.enginePrefix(), output.Plain(id), output.Plain(name))
 		}
 		found, err := e.Workflows.FindRows(ctx, connect.NewRequest(&heddlev1.FindRowsRequest{Name: name, Rows: rows}))
 		switch {
@@ -62,7 +62,7 @@ ID is the row's ID, such as an email address.`,
 		case !found.Msg.GetHasBegun():
 			return fmt.Errorf("no series with the name %q has started a row; use the name at the top of its file", name)
 		case len(found.Msg.GetNewRows()) > 0:
-			return fmt.Errorf("%s does not remember %s, so there is nothing to free", name, id)
+			return fmt.Errorf("%s has no record of the row %s, so there is nothing to free", name, id)
 		}
 		return fmt.Errorf("the run of %s is still open, so the row was not freed; wait for it to finish, or stop it: %s", id, p.commandLine("cancel", series.Key(name, rows[0])))
 	})
@@ -88,10 +88,11 @@ func (l *leaveOutCall) runsInSeries(ctx context.Context, name string) (runs []no
 	}
 	others, unknown, err := l.runsWithAddresses(ctx, name, unknown)
 	if len(others) > 0 {
-		l.say(fmt.Sprintf("warning: this does not cover the rows that %s starts later; to exclude those too, add the address to the suppression list (`except`)", name))
+		l.say(fmt.Sprintf("warning: the exclusion does not cover the rows that %s starts later; to exclude those too, add the address to the suppression list (`except`)", name))
 	}
 	for _, who := range unknown {
-		l.result.Problems = append(l.result.Problems, fmt.Sprintf("%s has not started a row with the ID %s, but a later scan may; to prevent that, add the ID to the suppression list (`except`)", name, who))
+		l.result.Problems = append(l.result.Problems, fmt.Sprintf("%s has not started a row with the ID %s, "+
+			"but may start one when it next reads its list; to prevent that, add the ID to the suppression list (`except`)", name, who))
 	}
 	others = slices.DeleteFunc(others, func(run node) bool { return slices.Contains(runs, run) })
 	return append(runs, others...), err

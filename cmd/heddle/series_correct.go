@@ -145,7 +145,8 @@ func (r *fileRun) planSeriesCorrections(ctx context.Context, file *workfile.File
 		e := file.Entry(reader.Batch.GetPath())
 		call, template, isFilledLater := templateCall(job)
 		if e == nil || e.Kind != job.GetKind() || !isFilledLater {
-			r.sayOnce(fmt.Sprintf("warning: the due jobs of %s keep their arguments, because the file no longer has that entry with the kind smtp, http or exec", reader.Batch.GetPath()))
+			r.sayOnce(fmt.Sprintf("warning: the jobs of %s that are already due were not updated, "+
+				"because the file no longer defines that job with the kind smtp, http or exec", reader.Batch.GetPath()))
 			return nil
 		}
 		if revision, isRevised := run.Revisions[job.GetNode()]; isRevised {

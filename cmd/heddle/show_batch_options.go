@@ -28,7 +28,7 @@ func producersText(b *heddlev1.Batch) string {
 	case b.GetFailedProducers() == 0:
 		return fmt.Sprintf("%d of the members", b.GetProducers())
 	}
-	return fmt.Sprintf("%d of the members; %d failed or cancelled, which the tolerance does not cover", b.GetProducers(), b.GetFailedProducers())
+	return fmt.Sprintf("%d of the members; %d failed or cancelled, which fails the batch regardless of its failure tolerance", b.GetProducers(), b.GetFailedProducers())
 }
 
 func concurrencyText(b *heddlev1.Batch) string {
@@ -45,5 +45,5 @@ func failFastText(b *heddlev1.Batch) string {
 	if !b.GetFailedFast() || b.GetStopped() == 0 {
 		return yesOrEmpty(b.GetFailFast())
 	}
-	return fmt.Sprintf("stopped %d of the members; they continue when the failures are retried or dismissed", b.GetStopped())
+	return fmt.Sprintf("stopped %d of the batch's members; they continue when the failures are retried or dismissed", b.GetStopped())
 }

@@ -58,7 +58,7 @@ func (p *program) printCallsAndMessages(f *heddlev1.FlowServiceGetResponse) erro
 		return err
 	}
 	if len(f.GetCalls()) < int(f.GetTotalCalls()) {
-		fmt.Fprintf(p.stderr, "these are the last %d of %s calls; -o json has up to 1,000\n", len(f.GetCalls()), when.Number(int64(f.GetTotalCalls())))
+		fmt.Fprintf(p.stderr, "showing only the last %d of %s calls; -o json has up to 1,000\n", len(f.GetCalls()), when.Number(int64(f.GetTotalCalls())))
 	}
 	mail := output.Grid{Columns: []output.Column{{Title: "message", Cut: true}, {Title: "number"}, {Title: "state"}, {Title: "sent"}, {Title: "by", Cut: true}, {Title: "value", Cut: true}, {Title: "reply", Cut: true}}}
 	for _, m := range f.GetMessages() {
@@ -74,7 +74,7 @@ func (p *program) printCallsAndMessages(f *heddlev1.FlowServiceGetResponse) erro
 		})
 	}
 	if f.GetMoreMessages() {
-		defer fmt.Fprintf(p.stderr, "these are the last %d messages; -o json has up to 1,000\n", len(f.GetMessages()))
+		defer fmt.Fprintf(p.stderr, "showing only the last %d messages; -o json has up to 1,000\n", len(f.GetMessages()))
 	}
 	return p.printBelow(mail)
 }

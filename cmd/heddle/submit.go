@@ -89,7 +89,7 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 	flags.StringVar(&sub.Unique, "unique", "", "unique `key`; if an unfinished job has the same key, that job is used and no new job is submitted")
 	flags.StringVar(&job.Key, "key", "", "the `customer` that the job is for; customers share the workers fairly")
 	flags.StringVar(&job.Tenant, "tenant", "", "the `tenant` that the customer belongs to")
-	flags.StringSliceVar(&job.Uses, "uses", nil, "`resources` that the job uses, such as smtp/gmail.com")
+	flags.StringSliceVar(&job.Uses, "uses", nil, "`resources` whose rate and concurrency limits apply to the job, such as smtp/gmail.com")
 	flags.StringSliceVar(&job.Options.Tags, "tag", nil, "`tags` by which you can find the job")
 	completeFlag(cmd, "queue", func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return p.completeQueues()(cmd, nil, prefix)
@@ -102,9 +102,9 @@ func (p *program) setKindAndArgs(job *heddlev1.JobSpec, args []string) (err erro
 	job.Kind = args[0]
 	switch {
 	case strings.Contains(job.GetKind(), "="):
-		return usageErrorf("%q is not a kind; name the kind first, as in: heddle submit http url=https://example.com", job.GetKind())
+		return usageErrorf("%q is not a job kind; name the kind first, as in: heddle submit http url=https://example.com", job.GetKind())
 	case strings.HasSuffix(job.GetKind(), ".yaml") || strings.HasSuffix(job.GetKind(), ".yml") || strings.HasSuffix(job.GetKind(), ".json"):
-		return usageErrorf("%q is not a kind; to submit a workflow file, use: %s", job.GetKind(), p.commandLine("run", job.GetKind()))
+		return usageErrorf("%q is not a job kind; to submit a workflow file, use: %s", job.GetKind(), p.commandLine("run", job.GetKind()))
 	case len(args) == 2 && args[1] == "-":
 		text, err := p.readFileOrStdin("-")
 		job.ArgsJson = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))

@@ -91,7 +91,7 @@ func (p *program) tokenCreateCommand() *cobra.Command {
 				return usageErrorf("role %w", err)
 			}
 			if p.quiet && path == "" {
-				return usageErrorf("with --quiet, the line for the token file is not printed; add --file")
+				return usageErrorf("--quiet hides the line that you would need to copy into the token file; add --file")
 			}
 			token := access.Token{Name: args[0], Role: role}
 			if err := flags.applyTo(&token, cmd, p.now); err != nil {

@@ -100,7 +100,7 @@ worker's ID or name, as shown by "heddle worker list".`,
 		case len(all) == 0:
 			return fmt.Errorf("no worker has the ID or name %q; see: %s", args[0], p.commandLine("worker", "list"))
 		case len(all) > 1:
-			return fmt.Errorf("several workers have the name %q; use one of their ids:\n%s", args[0], strings.Join(mapped(all, sessionID), "\n"))
+			return fmt.Errorf("several workers have the name %q; use one of their IDs:\n%s", args[0], strings.Join(mapped(all, sessionID), "\n"))
 		}
 		res, err := e.Sessions.Drain(ctx, connect.NewRequest(&heddlev1.SessionServiceDrainRequest{Session: all[0].GetId()}))
 		if err != nil {

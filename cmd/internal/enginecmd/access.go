@@ -20,7 +20,8 @@ func accessFlags(fs *flag.FlagSet, c *engine.Config) {
 	fs.StringVar(&c.PublicURL, "public-url", "", "`address` at which people reach the admin page, such as https://heddle.example.com; used as the base of approval links")
 	fs.BoolVar(&c.ReadOnly, "read-only", false, "refuse every change; jobs that were already submitted keep running")
 	fs.BoolVar(&c.HidePayloads, "hide-payloads", false, "hide the arguments, headers, results and log lines of jobs from viewers")
-	fs.Func("allow-origins", "comma-separated `sites` whose pages may show progress with a read token, such as https://shop.example.com", func(list string) error {
+	fs.Func("allow-origins", "comma-separated `sites` whose pages may use a read token to fetch a run's progress from the browser, "+
+		"such as https://shop.example.com", func(list string) error {
 		c.AllowOrigins = nil
 		for _, origin := range strings.Split(list, ",") {
 			origin = strings.TrimSpace(origin)

@@ -112,7 +112,7 @@ func (p program) clusterDo(ctx context.Context, client heddlev1connect.ClusterSe
 		if _, err := client.Remove(ctx, connect.NewRequest(&heddlev1.ClusterServiceRemoveRequest{Id: name})); err != nil {
 			return err
 		}
-		fmt.Fprintf(p.out, "%s is no longer a member; stop its engine, and delete its data directory before it joins again\n", name)
+		fmt.Fprintf(p.out, "%s is no longer a member; stop its engine, and delete its data directory before you let it rejoin the cluster\n", name)
 	case "transfer":
 		res, err := client.Transfer(ctx, connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: name}))
 		if err != nil {
@@ -179,11 +179,11 @@ func noLeader(s *heddlev1.ClusterServiceStatusResponse) error {
 	switch {
 	case s.GetDiscover():
 	case voters == 0:
-		return errors.New("no cluster yet: " + cmp.Or(s.GetTrouble(), "this node is waiting for the others"))
+		return errors.New("no cluster yet: " + cmp.Or(s.GetTrouble(), "this node is waiting for the other cluster nodes"))
 	case up < int(s.GetQuorum()):
-		return fmt.Errorf("no quorum: %d of %d voters are reachable, but %d are needed; start the others (new jobs and reads still work)", up, voters, s.GetQuorum())
+		return fmt.Errorf("no quorum: %d of %d voters are reachable, but %d are needed; start the other nodes (new jobs and reads still work)", up, voters, s.GetQuorum())
 	}
-	return errors.New("no leader is dispatching jobs: " + cmp.Or(why, "no engine reports a cause; an election or a takeover normally ends within seconds"))
+	return errors.New("no leader is dispatching jobs: " + cmp.Or(why, "no engine reports a cause; a leader election or failover normally ends within seconds"))
 }
 
 // showCluster prints the cluster for people.

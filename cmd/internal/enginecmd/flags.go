@@ -72,9 +72,9 @@ func engineFlags(fs *flag.FlagSet, c *engine.Config, log *logFlags) {
 	onProblemFlag(fs, c)
 	fs.IntVar(&c.Flushers, "flushers", c.Flushers, "how many transactions may record finished attempts at the same time; more than 1 helps if Postgres is far away or has many cores")
 	fs.IntVar(&c.MaxBody, "max-body", c.MaxBody, "maximum size in `bytes` of a job's arguments or result")
-	fs.IntVar(&c.MaxNodes, "max-nodes", c.MaxNodes, "maximum number of nodes in a graph")
+	fs.IntVar(&c.MaxNodes, "max-nodes", c.MaxNodes, "maximum number of nodes (jobs, batches and waits) in a workflow graph")
 	fs.BoolVar(&c.Paused, "paused", false, "start with all queues and schedules paused until you resume them, for example on a copy of a database; "+
-		"the timeouts of open flows and waits do not fire until you resume the first queue")
+		"timeouts of unfinished flows, signal waits and approvals are suspended until you resume the first queue")
 	accessFlags(fs, c)
 	oidcFlags(fs, c)
 	fs.StringVar(&log.level, "log-level", "info", "lowest level to log: debug, info, warn or error")
@@ -83,17 +83,19 @@ func engineFlags(fs *flag.FlagSet, c *engine.Config, log *logFlags) {
 
 // clusterMember are the flags of an engine that may have others beside it.
 func clusterMember(fs *flag.FlagSet, c *engine.Config) {
-	fs.StringVar(&c.Advertise, "advertise", "", "`host:port` at which workers and other nodes reach this one; default: the --listen address")
+	fs.StringVar(&c.Advertise, "advertise", "", "`host:port` at which workers and other cluster nodes reach this engine; default: the --listen address")
 	fs.Var((*list)(&c.Peers), "peers", "`host:port,...` of the cluster's nodes; may include this one, and can be repeated")
 	fs.IntVar(&c.ClusterExpect, "cluster-expect", 0, "number of nodes that bootstrap a new cluster, which must be the same on each of them; 0 joins an existing cluster")
 	fs.StringVar(&c.TLSCert, "tls-cert", "", "`file` with this node's certificate, which must contain the node ID as a name; the engine then accepts only TLS")
 	fs.StringVar(&c.TLSKey, "tls-key", "", "`file` with the private key for --tls-cert")
 	fs.StringVar(&c.TLSCA, "tls-ca", "", "`file` with the CA certificate that signed the certificates of the nodes")
-	fs.StringVar(&c.PublicTLSCert, "public-tls-cert", "", "`file` with a second certificate, such as one from Let's Encrypt, for browsers and programs that connect with one of its host names")
+	fs.StringVar(&c.PublicTLSCert, "public-tls-cert", "", "`file` with a second certificate, such as one from Let's Encrypt, "+
+		"for browsers and programs that connect to a host name in that certificate")
 	fs.StringVar(&c.PublicTLSKey, "public-tls-key", "", "`file` with the private key for --public-tls-cert")
 	fs.BoolVar(&c.AllowPlaintext, "allow-plaintext", false, "accept calls from other machines without TLS; anyone on the network path can then read everything, including tokens")
 	fs.StringVar(&c.ClusterSecret, "cluster-secret", "", "shared `secret` with which nodes without certificates authenticate each other; prefer setting HEDDLE_CLUSTER_SECRET")
-	fs.StringVar(&c.RaftProfile, "raft-profile", "lan", "timeout profile for other nodes and for Postgres: lan, or wan for round trips up to 150 ms; must be the same on all nodes")
+	fs.StringVar(&c.RaftProfile, "raft-profile", "lan", "timeout profile for connections to other cluster nodes and to Postgres: "+
+		"lan, or wan for round trips up to 150 ms; must be the same on all nodes")
 }
 
 // list is a flag of several values: separated by commas, or given several times.

@@ -33,11 +33,11 @@ func oidcFlags(fs *flag.FlagSet, c *engine.Config) {
 		}
 	}
 	define("oidc-issuer", "`URL` of the OpenID Connect provider through which people log in", text(&o.Issuer))
-	define("oidc-client-id", "`id` under which Heddle is registered at the provider", text(&o.ClientID))
+	define("oidc-client-id", "OpenID Connect client `id` of this Heddle installation", text(&o.ClientID))
 	define("oidc-client-secret", "OpenID Connect client `secret`; prefer setting HEDDLE_OIDC_CLIENT_SECRET", text(&o.ClientSecret))
-	define("oidc-login-secret", "`secret` that signs logins, the same on all engines; prefer setting HEDDLE_OIDC_LOGIN_SECRET", text(&o.LoginSecret))
-	define("oidc-name-claim", "`claim` that names a person (default email)", text(&o.NameClaim))
-	define("oidc-groups-claim", "`claim` with a person's groups (default groups)", text(&o.GroupsClaim))
+	define("oidc-login-secret", "`secret` that signs login sessions; must be the same on all engines; prefer setting HEDDLE_OIDC_LOGIN_SECRET", text(&o.LoginSecret))
+	define("oidc-name-claim", "OpenID Connect `claim` to use as the user name (default email)", text(&o.NameClaim))
+	define("oidc-groups-claim", "OpenID Connect `claim` that lists the user's groups (default groups)", text(&o.GroupsClaim))
 	o.Roles = map[string]engine.Role{}
 	o.GroupScopes = map[string]access.Scope{}
 	define("oidc-roles", "comma-separated `groups` with their roles and scopes, such as 'support=viewer,shop=operator queues=shop-*'", func(list string) error {
@@ -47,7 +47,7 @@ func oidcFlags(fs *flag.FlagSet, c *engine.Config) {
 		o.Scopes = strings.Fields(strings.ReplaceAll(list, ",", " "))
 		return nil
 	})
-	define("oidc-login-ttl", "`duration` of a login (default 8h)", func(value string) (err error) {
+	define("oidc-login-ttl", "`duration` of a login session (default 8h)", func(value string) (err error) {
 		o.LoginTTL, err = time.ParseDuration(value)
 		if err != nil || o.LoginTTL == 0 {
 			return errors.New("use a duration such as 30m or 8h")
@@ -61,7 +61,7 @@ var scopedGroupPattern = regexp.MustCompile(`^(.*=\s*(?:viewer|operator|admin))\
 
 // addGroupRoles reads a list of GROUP=ROLE, each of which may be followed by a scope. It is CSV, because the groups of a directory have commas in their names.
 func addGroupRoles(o *engine.OIDC, list string) error {
-	const hint = `write GROUP=ROLE with viewer, operator or admin, in quotes if it has a comma, as in support=viewer,"cn=ops,dc=example=admin"`
+	const hint = `write GROUP=ROLE, where ROLE is viewer, operator or admin; quote a pair that contains a comma, as in support=viewer,"cn=ops,dc=example=admin"`
 	reader := csv.NewReader(strings.NewReader(list))
 	reader.TrimLeadingSpace = true
 	reader.FieldsPerRecord = -1

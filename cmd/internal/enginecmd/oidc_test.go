@@ -20,7 +20,7 @@ func TestMistakesInSingleSignOnNameTheirFlag(t *testing.T) {
 		"--oidc-login-ttl=0":                      "such as 30m",
 		"--oidc-roles=a=admin queues=x":           "has a scope, but not the role",
 		"--oidc-roles=a=viewer queues=x*y":        "no valid scope",
-		"--oidc-roles=a=viewer queues=x,y":        "in quotes if it has a comma",
+		"--oidc-roles=a=viewer queues=x,y":        "quote a pair that contains a comma",
 		"--oidc-roles=a=viewer queues=x,a=viewer": "has the scopes",
 		"--oidc-roles=admin":                      `"admin" is not a group with a role`,
 		"--oidc-roles=a=boss,b=admin":             `"a=boss" is not a group with a role`,

@@ -16,7 +16,7 @@ import (
 )
 
 func onProblemFlag(fs *flag.FlagSet, c *engine.Config) {
-	const usage = "`job` to run when a problem appears and when it clears: JSON with kind, queue and args, or the path of a file with that JSON"
+	const usage = "`job` to run as an alert when the engine detects a problem, and again when the problem clears: JSON with kind, queue and args, or the path of a file with that JSON"
 	fs.Func("on-problem", usage, func(value string) (err error) {
 		c.OnProblem, err = readProblemJob(value)
 		return err
@@ -45,7 +45,7 @@ func readProblemJob(value string) (job *engine.ProblemJob, err error) {
 	d.DisallowUnknownFields()
 	err = d.Decode(job)
 	if err == nil && len(bytes.TrimSpace(text[d.InputOffset():])) > 0 {
-		err = errors.New("there is more text after the job")
+		err = errors.New("there is more text after the job's JSON object")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w; %s", err, example)

@@ -43,8 +43,8 @@ func (p program) serve(ctx context.Context, args []string) error {
 	fs.StringVar(&c.DataDir, "data-dir", "", "`directory` for the scheduler's log; every engine needs its own")
 	conns := fs.Int("max-conns", int(c.MaxConns), "maximum number of connections to Postgres")
 	clusterMember(fs, &c)
-	fs.BoolVar(&c.Adopt, "adopt", false, "take over a database whose engine permanently lost its data directory or, with --discover, "+
-		"whose cluster was permanently stopped; jobs that were running at the time run again")
+	fs.BoolVar(&c.Adopt, "adopt", false, "take over the database after its engine's data directory was permanently lost (with --discover: "+
+		"after its cluster was permanently stopped); jobs that were running at the time run again")
 	migrate := fs.Bool("migrate", true, "apply schema migrations at startup")
 	if err := p.parse(fs, args); err != nil {
 		return err

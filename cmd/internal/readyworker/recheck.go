@@ -30,7 +30,7 @@ const (
 	longestFileWait  = 5 * time.Minute
 )
 
-var errNothingToRecheck = heddle.NoRetry(errors.New("recheck is set, but the job was not created from a row by a workflow file that uses recheck; remove the field"))
+var errNothingToRecheck = heddle.NoRetry(errors.New("recheck is set, but it is valid only for jobs that a workflow file with recheck creates from its rows; remove the field"))
 
 // recheckList applies the except and the where of a list with recheck to the row of a job.
 func (f *filler) recheckList(ctx context.Context, job heddle.Info, call placeholder.Call, record *workfile.Record) error {
@@ -97,7 +97,7 @@ func (f *filler) fileOfSeries(ctx context.Context, job heddle.Info, reader strin
 	result, err := runKind.ResultOf(ctx, f.client.Run(job.WorkflowID), reader)
 	switch {
 	case errors.Is(err, heddle.ErrNoResult), errors.Is(err, heddle.ErrNotFound), err == nil && result.ReadForRow == nil:
-		return nil, outOfReachError{fmt.Errorf("the run has no record of which file the job %s read; rerun that job", reader)}
+		return nil, outOfReachError{fmt.Errorf("the run has no record of which workflow file the job %s read; rerun that job", reader)}
 	case err != nil:
 		return nil, err
 	}

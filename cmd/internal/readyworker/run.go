@@ -132,7 +132,7 @@ func (r fileRunner) checkLimits(ctx context.Context, wanted []*heddlev1.Limit) e
 	}
 	existing, err := r.client.Limits(ctx)
 	if errors.Is(err, heddle.ErrDenied) {
-		return heddle.NoRetry(fmt.Errorf("this worker cannot read the engine's limits; upgrade the engines, or move the limits to the parent workflow file: %w", err))
+		return heddle.NoRetry(fmt.Errorf("this worker cannot read the engine's rate and concurrency limits; upgrade the engines, or move the limits to the parent workflow file: %w", err))
 	}
 	if err != nil {
 		return err

@@ -152,7 +152,7 @@ func (r fileRunner) copyPieces(ctx context.Context, stored storedRows, to io.Wri
 		found++
 	}
 	if found != stored.Pieces { // The engine skips a large batch in chunks, and only shows the jobs that have ended.
-		return fmt.Errorf("the batch %s lists only %d of its %d chunks of stored rows", stored.Batch, found, stored.Pieces)
+		return fmt.Errorf("cannot load all rows: the batch %s lists only %d of its %d chunks of stored rows", stored.Batch, found, stored.Pieces)
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func seriesRefusal(err error) error {
 	return err
 }
 
-const needsSubmitter = "a series starts runs, so this worker needs a token with the role worker+submitter"
+const needsSubmitter = "a series submits a new run for each row, so this worker needs a token with the role worker+submitter"
 
 // reasonToAsk returns why the new rows must not start without a person, or an empty text.
 func (s *seriesReading) reasonToAsk(ctx context.Context) (string, error) {
@@ -231,7 +231,7 @@ func (s *seriesReading) result(ctx context.Context, last string) runResult {
 func (r fileRunner) addDueJob(ctx context.Context, args workfile.RunArgs) (runResult, error) {
 	row, hasRow := workfile.RowOf(heddle.JobInfo(ctx).Headers)
 	if !hasRow {
-		return runResult{}, heddle.NoRetry(errors.New("entry is set, but the job has no row; only a series creates such jobs"))
+		return runResult{}, heddle.NoRetry(errors.New("the argument entry is set, but the job has no row; remove entry, which is only for jobs that a series creates"))
 	}
 	file, err := workfile.ReadForJob(args, r.folders.check, time.Now())
 	if err != nil {

@@ -71,8 +71,8 @@ func (s *seriesReading) ask(ctx context.Context, reason string, round int) (runR
 	}
 	question := &heddlev1.Question{
 		Title: textcut.ExactPrefix(fmt.Sprintf("Start %s for %s of %s?", s.file.Name, workfile.Count(rows, "row"), s.file.ListName()), bounds.Text),
-		Text: reason + " Approve, and choose whether these rows are new or old: new rows start the series now, and old rows " +
-			"never do. Rows added from now on count as new. If you reject, nothing starts, and the next scan asks again.",
+		Text: reason + " When you approve, choose new to start the series for these rows now, or old to skip them permanently. " +
+			"Rows added from now on count as new. If you reject, nothing starts, and the next scan of the list asks again.",
 		Fields: []*heddlev1.Field{{Name: answerField, Label: "These rows are", Choices: []string{answerNew, answerOld}, Required: true}},
 	}
 	graph := &heddlev1.Graph{Nodes: []*heddlev1.NodeSpec{{Name: "ok" + suffix, Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Question: question}}}}}
@@ -128,7 +128,8 @@ func (r fileRunner) actOnAnswer(ctx context.Context, args workfile.RunArgs, aske
 	}
 	defer s.file.Close()
 	if s.file.Series == nil || s.file.Name != asked.Series {
-		return runResult{}, heddle.NoRetry(fmt.Errorf("%s no longer defines the series %s, so the answer is ignored; the next scan will ask again", args.File, asked.Series))
+		return runResult{}, heddle.NoRetry(fmt.Errorf("%s no longer defines the series %s, so the answer is ignored; "+
+			"the next scan of the list will ask for approval again", args.File, asked.Series))
 	}
 	if !areOld {
 		result, err = s.startAmong(ctx, among, asked.Facts)
@@ -157,7 +158,7 @@ func (s *seriesReading) startAmong(ctx context.Context, among map[string]bool, f
 	result.Notes = result.Notes[min(len(result.Notes), len(s.file.Warnings)+len(s.file.SeriesNotes())):] // the reader has said these
 	// Nobody may be watching, and only a failure sends an alarm.
 	if err == nil && s.goneRows > 0 {
-		return runResult{}, heddle.NoRetry(fmt.Errorf("%s no longer has %s that the approval covered, and %s started; "+
+		return runResult{}, heddle.NoRetry(fmt.Errorf("%s no longer has %s that the approval covered (%s started); "+
 			"restore the missing rows and retry this job, or dismiss the job if those rows should not start",
 			s.file.ListName(), workfile.Count(s.goneRows, "row"), workfile.Count(s.started, "row")))
 	}
@@ -175,5 +176,5 @@ func (r fileRunner) saysOld(ctx context.Context, question string) (bool, error) 
 	if choice := answer.Values[answerField]; choice == answerNew || choice == answerOld {
 		return choice == answerOld, nil
 	}
-	return false, heddle.NoRetry(fmt.Errorf("%s does not say whether the rows are new or old, so nothing starts; the next scan will ask again", question))
+	return false, heddle.NoRetry(fmt.Errorf("%s does not say whether the rows are new or old, so nothing starts; the next scan of the list will ask for approval again", question))
 }

@@ -125,7 +125,7 @@ func (cmd Command) parse() (config, error) {
 	secrets := fs.String("http-signing-secret", "", "comma-separated `secrets` that sign the calls of http jobs (Standard Webhooks), as whsec_... or whsec_...@host; "+
 		"preferably set with HEDDLE_HTTP_SIGNING_SECRET")
 	fs.Func("allow-exec", "program that jobs of kind exec may run, as `name=/path`; for several, repeat the flag or use commas; needed to run jobs of kind exec", c.programs.allow)
-	fs.Func("allow-run", "`folder` whose workflow files and lists jobs of kind heddle-run may read; for several, repeat the flag or use commas", c.folders.allow)
+	fs.Func("allow-run", "`folder` from which heddle-run jobs may read workflow files and their input tables; for several, repeat the flag or use commas", c.folders.allow)
 	fs.Func("allow-env", "comma-separated `names` of the only environment variables that jobs of kind exec may set, such as REGION "+
 		"or BACKUP_* (default: all except those that control how a program is loaded or found)", c.variables.allow)
 	fs.Func("secret", "secret for workflow files, as `name=FILE@host` or name=FILE@program: only that host or program gets it; for several, repeat the flag or use commas", c.secrets.add)

@@ -137,7 +137,8 @@ func (f *File) unstoppedLetters() (warnings []string) {
 				return takesAnyEnd && earlier.MailsList() && later.MailsList() && (later == e || later.waitsFor(e))
 			})
 			if at >= 0 {
-				warnings = append(warnings, fmt.Sprintf(`%s is sent even if %s failed or was stopped; to prevent that, give %s the condition "after: %[2]s", and set a tolerance to allow for invalid addresses`,
+				warnings = append(warnings, fmt.Sprintf(`%s is sent even if %s failed or was stopped; to prevent that, `+
+					`give %s the condition "after: %[2]s", and set a failure tolerance to allow for invalid addresses`,
 					f.Entries[at].Name, p.Name, e.Name))
 			}
 		}

@@ -121,7 +121,7 @@ E@x.de,left out,left out later: by heddle leave-out,remind
 		wantKept(t, mailsTo("{file: p.csv, id: email, where: {"+where+"}}", "text: t"), want, "p.csv", export)
 	}
 	got := told(t, mailsTo("{file: p.csv, id: email}", "text: t"), "p.csv", export+"a@x.de,left out,the id is listed in except,remind\n")
-	for _, want := range []string{"a@x.de gets a job, although another row", "6 left out (6 by heddle_status) + 1 job"} {
+	for _, want := range []string{"a@x.de will be processed, although another row", "6 left out (6 by heddle_status) + 1 job"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %q in:\n%s", want, got)
 		}
@@ -202,7 +202,7 @@ e@x.de,left out,left out later: in offer,a
 `
 	file := mailsTo("{file: p.csv, id: email}", "text: t")
 	wantKept(t, file, "a", "p.csv", export)
-	const want = "skipping 2 rows (b@x.de, c@x.de), because the earlier run excluded them from another entry; to include someone, clear heddle_error"
+	const want = "skipping 2 rows (b@x.de, c@x.de), because the earlier run excluded them from another of its jobs; to include someone, clear the column heddle_error"
 	if got := told(t, file, "p.csv", export); !strings.Contains(got, want) {
 		t.Errorf("no %q in:\n%s", want, got)
 	}

@@ -50,7 +50,7 @@ type keptRow struct {
 // no error. The comparison is valid until the entry's list is read again.
 func (c ListCheck) Compare(ctx context.Context, e *Entry, ofRun []*List) (*RowComparison, error) {
 	if len(ofRun) == 0 {
-		return nil, fmt.Errorf("the run has no rows for the entry %s", e.Name)
+		return nil, fmt.Errorf("the run has no rows for the job %s", e.Name)
 	}
 	if fold(ofRun[0].ID) != fold(e.Each.ID) {
 		return nil, fmt.Errorf("the ID column of %s is %q in the run, but %q in the file", e.Name, ofRun[0].ID, e.Each.ID)

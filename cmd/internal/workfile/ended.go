@@ -21,7 +21,7 @@ func (r *reader) target(n *yaml.Node) *heddlev1.Target {
 	} else {
 		at := r.fields(n, "ended", targetKeys)
 		if (at["id"] == nil) == (at["unique"] == nil) {
-			r.fault(n, "the ended key needs either id or unique, as in ended: {unique: close-day}")
+			r.fault(n, "the \"ended\" key, which waits for another run, needs either id or unique, as in ended: {unique: close-day}")
 		}
 		t.Id = r.withInputs(at["id"], "id")
 		t.Unique = r.withInputs(at["unique"], "unique")
@@ -59,7 +59,8 @@ func (r *reader) checkWaitsForOwnRun() {
 	}
 	for _, e := range r.file.Entries {
 		if e.Wait.GetEnded().GetUnique() == r.file.Once {
-			r.fault(e.at, `%s waits for %s, which is this file's own once key; use the key of another run, or use "after" to wait for an entry in this file`, e.Name, r.file.Once)
+			r.fault(e.at, `%s waits for %s, which is this file's own once key, so the run would wait for itself; `+
+				`use the key of another run, or use "after" to wait for a job in this file`, e.Name, r.file.Once)
 		}
 	}
 }

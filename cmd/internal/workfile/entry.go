@@ -215,7 +215,7 @@ func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
 	e.Kind = r.name(at["kind"], "kind")
 	r.checkNoZeroByte(at["kind"], "kind", e.Kind)
 	if e.Kind == placeholder.Kind {
-		r.fault(at["kind"], "the kind %s only stores the arguments of other jobs; choose http, smtp, exec or a custom job kind", e.Kind)
+		r.fault(at["kind"], "the kind %s is internal, and only stores the arguments of other jobs; choose http, smtp, exec or a custom job kind", e.Kind)
 	}
 	r.checkRunKind(e, at)
 	r.warnOfMisspelledKind(e, at["kind"])
@@ -256,7 +256,7 @@ func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
 		}
 	}
 	if len(e.retry.Delays) > 100 {
-		r.fault(retry["delay"], "%d delays are over the limit of 100", len(e.retry.Delays))
+		r.fault(retry["delay"], "%d retry delays are over the limit of 100", len(e.retry.Delays))
 	}
 }
 

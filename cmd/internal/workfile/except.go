@@ -161,7 +161,7 @@ var (
 func (f *exceptFile) verdict(id string) (count ExceptCount, warning string, err error) {
 	count = ExceptCount{File: filepath.Base(f.path), Column: f.comparedColumn}
 	if len(f.ids) == 0 && !f.hasHeader {
-		return count, fmt.Sprintf("%s has only empty lines; to exclude no one, add only the header row %s", f.path, id), nil
+		return count, fmt.Sprintf("%s has only empty lines; if the suppression list is meant to be empty, add only the header row %s", f.path, id), nil
 	}
 	var unfit []*exception
 	for _, x := range f.ids {
@@ -230,7 +230,7 @@ func (f *exceptFile) cause(x *exception, id string) string {
 	column := cmp.Or(f.comparedColumn, f.column, id)
 	switch {
 	case x.form == addressForm:
-		return fmt.Sprintf("is an email address, but the list has none in the column %q", column)
+		return fmt.Sprintf("is an email address, but the recipient list has no addresses in the column %q", column)
 	case x.isErrorMessage():
 		return "looks like the error message of a failed download"
 	case f.comparedForms&addressForm != 0:
@@ -243,7 +243,7 @@ func (f *exceptFile) wayOut(x *exception, id string) string {
 	if x.isErrorMessage() || x.form == wordForm && !f.hasHeader {
 		return "download the file again or, to exclude no one, replace its contents with the header row " + id
 	}
-	return "add a header row that names the list column to match these values against"
+	return "add a header row with the name of the matching column in the recipient list"
 }
 
 // exceptions are the files of an entry's except.

@@ -70,7 +70,7 @@ func (r *exceptReader) read(path string) error {
 		return err
 	}
 	if info.Size() == 0 { // as an export leaves it that has failed
-		return fmt.Errorf("%s is empty; to exclude no one, add only the header row %s", path, r.each.ID)
+		return fmt.Errorf("%s is empty; if the suppression list is meant to be empty, add only the header row %s", path, r.each.ID)
 	}
 	text, isText := wholeText(path)
 	if webPage.MatchString(text) {

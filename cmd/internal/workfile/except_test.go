@@ -84,10 +84,10 @@ func TestExceptSaysWhatItMatched(t *testing.T) {
 		{customers, "customer", "Bitte anmelden\nund wiederholen\n", "refused", "does not look like the values"},
 		{customers, "email", "<!DOCTYPE html>\n<p>Write to\nadmin@example.com\n", "refused", "is a web page"},
 		{customers, "email", `{"error": "no token"}`, "refused", `"email"`},
-		{customers, "email", "42\n43\n", "refused", "add a header row that names the list"},
+		{customers, "email", "42\n43\n", "refused", "add a header row with the name of the matching column"},
 		{customers, "email", "email\n42\n", "refused", "is not an email address"},
 		{customers, "email", "name,date\nAnn,1\n", "refused", `there is no column "email"`},
-		{"id,email,name\n1,none,A\n", "id", "a@x.de\n", "refused", `is an email address, but the list has none in the column "id"`},
+		{"id,email,name\n1,none,A\n", "id", "a@x.de\n", "refused", `is an email address, but the recipient list has no addresses in the column "id"`},
 	} {
 		if got := readExcept(t, c.people, c.id, c.except); !strings.HasPrefix(got, c.gets) || !strings.Contains(got, c.says) {
 			t.Errorf("id: %s, except: %q\n%s\nwant %q, %s", c.id, c.except, got, c.gets, c.says)

@@ -141,11 +141,11 @@ func (l *listReader) warningsOfExport() (warnings []string) {
 		return nil
 	}
 	if rows := l.marks.inDoubt; rows.count > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s would run again, although %s says that the earlier run may have done the work; to prevent that, delete these rows from %s",
+		warnings = append(warnings, fmt.Sprintf("%s would run again, although the column %s says that the earlier run may have done the work; to prevent that, delete these rows from %s",
 			rows.text(), doubtColumn, l.Rows.File))
 	}
 	if rows := l.marks.keptOut; rows.count > 0 {
-		warnings = append(warnings, fmt.Sprintf("skipping %s, because the earlier run excluded them from another entry; to include someone, clear %s in their rows of %s",
+		warnings = append(warnings, fmt.Sprintf("skipping %s, because the earlier run excluded them from another of its jobs; to include someone, clear the column %s in their rows of %s",
 			rows.text(), errorColumn, l.Rows.File))
 	}
 	return warnings
@@ -158,6 +158,6 @@ func (l *listReader) noticeExceptedEarlier(row Row) {
 		return
 	}
 	l.Rows.Warnings = append(l.Rows.Warnings, fmt.Sprintf(
-		`%s gets a job, although another row of %s shows that a suppression list excluded that ID; add your unsubscribe list to "except"`, row.ID, l.Rows.File))
+		`%s will be processed, although another row of %s shows that a suppression list excluded that ID; add your unsubscribe list to "except"`, row.ID, l.Rows.File))
 	l.marks.excepted = nil
 }

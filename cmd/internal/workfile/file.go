@@ -134,7 +134,7 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	r.warnOfOvertakenSleeps()
 	r.warnOfEarlyLists()
 	if r.byJob && at["schedule"] != nil && f.Series == nil {
-		r.fault(at["schedule"], "a file that a job runs cannot have a schedule; move the schedule to the parent workflow file")
+		r.fault(at["schedule"], "a nested workflow file cannot have a schedule; move the schedule to the parent workflow file")
 	}
 }
 
@@ -184,7 +184,7 @@ func (r *reader) once(n *yaml.Node) {
 			r.fault(n, "the once key has %d bytes; the limit is %d", len(f.Once), bounds.Text)
 		}
 		if r.byJob {
-			r.warn(n, "the once key has no effect when a job runs this file, so the job cannot detect what other runs have already sent")
+			r.warn(n, "the once key has no effect in a nested workflow file, so emails that another run already sent may be sent again")
 		} else {
 			r.checkNoZeroByte(n, "once", f.Once)
 		}
@@ -193,7 +193,7 @@ func (r *reader) once(n *yaml.Node) {
 		switch {
 		case r.isTrial && f.Schedule == nil:
 		case e.Run != nil && n == nil && f.Schedule == nil && !r.byJob:
-			r.fault(e.at, `a file with "run" needs a once key, so that running it twice does not repeat the rows of the other file; `+
+			r.fault(e.at, `a file with "run" needs a once key, so that running it twice does not repeat the jobs of the nested workflow file; `+
 				"add a line such as once: %s-%d, or once: false", f.Name, r.now.Year())
 		case e.Each == nil, r.byJob:
 		case f.Schedule != nil:

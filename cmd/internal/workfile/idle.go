@@ -17,7 +17,7 @@ import (
 // emptyKeyEffects say what follows from an empty key that was meant to hold something back.
 var emptyKeyEffects = map[string]string{
 	"after": "the job waits for nothing", "except": "no one is excluded", "where": "all rows are kept",
-	"uses": "no resource limit applies to the job", "limits": "no limit is created", "subject": "the email has no subject",
+	"uses": "no rate or concurrency limit applies to the job", "limits": "no limit is created", "subject": "the email has no subject",
 }
 
 // warnIfEmpty warns of a key without a value. If the key needs one, its reader reports a mistake too.
@@ -75,7 +75,7 @@ func (r *reader) warnOfIdleWait(wait *Entry) {
 			return
 		}
 		if slices.ContainsFunc(wait.refs(), func(ref *placeholder.Ref) bool { return ref.Source == e.Name }) {
-			r.warn(wait.at, "%s asks about %s, which starts without the answer; add after: %[1]s to %[2]s", wait.Name, e.Name)
+			r.warn(wait.at, "the approval %s asks about %s, but that job starts without waiting for the answer; add after: %[1]s to %[2]s", wait.Name, e.Name)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func (f *File) idleLimits() []Mistake {
 	for _, limit := range f.Limits {
 		counted := slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool { return !e.mayCountFor(limit) })
 		if len(counted) == 0 {
-			r.warn(f.limitKeys[limit.GetMatch()], "no job in this file uses the limit %s, so it has no effect on them; %s", limit.GetMatch(), howToUse(limit.GetMatch()))
+			r.warn(f.limitKeys[limit.GetMatch()], "no job in this file uses the limit %s, so the limit does not affect this workflow; %s", limit.GetMatch(), howToUse(limit.GetMatch()))
 			continue
 		}
 		for _, e := range entries {

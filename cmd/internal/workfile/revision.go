@@ -54,7 +54,7 @@ func (r Row) AddCells(cells map[string]string, args *placeholder.Args) (map[stri
 			at = slices.IndexFunc(r.Columns, isAddressColumn)
 		}
 		if at < 0 {
-			missing = fmt.Errorf("%s: the row had no such column when it was read", ref)
+			missing = fmt.Errorf("%s: the row had no such column when the run stored it", ref)
 			return
 		}
 		all := map[string]string{ref.Cell(): ""}
@@ -135,11 +135,11 @@ func (e *Entry) checkCanReplace(old *placeholder.Args) error {
 		switch {
 		case had[key(ref)]:
 		case ref.FileKey() != "":
-			errs = append(errs, fmt.Errorf("the attachment %s is new, but each row's attachments are already stored with its job; restore the old path", ref.FileKey()))
+			errs = append(errs, fmt.Errorf("cannot add the attachment %s, because per-row attachments cannot change after the run has started; restore the old path", ref.FileKey()))
 		case isCell(ref) && ref.Shown:
-			errs = append(errs, fmt.Errorf("%s now uses |shown, but the stored rows do not have the formatted value; remove |shown", ref))
+			errs = append(errs, fmt.Errorf("%s now uses |shown, but the run did not store the cells' formatted values, which that filter needs; remove |shown", ref))
 		case !slices.Contains(placeholder.Sources, ref.Source):
-			errs = append(errs, fmt.Errorf("%s is new, but the stored jobs cannot read additional results; remove the placeholder", ref))
+			errs = append(errs, fmt.Errorf("cannot add %s, because jobs that were already submitted cannot read additional job results; remove the placeholder", ref))
 		}
 		had[key(ref)] = true
 	})

@@ -79,7 +79,7 @@ func TestTheFileOfARowStaysInItsFolder(t *testing.T) {
 	if err == nil {
 		err = f.Entries[0].Continue(first)
 	}
-	if err == nil || !strings.Contains(err.Error(), "attach invoices/${row.file} in the run, but not in the file") {
+	if err == nil || !strings.Contains(err.Error(), "attach invoices/${row.file}, but the workflow file no longer has that attachment") {
 		t.Errorf("another path: %v", err)
 	}
 }

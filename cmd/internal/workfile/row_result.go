@@ -31,7 +31,8 @@ func (e *Entry) rowResults() []*placeholder.Ref {
 func (e *Entry) checkEarlierJobs(row Row) error {
 	for _, ref := range e.Rows.results {
 		if !ref.HasOr && !e.file.Entry(ref.Source).hasJobFor(row.identity()) {
-			return fmt.Errorf(`%s: %s has no job for this row; give %s the same "where" and "except" filters, or add |or "text" to the placeholder`, ref, ref.Source, e.Name)
+			return fmt.Errorf(`%s: %s has no job for this row, so there is no result to insert; `+
+				`give %s the same "where" and "except" filters, or add |or "text" to the placeholder`, ref, ref.Source, e.Name)
 		}
 	}
 	return nil

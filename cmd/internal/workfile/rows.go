@@ -94,7 +94,7 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) 
 	}
 	e.Rows.Warnings = append(e.Rows.Warnings, l.warningsOfExport()...)
 	if l.mailedDespiteExcept > 0 {
-		e.Rows.Warnings = append(e.Rows.Warnings, fmt.Sprintf("the suppression list (except) does not exclude %s with an address that it contains; %s",
+		e.Rows.Warnings = append(e.Rows.Warnings, fmt.Sprintf("%s will still be emailed at an address on the suppression list (except); %s",
 			Count(l.mailedDespiteExcept, "row"), l.firstDespiteExcept))
 	}
 	return nil
@@ -255,8 +255,7 @@ func (l *listReader) notice(from tableRow, row Row) {
 		l.warnedOfExtraCell = true
 		last := len(row.Cells) - 1
 		l.Rows.Warnings = append(l.Rows.Warnings, fmt.Sprintf(
-			"the lines of %s have more cells than its header; if the header lacks a name, later columns are shifted, "+
-				"so check that %q on %s belongs in the column %q",
+			"the lines of %s have more cells than its header, so a column name may be missing; check that %q on %s belongs in the column %q",
 			l.Rows.File, clip(row.Cells[last], 40), from.Where(), l.Rows.Columns[last]))
 	}
 	l.inOneLine = slices.DeleteFunc(l.inOneLine, func(ref *placeholder.Ref) bool {

@@ -202,8 +202,8 @@ func (r *reader) warnOfEarlyLists() {
 				files = append(files, filepath.Base(path))
 			}
 		}
-		r.warn(e.Each.at, "%s waits for %s, but Heddle reads %s %s, and does not see later changes; "+
-			"to read the list after the wait, move %[1]s into a separate file, and replace it here with: %[1]s: {after: %[5]s, run: %[1]s.yaml}",
+		r.warn(e.Each.at, "%s waits for %s, but Heddle reads %s %s, so edits made during the wait are ignored. To read the list after the wait, "+
+			"move %[1]s into a separate file, and replace it here with: %[1]s: {after: %[5]s, run: %[1]s.yaml}",
 			e.Name, r.file.Entries[at].Name, strings.Join(files, " and "), when, e.After[0].Name)
 	}
 }

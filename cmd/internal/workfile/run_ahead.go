@@ -42,7 +42,7 @@ func (f *File) lookAhead(ctx context.Context, now time.Time, tell func(line stri
 			continue
 		}
 		if slices.Contains(outer, e.Run.File) && !e.Run.isOwnFile {
-			return e.mistake("%s runs %s, which leads back to %[1]s; to repeat a file, use a schedule", e.Name, filepath.Base(e.Run.File))
+			return e.mistake("%s runs %s, which leads back to %[1]s in an endless loop; to repeat a file, use a schedule", e.Name, filepath.Base(e.Run.File))
 		}
 		*filesRead++
 		if *filesRead > maxFilesRun {

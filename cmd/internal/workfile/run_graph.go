@@ -16,7 +16,7 @@ import (
 const wholeBytes = 2 << 20
 
 // ErrTooLarge is the error of Whole for a graph that needs a Frame.
-var ErrTooLarge = errors.New("the graph is too large for one request")
+var ErrTooLarge = errors.New("the workflow graph is too large for one request")
 
 // Whole returns the graph in the form in which a job adds it to its batch.
 func (g *Graph) Whole() (*heddlev1.Graph, error) {

@@ -57,7 +57,7 @@ func (r *reader) series(at map[string]*yaml.Node) {
 func (r *reader) checkListIsFixed(uses []use) {
 	for _, u := range uses {
 		if u.ref.Source == placeholder.Input && (u.what == "file" || u.what == "sheet") {
-			u.place.Text = fmt.Sprintf("%s: an input cannot choose the %s of a series, because an ID that appears in two lists would start only once; "+
+			u.place.Text = fmt.Sprintf("%s: an input cannot choose the %s of a series, because the series starts each row ID only once, even across different lists; "+
 				"give each list its own workflow file with a unique name", u.ref, u.what)
 			r.mistakes = append(r.mistakes, u.place)
 		}
@@ -85,7 +85,7 @@ func (r *reader) checkSeriesEntries() {
 		case e.Each != nil:
 			r.fault(e.Each.at, `the file has a top-level "each", so %s already runs for every row; remove "each" from that entry`, e.Name)
 		case e.Run != nil:
-			r.fault(e.at, "a series cannot run another file; move the entries of that file here")
+			r.fault(e.at, "a series cannot run another file; move that file's jobs into this file")
 		case e.Wait.GetUntil() != nil:
 			r.fault(e.at, "%s: in a series, sleep needs a duration such as 3d, because each row starts at a different time", e.Name)
 		}
@@ -128,7 +128,8 @@ func (f *File) recipientsOfSeries() (columns []string) {
 // file, so a worker reads that anew each time.
 func (f *File) reading(inputs map[string]string) (*File, error) {
 	if f.Path == "-" {
-		return nil, f.Series.list.mistake("a series cannot be read from standard input, because a worker rereads the file on every scan; save it to a file, and pass the path instead of -")
+		return nil, f.Series.list.mistake("a series cannot be read from standard input, " +
+			"because a worker rereads the file each time it checks for new rows; save it to a file, and pass the path instead of -")
 	}
 	path, err := filepath.Abs(f.Path)
 	if err != nil {
@@ -165,7 +166,7 @@ func (f *File) checkSeriesAhead() error {
 		}
 		name := e.Run.Ahead.Name
 		if first := firstOfName[name]; first != nil && first.Run.File != e.Run.File {
-			return e.mistake("%s and %s both define the series %s, so a row would start only one of them; give each series a unique name",
+			return e.mistake("%s and %s both define the series %s, so a row that is in both lists would start in only one of them; give each series a unique name",
 				filepath.Base(first.Run.File), filepath.Base(e.Run.File), name)
 		}
 		if !skipsOverlaps(f.Schedule) {

@@ -113,7 +113,8 @@ func (f *File) headersOf(row Row) map[string]string {
 func (f *File) DueJob(ctx context.Context, entry string, stored Row) (graph *heddlev1.Graph, why string, err error) {
 	e := f.Entry(entry)
 	if f.Series == nil || e == nil || !e.IsReadWhenDue() {
-		return nil, "", BadRowError{fmt.Errorf("%s no longer has the job %s of the series; restore the entry and retry this job, or dismiss this job to continue without it", f.Path, entry)}
+		return nil, "", BadRowError{fmt.Errorf("%s no longer has the job %s of the series; "+
+			"restore it in the file and retry this job, or dismiss this job to continue without it", f.Path, entry)}
 	}
 	row, err := e.checkedRowFor(ctx, stored)
 	if err != nil || row.Why != "" {

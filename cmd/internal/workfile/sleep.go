@@ -58,7 +58,7 @@ func (r *reader) warnOfOvertakenSleeps() {
 				end = earlier.Wait.GetUntil().AsTime()
 			}
 			if end.After(until.AsTime()) {
-				r.warn(e.at, "%s sleeps until %s, which will have passed when %s finishes; add a later date to the time", e.Name, when.Show(until.AsTime(), r.now), earlier.Name)
+				r.warn(e.at, "%s sleeps until %s, but that time will have passed when %s finishes; add a later date to the time", e.Name, when.Show(until.AsTime(), r.now), earlier.Name)
 				break
 			}
 		}

@@ -56,7 +56,7 @@ func (r *reader) source(n *yaml.Node, s scope) (string, placeholder.Text) {
 			text, err = Decode(raw)
 		}
 		if err != nil && namesRowFile(n) {
-			r.fault(n, `!file %s: only an attachment path can use a row placeholder; to choose a template by column, write one entry per template, each with a "where" filter`, n.Value)
+			r.fault(n, `!file %s: only an attachment path can use a row placeholder; to choose a template by column, write one job per template, each with a "where" filter`, n.Value)
 		} else if err != nil {
 			r.fault(n, "!file %s: %v", n.Value, err)
 		} else if strings.TrimSpace(text) == "" {
@@ -179,13 +179,13 @@ func (r *reader) problem(u use) string {
 		}
 	case placeholder.Job:
 		if ref.Field != "id" {
-			return "a job has only the field id"
+			return "a job has only the field id; write ${job.id}"
 		}
 	case placeholder.Secret:
 		if u.entry.Kind == "smtp" {
 			return "an email cannot use a secret; only http and exec jobs can"
 		} else if u.entry.Run != nil {
-			return "an input cannot be a secret; write the placeholder into the file that needs it"
+			return "an input cannot be a secret; write the secret's placeholder directly in the file that needs it"
 		} else if u.what == "program" {
 			return "the name of a program cannot be a secret"
 		}
@@ -199,10 +199,10 @@ func (r *reader) problem(u use) string {
 	}
 	from := f.Entry(ref.Source)
 	if u.filled == early && from != nil && from.Run != nil {
-		return fmt.Sprintf("%s is evaluated before %s reads its file; move it into that file", u.what, from.Name)
+		return fmt.Sprintf("%s is evaluated before %s reads its nested workflow file, so it cannot refer to that job; move it into the nested file", u.what, from.Name)
 	}
 	if u.filled == early {
-		return u.what + " is evaluated before the run starts, so it can use only row, input, run.name and a job's rows field"
+		return u.what + " is evaluated before the run starts, so it can use only these placeholders: row, input, run.name and a job's rows field"
 	}
 	return ""
 }
@@ -236,7 +236,7 @@ func (u use) reads(from *Entry, f *File) string {
 		return fmt.Sprintf("%s has no field %q; %s", from.Name, field, suggest(field, fields))
 	}
 	if u.filled == late && u.entry.pathTo(from, map[*Entry]bool{}) == nil {
-		return fmt.Sprintf(`%s does not wait for %s; add that job to its "after" list`, u.entry.Name, from.Name)
+		return fmt.Sprintf(`%s does not wait for %s, so it cannot use that job's result; add that job to its "after" list`, u.entry.Name, from.Name)
 	}
 	return ""
 }

@@ -35,7 +35,7 @@ func TestWarnings(t *testing.T) {
 	}
 	const mail = "name: n\njobs:\n  a:\n    kind: smtp\n    args:\n      to: a@b.c\n"
 	for text, want := range map[string]string{
-		limited("smtp/a", "a: {kind: k}"):                                              "f.yaml:4:10: no job in this file uses the limit smtp/a, so it has no effect on them; write uses: smtp/a",
+		limited("smtp/a", "a: {kind: k}"):                                              "f.yaml:4:10: no job in this file uses the limit smtp/a, so the limit does not affect this workflow; write uses: smtp/a",
 		limited("smtp/a", "a: {kind: k, uses: smtp/b}"):                                "uses the limit smtp/a",
 		limited("smtp/a", "a: {kind: k, each: p.csv, uses: 'api/${row.street|url}'}"):  "uses the limit smtp/a",
 		limited("key/*", "a: {kind: k}"):                                               "write key: NAME",
@@ -51,7 +51,7 @@ func TestWarnings(t *testing.T) {
 		jobs("ok: {ask: Go}, a: {kind: k}"):                                                     "nothing waits for ok, so a starts without waiting; add after: ok",
 		jobs("s: {signal: go}, a: {kind: k}"):                                                   "nothing waits for s",
 		jobs("s: {sleep: 1h}, a: {kind: k}"):                                                    "nothing waits for s",
-		jobs("ok: {ask: '${a.rows}'}, a: {kind: k, each: p.csv}, b: {kind: k, after: [a, ok]}"): "ok asks about a, which starts without the answer",
+		jobs("ok: {ask: '${a.rows}'}, a: {kind: k, each: p.csv}, b: {kind: k, after: [a, ok]}"): "ok asks about a, but that job starts without waiting for the answer",
 		jobs("a: {kind: k}, ok: {ask: Seen, after: a}"):                                         "",
 		jobs("a: {kind: k}") + "inputs: {dry: yes}":                                             "nothing uses the input dry",
 		jobs("a: {kind: k, after: []}"):                                                         "after is empty, so the job waits for nothing",
@@ -64,7 +64,7 @@ func TestWarnings(t *testing.T) {
 		jobs("s: {sleep: '1:30'}"):                                                     "1:30 is a time of day, and means Sat 19 Dec 01:30; for a duration, write 1h30m",
 		jobs("s: {sleep: 2025-12-24}"):                                                 "Wed 24 Dec 2025 00:00 has passed, so s does not wait",
 		jobs("s: {sleep: 3 days}"):                                                     `refused: f.yaml:3:19: sleep: "3 days" is not a duration such as 90s, 1h30m or 3d, or a time such as 2026-12-19T09:00`,
-		jobs("s: {sleep: 3d}, t: {after: s, sleep: '14:00'}"):                          "t sleeps until Fri 18 Dec 14:00, which will have passed when s finishes",
+		jobs("s: {sleep: 3d}, t: {after: s, sleep: '14:00'}"):                          "t sleeps until Fri 18 Dec 14:00, but that time will have passed when s finishes",
 		jobs("s: {sleep: 1h}, t: {after: s, sleep: '14:00'}"):                          "",
 		"name: n\njobs: {a: {kind: k}}\nschedule: {cron: '@daily', end: 2026-01-01}":   "the schedule starts no more runs",
 		"name: n\njobs: {a: {kind: k}}\nschedule: {cron: '@daily', start: 2026-01-01}": "",

@@ -87,6 +87,6 @@ func Command(is, wanted *heddlev1.Limit) string {
 // Differs returns the error for a limit that a file has in another form than the engine. command is the one that
 // would change the engine's.
 func Differs(is, wanted *heddlev1.Limit, command string) error {
-	return fmt.Errorf("the limit %s is %s in the engine, but %s in the file; other workflows may share it, so change the file, or run:\n%s",
+	return fmt.Errorf("the limit %s is %s in the engine, but %s in the file; other workflows may share the limit, so change the file, or run:\n%s",
 		wanted.GetMatch(), Whole(is), Whole(wanted), command)
 }

@@ -29,7 +29,7 @@ var Names = []string{
 const NoCall = "-"
 
 var examples = map[string]string{
-	"kind": "kind:mail.send", "queue": "queue:bulk", "name": "name:letter", "id": "id: and the id of a job", "workflow": "workflow: and the id of a workflow",
+	"kind": "kind:mail.send", "queue": "queue:bulk", "name": "name:letter", "id": "id: followed by a job ID", "workflow": "workflow: followed by a workflow ID",
 	"batch": "batch:3", "error": "error:timeout", "tag": "tag:urgent", "unique": "unique:order-7", "created": "created:2h", "ended": "ended:2h", "like": `like:"timeout after …"`,
 	"uses": "uses:smtp/example.com", "key": "key:customer-7", "tenant": "tenant:acme", "args": "args:anna@example.com",
 	"undo": "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", "problem": "problem:stuck, problem:mark or problem:mailbox",
@@ -41,10 +41,10 @@ var examples = map[string]string{
 // instead says what to write in the place of words that people try.
 var instead = map[string]string{
 	"state": "write --state failed",
-	"mark":  "write undo:failed, undo:skipped, undo:unsure or undo:done, or problem:mark for every mark that is a problem",
+	"mark":  "write undo:failed, undo:skipped, undo:unsure or undo:done, or problem:mark for flows whose compensation is incomplete",
 	"stuck": "write problem:stuck",
-	"from":  "write ended:2h for jobs that ended since then, or created:2h",
-	"to":    "write ended:..2h for jobs that ended before then, or created:..2h",
+	"from":  "write ended:2h for jobs that finished in the last two hours, or created:2h",
+	"to":    "write ended:..2h for jobs that finished more than two hours ago, or created:..2h",
 }
 
 var (
@@ -81,7 +81,7 @@ func Read(words []string, now time.Time) (*heddlev1.JobFilter, error) {
 			return nil, fmt.Errorf("%s: %q is not text in UTF-8; set the terminal or the script to that encoding", name, value)
 		}
 		if first, twice := seen[name]; twice {
-			return nil, fmt.Errorf("%q and %q both set %s:, but a job has to match all words; use one of them, and put a value with spaces in quotes", first, word, name)
+			return nil, fmt.Errorf("%q and %q both set %s:, but each filter can be used only once; remove one, or use quotes if you meant one value with spaces", first, word, name)
 		}
 		seen[name] = word
 		if err := put(f, name, value, now); err != nil {
@@ -122,12 +122,12 @@ func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 	case "id":
 		f.Id = &value
 		if !IsID(value) {
-			return errors.New("is not the id of a job; write the id of its workflow, a slash and a number")
+			return errors.New("is not a job ID; write the workflow ID, a slash and the job number")
 		}
 	case "workflow":
 		f.WorkflowId = &value
 		if !IsID(value) || strings.Contains(value, "/") {
-			return errors.New("is not a workflow id")
+			return errors.New("is not a workflow ID")
 		}
 	case "batch":
 		f.Batch, err = nodeNumber(value, "batch")
@@ -146,11 +146,11 @@ func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 				return nil
 			}
 		}
-		return errors.New("is not a mark; write " + examples[name])
+		return errors.New("is not a compensation status; write " + examples[name])
 	case "problem":
 		f.Stuck, f.MarkOpen, f.MailboxFilling = value == "stuck", value == "mark", value == "mailbox"
 		if !f.Stuck && !f.MarkOpen && !f.MailboxFilling {
-			return errors.New("is not a problem of a flow; write " + examples[name])
+			return errors.New("is not a type of flow problem; write " + examples[name])
 		}
 	case "at":
 		if value == NoCall {
@@ -167,7 +167,7 @@ func put(f *heddlev1.JobFilter, name, value string, now time.Time) (err error) {
 	case "attempt":
 		f.CutOff = value == "cutoff"
 		if !f.CutOff {
-			return errors.New("is not a kind of attempt; write " + examples[name])
+			return errors.New("is not a supported value; write " + examples[name])
 		}
 	case "resolved":
 		f.Resolved = new(value == "yes")
@@ -208,7 +208,7 @@ func span(name, text string, now time.Time) (from, to *timestamppb.Timestamp, er
 	from, to = read(first), read(last)
 	switch {
 	case wrong:
-		return nil, nil, fmt.Errorf("is not a time; write %[1]s:2h, %[1]s:2026-11-20T14:00, or %[1]s:3d..2d for the time between", name)
+		return nil, nil, fmt.Errorf("is not a time; write %[1]s:2h, %[1]s:2026-11-20T14:00, or %[1]s:3d..2d for a time range", name)
 	case from != nil && to != nil && !from.AsTime().Before(to.AsTime()):
 		return nil, nil, fmt.Errorf("ends before it begins; write the earlier time first, as in %s:3d..2d", name)
 	}

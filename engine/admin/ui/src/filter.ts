@@ -45,7 +45,7 @@ export const tokenHelp: Record<TokenName, string> = {
 };
 
 const examples: Record<TokenName, string> = {
-  kind: "kind:mail.send", queue: "queue:bulk", name: "name:letter", id: "id: and the id of a job", workflow: "workflow: and the id of a workflow", batch: "batch:3",
+  kind: "kind:mail.send", queue: "queue:bulk", name: "name:letter", id: "id: followed by a job ID", workflow: "workflow: followed by a workflow ID", batch: "batch:3",
   error: "error:timeout", tag: "tag:urgent", unique: "unique:order-7", created: "created:2h", ended: "ended:2h", like: 'like:"timeout after …"',
   uses: "uses:smtp/example.com", key: "key:customer-7", tenant: "tenant:acme", args: "args:anna@example.com",
   undo: "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", problem: "problem:stuck, problem:mark or problem:mailbox",
@@ -70,8 +70,8 @@ const hintsForWrongNames: Record<string, string> = {
   state: "choose the state in the tabs above",
   mark: "write undo:failed, undo:skipped, undo:unsure or undo:done, or problem:mark for all unresolved compensation problems",
   stuck: "write problem:stuck",
-  from: "write ended:2h for jobs that ended since then, or created:2h",
-  to: "write ended:..2h for jobs that ended before then, or created:..2h",
+  from: "write ended:2h for jobs that finished in the last two hours, or created:2h",
+  to: "write ended:..2h for jobs that finished more than two hours ago, or created:..2h",
 };
 
 const uuid = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/i;
@@ -107,7 +107,7 @@ export function parseTokens(line: string): Token[] {
 export function repeatedName(line: string): string | undefined {
   const seen = new Map<string, string>();
   for (const [{ name }, word] of readWords(line)) {
-    if (seen.has(name)) return `"${seen.get(name)}" and "${word}" both set ${name}:, but a job has to match all words; use one of them, and put a value with spaces in quotes`;
+    if (seen.has(name)) return `"${seen.get(name)}" and "${word}" both set ${name}:, but each filter can be used only once; remove one, or use quotes if you meant one value with spaces`;
     seen.set(name, word);
   }
   return undefined;
@@ -179,7 +179,7 @@ function addCondition(f: JobFilter, { name, value }: Token, now: number): string
       break;
     }
     case "attempt":
-      if (value !== "cutoff") return `attempt: ${value} is not a kind of attempt; write ${examples.attempt}`;
+      if (value !== "cutoff") return `attempt: ${value} is not a supported value; write ${examples.attempt}`;
       f.cutOff = true;
       break;
     case "resolved":
@@ -198,22 +198,22 @@ function addCondition(f: JobFilter, { name, value }: Token, now: number): string
         break;
       }
       const mark = marks.find(([word]) => word === value)?.[1];
-      if (!mark) return `undo: ${value} is not a mark; write ${examples.undo}`;
+      if (!mark) return `undo: ${value} is not a compensation status; write ${examples.undo}`;
       f.mark = mark;
       break;
     }
     case "problem": {
       const field = problems.find(([word]) => word === value)?.[1];
-      if (!field) return `problem: ${value} is not a problem of a flow; write ${examples.problem}`;
+      if (!field) return `problem: ${value} is not a type of flow problem; write ${examples.problem}`;
       f[field] = true;
       break;
     }
     case "id":
-      if (!jobId.test(value)) return `id: ${value} is not the id of a job; write the id of its workflow, a slash and a number`;
+      if (!jobId.test(value)) return `id: ${value} is not a job ID; write the workflow ID, a slash and the job number`;
       f.id = value;
       break;
     case "workflow":
-      if (!uuid.test(value)) return `workflow: ${value} is not a workflow id`;
+      if (!uuid.test(value)) return `workflow: ${value} is not a workflow ID`;
       f.workflowId = value;
       break;
     case "batch":
@@ -226,7 +226,7 @@ function addCondition(f: JobFilter, { name, value }: Token, now: number): string
     case "ended":
     case "since": {
       const span = readSpan(value, now);
-      if (!span) return `${name}: ${value} is not a time; write ${name}:2h, ${name}:2026-11-20T14:00, or ${name}:3d..2d for the time between`;
+      if (!span) return `${name}: ${value} is not a time; write ${name}:2h, ${name}:2026-11-20T14:00, or ${name}:3d..2d for a time range`;
       if (span.from !== undefined && span.to !== undefined && span.from >= span.to) return `${name}: ${value} ends before it begins; write the earlier time first, as in ${name}:3d..2d`;
       const [from, to] = spans[name];
       if (span.from !== undefined) f[from] = new Date(span.from).toISOString();
