@@ -28,7 +28,7 @@ log = logging.getLogger("heddle")
 
 
 class JobError(Exception):
-    """Fails an attempt as any exception does. It can also give callers a code, forbid retries, or set their delay."""
+    """Raise this to fail an attempt and set an error code (code), prevent retries (final) or set the retry delay (retry_after)."""
 
     def __init__(self, text: str, *, code: str | None = None, final: bool = False, retry_after: float | None = None) -> None:
         super().__init__(text)
@@ -38,7 +38,7 @@ class JobError(Exception):
 
 
 class Snooze(Exception):
-    """Lets the job run again later, without using an attempt."""
+    """Raise this to run the job again after a delay, without using up an attempt."""
 
     def __init__(self, seconds: float) -> None:
         super().__init__(seconds)
@@ -46,11 +46,11 @@ class Snooze(Exception):
 
 
 class Stopped(Exception):
-    """Job.check and Job.sleep raise this once the job should stop."""
+    """Raised by Job.check and Job.sleep after a cancellation, a timeout, a lost lease or a worker shutdown."""
 
 
 class Refused(Exception):
-    """The engine has refused a call, and would do so again."""
+    """The engine rejected a request with a non-retryable error."""
 
     def __init__(self, text: str, status: int) -> None:
         super().__init__(text)
@@ -58,7 +58,7 @@ class Refused(Exception):
 
 
 class Job:
-    """One attempt of a job, as its handler sees it."""
+    """The current job attempt, which is passed to the handler."""
 
     def __init__(self, lease: Message) -> None:
         self.lease = lease
@@ -94,7 +94,7 @@ Handler = Callable[[Job, Any], object]
 
 
 class Worker:
-    """Runs jobs, each in a thread of its own. HEDDLE_ENGINE, HEDDLE_TOKEN and HEDDLE_TLS_CA say where it gets them."""
+    """Runs each job in its own thread. Connects using the environment variables HEDDLE_ENGINE, HEDDLE_TOKEN and HEDDLE_TLS_CA."""
 
     def __init__(
         self,
@@ -106,10 +106,10 @@ class Worker:
         ttl: float | None = None,
     ) -> None:
         if isinstance(queues, str):
-            raise TypeError(f"queues: {queues!r} is one name; pass a list of names")
+            raise TypeError(f"queues: {queues!r} is a string; pass a list of names")
         for kind, handler in handlers.items():
             if inspect.iscoroutinefunction(handler):
-                raise TypeError(f"the handler of {kind!r} is async; pass a plain function that calls asyncio.run")
+                raise TypeError(f"the handler for {kind!r} is async, which is not supported; pass a plain function that calls asyncio.run")
         self.handlers = handlers
         self.queues = queues
         self.slots = slots
@@ -118,7 +118,7 @@ class Worker:
         self.stopping = False
 
     def run(self) -> None:
-        """Works until SIGTERM, Ctrl-C, stop or a drain. Raises Refused if the engine does not accept the worker."""
+        """Runs jobs until SIGTERM, Ctrl-C, a call to stop() or a drain command. Raises Refused if the engine rejects the worker."""
         engines = _Engines(os.environ.get("HEDDLE_ENGINE") or "http://127.0.0.1:7400", os.environ.get("HEDDLE_TOKEN", ""))
         if threading.current_thread() is threading.main_thread():
             for number in signal.SIGTERM, signal.SIGINT:
@@ -130,21 +130,21 @@ class Worker:
             if opened := engines.call("OpenSession", request, timeout=5):
                 granted = _seconds(opened["ttl"])
                 if self.ttl and granted < int(self.ttl):
-                    log.warning("the session has a ttl of %g seconds instead of %g; upgrade all engines of the cluster", granted, self.ttl)
+                    log.warning("the engine granted a ttl of %g seconds instead of %g; upgrade all engines to raise it", granted, self.ttl)
                 _Session(self, engines, opened).serve()
 
     def stop(self) -> None:
-        """Takes no more jobs. Those that are still running after stop_timeout go back to their queues."""
+        """Starts a graceful shutdown. Jobs that are still running after stop_timeout go back to their queues."""
         self.stopping = True
 
 
 class _Engines:
-    """Calls one engine until it fails, and then the next."""
+    """Sends requests to one engine, and fails over to the next engine after an error."""
 
     def __init__(self, urls: str, token: str) -> None:
         self.urls = [urllib.parse.urlsplit(url.strip()) for url in urls.split(",")]
         if not all(url.scheme in ("http", "https") and url.hostname for url in self.urls):
-            raise ValueError(f"HEDDLE_ENGINE is {urls!r}; write URLs such as http://127.0.0.1:7400, with commas between them")
+            raise ValueError(f"invalid HEDDLE_ENGINE {urls!r}; write URLs such as http://127.0.0.1:7400, separated by commas")
         self.tls = _tls_context() if any(url.scheme == "https" for url in self.urls) else None
         self.current = 0
         self.has_answered = False
@@ -158,7 +158,7 @@ class _Engines:
         return http.client.HTTPConnection(url.netloc, timeout=timeout)
 
     def call(self, method: str, request: Message, timeout: float) -> Message | None:
-        """Returns the response. If the call is worth another try, it pauses and returns None."""
+        """Returns the response. After a retryable error, pauses and returns None."""
         index = self.current
         url = self.urls[index]
         pause = 0.3
@@ -177,10 +177,10 @@ class _Engines:
                 return dict(json.loads(body))
             problem = f"{response.status} {body[:500]}"
             if "unknown field" in body:
-                problem += "; upgrade all engines of the cluster"
+                problem += "; upgrade all engines in the cluster"
             retry_after = response.getheader("Retry-After", "")
             session_is_gone = response.status == 404 and method != "OpenSession"  # the next heartbeat says so
-            if session_is_gone and method == "Poll":  # no fault, because a stop ends the last poll like this
+            if session_is_gone and method == "Poll":  # expected for the last poll during a shutdown
                 time.sleep(pause)
                 return None
             if retry_after.isdigit():
@@ -190,10 +190,10 @@ class _Engines:
         except ssl.SSLCertVerificationError as error:
             problem = f"{error.verify_message}; check the host name, and HEDDLE_TLS_CA"
             if not self.has_answered and index == len(self.urls) - 1:  # no address has worked, so the settings are probably wrong
-                raise ValueError(f"the certificate of {url.netloc}: {problem}") from None
+                raise ValueError(f"cannot verify the TLS certificate of {url.netloc}: {problem}") from None
         except (OSError, http.client.HTTPException, json.JSONDecodeError) as error:
             problem = repr(error)
-        log.warning("%s at %s has failed: %s", method, url.netloc, problem)
+        log.warning("%s request to %s failed: %s", method, url.netloc, problem)
         if self.current == index:
             self.current = (index + 1) % len(self.urls)
         time.sleep(pause)
@@ -201,7 +201,7 @@ class _Engines:
 
 
 class _Session:
-    """A registration with the engine. Heartbeats, each poll and each job have a thread, and serve watches over them."""
+    """A worker session. The heartbeat loop, each poll and each job run in separate threads, which serve() supervises."""
 
     def __init__(self, worker: Worker, engines: _Engines, opened: Message) -> None:
         self.worker = worker
@@ -209,10 +209,10 @@ class _Session:
         self.id = opened["session"]
         self.ttl = _seconds(opened["ttl"])
 
-        # This lock guards the rest. A heartbeat must see polls_closed and held as of the same moment.
+        # This lock protects the fields below. A heartbeat must see polls_closed and held as of the same moment.
         self.changed = threading.Condition()
         self.held: dict[tuple[object, ...], Job] = {}
-        self.cancels: set[tuple[object, ...]] = set()  # since the last poll began, because one may overtake its lease
+        self.cancels: set[tuple[object, ...]] = set()  # kept during a poll, because a cancellation can arrive before its lease
         self.last_poll = 0
         self.polls_closed = 0
         self.commands_seen = 0
@@ -332,7 +332,7 @@ class _Session:
                 self.changed.notify()
 
     def report(self, job: Job, outcome: Message, ran_us: int) -> None:
-        """Repeats the report until the engine has it, or has taken the job away."""
+        """Retries the report until the engine acknowledges it or revokes the lease."""
         while job.stop_reason != "lost":
             try:
                 response = self.call("Report", {"reports": [{**_lease_name(job.lease), **outcome, "ranUs": ran_us}]}, timeout=30)
@@ -349,16 +349,16 @@ class _Session:
 
 
 def _tls_context() -> ssl.SSLContext:
-    """Trusts the authorities in the file HEDDLE_TLS_CA, or else those of the system."""
+    """Trusts the CA certificates in the HEDDLE_TLS_CA file or, if that is unset, the system's root certificates."""
     path = os.environ.get("HEDDLE_TLS_CA")
     if not path:
         return ssl.create_default_context()
-    # Since Python 3.13, the default context refuses many private authorities that Go and Node accept.
+    # Since Python 3.13, the default context rejects many private CAs that Go and Node accept.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
         context.load_verify_locations(path)
     except OSError as error:
-        raise ValueError(f"HEDDLE_TLS_CA is {path!r}: {error}; name a PEM file with the certificate of your CA") from None
+        raise ValueError(f"HEDDLE_TLS_CA is {path!r}, which cannot be loaded: {error}; set it to your CA's PEM file") from None
     return context
 
 
@@ -372,7 +372,7 @@ def _run_handler(handler: Handler, job: Job) -> Message:
     try:
         args = base64.b64decode(job.lease.get("args", ""))
         if args.startswith(b'["heddle_codec",'):
-            raise ValueError("a codec has encoded the arguments, but this worker has none; submit the job without codecs")
+            raise ValueError("cannot decode the arguments: this worker does not support codecs; submit the job without codecs")
         return _success(handler(job, json.loads(args or "null")))
     except BaseException as error:  # even SystemExit ends only this attempt
         return _failure(job, error)
@@ -389,14 +389,14 @@ def _success(result: object) -> Message:
 
 
 def _success_without_result(reason: str) -> Message:
-    """The work is done, so it must not run again. Whoever reads this result gets an error."""
-    log.error("a job has succeeded, but its result is lost: %s", reason)
+    """Returns a success with a placeholder result, so that the job is not retried. Reading that result gives an error."""
+    log.error("a job succeeded, but its result could not be stored: %s", reason)
     return _success({"heddle_no_result": reason})
 
 
 def _failure(job: Job, error: BaseException) -> Message:
     text = str(error) if isinstance(error, JobError) else f"{type(error).__name__}: {error}"
-    # Half a character, as in a file name that is not UTF-8, cannot be sent.
+    # Replace lone surrogates, which cannot be sent. They can come from file names that are not UTF-8.
     outcome: Message = {"ending": "ENDING_FAILED", "error": text[:1000].replace("\0", "?").encode(errors="replace").decode()}
     if isinstance(error, JobError) and error.code:
         outcome["errorCodes"] = [error.code]
@@ -412,22 +412,22 @@ def _failure(job: Job, error: BaseException) -> Message:
         outcome["ending"] = "ENDING_TIMEOUT"
     elif isinstance(error, JobError) and error.retry_after is not None:
         outcome["after"] = _duration(error.retry_after)
-    log.warning("attempt %d of %s in the run %s has not succeeded", job.attempt, job.lease["kind"], job.run_id, exc_info=error)
+    log.warning("attempt %d of job %s in run %s did not succeed", job.attempt, job.lease["kind"], job.run_id, exc_info=error)
     return outcome
 
 
 def _after_refusal(outcome: Message, reason: str) -> Message:
-    """Returns an outcome in place of one that the engine has refused."""
+    """Returns a fallback outcome to report after the engine rejected the original report."""
     ending = outcome["ending"]
     if outcome.pop("errorCodes", None):
-        return {**outcome, "error": f"{outcome['error']} (its code is lost: {reason})"}
+        return {**outcome, "error": f"{outcome['error']} (its code is lost because the engine rejected the error code: {reason})"}
     if ending == "ENDING_SUCCEEDED":
         return _success_without_result(reason)
-    return {"ending": "ENDING_FAILED" if ending == "ENDING_SNOOZED" else ending, "error": f"the report was refused: {reason}"}
+    return {"ending": "ENDING_FAILED" if ending == "ENDING_SNOOZED" else ending, "error": f"cannot report the outcome: {reason}"}
 
 
 def _lease_name(lease: Message) -> Message:
-    """Returns the three fields that name a lease. No two of them are enough."""
+    """Returns the three fields that together identify a lease."""
     return {field: lease[field] for field in ("workflowId", "node", "lease")}
 
 
