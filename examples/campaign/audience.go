@@ -24,12 +24,13 @@ const createCustomers = `CREATE TABLE customers (
 const (
 	// One in buyersOneIn customers buys as soon as the offer arrives.
 	buyersOneIn = 5
-	// longBatch is the number of emails from which somebody unsubscribes, and the mail server throttles. In a shorter
-	// batch, the email of the person who unsubscribes could be in flight, so the check could not tell who was first.
+	// longBatch is the smallest batch for which the demo simulates an unsubscribe and mail server throttling. In a
+	// smaller batch, the customer's email could already be in flight, so the check could not tell whether it was sent
+	// before or after the unsubscribe.
 	longBatch = 200
 )
 
-// audience plays the customers. It sees each email before the mail server replies to the sender, so a purchase
+// audience simulates the customers. It sees each email before the mail server replies to the sender, so a purchase
 // or an unsubscribe is in the table before that email's job finishes.
 type audience struct {
 	db  *pgxpool.Pool
@@ -58,8 +59,8 @@ func newAudience(ctx context.Context, db *pgxpool.Pool, to []recipient) (*audien
 	return a, err
 }
 
-// read lets a customer react to an email. Half-way through the offers, the first reader unsubscribes. Half-way
-// through the reminders, the last one does, whose job is already waiting in the queue.
+// read simulates a customer's reaction to an email. Halfway through the offers, the first recipient unsubscribes.
+// Halfway through the reminders, the last recipient unsubscribes while their reminder is still in the queue.
 func (a *audience) read(ctx context.Context, address, subject string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -91,7 +92,7 @@ func (a *audience) read(ctx context.Context, address, subject string) {
 
 func isHalfWay(arrived, all int) bool { return all >= longBatch && arrived == all/2 }
 
-// unsubscribe does what the shop's web server would do for the link in the email (a.mu is held).
+// unsubscribe simulates a click on the email's unsubscribe link. The caller must hold a.mu.
 func (a *audience) unsubscribe(ctx context.Context, id int) {
 	a.update(ctx, "UPDATE customers SET subscribed = false WHERE id = $1", id)
 	a.unsubscribed = append(a.unsubscribed, id)
@@ -104,7 +105,8 @@ func (a *audience) update(ctx context.Context, statement string, id int) {
 
 func (a *audience) fail(err error) { a.err = errors.Join(a.err, err) }
 
-// reactions returns how many have bought and unsubscribed. The error names those who got an email that they should not have.
+// reactions returns how many customers bought and how many unsubscribed. The error lists any customers who were
+// emailed by mistake.
 func (a *audience) reactions() (bought, unsubscribed int, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

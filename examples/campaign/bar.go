@@ -11,8 +11,8 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// bar shows the progress of one batch after the other. On a terminal it redraws a line for each, and elsewhere it
-// prints a line for each fifth.
+// bar shows the progress of each batch in turn. On a terminal, it redraws one line per batch. Otherwise it prints a
+// line for every 20% of progress.
 type bar struct {
 	out   io.Writer
 	tty   bool
@@ -54,8 +54,7 @@ func (b *bar) note(text string) {
 	fmt.Fprintln(b.out, text)
 }
 
-// draw writes over the last line. It needs no escape sequences, which some consoles of Windows
-// show as text.
+// draw overwrites the last line. It avoids escape sequences, which some Windows consoles show as text.
 func (b *bar) draw(line string) {
 	fmt.Fprintf(b.out, "\r%-*s", b.drawn, line)
 	b.drawn = len([]rune(line))

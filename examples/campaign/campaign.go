@@ -61,7 +61,7 @@ func newCampaign(wait time.Duration, tolerance float64) *heddle.Workflow {
 	return wf
 }
 
-// shop has what the handlers need.
+// shop holds the handlers' dependencies.
 type shop struct {
 	db     *pgxpool.Pool
 	mailer *sdkmail.Mailer
@@ -75,7 +75,8 @@ func (s shop) register(w heddle.Registry) {
 	Alert.Handle(w, s.mailer.Send)
 }
 
-// addOffers adds a job for each subscriber. The jobs are stored only if it succeeds, so a retry adds none twice.
+// addOffers adds a job for each subscriber. The jobs are stored only if addOffers succeeds, so a retry cannot create
+// duplicates.
 func (s shop) addOffers(ctx context.Context, _ heddle.None) error {
 	rows, _ := s.db.Query(ctx, "SELECT id FROM customers WHERE subscribed ORDER BY id") // CollectRows returns the error
 	ids, err := pgx.CollectRows(rows, pgx.RowTo[int64])

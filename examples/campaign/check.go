@@ -10,11 +10,11 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// figures are what the engine, the mail server and the customers say about a finished campaign.
+// figures holds a finished campaign's statistics from the engine, the mail server and the customers.
 type figures struct {
 	outcome heddle.Outcome
 	report  map[string]int
-	retried int // offers that were sent in a later attempt than the first
+	retried int // offers that were sent on a retry
 
 	inbox mail.Tally
 	// atRisk is how many emails may have been in flight when a worker was killed.
@@ -51,7 +51,7 @@ func readFigures(ctx context.Context, c *heddle.Client, run *heddle.Run, box *ma
 	return f, err
 }
 
-// print writes the last lines. The very last one counts the offers.
+// print writes the summary, which ends with the offer counts.
 func (f figures) print(out io.Writer, elapsed time.Duration) {
 	said := f.report
 	fmt.Fprintf(out, "the mail server refused %d addresses, greylisted %d and throttled %d emails\n", f.inbox.Refused, f.inbox.Greylisted, f.inbox.Throttled)

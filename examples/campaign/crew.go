@@ -16,16 +16,16 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
 
-// crew is the workers: one in this process, or two processes of their own, of
-// which one may be killed.
+// crew manages the workers: either one worker in this process, or two worker processes so that the demo can kill
+// one.
 type crew struct {
-	end  context.CancelFunc // of the worker in this process
+	end  context.CancelFunc // stops the in-process worker
 	done chan error
 
 	processes []*process
 }
 
-// process is a worker process. It ends in order when its input is closed.
+// process is a worker process. It shuts down gracefully when its standard input is closed.
 type process struct {
 	cmd   *exec.Cmd
 	input io.Closer
@@ -107,7 +107,7 @@ func workerMain(ctx context.Context, args []string) error {
 	return work(ctx, args[0], os.Getenv("CAMPAIGN_DSN"), args[1], os.Getenv("CAMPAIGN_VERBOSE") == "true")
 }
 
-// work serves the campaign's jobs until ctx ends.
+// work runs the campaign's jobs until ctx is done.
 func work(ctx context.Context, engine, dsn, mailServer string, verbose bool) error {
 	db, err := pgxpool.New(ctx, dsn)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 // logOutput receives the workers' log.
 var logOutput io.Writer = os.Stderr
 
-// workerLog returns a logger for warnings and errors. The mail server refuses, greylists and throttles
-// some emails on purpose, so only a verbose log names them.
+// workerLog returns a logger for warnings and errors. The mail server rejects, greylists and throttles some emails
+// on purpose, so those failures are logged only in verbose mode.
 func workerLog(verbose bool) *slog.Logger {
 	h := slog.NewTextHandler(logOutput, &slog.HandlerOptions{Level: slog.LevelWarn})
 	if verbose {

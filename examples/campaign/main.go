@@ -2,7 +2,7 @@
 // to those who have not bought, a report, and an alert if too many emails fail.
 //
 // The workflow and its handlers are in campaign.go, so read that first. The other files are the demo: they start
-// Postgres, an engine, workers and a mail server on loopback, play the customers, and compare the campaign's report
+// Postgres, an engine, workers and a mail server on loopback, simulate customers, and compare the campaign's report
 // with what the mail server has received.
 package main
 
@@ -30,9 +30,9 @@ const (
 	slots = 32
 	// connections is how many emails all workers together send at once.
 	connections = 20
-	// lostAfter is how soon the jobs of a worker that was killed start elsewhere.
+	// lostAfter is how long it takes for a killed worker's jobs to restart on another worker.
 	lostAfter = 2 * time.Second
-	// lookTime is how long the admin page stays for somebody at a terminal.
+	// lookTime is how long the admin page stays available after the campaign, when the demo runs in a terminal.
 	lookTime = 10 * time.Minute
 )
 
@@ -68,22 +68,22 @@ type options struct {
 
 func parse(args []string) (o options, err error) {
 	fs := flag.NewFlagSet("campaign", flag.ContinueOnError)
-	fs.StringVar(&o.recipients, "recipients", "", "table with the columns email and name: CSV, TSV, JSON Lines or .xlsx (default: a bundled one of 1,000)")
-	fs.StringVar(&o.table.Delimiter, "delimiter", "", `character between the cells of the recipients' file, or "tab" (default: found out)`)
-	fs.StringVar(&o.table.Encoding, "encoding", "", "encoding of the recipients' file, such as windows-1252 (default: UTF-8 or UTF-16)")
-	fs.StringVar(&o.table.Sheet, "sheet", "", "sheet of the recipients' workbook (default: the one with the columns)")
-	fs.IntVar(&o.table.HeaderRow, "header-row", 0, "row with the names of the columns (default: found out)")
-	fs.StringVar(&o.hidden, "hidden", "", `"skip" or "use" the rows that the recipients' workbook hides, as a filter does (default: stop if there are any)`)
-	fs.BoolVar(&o.skipBadRows, "skip-bad-rows", false, "leave out the rows without a usable address and repeated addresses, instead of stopping")
+	fs.StringVar(&o.recipients, "recipients", "", "recipient file with email and name columns: CSV, TSV, JSON Lines or .xlsx (default: 1,000 sample recipients)")
+	fs.StringVar(&o.table.Delimiter, "delimiter", "", `field delimiter of the recipient file: a character, or "tab" (default: auto-detect)`)
+	fs.StringVar(&o.table.Encoding, "encoding", "", "encoding of the recipient file, such as windows-1252 (default: UTF-8 or UTF-16)")
+	fs.StringVar(&o.table.Sheet, "sheet", "", "worksheet to read from an .xlsx file (default: the sheet with the required columns)")
+	fs.IntVar(&o.table.HeaderRow, "header-row", 0, "number of the row that contains the column names (default: auto-detect)")
+	fs.StringVar(&o.hidden, "hidden", "", `"skip" or "use" hidden or filtered-out rows in an .xlsx file (default: stop if there are any)`)
+	fs.BoolVar(&o.skipBadRows, "skip-bad-rows", false, "skip rows with a missing, invalid or duplicate address instead of stopping")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "print who would get an email, and send nothing")
-	fs.StringVar(&o.listen, "listen", "127.0.0.1:0", "address of the engine")
-	fs.Float64Var(&o.refuse, "refuse", 0.008, "share of the addresses that the mail server refuses permanently")
-	fs.Float64Var(&o.busy, "busy", 0.05, "share of the addresses that it greylists once or twice")
-	fs.Float64Var(&o.tolerance, "tolerance", 2, "percent of the emails that may fail")
+	fs.StringVar(&o.listen, "listen", "127.0.0.1:0", "address for the engine to listen on")
+	fs.Float64Var(&o.refuse, "refuse", 0.008, "fraction of addresses (0 to 1) that the mail server rejects permanently")
+	fs.Float64Var(&o.busy, "busy", 0.05, "fraction of addresses (0 to 1) that the mail server greylists once or twice")
+	fs.Float64Var(&o.tolerance, "tolerance", 2, "percentage of a batch's emails that can fail without failing the batch")
 	fs.DurationVar(&o.wait, "wait", time.Second, "time between the last offer and the first reminder")
 	fs.BoolVar(&o.killWorker, "kill-worker", false, "run the workers as processes, and kill one of them half-way through the offers")
 	fs.BoolVar(&o.verbose, "verbose", false, "also show what the workers log about emails that are refused, greylisted or throttled")
-	fs.DurationVar(&o.stay, "stay", 0, "how long the admin page stays afterwards; Ctrl+C ends it (default: 10m on a terminal, else 0s)")
+	fs.DurationVar(&o.stay, "stay", 0, "how long to keep serving the admin page after the campaign; press Ctrl+C to exit sooner (default: 10m on a terminal, else 0s)")
 	if err := fs.Parse(args); err != nil {
 		return o, err
 	}
@@ -216,7 +216,7 @@ func timeOfOffers(ctx context.Context, run *heddle.Run) (time.Duration, error) {
 	return 0, errors.New("the workflow has no batch of offers")
 }
 
-// stay keeps the engine up for a while, for a look at what has happened.
+// stay keeps the engine running for a while, so that the user can inspect the run on the admin page.
 func stay(ctx context.Context, out io.Writer, d time.Duration, page string) {
 	if d == 0 {
 		return
@@ -227,8 +227,8 @@ func stay(ctx context.Context, out io.Writer, d time.Duration, page string) {
 	<-ctx.Done()
 }
 
-// follow shows the progress until the workflow has finished. Half-way through the offers, it lets the crew lose a
-// worker, and returns how many emails may have been in flight then.
+// follow shows progress until the workflow finishes. With -kill-worker, it kills a worker halfway through the
+// offers, and returns how many emails may have been in flight at that moment.
 func follow(ctx context.Context, out io.Writer, run *heddle.Run, crew *crew) (atRisk int, err error) {
 	bar := newBar(out)
 	defer bar.end()

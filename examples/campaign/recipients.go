@@ -19,13 +19,13 @@ import (
 //go:embed recipients.csv
 var bundled string
 
-// recipient is who gets an email.
+// recipient is a person to email.
 type recipient struct{ Address, Name string }
 
 // entry is a row of the table.
 type entry struct {
 	recipient
-	problem     error // why nobody can be written to
+	problem     error // why the row is unusable
 	where       string
 	hidden, odd bool
 }
@@ -34,15 +34,13 @@ type entry struct {
 type list struct {
 	entries []entry
 	to      []recipient
-	// problems are the rows that nobody can be written to for, and why.
+	// problems describes the unusable rows.
 	problems []string
-	// hidden are the rows that a workbook does not show, and odd the lines with
-	// too few or too many cells.
+	// hidden lists the workbook's hidden rows. odd lists the lines with too few or too many cells.
 	hidden, odd []string
 }
 
-// recipients reads a table with the columns email and name; "" is the bundled
-// one.
+// recipients reads a file with email and name columns. An empty path selects the bundled sample file.
 func recipients(path string, o table.Options) (list, error) {
 	o.Columns, o.AllowCellErrors = []string{"email", "name"}, true
 	rows := table.Read(path, o)
@@ -99,13 +97,13 @@ func parseRecipient(row table.Row) (r recipient, err error) {
 	if err != nil {
 		return r, fmt.Errorf("%q is not an email address", address)
 	}
-	// One line, with accents as most programs write them.
+	// Collapse the name to one line, and normalize accented characters.
 	name := norm.NFC.String(strings.Join(strings.Fields(row.Get("name")), " "))
 	return recipient{Address: norm.NFC.String(a.Address), Name: name}, nil
 }
 
-// decideHidden applies the flag -hidden. A filter may hide those who have not
-// agreed to get mail, or may be left over from a search. Only the user knows.
+// decideHidden applies the -hidden flag. The user has to choose, because a spreadsheet filter may either hide people
+// who did not opt in, or be left over from a search.
 func (l list) decideHidden(out io.Writer, choice string) (list, error) {
 	share := fmt.Sprintf("%d of %d rows", len(l.hidden), len(l.entries))
 	switch {
@@ -134,8 +132,8 @@ func some(items []string, between string) string {
 	return fmt.Sprintf("%s%sand %d more", strings.Join(items[:most], between), between, len(items)-most)
 }
 
-// check names the lines of an odd width, and reports the rows that cannot be
-// used. Unless those may be left out, they are an error.
+// check reports lines with the wrong number of cells, and unusable rows. Unusable rows are an error unless
+// -skip-bad-rows is set.
 func (l list) check(out io.Writer, leaveOut bool) error {
 	if len(l.odd) > 0 {
 		fmt.Fprintf(out, "these lines have too few or too many cells, so their values may be in the wrong columns: %s\n", some(l.odd, ", "))
@@ -155,7 +153,7 @@ func (l list) check(out io.Writer, leaveOut bool) error {
 	return nil
 }
 
-// show prints who would get an email. A name must not give orders to a terminal.
+// show prints who would get an email. It keeps control characters in names from reaching the terminal.
 func (l list) show(out io.Writer) {
 	for _, r := range l.to {
 		fmt.Fprintf(out, "%s  %s\n", r.Address, strings.Map(func(c rune) rune {

@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	// slots is how many jobs and rounds the one worker runs at once, however many flows wait.
+	// slots is how many jobs and flow replays the worker runs at once. Waiting flows do not use a slot.
 	slots = 16
-	// busy is the share of the addresses that the mail server greylists.
+	// busy is the fraction of addresses that the mail server greylists.
 	busy = 0.05
 )
 
@@ -42,7 +42,7 @@ func main() {
 func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	fs := flag.NewFlagSet("drip", flag.ContinueOnError)
 	readers := fs.Int("readers", 1000, "how many readers sign up")
-	day := fs.Duration("day", time.Second, "how long a day lasts; raise it to watch the flows on the admin page")
+	day := fs.Duration("day", time.Second, "length of a simulated day; raise it to watch the flows on the admin page")
 	switch err := fs.Parse(args); {
 	case err != nil:
 		return err

@@ -11,7 +11,7 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// habit is what a reader does with the welcome mail, and the last mail that this should lead to.
+// habit describes how a reader reacts to the welcome email, and which email the series should send last.
 type habit struct {
 	does []heddle.Signal[heddle.None]
 	last string
@@ -35,7 +35,7 @@ type reader struct {
 	err   error
 }
 
-// audience plays the readers.
+// audience simulates the readers.
 type audience struct {
 	readers   []*reader
 	byAddress map[string]*reader
@@ -52,7 +52,7 @@ func newAudience(n int, day time.Duration) *audience {
 	return a
 }
 
-// read notes a mail that has arrived, and lets its reader react to the first one.
+// read records a delivered email. If it is the reader's first, read simulates their reaction.
 func (a *audience) read(ctx context.Context, c *heddle.Client, to, subject string) {
 	r, arrived := a.byAddress[to], time.Now()
 	r.mu.Lock()
@@ -74,7 +74,7 @@ func (a *audience) read(ctx context.Context, c *heddle.Client, to, subject strin
 	})
 }
 
-// check compares a reader's mails with the result of the series, and with what the reader did.
+// check compares a reader's emails with the flow's result and with the reader's actions.
 func (r *reader) check(last string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

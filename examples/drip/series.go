@@ -34,7 +34,7 @@ var (
 	unsubscribed = heddle.NewSignal[heddle.None]("unsubscribed")
 )
 
-// office has what the handlers need.
+// office holds the handlers' dependencies.
 type office struct {
 	mailer *sdkmail.Mailer
 	day    time.Duration
@@ -45,7 +45,7 @@ func (o *office) register(w heddle.Registry) {
 	sendKind.Handle(w, o.send)
 }
 
-// series is the whole welcome series of one reader. It holds no worker while it waits.
+// series is the flow that sends one reader's welcome series. It occupies no worker while it waits.
 func (o *office) series(f *heddle.Flow, address string) (last string, err error) {
 	if _, err := sendKind.Run(f, email{address, welcome}); err != nil {
 		return "", err
@@ -55,7 +55,7 @@ func (o *office) series(f *heddle.Flow, address string) (last string, err error)
 		clicked.Receive(f)
 		followUp = tips
 	}
-	// First has left an unsubscribe in the mailbox, so this also finds one that came before.
+	// First does not consume messages, so this also sees an unsubscribe that arrived during the earlier wait.
 	if _, gone := unsubscribed.ReceiveWithin(f, o.day); gone {
 		return welcome, nil
 	}
@@ -80,14 +80,14 @@ func unsubscribeLink(address string) string {
 	return fmt.Sprintf("https://example.com/unsubscribe?address=%s&signature=%x", url.QueryEscape(address), mac.Sum(nil))
 }
 
-// seriesFor returns the series of a reader. With the key, nobody gets two at once.
+// seriesFor returns the flow to submit for a reader. Its unique key prevents two concurrent series for one reader.
 func seriesFor(address string) heddle.Job {
 	return seriesKind.Job(address, heddle.JobOptions{Unique: keyOf(address)})
 }
 
 func keyOf(address string) string { return "drip-" + address }
 
-// notify is what a web server does when a reader follows a link: it knows only the address.
+// notify signals a reader's flow, as a web server would when the reader clicks a link. It needs only the address.
 func notify(ctx context.Context, c *heddle.Client, address string, what heddle.Signal[heddle.None]) error {
 	run, err := c.Find(ctx, keyOf(address))
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command fanin lists, processes and adds up: a producer fills a batch with a job for each
-// text, those jobs count the words, and a continuation of the batch adds up the counts.
+// Command fanin shows fan-out and fan-in. A producer job fills a batch with one word-counting job per text. When the
+// batch finishes, a final job adds up the counts.
 package main
 
 import (
@@ -54,7 +54,7 @@ func run(ctx context.Context) (err error) {
 	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, c) })
 }
 
-// listTexts adds a job for each text to its own batch.
+// listTexts is the batch's producer: it adds one job per text to the batch.
 func listTexts(ctx context.Context, _ heddle.None) error {
 	for _, text := range texts {
 		heddle.Then(ctx).Add(count.Job(text))

@@ -21,10 +21,10 @@ var (
 	countKind = heddle.NewKind[heddle.None, int]("count")
 )
 
-// mails of one campaign.
+// mails is the number of emails in one campaign.
 const mails = 50
 
-// build makes the graph: a letter, a mail to everybody, and then the count.
+// build returns a campaign's workflow: prepare the text, email every recipient, and count the sent emails.
 func build() (wf *heddle.Workflow, jobs int) {
 	wf = heddle.NewWorkflow("campaign")
 	letter := wf.Add(renderKind.Job("the new looms are here", heddle.JobOptions{Name: "letter"}))
@@ -36,12 +36,10 @@ func build() (wf *heddle.Workflow, jobs int) {
 	return wf, mails + 2
 }
 
-// submit runs some campaigns at once, and begins the next as soon as one has
-// ended, until ctx ends; then it waits for the last ones. It returns the number of
-// their jobs.
+// submit keeps several campaigns running until ctx is done, and then waits for the remaining ones to finish. It
+// returns the total number of jobs submitted.
 func submit(ctx context.Context, engines []string, campaigns int) (jobs int, err error) {
-	// While there is no leader, or the submitter's node is away, the client repeats
-	// its calls.
+	// The client retries its requests while the cluster has no leader or the client's engine is down.
 	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: engines, RetryFor: time.Minute, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return 0, err
@@ -76,7 +74,7 @@ func campaign(ctx context.Context, client *heddle.Client, wf *heddle.Workflow) e
 	return nil
 }
 
-// work starts two workers. stop ends them in order.
+// work starts two workers. The returned stop function shuts them down gracefully.
 func work(engines []string, r *record) (stop func() error, err error) {
 	client, err := heddle.NewClient(heddle.ClientConfig{
 		Addrs: engines, Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
@@ -103,7 +101,7 @@ func work(engines []string, r *record) (stop func() error, err error) {
 	}, nil
 }
 
-// send takes as long as a mail server does; each seventh mail is put off once.
+// send simulates a mail server's latency. Every seventh email needs a second attempt.
 func send(ctx context.Context, mail int) (string, error) {
 	t := time.NewTimer(time.Duration(20+mail%7*10) * time.Millisecond)
 	defer t.Stop()
@@ -118,7 +116,7 @@ func send(ctx context.Context, mail int) (string, error) {
 	return fmt.Sprintf("mail %d", mail), nil
 }
 
-// count counts the mails that were sent.
+// count counts the emails that were sent.
 func count(ctx context.Context, _ heddle.None) (int, error) {
 	sent := 0
 	for m, err := range sendKind.AllResults(ctx, "mails") {

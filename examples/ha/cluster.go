@@ -21,7 +21,7 @@ import (
 	"github.com/heddle-io/heddle/examples/internal/local"
 )
 
-// node is an engine, whose processes come and go.
+// node is one engine in the cluster. Its process can be killed and restarted.
 type node struct {
 	id, addr, dir, log string
 	process            *exec.Cmd
@@ -34,9 +34,8 @@ type cluster struct {
 	discover bool
 }
 
-// engineMain is the process of a node: its arguments are the id and the address of
-// the node and the database, and then, unless the nodes find each other, the directory
-// of the node and the addresses of all nodes.
+// engineMain runs an engine process. Its arguments are the node ID, the node's address and the database address.
+// Except in discovery mode, they are followed by the node's data directory and the addresses of all nodes.
 func engineMain(ctx context.Context, args []string) error {
 	if len(args) != 3 && len(args) != 5 {
 		return errors.New("usage: ha engine ID ADDRESS POSTGRES [DIRECTORY PEERS]")
@@ -56,13 +55,13 @@ func engineMain(ctx context.Context, args []string) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	go func() {
-		io.Copy(io.Discard, os.Stdin) // until the program that started this one has ended
+		io.Copy(io.Discard, os.Stdin) // blocks until the parent process exits
 		stop()
 	}()
 	return e.Run(ctx)
 }
 
-// open starts everything and waits until a node leads.
+// open starts the cluster and waits until it has a leader.
 func open(ctx context.Context, dir string, discover bool) (c *cluster, err error) {
 	c = &cluster{discover: discover}
 	defer func() {
@@ -117,14 +116,14 @@ func (c *cluster) start(n *node) error {
 	return n.process.Start()
 }
 
-// kill ends the process of a node as a crash does.
+// kill kills a node's process to simulate a crash.
 func (n *node) kill() error {
 	err := n.process.Process.Kill()
 	_ = n.process.Wait() // it says that the process was killed
 	return err
 }
 
-// stop asks the process of a node to end, and waits for it.
+// stop shuts down a node's process gracefully, and waits for it to exit.
 func (n *node) stop() error {
 	if n.process == nil || n.process.ProcessState != nil {
 		return nil
@@ -146,7 +145,7 @@ func (c *cluster) urls() []string {
 	return urls
 }
 
-// leads asks a node whether it leads, and whether it knows a leader.
+// leads reports whether a node is the leader, and whether it knows of a leader.
 func (n *node) leads(ctx context.Context) (leads, member bool) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -157,7 +156,7 @@ func (n *node) leads(ctx context.Context) (leads, member bool) {
 	ask.Header.Set("Content-Type", "application/json")
 	answer, err := http.DefaultClient.Do(ask)
 	if err != nil {
-		return false, false // it is away or frozen
+		return false, false // the node is down or frozen
 	}
 	defer answer.Body.Close()
 	var status struct {
@@ -168,7 +167,7 @@ func (n *node) leads(ctx context.Context) (leads, member bool) {
 	return err == nil && status.State == "leader" && status.Dispatching, err == nil && status.Leader != ""
 }
 
-// leader waits until a node hands out jobs.
+// leader waits until a leader is dispatching jobs.
 func (c *cluster) leader(ctx context.Context) (leader *node, err error) {
 	err = until(ctx, "no node leads", func(ctx context.Context) bool {
 		for _, n := range c.nodes {
@@ -182,7 +181,7 @@ func (c *cluster) leader(ctx context.Context) (leader *node, err error) {
 	return leader, err
 }
 
-// until asks again and again, for a minute at most.
+// until polls a condition for up to a minute.
 func until(ctx context.Context, otherwise string, holds func(context.Context) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -209,8 +208,8 @@ func (c *cluster) close() error {
 	return errors.Join(errs...)
 }
 
-// freeAddr picks a loopback address below the ports that systems give to outgoing
-// connections: nobody takes it while its node is down.
+// freeAddr picks a loopback port below the ephemeral range, so that no outgoing connection takes the port while its
+// node is down.
 func freeAddr() (string, error) {
 	for range 100 {
 		addr := fmt.Sprintf("127.0.0.1:%d", 20_000+rand.IntN(10_000))

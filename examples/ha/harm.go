@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// faults by their names. Each lasts for about d.
+// faults maps names to the failures that the demo can inject. Each failure lasts for about d.
 var faults = map[string]func(ctx context.Context, c *cluster, leader *node, d time.Duration) (what string, err error){
 	"kill": func(ctx context.Context, c *cluster, leader *node, d time.Duration) (string, error) {
 		return "kill -9 the leader " + leader.id, errors.Join(leader.kill(), wait(ctx, d), c.start(leader))
@@ -44,8 +44,7 @@ var faults = map[string]func(ctx context.Context, c *cluster, leader *node, d ti
 	},
 }
 
-// harm does one thing after the other and returns for each the longest time in
-// which no job was started.
+// harm injects failures one at a time. For each, it returns the longest interval in which no job started.
 func harm(ctx context.Context, c *cluster, starts *record, o options, out io.Writer) ([]time.Duration, error) {
 	r := rand.New(rand.NewPCG(o.seed, 0))
 	between := func(low, high time.Duration) time.Duration {

@@ -1,15 +1,14 @@
-// Command ha shows what three engine nodes are worth: it starts them, a Postgres
-// and two workers, all on this machine, runs campaigns without a pause, and
-// meanwhile kills the leader (-9), freezes a node (SIGSTOP) and restarts one after
-// the other. For each of these it prints how long no job was started. In the end
-// it compares what was submitted with what has run; the last line is JSON, and the
-// exit code is 1 if a job was lost, ran twice or was charged an attempt.
+// Command ha demonstrates failover in a three-node cluster. It starts three engines, Postgres and two workers on
+// this machine, and runs campaigns continuously. Meanwhile it kills the leader (SIGKILL), freezes the leader (SIGSTOP)
+// and performs a rolling restart. For each failure, it prints how long job dispatch was interrupted.
 //
-// With -discover, the nodes get neither a disk nor each other's addresses: they find
-// each other in the database.
+// Finally, it compares the submitted jobs with the jobs that ran, and prints a line of JSON. The exit code is 1 if a
+// job was lost, ran twice, or used up an attempt without failing.
 //
-// The nodes are processes of this program that run an engine each, so it uses
-// nothing that your own program could not.
+// With -discover, the engines run in discovery mode: they need no data directory or peer addresses, and discover
+// each other through the database.
+//
+// Each node is a copy of this program with an embedded engine. Your own program can embed engines in the same way.
 package main
 
 import (
@@ -49,19 +48,19 @@ type options struct {
 	n       int
 	load    int
 	dir     string
-	// discover: the nodes find each other in the database.
+	// discover runs the engines in discovery mode.
 	discover bool
 }
 
 func parse(args []string) (o options, err error) {
 	fs := flag.NewFlagSet("ha", flag.ContinueOnError)
-	fs.Float64Var(&o.minutes, "minutes", 1, "how long to do harm")
-	fs.Uint64Var(&o.seed, "seed", 1, "of the order and the lengths of the faults")
-	fs.IntVar(&o.n, "n", 0, "do harm so many times, whatever the time; 0: for -minutes")
-	fs.IntVar(&o.load, "campaigns", 8, "how many campaigns are under way at once")
+	fs.Float64Var(&o.minutes, "minutes", 1, "how many minutes to keep injecting failures")
+	fs.Uint64Var(&o.seed, "seed", 1, "random seed for the order and duration of the failures")
+	fs.IntVar(&o.n, "n", 0, "number of failures to inject; if 0, -minutes sets the duration instead")
+	fs.IntVar(&o.load, "campaigns", 8, "number of campaigns to run concurrently")
 	fs.StringVar(&o.dir, "dir", "", "directory for the nodes' data and logs, which is kept (default: a temporary one)")
-	fs.BoolVar(&o.discover, "discover", false, "give the nodes nothing but the database, in which they find each other")
-	list := fs.String("faults", "kill,stop,restart", "which ones, of these and all, which kills every node at once")
+	fs.BoolVar(&o.discover, "discover", false, "use discovery mode, in which the engines discover each other through the database")
+	list := fs.String("faults", "kill,stop,restart", "comma-separated failures to inject: kill (kill the leader), stop (freeze the leader), restart (rolling restart), all (kill every node at once)")
 	if err := fs.Parse(args); err != nil {
 		return o, err
 	}
@@ -141,7 +140,7 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 	return report(starts, jobs, gaps, out)
 }
 
-// result is the last line.
+// result is the JSON summary on the last line of output.
 type result struct {
 	Faults          int   `json:"faults"`
 	Jobs            int   `json:"jobs"`

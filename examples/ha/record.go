@@ -9,26 +9,26 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// record is what the workers of this program have seen of their jobs.
+// record tracks the job attempts that this program's workers ran.
 type record struct {
 	mu      sync.Mutex
-	jobs    map[string]*past // by the id of the job
+	jobs    map[string]*past // by job ID
 	starts  int
-	last    time.Time     // of the starts
-	longest time.Duration // between two of them, since the last call of gap
+	last    time.Time     // when the latest job started
+	longest time.Duration // longest interval between job starts since the last call to gap
 }
 
-// past of a job.
+// past is one job's history.
 type past struct {
 	failed  int  // attempts that the handler has failed
 	done    bool // the handler has returned a result
 	twice   bool // it was started again after that
-	charged bool // an attempt was counted that had not failed
+	charged bool // the job used up an attempt without failing
 }
 
 func newRecord() *record { return &record{jobs: make(map[string]*past), last: time.Now()} }
 
-// watch is a middleware of the workers.
+// watch is worker middleware that records each attempt.
 func (r *record) watch(next heddle.HandlerFunc) heddle.HandlerFunc {
 	return func(ctx context.Context, args []byte) ([]byte, error) {
 		job := r.started(heddle.JobInfo(ctx))
@@ -38,7 +38,7 @@ func (r *record) watch(next heddle.HandlerFunc) heddle.HandlerFunc {
 		switch {
 		case err == nil:
 			job.done = true
-		case ctx.Err() == nil: // else the attempt was taken away
+		case ctx.Err() == nil: // otherwise the attempt was interrupted
 			job.failed++
 		}
 		return result, err
@@ -61,7 +61,7 @@ func (r *record) started(info heddle.Info) *past {
 	return job
 }
 
-// gap is the longest time in which no job was started, since it was asked last.
+// gap returns the longest interval in which no job started, since the previous call to gap.
 func (r *record) gap() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,7 +76,7 @@ func (r *record) begun() int {
 	return r.starts
 }
 
-// await waits until so many more jobs have started.
+// await waits until the given number of additional jobs have started.
 func (r *record) await(ctx context.Context, more int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -92,7 +92,7 @@ func (r *record) await(ctx context.Context, more int) error {
 	return nil
 }
 
-// count says how many jobs are done, ran twice and were charged an attempt.
+// count returns how many jobs finished, how many ran twice, and how many used up an attempt without failing.
 func (r *record) count() (done, twice, charged int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

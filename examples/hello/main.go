@@ -1,4 +1,4 @@
-// Command hello shows three jobs: one that runs at once, one that runs later,
+// Command hello shows three jobs: one that runs immediately, one that runs later,
 // and one that fails twice before it succeeds.
 package main
 
@@ -14,8 +14,7 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// A kind ties a name to the types of its arguments and its result. Producers
-// and workers share it.
+// A job kind has a name, an argument type and a result type. Clients and workers share its declaration.
 var (
 	greet = heddle.NewKind[string, string]("hello.greet")
 	flaky = heddle.NewKind[heddle.None, int]("hello.flaky", heddle.JobOptions{
@@ -57,7 +56,7 @@ func run(ctx context.Context) (err error) {
 	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, c) })
 }
 
-// follow submits the jobs and prints what becomes of them.
+// follow submits the jobs and prints their outcomes.
 func follow(ctx context.Context, c *heddle.Client) error {
 	// Fire and forget: the job is in Postgres when Submit returns.
 	if _, err := c.Submit(ctx, greet.Job("whoever it is")); err != nil {
@@ -69,14 +68,14 @@ func follow(ctx context.Context, c *heddle.Client) error {
 		return err
 	}
 	fmt.Println(text)
-	// Not before half a second from now.
+	// Delay the job by half a second.
 	start := time.Now()
 	text, err = greet.Call(ctx, c, "later", heddle.JobOptions{Delay: 500 * time.Millisecond})
 	if err != nil {
 		return err
 	}
 	fmt.Printf("%s (on time: %v)\n", text, time.Since(start) >= 500*time.Millisecond)
-	// Fails twice.
+	// This job fails twice, and succeeds on its third attempt.
 	attempt, err := flaky.Call(ctx, c, heddle.None{})
 	if err != nil {
 		return err

@@ -1,7 +1,6 @@
-// Command nightly shows a campaign that starts every night and never runs twice at
-// once. Since nobody wants to wait for the night, a second schedule starts the same
-// campaign every second. It then backfills two nights that were missed, and reruns
-// one of them with a corrected letter.
+// Command nightly schedules a campaign to run every night without overlapping runs. So that you can watch it, a
+// second schedule starts the same campaign every second. The example then backfills two missed nights, and reruns
+// one of them with a corrected subject.
 package main
 
 import (
@@ -22,7 +21,7 @@ var (
 	send  = heddle.NewKind[string, heddle.None]("nightly.send")
 )
 
-// campaign is what each run does: a letter, then an email to everybody.
+// campaign is the workflow for each scheduled run: prepare the text, and then email every recipient.
 func campaign() *heddle.Workflow {
 	wf := heddle.NewWorkflow("nightly campaign")
 	letter := wf.Add(write.Job("what happened", heddle.JobOptions{Name: "letter"}))
@@ -54,8 +53,8 @@ func run(ctx context.Context) (err error) {
 	}
 	defer c.Close()
 
-	var going atomic.Int32 // campaigns
-	var twice atomic.Bool  // there were two at once
+	var going atomic.Int32 // number of running campaigns
+	var twice atomic.Bool  // whether two campaigns overlapped
 	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: 8})
 	write.Handle(w, func(ctx context.Context, subject string) (string, error) {
 		if going.Add(1) > 1 {
@@ -64,7 +63,7 @@ func run(ctx context.Context) (err error) {
 		defer going.Add(-1)
 		night, before := heddle.FireTime(ctx)
 		select {
-		case <-time.After(1500 * time.Millisecond): // a long letter: the next night begins meanwhile
+		case <-time.After(1500 * time.Millisecond): // slow enough that the next occurrence becomes due
 		case <-ctx.Done():
 			return "", ctx.Err()
 		}
@@ -86,7 +85,7 @@ func run(ctx context.Context) (err error) {
 	})
 }
 
-// follow puts the schedules, and prints what became of the times of the quick one.
+// follow creates the schedules, and prints the status of each occurrence of the every-second schedule.
 func follow(ctx context.Context, c *heddle.Client) error {
 	nightly := heddle.Schedule{Name: "nightly", Cron: "30 2 * * *", Zone: "Europe/Berlin", Work: campaign()}
 	quick := nightly

@@ -23,7 +23,7 @@ func repair(ctx context.Context, c *heddle.Client) error {
 		return err
 	}
 
-	// The letter has succeeded, so a retry would not touch it. A rerun repeats it, and the emails after it.
+	// The "letter" job succeeded, so a retry would skip it. A rerun repeats that job and the emails that depend on it.
 	jobs, err := run.Rerun(ctx, "letter", heddle.RerunOptions{Args: "what really happened"})
 	if err != nil {
 		return fmt.Errorf("rerun: %w", err)
@@ -33,7 +33,7 @@ func repair(ctx context.Context, c *heddle.Client) error {
 	return err
 }
 
-// lastRun waits until the latest time of the schedule has started, and returns its run.
+// lastRun waits until the schedule's latest occurrence has started, and returns its run.
 func lastRun(ctx context.Context, c *heddle.Client) (*heddle.Run, error) {
 	for {
 		for s, err := range c.Schedules(ctx) {

@@ -1,5 +1,5 @@
-// Command progress shows a web page of your own that follows a job. Its visitors need no
-// account at the engine: the page has a token that can read how far this one job is.
+// Command progress shows a job's live progress on your own web page. Visitors need no Heddle account, because the
+// page has a token that can read only that job's progress.
 package main
 
 import (
@@ -36,14 +36,14 @@ func main() {
 	}
 }
 
-// run serves the page until ctx ends.
+// run serves the page until ctx is done.
 func run(ctx context.Context, out io.Writer) (err error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
 	site := "http://" + listener.Addr().String()
-	l, err := local.Start(ctx, "127.0.0.1:0", 0, site) // the engine lets pages of this site read
+	l, err := local.Start(ctx, "127.0.0.1:0", 0, site) // allows cross-origin reads from this site
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
@@ -85,7 +85,7 @@ func run(ctx context.Context, out io.Writer) (err error) {
 	})
 }
 
-// show starts an import, and writes the page that follows it.
+// show starts an import, and renders its progress page.
 func show(ctx context.Context, w io.Writer, c *heddle.Client, engine string) error {
 	run, err := c.Submit(ctx, contacts.Job(100))
 	if err != nil {

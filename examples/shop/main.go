@@ -1,10 +1,10 @@
-// Command shop is a small web application with Heddle inside: an embedded engine, jobs that are
-// submitted and finished in transactions of database/sql, traces, and the admin page under /admin/.
-// replica.go has the set-up, orders.go the jobs, and web.go the pages.
+// Command shop is a small web application that embeds a Heddle engine. It enqueues and completes jobs in
+// database/sql transactions, records traces, and serves the admin page under /admin/. See replica.go for the setup,
+// orders.go for the jobs, and web.go for the pages.
 //
-// Without flags, it starts a Postgres and two replicas, and runs until Ctrl+C. Order at either
-// replica, and kill one: the other does its work. With -postgres, it is one replica, and takes
-// the password of the admin page from SHOP_PASSWORD.
+// Without flags, it starts Postgres and two replicas, and runs until Ctrl+C. Place an order on either replica, and
+// then kill one: the other takes over its jobs. With -postgres, it runs a single replica, and reads the admin page's
+// password from SHOP_PASSWORD.
 package main
 
 import (
@@ -30,8 +30,8 @@ import (
 )
 
 func main() {
-	postgres := flag.String("postgres", "", "run one replica on this database")
-	listen := flag.String("listen", "127.0.0.1:0", "address of that replica; port 0 picks a free one")
+	postgres := flag.String("postgres", "", "run a single replica against the database at this Postgres URL")
+	listen := flag.String("listen", "127.0.0.1:0", "address to listen on when -postgres is set; port 0 picks a free port")
 	flag.Parse()
 	slog.SetLogLoggerLevel(slog.LevelWarn)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -48,7 +48,7 @@ func main() {
 	}
 }
 
-// one does what the shop would do without Heddle too, and then runs it.
+// one does the setup that is unrelated to Heddle, and then runs a single replica.
 func one(ctx context.Context, postgres, listen string) error {
 	password := os.Getenv("SHOP_PASSWORD")
 	if password == "" {
@@ -86,7 +86,7 @@ func (console) ExportSpans(_ context.Context, spans []sdktrace.ReadOnlySpan) err
 
 func (console) Shutdown(context.Context) error { return nil }
 
-// two starts a Postgres, and this program twice.
+// two starts Postgres and two replicas of this program.
 func two(ctx context.Context) (err error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdksql"
 )
 
-// tables are created by whichever replica comes first.
+// tables is the shop's schema, which the first replica to start creates.
 const tables = `
 	SELECT pg_advisory_xact_lock(hashtext('shop'));
 	CREATE TABLE IF NOT EXISTS orders (id bigserial PRIMARY KEY, item text NOT NULL, state text NOT NULL DEFAULT 'placed');
@@ -31,7 +31,7 @@ type shop struct {
 	client *heddle.Client
 }
 
-// place stores an order and its workflow, or neither.
+// place stores an order and enqueues its workflow in one transaction.
 func (s *shop) place(ctx context.Context, item string) error {
 	return s.transact(ctx, func(tx *sql.Tx) error {
 		o := order{Item: item}
@@ -46,13 +46,14 @@ func (s *shop) place(ctx context.Context, item string) error {
 	})
 }
 
-// charge may run twice, which does no harm.
+// charge is idempotent, because a job may run more than once.
 func (s *shop) charge(ctx context.Context, o order) error {
 	_, err := s.db.ExecContext(ctx, "UPDATE orders SET state = 'paid' WHERE id = $1 AND state = 'placed'", o.ID)
 	return err
 }
 
-// ship makes exactly one parcel, also if its replica dies: the job ends in the same transaction.
+// ship creates exactly one parcel, even if its replica crashes, because one transaction both inserts the parcel and
+// completes the job.
 func (s *shop) ship(ctx context.Context, o order) error {
 	return s.transact(ctx, func(tx *sql.Tx) error {
 		_, err := tx.ExecContext(ctx, "WITH o AS (UPDATE orders SET state = 'shipped' WHERE id = $1 RETURNING id) INSERT INTO parcels SELECT id FROM o", o.ID)

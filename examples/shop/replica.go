@@ -14,7 +14,7 @@ import (
 	"github.com/heddle-io/heddle/sdk/sdkotel"
 )
 
-// replica runs one copy of the shop until ctx ends. This is all the set-up that Heddle needs.
+// replica runs one copy of the shop until ctx is done. This is all the setup that Heddle needs.
 func replica(ctx context.Context, postgres string, site net.Listener, admin login) error {
 	db, err := sql.Open("pgx", postgres)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command tree shows nested batches, a failure branch, and a retry that takes
-// the failure back: what had been skipped because of it runs after all.
+// Command tree shows nested batches, a failure branch and a manual retry. When the failed job is retried and
+// succeeds, the jobs that were skipped because of its failure run too.
 //
 //	release ┬ build ┬ linux      ─ succeeded ─▶ publish
 //	        │       └ darwin
@@ -65,7 +65,7 @@ func run(ctx context.Context) (err error) {
 	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, c, &mended) })
 }
 
-// follow submits the workflow, and retries what has failed.
+// follow submits the workflow, and retries its failed jobs.
 func follow(ctx context.Context, c *heddle.Client, mended *atomic.Bool) error {
 	r, err := c.Submit(ctx, graph())
 	if err != nil {
@@ -92,7 +92,7 @@ func follow(ctx context.Context, c *heddle.Client, mended *atomic.Bool) error {
 	return show(ctx, r)
 }
 
-// show prints how the jobs that matter have ended.
+// show prints the outcomes of the relevant jobs.
 func show(ctx context.Context, r *heddle.Run) error {
 	for _, path := range []string{"release/build/linux", "release/test", "publish", "rollback"} {
 		outcome, err := r.Wait(ctx, path)

@@ -1,6 +1,5 @@
-// Command txinsert submits a workflow inside a transaction of its own: the order
-// and its workflow are both there after the commit, and neither after a
-// rollback.
+// Command txinsert enqueues a workflow inside the application's own transaction. A commit stores both the order and
+// its workflow, and a rollback stores neither.
 package main
 
 import (
@@ -34,7 +33,7 @@ func main() {
 	}
 }
 
-// place writes the order and its workflow, or neither.
+// place stores the order and enqueues its workflow in one transaction.
 func place(ctx context.Context, pool *pgxpool.Pool, c *heddle.Client, o order) (*heddle.Run, error) {
 	tx, err := pool.Begin(ctx)
 	if err != nil {
@@ -93,7 +92,7 @@ func follow(ctx context.Context, c *heddle.Client, pool *pgxpool.Pool) error {
 	}
 	fmt.Printf("order A-1: %s (within two seconds: %v)\n", outcome, time.Since(placed) < 2*time.Second)
 
-	// The same order again violates the table's key: nothing is submitted.
+	// A duplicate order violates the table's key, so no workflow is submitted.
 	if _, err := place(ctx, pool, c, order{"A-1"}); err == nil {
 		return errors.New("the same order was placed twice")
 	}
