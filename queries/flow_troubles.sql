@@ -43,7 +43,7 @@ SELECT x.workflow_id, x.node FROM flows x
 -- name: StuckFlows :many
 -- The newest stuck flows, with their last failed rounds.
 SELECT j.workflow_id, j.node, j.route, j.key, j.stuck_at, a.finished_at, left(coalesce(a.error, ''), 1000)::text AS error,
-       heddle_is_declined(a.error_codes)::bool AS declined
+       heddle_has_code(a.error_codes, a.error, 'heddle.declined')::bool AS declined
   FROM (SELECT i.workflow_id, i.node, i.route, i.key, i.stuck_at FROM jobs i WHERE i.stuck_at IS NOT NULL AND i.flags & FlagCancelled() = 0
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @max_rows) j
   LEFT JOIN LATERAL (SELECT i.error, i.error_codes, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node AND i.how = 1 ORDER BY i.turn DESC LIMIT 1) a ON true;

@@ -45,7 +45,7 @@ UPDATE run_waits w
   FROM locked l WHERE w.workflow_id = ANY(ARRAY[l.id]) AND w.node = l.node;
 
 -- name: SetErrorsWithCodes :exec
-UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = r.error, error_codes = nullif(r.error_codes, '')
+UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = r.error, error_codes = r.error_codes
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@errors::text[]) AS error, unnest(@error_codes::text[]) AS error_codes) r
  WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node;
 

@@ -1,3 +1,3 @@
 -- Takes ACCESS EXCLUSIVE on attempts.
-DROP FUNCTION heddle_is_declined, heddle_has_code;
+DROP FUNCTION heddle_has_code;
 ALTER TABLE attempts DROP COLUMN error_codes;

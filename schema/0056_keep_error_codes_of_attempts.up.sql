@@ -4,11 +4,6 @@
 -- string in both tables, so NULL marks a row of an earlier release.
 ALTER TABLE attempts ADD COLUMN error_codes text;
 
--- Reports whether the codes include errcode.Declined.
-CREATE FUNCTION heddle_is_declined(error_codes text) RETURNS bool LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
-    SELECT coalesce('heddle.declined' = ANY(string_to_array(error_codes, chr(10))), false)
-$$;
-
 -- Reports whether an error has a code of package errcode. For a row of an earlier release, it looks for the phrase that stood for the code.
 CREATE FUNCTION heddle_has_code(error_codes text, error text, code text) RETURNS bool LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT coalesce(code = ANY(string_to_array(error_codes, chr(10))),

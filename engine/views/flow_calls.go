@@ -173,13 +173,13 @@ func callFromStored(c *heddlev1.Call, resp *heddlev1.FlowServiceGetResponse, max
 
 // undoingState returns the state of a flow's undo functions, and why they have not succeeded.
 func undoingState(j *heddlev1.Job) (state heddlev1.State, why string) {
-	undoError, failed := errtext.UndoFailure(j.GetError()) // an earlier release has set no mark
+	undoError, failed := errtext.UndoFailure(j.GetError())
 	switch {
 	case j.GetStuck() != nil:
 		return heddlev1.State_STATE_RETRYABLE, j.GetStuck().GetError()
 	case j.GetFinishedAt() == nil:
 		return heddlev1.State_STATE_RUNNING, ""
-	case failed, j.GetMark() == heddlev1.Mark_MARK_UNDO_FAILED:
+	case j.GetMark() == heddlev1.Mark_MARK_UNDO_FAILED, j.GetMark() == 0 && failed: // early releases set no mark
 		return heddlev1.State_STATE_FAILED, shortError(cmp.Or(undoError, j.GetMarkReason()))
 	case j.GetMark() == heddlev1.Mark_MARK_UNDO_SKIPPED:
 		return heddlev1.State_STATE_CANCELLED, j.GetMarkReason()

@@ -155,7 +155,7 @@ func (s *simServer) getRun(req *heddlev1.GetRequest) (*heddlev1.GetResponse, err
 		w.Name = strings.TrimPrefix(r.jobs[1].spec.GetKind(), flow.Prefix)
 		w.Mark = f.mark.Mark
 		if f.stuck != "" {
-			w.Stuck = &heddlev1.Stuck{Error: f.stuck, Declined: r.jobs[1].declined}
+			w.Stuck = &heddlev1.Stuck{Error: f.stuck, Declined: r.jobs[1].declined, ErrorCodes: f.stuckCodes.List(), ErrorCodesComplete: true}
 		}
 	}
 	if (r.alone() || r.isSingle(1)) && r.over() {

@@ -41,7 +41,7 @@ func TestFiltersNarrowOrAreRefused(t *testing.T) {
 
 	for address, want := range map[string]string{
 		`/jobs?q=kind:""&ticks=all`:                             "kind: is empty; write kind:mail.send",
-		"/jobs?q=id:7&ticks=all":                                "id: 7 is not the id of a job",
+		"/jobs?q=id:7&ticks=all":                                "id: 7 is not a job ID",
 		"/jobs?q=knd:x&ticks=all":                               "knd: is not a filter; write kind:knd:x",
 		"/jobs?state=faild&ticks=all":                           `"faild" is not a state of this list`,
 		"/workflows?state=blocked":                              `"blocked" is not a state of this list`,

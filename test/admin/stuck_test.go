@@ -95,7 +95,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.accessible()
 	p.picture("stuck-undo-failed")
 	p.act("Delete")
-	p.sees("whose work may not be undone")
+	p.sees("whose work might still need to be undone")
 	p.press(`dialog[open] .actions button[type=button]`)
 	p.act("Resolve")
 	p.agree("Resolve sell?")

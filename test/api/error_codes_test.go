@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,7 +35,7 @@ func TestDecisionsFollowErrorCodes(t *testing.T) {
 		return listed.Msg.GetJobs()[0].GetError() != ""
 	}
 	isWaivable := func(job *heddlev1.Job) bool { return job.GetStuck().GetWaivable() }
-	isInDoubt := func(job *heddlev1.Job) bool { return slices.Contains(job.GetErrorCodes(), errcode.NoResponse) }
+	hasNoResponse := func(job *heddlev1.Job) bool { return slices.Contains(job.GetErrorCodes(), errcode.NoResponse) }
 
 	for _, decision := range []struct {
 		code, phrase, kind string
@@ -43,7 +44,7 @@ func TestDecisionsFollowErrorCodes(t *testing.T) {
 	}{
 		{errcode.Held, errtext.Hold, "job", heddlev1.Ending_ENDING_SNOOZED, isHeldBack},
 		{errcode.Codec, errtext.Codec, "job", heddlev1.Ending_ENDING_SNOOZED, isHeldBack},
-		{errcode.NoResponse, errtext.CallMayHaveRun, "job", heddlev1.Ending_ENDING_FAILED_NO_RETRY, isInDoubt},
+		{errcode.NoResponse, errtext.CallMayHaveRun, "job", heddlev1.Ending_ENDING_FAILED_NO_RETRY, hasNoResponse},
 		{errcode.UndosChanged, errtext.Waive, "flow:f", heddlev1.Ending_ENDING_FAILED, isWaivable},
 		{errcode.CallNotReached, errtext.UndoAnyway, "flow:f", heddlev1.Ending_ENDING_FAILED, isWaivable},
 		{errcode.SinceMissing, errtext.PassOver, "flow:f", heddlev1.Ending_ENDING_FAILED, isWaivable},
@@ -68,7 +69,12 @@ func TestDecisionsFollowErrorCodes(t *testing.T) {
 			worker := c.Work(1, map[string]Handler{kind: func(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport {
 				return proto.CloneOf(sender.report)
 			}})
-			id := c.Put(Lone(kind, "{}", nil))[0]
+			name, isFlow := strings.CutPrefix(kind, "flow:")
+			submission := Lone(name, "{}", nil)
+			if isFlow {
+				submission.Work = &heddlev1.Submission_Flow{Flow: submission.GetJob()}
+			}
+			id := c.Put(submission)[0]
 			await.Until(t, "the attempt is stored", func() bool {
 				job := c.JobOf(id, 1)
 				return len(job.GetAttempts()) > 0 || job.GetState() == heddlev1.State_STATE_FAILED

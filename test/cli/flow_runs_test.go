@@ -51,7 +51,7 @@ func TestAFlowIsOneThingInTheTerminal(t *testing.T) {
 		{"list --by workflow unique:plans/ann", 0, `\n\S+ +plan +plans/ann +waiting [^\n]*\n$`, false},
 		{"list unique:plans/ann", 0, `(?s)waiting.*continued.*continued`, false},
 		{"show plans/ann", 0, `state +waiting\n`, false},
-		{"show " + first[len(first)-8:], 0, `(?s)job +` + first + `.*state +continued\n.*an earlier run; the flow's state is "waiting"`, false},
+		{"show " + first[len(first)-8:], 0, `(?s)job +` + first + `.*state +continued\n.*an earlier run of a flow that continued as new; the flow's state is "waiting"`, false},
 		{"show " + first + " --runs", 0, `(?s)waiting.*continued.*` + first + `[^\n]*continued[^\n]*\n$`, false},
 		{"show deadbeef", 1, `no ID begins with deadbeef, and no recent ID ends with it`, false},
 		{"post trip:7 next", 0, `its child flow "stay" is\nto redirect the message to the child: heddle mailbox redirect ` + ids[1] + ` next --to ` + ids[1] + `/2\n`, false},

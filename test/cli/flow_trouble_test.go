@@ -115,7 +115,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"export --keys workflow:" + invoice, 0, `^idempotency_key,job,kind,step,[^\n]*\n[0-9a-f-]{36},[^\n]*,flow:sell,invoice,[^\n]*\n$`},
 		{"export --keys attempt:cutoff open:1h", 0, `no job or step matches`},
 		{"export --keys --flows", 2, `not both`},
-		{"list undo:lost", 2, `is not a mark`},
+		{"list undo:lost", 2, `is not a compensation status`},
 		{"show " + check, 0, `(?s)state +stuck\n.*stuck on +the flow has to run 1 undo function.*ways out +fix.*attempts +1\n`},
 		{"explain " + invoice, 0, `^the flow is stuck: .*"invoice".*\nyou have three options: `},
 		{"show " + marked, 0, `(?s)mark +undo failed: an undo function.*heddle dismiss-mark.*\nundo +undo +failed [^\n]*the bank is closed`},

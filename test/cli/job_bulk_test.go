@@ -142,11 +142,11 @@ func TestChanges(t *testing.T) {
 	t.Run("a terminal asks before it takes back a cancel", func(t *testing.T) {
 		id := c.Put(Lone("unserved", "", nil))[0]
 		want("cancel "+id, exitDone)
-		if asked := typed(t, at, "n\n", true, "retry "+id); !strings.Contains(fmt.Sprint(asked), "takes back the cancel of 1 job") {
+		if asked := typed(t, at, "n\n", true, "retry "+id); !strings.Contains(fmt.Sprint(asked), "reverts the cancellation of 1 job") {
 			t.Errorf("the terminal has said %v", asked)
 		}
 		c.Want(id, "", heddlev1.State_STATE_CANCELLED)
-		want("retry "+id, exitDone, "takes back the cancel", "retried 1 job")
+		want("retry "+id, exitDone, "reverts the cancellation", "retried 1 job")
 		want("cancel "+id, exitDone)
 	})
 

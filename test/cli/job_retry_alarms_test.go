@@ -43,7 +43,7 @@ func TestARetryNamesTheAlarmsThatHaveRun(t *testing.T) {
 			alarm: {after: {offer: failed, remind: failed}, need: 1, kind: smtp, args: {to: team@example.com, text: Hello}}}}`)
 		o.reads("", file, exitFailed)
 		o.wantMails("ann", "ann", "team")
-		o.want(o.heddle("", "retry", "some", "--dry-run"), exitDone, warning, "--downstream resets on-failure jobs, but may repeat other work")
+		o.want(o.heddle("", "retry", "some", "--dry-run"), exitDone, warning, "--downstream lets on-failure jobs run again at the next failure, but may repeat other work")
 		o.want(o.heddle("", "retry", "some/remind", "--dry-run"), exitDone, warning, "repeats nothing else")
 		o.want(o.heddle("", "retry", "some/remind", "--downstream", "--wait"), exitFailed)
 		o.settle()
@@ -134,7 +134,7 @@ func TestExportsContinueARun(t *testing.T) {
 			remind: {after: mails, run: later.yaml}}}`))
 		o.want(o.heddle("", "leave-out", id, "bob@example.com"), exitDone)
 		cancel(id)
-		o.want(o.heddle("", "export", id+"/mails"), exitDone, "add them to the suppression list (`except`) of any other files that it runs")
+		o.want(o.heddle("", "export", id+"/mails"), exitDone, "add them to the suppression list (`except`) of any nested workflow files")
 	})
 }
 

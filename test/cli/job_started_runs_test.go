@@ -86,10 +86,10 @@ func TestCancelAndDeleteByTag(t *testing.T) {
 		}
 		own, shared := detached[0], detached[1]
 		o.want(run("show "+own), exitDone, "started by", started.ID())
-		o.want(run("cancel tag:dee --yes"), exitDone, "this does not include 2 runs started by the selected work",
+		o.want(run("cancel tag:dee --yes"), exitDone, "the command does not affect 2 runs started by the selected work",
 			"to include them: heddle cancel "+own+"\n", `with the unique key "ledger"`, "anyway: heddle cancel "+shared+"\n")
 		o.want(run("cancel "+own), exitDone)
-		o.want(run("cancel tag:dee --yes"), exitDone, "this does not include 1 run started")
+		o.want(run("cancel tag:dee --yes"), exitDone, "the command does not affect 1 run started")
 		o.want(run("delete "+started.ID()+" --dry-run"), exitDone, "to include them: heddle delete "+own+"\n", "cancel those first")
 		o.want(run("delete tag:dee --yes"), exitDone, "to include them: heddle delete "+own+"\n")
 		o.want(run("show "+shared), exitDone, "available", started.ID())

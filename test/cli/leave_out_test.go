@@ -35,7 +35,7 @@ func TestLeaveOut(t *testing.T) {
 
 		o.want(o.heddle("", "cancel", id), exitDone)
 		o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)
-		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run", "or --add-rows and later runs may email them")
+		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run", "to keep later runs and --add-rows from emailing")
 		o.want(o.heddle("", "retry", id), exitDone, "this retry sends 1 cancelled row (ann@example.com)")
 		o.want(o.heddle("yes\n", "run", file), exitDone, "5 rows read = 4 left out + 1 succeeded + 0 failed + 0 cancelled + 0 skipped", "left out: 4 later")
 		o.wantMails("ann")
@@ -76,7 +76,7 @@ func TestLeaveOut(t *testing.T) {
 			"  hello: {after: ok, kind: smtp, args: {to: 'Bob <Bob@example.com>', text: Hi}}\n"+
 			"  report: {after: [hello, remind], kind: smtp, args: {to: team@example.com, text: Done}}\n")
 		id := o.id(file)
-		o.want(o.heddle("", "leave-out", id, "bob@example.com", "new@example.com"), exitDone, "left out: hello", "remind has not read its file yet", "matched nobody yet: new@")
+		o.want(o.heddle("", "leave-out", id, "bob@example.com", "new@example.com"), exitDone, "left out: hello", "remind has not read its workflow file yet", "matched nobody yet: new@")
 		got := o.heddle("", "leave-out", id+"/remind", "cy@example.com", "-o", "json")
 		var result struct {
 			Runs []struct{ Jobs, Unread []json.RawMessage }
@@ -144,8 +144,8 @@ func TestLeaveOut(t *testing.T) {
 		o.want(o.heddle("", "cancel", id+"/mails/stage-1/ann@example.com"), exitDone)
 		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 cancelled + 1 skipped")
 		o.want(o.heddle("", "leave-out", id, "ann@example.com"), exitDone)
-		o.want(o.heddle("", "retry", id, "--dry-run"), exitDone, "1 excluded row (ann@example.com), but it starts all jobs that were skipped")
-		o.want(o.heddle("", "retry", id, "--wait"), exitDone, "it starts all jobs that were skipped")
+		o.want(o.heddle("", "retry", id, "--dry-run"), exitDone, "1 excluded row (ann@example.com). It does start the jobs that those rows were blocking")
+		o.want(o.heddle("", "retry", id, "--wait"), exitDone, "It does start the jobs that those rows were blocking")
 		o.wantMails("bob", "cy")
 	})
 
@@ -289,8 +289,8 @@ func TestDropRows(t *testing.T) {
 		file := o.write("outer.yaml", "name: outer\nonce: large\nlimits: {kind/heddle-run: {rate: 1/1h}}\njobs: {next: {run: large.yaml}}\n")
 		id := o.id(file)
 		o.client.Want(id, "next/large.yaml", heddlev1.State_STATE_SUCCEEDED)
-		o.want(o.heddle("", "leave-out", id, "zoe@example.com"), exitDone, "next/add.rows has not added all its rows yet", "matched nobody yet")
+		o.want(o.heddle("", "leave-out", id, "zoe@example.com"), exitDone, "next/add.rows is still loading its rows", "matched nobody yet")
 		o.want(o.heddle("", "export", id), exitRefused, "next/add.rows has not yet added 250 of the rows")
-		o.want(o.heddle("", "run", file, "--drop-rows", "--no-wait"), exitRefused, "next/add.rows has not added all its rows yet")
+		o.want(o.heddle("", "run", file, "--drop-rows", "--no-wait"), exitRefused, "next/add.rows is still loading them")
 	})
 }

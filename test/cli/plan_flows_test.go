@@ -31,7 +31,7 @@ func TestRepairsOfFlows(t *testing.T) {
 		work  string
 	}{
 		"again from a step": {"succeeded", []line{
-			{"retry RUN/pay --downstream --dry-run", 0, `(?s)would retry 1 job.*2 calls that had succeeded would be made again: "pay", "label"`},
+			{"retry RUN/pay --downstream --dry-run", 0, `(?s)would retry 1 job.*2 calls that had succeeded would be executed again: "pay", "label"`},
 			{"retry RUN/label", 1, `add --from`},
 			{"retry RUN/label --downstream", 0, `runs again from there`},
 			{"retry RUN --from label", 0, `runs again from label`},
@@ -63,7 +63,7 @@ func TestRepairsOfFlows(t *testing.T) {
 		}, "pay:1"},
 		"not again above a flow that has begun": {"around failing", []line{
 			{"retry RUN --from pay", 1, `its call "pay" cannot be stopped immediately`},
-			{"trigger RUN", 0, `its failing calls are due now`},
+			{"trigger RUN", 0, `its failing steps and child jobs are due now`},
 			{"show RUN/pay/label", 0, `attempts +2 of 3`},
 		}, "pay:1"},
 		"a sleep is not cut short": {"sleeping", []line{
@@ -84,7 +84,7 @@ func TestRepairsOfFlows(t *testing.T) {
 		}, "pay:2"},
 		"a failed undo": {"half undone", []line{
 			{"show RUN", 0, `\nundo +undo +failed `},
-			{"retry RUN --dry-run", 0, `would go on undoing`},
+			{"retry RUN --dry-run", 0, `would resume compensation`},
 		}, "pay:1"},
 		"force on a flow": {"waiting", []line{
 			{"cancel RUN --dry-run", 0, `1 flow would end only after running the undo functions`},
@@ -154,10 +154,10 @@ func TestRepairsOfFlows(t *testing.T) {
 	})
 	t.Run("bad requests", func(t *testing.T) {
 		for says, req := range map[string]*heddlev1.OperationServiceStartRequest{
-			"from_call":                      {Action: heddlev1.Action_ACTION_RETRY_FROM},
-			"use ACTION_RETRY_FROM":          {Action: heddlev1.Action_ACTION_RETRY, FromCall: "pay"},
-			"signal":                         {Action: heddlev1.Action_ACTION_POST},
-			"value_json":                     {Action: heddlev1.Action_ACTION_POST, Signal: "packed", ValueJson: "{"},
+			"from_call":                     {Action: heddlev1.Action_ACTION_RETRY_FROM},
+			"use ACTION_RETRY_FROM":         {Action: heddlev1.Action_ACTION_RETRY, FromCall: "pay"},
+			"signal":                        {Action: heddlev1.Action_ACTION_POST},
+			"value_json":                    {Action: heddlev1.Action_ACTION_POST, Signal: "packed", ValueJson: "{"},
 			"use ACTION_POST, or omit them": {Action: heddlev1.Action_ACTION_CANCEL, Signal: "packed"},
 		} {
 			req.Id, req.Selection = uuid.Must(uuid.NewV7()).String(), &heddlev1.Selection{Filter: &heddlev1.JobFilter{Kind: new("none")}}

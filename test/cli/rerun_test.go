@@ -90,10 +90,10 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	s.want(run("show RUN/parts/part4"), exitDone, "given up by")
 	s.want(run("retry RUN --downstream --dry-run"), exitDone, "keep their idempotency keys")
 	s.want(run("show RUN"), exitDone, "retry the unresolved failures: heddle retry workflow:", " resolved:no\n")
-	s.want(run("retry RUN --dry-run"), exitDone, "1 job that somebody has given up", `out of date: "report"`)
+	s.want(run("retry RUN --dry-run"), exitDone, "1 job that somebody already resolved", `out of date: "report"`)
 	s.limit.Store(4)
 	s.want(run("retry workflow:RUN resolved:no -y"), exitDone, "retried 1 job")
-	s.until("show "+id, "report (an upstream job ran again after this one; if this one is safe to repeat: heddle rerun ")
+	s.until("show "+id, "report (an upstream job ran again after this one; if this job is safe to repeat: heddle rerun ")
 	s.want(run("watch RUN"), exitFailed)
 	s.want(run("show RUN/report"), exitDone, "succeeded, out of date")
 
@@ -117,7 +117,7 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	followerID := s.runToEnd(follower)
 	s.want(run("rerun RUN/report --wait"), exitDone)
 	s.want(run("show "+followerID), exitDone, "sum (an upstream job ran again")
-	s.want(run("rerun "+followerID+"/part1 --dry-run"), exitDone, "the wait sum still has the old result")
+	s.want(run("rerun "+followerID+"/part1 --dry-run"), exitDone, "the workflow node sum has an outdated result")
 	s.want(run("rerun "+followerID+"/sum --wait"), exitDone)
 	if shown := run("show " + followerID).out; strings.Contains(shown, "out of date") {
 		t.Errorf("the wait is still out of date:\n%s", shown)
@@ -243,6 +243,6 @@ jobs:
 	o.want(o.heddle("", "run", o.write("offer.yaml", fmt.Sprintf(file, "Helo"))), exitDone)
 	o.wantMails("ann", "bob")
 	o.write("offer.yaml", fmt.Sprintf(file, "Hello"))
-	o.want(o.heddle("n\n", "rerun", "offer/mails"), exitRefused, "a rerun uses the version stored in the run", "they run as they were")
+	o.want(o.heddle("n\n", "rerun", "offer/mails"), exitRefused, "a rerun uses the version stored in the run", "use their stored version")
 	o.wantMails()
 }

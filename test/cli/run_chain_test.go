@@ -202,7 +202,7 @@ func TestAChainIsCheckedBeforeItIsSubmitted(t *testing.T) {
 		{"{a: {run: timed.yaml}}", exitUsage, "cannot have a schedule"},
 		{"{a: {run: back.yaml}}", exitUsage, "leads back to"},
 		{"{a: {run: fine.yaml}}\nlimits: {smtp/a: {running: 2}}", exitUsage, "set the limit smtp/a differently"},
-		{"{a: {run: fine.yaml}, b: {ask: '${a.rows}'}}", exitUsage, "before a reads its file"},
+		{"{a: {run: fine.yaml}, b: {ask: '${a.rows}'}}", exitUsage, "before a reads its nested workflow file"},
 		{"{a: {kind: run, args: {file: fine.yaml}}}", exitDone, "write run: fine.yaml"},
 	} {
 		o.want(call(t, nil, "run", o.write("chain.yaml", "name: n\nonce: o\njobs: "+c.jobs), "--check"), c.code, c.says)

@@ -89,7 +89,7 @@ func TestReplacingARunLosesNothing(t *testing.T) {
 	file = o.write("chain.yaml", "name: chain\nonce: chain\njobs: {next: {run: news.yaml}}")
 	o.want(o.heddle("", "watch", o.id(file)+"/next/news.yaml"), exitDone)
 	o.write("news.yaml", asking("inner", "new")+"limits: {smtp/a: {running: 2}}\n")
-	o.want(o.heddle("", "run", file, "--dry-run"), exitDone, "not from the existing run", "next already read news.yaml", "they are not compared")
+	o.want(o.heddle("", "run", file, "--dry-run"), exitDone, "not from the existing run", "next already read news.yaml", "later edits to them are not shown")
 	o.want(o.heddle("yes\n", "run", file, "--replace"), exitDone, "created the limit smtp/a", "deleted the run")
 	o.wantIn(o.wantMails("ada"), "ada", "Subject: new")
 

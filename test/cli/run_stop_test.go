@@ -62,7 +62,7 @@ func TestCampaignsStopWhenTold(t *testing.T) {
 		asking := o.id(o.write("asks.yaml", "once: asks\n"+letter("News", "{file: people.csv, id: email}")+"    after: ok\n  ok: {ask: Go}\n"))
 		o.want(o.heddle("", "leave-out", id, "Bob@example.com"), exitDone,
 			"will still email Bob@example.com (mails/rows/bob@example.com)", "heddle leave-out --all Bob@example.com")
-		o.want(o.heddle("", "leave-out", asking, "ann@example.com"), exitDone, "may still email them: remind has not read its list yet")
+		o.want(o.heddle("", "leave-out", asking, "ann@example.com"), exitDone, "may still email them: remind has not read its recipient list yet")
 		o.want(o.heddle("", "cancel", asking), exitDone)
 
 		o.want(o.heddle("", "trigger", id+"/wait"), exitDone)
@@ -198,5 +198,5 @@ func TestAFileThatNoWorkerMayReadIsNamedBeforeItIsDue(t *testing.T) {
 	warning = submit()
 	o.want(o.heddle("", "schedule", "apply", "shop", o.write("weekly.yaml", "name: weekly\nschedule: {cron: 0 9 * * MON}\njobs: {send: {run: inner.yaml}}\n")), exitDone)
 	dev.stop(t, syscall.SIGINT)
-	o.want(said{out: startDev(t, data).String()}, exitDone, warning, "the schedule weekly runs a file")
+	o.want(said{out: startDev(t, data).String()}, exitDone, warning, "the schedule weekly runs a workflow file")
 }

@@ -105,7 +105,7 @@ func TestEditsOfASeries(t *testing.T) {
 		o.newSeries("numbers", "email,n\nann@example.com,1\nann@example.com,2\nbob@example.com,3\n")
 		o.reads("yes\nnew\n", byColumn("numbers", "n"), exitDone)
 		o.wantMails("ann", "ann", "bob")
-		o.want(o.heddle("", "leave-out", "numbers", "Ann@example.com"), exitDone, "second has not read its file yet", "add the address to the suppression list")
+		o.want(o.heddle("", "leave-out", "numbers", "Ann@example.com"), exitDone, "second has not read its workflow file yet", "add the address to the suppression list")
 		o.nextDay()
 		o.wantMails("bob")
 	})

@@ -140,7 +140,7 @@ func TestASeries(t *testing.T) {
 		o.write("once.yaml", seriesFile("once", "Your ${row.tea}")) // Ann has started without that column.
 		o.write("once-left.csv", people("early", "BOB"))
 		o.want(o.heddle("", "leave-out", "--all", "dan@example.com", "--dry-run"), exitDone, "searched 1 run")
-		o.want(o.heddle("", "leave-out", "once", "dan@example.com"), exitDone, "already sent", "second has not read its file yet")
+		o.want(o.heddle("", "leave-out", "once", "dan@example.com"), exitDone, "already sent", "second has not read its workflow file yet")
 		o.want(o.heddle("", "leave-out", "once", "eve@example.com"), exitRefused, "add the ID to the suppression list")
 		o.nextDay()
 		mails := o.wantMails("ann", "cy")

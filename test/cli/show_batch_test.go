@@ -38,7 +38,7 @@ func TestShowAndExplainBatchOptions(t *testing.T) {
 	}})
 	c.Want(id, "", heddlev1.State_STATE_FAILED)
 	says("show", "", "files failed, stopped early, a producer did not succeed")
-	says("show", "/files", "1 failed or cancelled, which the tolerance does not cover", "fail fast stopped 3 of the members")
+	says("show", "/files", "1 failed or cancelled, which fails the batch regardless of its failure tolerance", "fail fast stopped 3 of the batch's members")
 	says("show", "/files/b", "state cancelled, stopped by its batch")
 	says("explain", "/files/inner/c", "failed fast and stopped this job")
 	says("explain", "", `the batch "files" has failed fast and stopped 3 of its members`)

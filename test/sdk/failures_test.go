@@ -45,7 +45,7 @@ func TestWaitSaysWhy(t *testing.T) {
 		{"kind", func(ctx context.Context) error {
 			_, err := nobody.Call(ctx, p.c, heddle.None{})
 			return err
-		}, `wait: context deadline exceeded: no connected worker handles kind "m.nobody" in queue "default"; start one that has a handler for it`},
+		}, `wait: context deadline exceeded: no connected worker handles kind "m.nobody" in queue "default"; start one that has a handler for this job kind`},
 		{"queue", func(ctx context.Context) error {
 			_, err := noop.Call(ctx, p.c, heddle.None{}, heddle.JobOptions{Queue: "bulk"})
 			return err
@@ -121,7 +121,7 @@ func TestWaitForWhatIsOpen(t *testing.T) {
 			t.Errorf("%q: %+v, %v", path, why, err)
 		}
 	}
-	explain("files", "open", `the batch "files" is open; to let it finish, call Run.Seal`)
+	explain("files", "open", `the batch "files" is open for more jobs; to let it finish, call Run.Seal`)
 	explain("", "parents", `the job is waiting for "files", an open batch, which cannot finish until it is sealed`)
 	if err := run.Seal(p.ctx, "files"); err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestWaitForWhatIsOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	explain("files", "ended", `the batch "files" has ended: succeeded`)
-	explain("", "open", "the workflow is open; to let it finish, call Run.Seal")
+	explain("", "open", "the workflow is open for more jobs; to let it finish, call Run.Seal")
 	if err := run.Seal(p.ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -86,7 +86,9 @@ func TestAFullMailboxDelaysOnlyItsSenders(t *testing.T) {
 	addBytes(ballast)
 	waiting := s.submit(teller.Job("large"))
 	s.untilOutboxHas(2, "delayed")
-	s.until("the explanation", func() bool { return strings.Contains(fmt.Sprint(waiting.Explain(s.ctx, "")), "that mailbox is full") })
+	s.until("the explanation", func() bool {
+		return strings.Contains(fmt.Sprint(waiting.Explain(s.ctx, "")), "the recipient's mailbox is full")
+	})
 
 	stopped, forced, impatient := s.submit(teller.Job("x")), s.submit(teller.Job("y")), s.submit(teller.Job("impatient"))
 	s.untilOutboxHas(5, "delayed")

@@ -62,10 +62,10 @@ func TestMistakesSayWhatToDo(t *testing.T) {
 			return err
 		}(), []string{`arguments of kind "shop.order"`, "cannot unmarshal string", "; use the same argument type in the submitting program and in the worker"}},
 		{"continuation of another workflow", submit(p.c, func(wf *heddle.Workflow) { wf.Add(price.Job(2, heddle.JobOptions{Name: "b"})).After(job) }),
-			[]string{"invalid: b: parent a belongs to another graph; to continue a workflow that was submitted, use Run.Append and Existing"}},
+			[]string{"invalid: b: parent a belongs to another graph; to depend on a node of a submitted workflow, use Run.Append with Existing"}},
 		{"huge argument", submit(p.c, func(wf *heddle.Workflow) {
 			wf.Add(buy.Job(order{[]string{strings.Repeat("x", 2<<20)}}, heddle.JobOptions{Name: "atlas"}))
-		}), []string{`(node "atlas")`, "; keep large data elsewhere and pass its key, or start the engine with a higher --max-body"}},
+		}), []string{`(node "atlas")`, "; keep large data elsewhere and pass a reference to it, or start the engine with a higher --max-body"}},
 		{"argument without JSON", submit(p.c, func(wf *heddle.Workflow) { wf.Add(price.Job(math.NaN(), heddle.JobOptions{Name: "piano"})) }),
 			[]string{`invalid: piano: arguments of kind "shop.price": json: unsupported value: NaN`}},
 		{"two mistakes of one job", submit(p.c, func(wf *heddle.Workflow) {

@@ -106,7 +106,7 @@ var waysToOutcome = map[string]wayToOutcome{
 	}, heddle.Succeeded, "4", "4"},
 	"dismissal": {"Dismiss", func(s *outcomeScene) {
 		s.sourceFails()
-		s.planSays(&heddlev1.DismissRequest{WorkflowId: s.run.ID(), Path: sourcePath}, `a zero value if they read it: "reader"`)
+		s.planSays(&heddlev1.DismissRequest{WorkflowId: s.run.ID(), Path: sourcePath}, `would read a zero value: "reader"`)
 		s.planSays(&heddlev1.DismissRequest{WorkflowId: s.run.ID(), Path: sourcePath, ResultJson: "4"}, "")
 		s.ok(s.run.Dismiss(s.ctx, sourcePath, nil, ""))
 	}, heddle.Succeeded, "0", "1"},
@@ -330,7 +330,7 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 		"a retry takes back a cancel": func(s *scene) {
 			run := s.submit(s.job.Job("a"))
 			s.ok(run.Cancel(s.ctx))
-			if plan := s.retrySays(run, "takes back the cancel of 1 job"); plan.GetCancelsTakenBack() != 1 {
+			if plan := s.retrySays(run, "reverts the cancellation of 1 job"); plan.GetCancelsTakenBack() != 1 {
 				s.t.Errorf("the plan is %v", plan)
 			}
 		},
@@ -363,7 +363,7 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 			}
 		},
 		"a repair of an overtaken night warns": func(host *scene) {
-			const warning = "a later run of the schedule has succeeded since"
+			const warning = "a later run of the schedule has succeeded in the meantime"
 			s := &outcomeScene{scene: host}
 			s.beginSecondNight()
 			second := s.run
@@ -539,7 +539,7 @@ func (s *periodScene) reportTakes(report *heddle.Run, run string) {
 
 // A scheduled wait follows the fate of the other schedule's latest time.
 func TestScheduledWaitsFollowEveryFate(t *testing.T) {
-	const lost = "skipped or missed the occurrence at"
+	const lost = "its schedule started no run for"
 	scenes := map[string]func(*scene){
 		"FATE_UNSPECIFIED": func(host *scene) {
 			s := beginImports(host, heddle.Schedule{})

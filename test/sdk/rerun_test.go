@@ -184,7 +184,7 @@ func TestResolvedJobs(t *testing.T) {
 			if got := s.namesOf(failures(true)); !slices.Equal(got, []string{"part2"}) {
 				s.t.Errorf("the resolved jobs are %v", got)
 			}
-			if plan := s.planSays(&heddlev1.RetryRequest{WorkflowId: run.ID()}, "1 job that somebody has given up"); plan.GetResolved() != 1 {
+			if plan := s.planSays(&heddlev1.RetryRequest{WorkflowId: run.ID()}, "1 job that somebody already resolved"); plan.GetResolved() != 1 {
 				s.t.Errorf("the plan is %v", plan)
 			}
 			s.limit.Store(3)

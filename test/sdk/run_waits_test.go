@@ -331,7 +331,7 @@ func TestRunWaitsAreShown(t *testing.T) {
 			if got := waiters(); len(got) != 1 || got[0].GetWorkflowId() != waiter.ID() || got[0].GetName() != "other" {
 				s.t.Errorf("the waiters are %v", got)
 			}
-			if _, err := api.Jobs.RunNow(s.ctx, connect.NewRequest(&heddlev1.JobServiceRunNowRequest{Id: waiter.ID()})); !strings.Contains(fmt.Sprint(err), "cancel the node and then dismiss it") {
+			if _, err := api.Jobs.RunNow(s.ctx, connect.NewRequest(&heddlev1.JobServiceRunNowRequest{Id: waiter.ID()})); !strings.Contains(fmt.Sprint(err), "cancel this wait node and then dismiss it") {
 				s.t.Errorf("run now: %v", err)
 			}
 			s.ok(waiter.Cancel(s.ctx, "other"))

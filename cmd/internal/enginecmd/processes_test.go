@@ -153,7 +153,7 @@ func TestWhatToDo(t *testing.T) {
 	serve("create the database first, or name another one in --postgres (or HEDDLE_POSTGRES)", "--postgres", u.String())
 	u.User = url.User("heddle-nobody")
 	serve(" in --postgres (or HEDDLE_POSTGRES)", "--postgres", u.String())
-	serve("a pooler such as PgBouncer rejects settings", "--postgres", pooler(t))
+	serve("a pooler such as PgBouncer rejects unknown settings", "--postgres", pooler(t))
 	serve(`run "engine migrate up"`, "--migrate=false")
 	s := launch(t, "serve", "--postgres", dsn, "--data-dir", dir, "--listen", "127.0.0.1:0")
 	serve("a directory of its own with --data-dir")

@@ -87,7 +87,7 @@ func TestMailErrorsAndHintsNameFlags(t *testing.T) {
 		{"AUTH", "535 5.7.8 no", []string{"--smtp-user=ada", "--smtp-token-file", token}, "it refuses the token in --smtp-token-file: 535"},
 		{"MAIL", "530 5.7.0 log in first", nil, "restart the worker with --smtp-user and HEDDLE_SMTP_PASSWORD"},
 		{"MAIL", "553 5.7.1 not yours", nil, "lets you send as shop@example.com, or change --smtp-from or --smtp-bounce-to"},
-		{".", "450 4.7.1 too much mail", nil, "set a limit or --smtp-connections"},
+		{".", "450 4.7.1 too much mail", nil, "set a rate limit or --smtp-connections"},
 	} {
 		cfg := mailConfig(t, mailtest.ServeScript(t, mailtest.At(c.verb, c.reply)).Addr, c.flags...)
 		e := sdktest.New(t)

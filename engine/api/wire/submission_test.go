@@ -36,7 +36,7 @@ func TestSubmissionRefuses(t *testing.T) {
 		{"queue length", `{"job":{"kind":"k","queue":"` + long + `"}}`, `job.queue: 201 bytes are over the limit of 200`},
 		{"priority", `{"job":{"kind":"k","priority":7}}`, `job.priority: 7 is not in 0..4`},
 		{"key", `{"job":{"kind":"k","key":"` + long + `"}}`, `job.key: 201 bytes are over the limit of 200`},
-		{"tenant", `{"job":{"kind":"k","tenant":"tenant/a"}}`, `job.tenant: "tenant/a" begins with "tenant/", a prefix reserved for the resources that every job uses automatically; choose another name, or set the tenant of the job`},
+		{"tenant", `{"job":{"kind":"k","tenant":"tenant/a"}}`, `job.tenant: "tenant/a" begins with "tenant/", a prefix reserved for limits on queues, kinds, keys and tenants; choose another name, or set the tenant of the job`},
 		{"uses", `{"job":{"kind":"k","uses":["gpu","smtp/*"]}}`, `job.uses: "smtp/*" has a "*", which is allowed only in a limit's match pattern; name a single resource, such as "smtp/gmail.com"`},
 		{"run_at", `{"job":{"kind":"k","runAt":"1969-12-31T23:59:59Z"}}`, `job.run_at: 1969-12-31T23:59:59Z is before 1970`},
 		{"args both", `{"job":{"kind":"k","args":"e30=","argsJson":"{}"}}`, `job.args_json: is set, but so is args; set only one of them`},

@@ -62,7 +62,7 @@ SELECT r.ord::int4 AS ord, a.finished_at::timestamptz AS finished_at
        SELECT i.finished_at FROM attempts i
         WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN $3::uuid AND $4::uuid
           AND (i.how IN (2, 5) OR i.how = 4 AND (r.flags < 0 OR r.flags & 4096 <> 0) OR heddle_has_code(i.error_codes, i.error, 'heddle.lost')
-               OR r.flags & 4096 <> 0 AND heddle_has_code(i.error_codes, i.error, 'heddle.timeout'))
+               OR r.flags & 4096 <> 0 AND i.how < 10 AND heddle_has_code(i.error_codes, i.error, 'heddle.timeout'))
         ORDER BY i.turn LIMIT 1000) a
 UNION ALL
 SELECT r.ord::int4, NULL::timestamptz FROM r WHERE r.flags < 0 OR heddle_has_code(r.error_codes, r.error, 'heddle.lost')

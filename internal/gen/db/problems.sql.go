@@ -245,7 +245,7 @@ SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, a.error_codes
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) u
  CROSS JOIN LATERAL (SELECT i.how, i.error, i.error_codes FROM attempts i WHERE i.workflow_id = u.id AND i.node = u.node
                         AND i.workflow_id BETWEEN $4::uuid AND $5::uuid ORDER BY i.turn DESC LIMIT 1) a
- WHERE a.how = 8 OR a.how = 3 AND (EXISTS (SELECT FROM unnest($6::text[]) code WHERE heddle_has_code(a.error_codes, a.error, code)) OR heddle_is_declined(a.error_codes))
+ WHERE a.how = 8 OR a.how = 3 AND (EXISTS (SELECT FROM unnest($6::text[]) code WHERE heddle_has_code(a.error_codes, a.error, code)) OR heddle_has_code(a.error_codes, a.error, 'heddle.declined'))
 `
 
 type LastRefusalsParams struct {
@@ -523,7 +523,7 @@ SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error, l.held, l.codec_fai
          WHERE i.workflow_id = l.workflow_id AND i.node = l.node AND i.turn > l.turn - 1000 AND i.attempt = l.attempt
            AND CASE WHEN l.declined
                     THEN i.turn > (SELECT coalesce(max(o.turn), -1) FROM attempts o
-                                    WHERE o.workflow_id = l.workflow_id AND o.node = l.node AND o.turn > l.turn - 1000 AND NOT heddle_is_declined(o.error_codes))
+                                    WHERE o.workflow_id = l.workflow_id AND o.node = l.node AND o.turn > l.turn - 1000 AND NOT heddle_has_code(o.error_codes, o.error, 'heddle.declined'))
                     ELSE i.how = 8 OR i.how = 3 AND EXISTS (SELECT FROM unnest($1::text[]) code WHERE heddle_has_code(i.error_codes, i.error, code)) END)::timestamptz AS since
   FROM (SELECT generate_subscripts($2::int4[], 1) AS part, unnest($2::int4[]) AS route, unnest($3::text[]) AS key,
                unnest($4::int2[]) AS priority, unnest($5::timestamptz[]) AS low) s
@@ -536,7 +536,7 @@ SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error, l.held, l.codec_fai
       FROM (SELECT n.workflow_id, n.node, n.turn, n.attempt FROM jobs n
              WHERE n.state = 1 AND n.route = s.route AND n.key = s.key AND n.priority = s.priority AND n.run_at >= COALESCE(s.low, statement_timestamp())
              ORDER BY n.run_at LIMIT $6::int4) j
-     CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.error_codes, i.finished_at, (i.how = 3 AND heddle_is_declined(i.error_codes))::bool AS declined FROM attempts i
+     CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.error_codes, i.finished_at, (i.how = 3 AND heddle_has_code(i.error_codes, i.error, 'heddle.declined'))::bool AS declined FROM attempts i
                           WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
      WHERE j.turn > j.attempt AND (a.declined OR a.how = 8 OR a.how = 3 AND EXISTS (SELECT FROM unnest($1::text[]) code WHERE heddle_has_code(a.error_codes, a.error, code)))
      ORDER BY a.declined, a.turn - a.attempt DESC, a.finished_at) l

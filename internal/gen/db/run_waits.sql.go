@@ -580,7 +580,7 @@ func (q *Queries) RunWaitsFor(ctx context.Context, arg RunWaitsForParams) ([]Run
 }
 
 const setErrorsWithCodes = `-- name: SetErrorsWithCodes :exec
-UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = r.error, error_codes = nullif(r.error_codes, '')
+UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = r.error, error_codes = r.error_codes
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::text[]) AS error, unnest($4::text[]) AS error_codes) r
  WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
 `

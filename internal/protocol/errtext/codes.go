@@ -23,16 +23,20 @@ func CodesOf(m Message) errcode.Set {
 	return codes.With(inferCodes(m.GetError())...)
 }
 
-// StoredCodes returns the codes of a row, given its columns error_codes and error. Earlier releases left error_codes NULL,
-// or set only errcode.Timeout out of Heddle's own codes. For such rows, the rest is inferred from the text.
+// StoredCodes returns the codes of a row, given its columns error_codes and error. If an earlier release left error_codes
+// NULL, they are inferred from the text.
 func StoredCodes(stored *string, text string) errcode.Set {
-	switch {
-	case stored == nil:
+	if stored == nil {
 		return errcode.SetOf(inferCodes(text))
-	case *stored == errcode.Timeout:
-		return errcode.Set(*stored).With(inferCodes(text)...)
 	}
 	return errcode.Set(*stored)
+}
+
+// MayHaveRun reports whether an attempt may have done its work despite its error. The phrases count for every release,
+// because a flow or handler that passes on the error of such work keeps only its text.
+func MayHaveRun(m Message) bool {
+	codes := errcode.SetOf(m.GetErrorCodes()).With(inferCodes(m.GetError())...)
+	return codes.Has(errcode.NoResponse, errcode.Lost) || MayHaveBeenDelivered(m)
 }
 
 // MayHaveBeenDelivered reports whether an error says that an email may have been delivered. The text counts for every

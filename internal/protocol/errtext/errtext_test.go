@@ -29,6 +29,7 @@ func TestTextsOfReleasesAreRead(t *testing.T) {
 		"the attempt was lost after it had been told to stop":         implies(errcode.Lost),
 		"the mail may have been delivered: it was sent in full":       func(s string) bool { return MayHaveBeenDelivered(&heddlev1.Job{Error: s, ErrorCodesComplete: true}) },
 		"snoozed for 5s: mails are held back until 20:05:30 UTC: 535": func(s string) bool { return implies(errcode.Held)(s) && WhyTurnedAway(s) == "535" },
+		`"pay" failed: EOF; the call may have run`:                    func(s string) bool { return MayHaveRun(&heddlev1.Job{Error: s, ErrorCodesComplete: true}) },
 		"held back: 535": IsHeldBack,
 		"codec: encryption cannot decode a payload":                           implies(errcode.Codec),
 		"gpu is closed until 2030-01-01 09:00:00 UTC":                         func(s string) bool { return ClosedResource(s) == "gpu" },

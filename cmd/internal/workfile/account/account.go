@@ -19,7 +19,6 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/protocol/batchlist"
-	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
@@ -351,7 +350,7 @@ func (s *scan) lookBack(ctx context.Context, line *Line) error {
 		return nil
 	}
 	done := 0
-	if line.Status == Succeeded || unanswered(job) {
+	if line.Status == Succeeded || errtext.MayHaveRun(job) {
 		done = 1
 	}
 	endedByItsAttempt := line.Status == Succeeded || line.Status == Failed
@@ -362,7 +361,7 @@ func (s *scan) lookBack(ctx context.Context, line *Line) error {
 		}
 		attempts := slices.SortedStableFunc(slices.Values(whole.GetAttempts()), func(a, b *heddlev1.Attempt) int { return int(a.GetAttempt() - b.GetAttempt()) })
 		for _, a := range attempts {
-			if a.GetHow() == "lost" || a.GetHow() == "succeeded" || unanswered(a) {
+			if a.GetHow() == "lost" || a.GetHow() == "succeeded" || errtext.MayHaveRun(a) {
 				done++
 			}
 			if line.Status != Succeeded && job.GetError() == "" && a.GetError() != "" {
@@ -393,9 +392,4 @@ func valuesOf(job *heddlev1.Job) []byte {
 		return job.GetArgs()
 	}
 	return placeholder.JSON(call.Row)
-}
-
-// unanswered reports whether an attempt with this error may have done its work all the same.
-func unanswered(m errtext.Message) bool {
-	return errtext.MayHaveBeenDelivered(m) || errtext.CodesOf(m).Has(errcode.NoResponse, errcode.Lost)
 }

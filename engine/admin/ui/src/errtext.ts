@@ -13,23 +13,15 @@ interface WithError {
   errorCodesComplete?: boolean;
 }
 
-/** Whether an error has a code. Older engines send no codes, and the phrase stands for it. */
-function hasCode({ error = "", errorCodes = [], errorCodesComplete }: WithError, code: string, phrase: RegExp): boolean {
-  return errorCodesComplete ? errorCodes.includes(code) : phrase.test(error);
-}
-
-/** Whether an attempt may have done its work despite its error. */
-export function isUnanswered(attempt: WithError): boolean {
-  return (
-    [attempt.error, attempt.errorCodes].some((textOrCodes) => textOrCodes?.includes(MAY_HAVE_BEEN_DELIVERED)) ||
-    hasCode(attempt, "heddle.no_response", /the call may have run/) ||
-    hasCode(attempt, "heddle.lost", /the worker (".*" )?was lost|the attempt was lost/)
-  );
+/** Whether an attempt may have done its work despite its error. A flow that passes such an error on keeps only its text. */
+export function isUnanswered({ error = "", errorCodes = [] }: WithError): boolean {
+  if ([MAY_HAVE_BEEN_DELIVERED, "heddle.no_response", "heddle.lost"].some((code) => errorCodes.includes(code))) return true;
+  return error.includes(MAY_HAVE_BEEN_DELIVERED) || error.includes("the call may have run") || /the worker (".*" )?was lost|the attempt was lost/.test(error);
 }
 
 /** Whether a flow is stuck because its code has neither a Since that it has stored, nor a call below that. */
-export function asksToPassOver(stuck: WithError = {}): boolean {
-  return hasCode(stuck, "heddle.since_missing", /, which lets it pass over such calls/);
+export function asksToPassOver({ error = "", errorCodes = [], errorCodesComplete }: WithError = {}): boolean {
+  return errorCodesComplete ? errorCodes.includes("heddle.since_missing") : error.includes(", which lets it pass over such calls");
 }
 
 /** Whether a refusal names a field of the request, as an engine of an earlier release does for one that it does not know. */

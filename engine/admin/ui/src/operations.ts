@@ -135,7 +135,7 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
     tagged,
     notes: [...(tagged > 0 ? [`This includes ${countText(tagged, "workflow")} with that tag.`] : []), ...(counted.notes ?? []), ...startedNotes(counted.startedRuns)],
     spared: Number(counted.spared ?? 0),
-    warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} whose work may not be undone. ` : "",
+    warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} whose work might still need to be undone. ` : "",
     text: countText(jobs, words[action].flows || findsFlows(selection.filter) ? "flow" : "job") + (deletes && workflows > 0 ? ` and ${countText(workflows, "workflow")}` : ""),
     ...(deletes && jobs > MAX_UNTYPED_DELETIONS ? { typed: String(jobs) } : {}),
   };

@@ -160,8 +160,9 @@ export class Flow {
 
   /**
    * Registers a compensation that runs if the flow fails or is cancelled. Undo functions run in reverse order, and stop at
-   * the first failure. In a concurrent branch, use the call's `undo` option instead, because the line after an await is
-   * never reached if another branch fails first.
+   * the first failure. Call `f.undo` before you start the work that it compensates: a line after the `await` is never reached
+   * if the work is interrupted, or if a concurrent branch fails first. If the compensation needs the work's result, use the
+   * `undo` option of the step or child instead.
    */
   undo(fn: () => unknown): void {
     this.round.driver.request(() => {

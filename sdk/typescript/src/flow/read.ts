@@ -110,7 +110,7 @@ export function readArgs(round: Ledger, schema: Schema<unknown> | undefined): un
   const dropped = first && !first.tooMany ? gaps.extra.find((path) => !first.extra.includes(path)) : undefined;
   if (dropped !== undefined) {
     // Arguments from again are the flow's state, and the next again would lose the field for good.
-    const text = `would ignore the field ${quote(dropped)} of their arguments, and lose it at the next again()`;
+    const text = `would ignore the field ${quote(dropped)} of their arguments, and lose it at the next again`;
     round.preview?.add(state.continued ? "drops field" : "changed", text);
     if (state.continued && !round.preview) round.droppedField = dropped;
   }

@@ -31,7 +31,7 @@ export function withoutIndexInRequest(text: string): string {
 
 /** Returns the engine's reason for refusing one item, without the code and the index, which mean nothing to the item's owner. */
 export function reasonText(reason: string | undefined): string {
-  return reason?.replace(/^(\[\w+\] )?(\w+\[\d+\](\.|: ))?/, "") || "the engine did not say why";
+  return reason?.replace(/^(\[\w+\] )?(\w+\[\d+\](\.|: ))?/, "") || "the engine gave no reason";
 }
 
 // The rest is about the reason that is stored in place of a lost result. It quotes the errors of json.ts.
