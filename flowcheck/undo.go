@@ -23,7 +23,7 @@ func (c *checker) checkUndos(statements []ast.Stmt, body *ast.BlockStmt) {
 			work, result = call, variable
 		case c.calleeName(call) == undoMethod:
 			if work != nil && c.undoesWorkAbove(call, work, result, body) {
-				c.report(call, "this Undo is below %s, so it is not registered if a cancellation or a crash interrupts that call; "+
+				c.report(call, "this Undo comes after %s, so the undo function is not registered if a cancellation or a crash interrupts that call; "+
 					"move the Undo above the call, and identify the work to undo by an ID that you choose in advance",
 					types.ExprString(work.Fun))
 			}

@@ -39,7 +39,7 @@ func (c *checker) checkIfRegistration(node ast.Node) {
 	}
 	for _, since := range c.sincesOfValue(call.Args[1]) {
 		if !slices.Contains(kind.Known, since.Name) {
-			c.report(call, "f.Since(%q) at %s is not listed by this kind, so its flows get stuck there; add the name to Versioned in the flow kind's declaration", since.Name, since.Place)
+			c.report(call, "f.Since(%q) at %s is not listed by this kind, so flows get stuck at that line; add the name to the arguments of Versioned in the flow kind's declaration", since.Name, since.Place)
 		}
 	}
 }

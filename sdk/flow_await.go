@@ -107,7 +107,7 @@ func readAnswerOfAwait(f *Flow, c *round.Call, known *attempt.Known, into any) e
 		return nil // a result that the other run has lost must not hold up a flow that ignores it
 	}
 	if len(c.GetResult()) == 0 && !c.Guessed() && !pointsToNone(into) {
-		f.round.Warn("the awaited run has no result, so the flow gets the zero value; call Await with the run's own kind, or use heddle.None if you expect no result", "call", c.GetName())
+		f.round.Warn("the awaited run has no result, so the flow gets the zero value; call Await on the kind that the run was submitted with, or use the result type heddle.None if you expect no result", "call", c.GetName())
 	}
 	decodeOrExitStuck(c, known, c.GetResult(), into)
 	return nil

@@ -145,7 +145,7 @@ func decodeOrExitStuck(c *round.Call, known *attempt.Known, stored []byte, into 
 		if c.GetType() == heddlev1.CallType_CALL_TYPE_STEP {
 			what = "step"
 		}
-		c.ExitUnreadable("the result of the call %q does not fit the type %v: %v; change the type, or dismiss the %s with a compatible result if no later call depends on it",
+		c.ExitUnreadable("the result of the call %q does not fit the type %v: %v; change the type or, if no later call depends on the result, dismiss the %s with a replacement result (heddle dismiss ID/CALL --result JSON)",
 			c.GetName(), pointeeType(into), withoutValues(err), what)
 	}
 }
@@ -409,7 +409,7 @@ func (s untypedSignal) decodeMessage(c *round.Call, into any) {
 	err := decode(c.GetResult(), into)
 	c.Round().DeclineIf(findUnknown(s.known, c.GetResult(), pointeeType(into), err, inMessage(s.name)))
 	if err != nil {
-		c.ExitUnreadable("the message of the call %q does not fit the type %v: %v; change the type back", c.GetName(), pointeeType(into), withoutValues(err))
+		c.ExitUnreadable("the message received by the call %q does not fit the type %v: %v; change the type back", c.GetName(), pointeeType(into), withoutValues(err))
 	}
 	c.Round().CheckMessage(c, gapsUnlessListed(s.known, c.GetResult(), pointeeType(into)))
 }

@@ -80,7 +80,7 @@ func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 func (o *JobOptions) checkStorable() error {
 	switch {
 	case !o.uniqueOptions().canBeDefaults():
-		return errors.New("a unique key or its options are set, but all jobs of a kind cannot share one key, since they would count as duplicates; " +
+		return errors.New("a unique key or its options are set, but as a default it would give every job of the kind the same key, making them all duplicates; " +
 			"set UniqueByValues instead, or set Unique on each job")
 	case o.UniqueByArgs && !o.UniqueByValues:
 		return errors.New("UniqueByArgs is set, but only the Go SDK can compute such unique keys, so jobs from other clients would not be deduplicated; set UniqueByValues instead")

@@ -52,7 +52,7 @@ func markCondition(m Mark) (*heddlev1.Mark, error) {
 			return &known, nil
 		}
 	}
-	return nil, fmt.Errorf("mark: %q is not a mark; use a constant such as MarkUndoFailed", m)
+	return nil, fmt.Errorf("mark: %q is not a compensation status; use a constant such as MarkUndoFailed", m)
 }
 
 // DismissMark records that someone has dealt with the compensation status ([Mark]) of the flow at path. The flow is no

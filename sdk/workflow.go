@@ -333,7 +333,7 @@ func (n *Node) addParents(j joinRule, count int, parents []Parent) {
 		return
 	case n.join != joinNone && (n.join != j || j == joinAtLeast):
 		n.builder.addError(n.location(), errors.New("a node can use either After, or AfterAny, or one AfterAtLeast; "+
-			"to combine two conditions, put one on an empty batch, and make that batch a parent of the node"))
+			"to combine two conditions, add an empty batch that waits for the first condition, and make the node depend on that batch"))
 		return
 	case j == joinAtLeast && (count < 1 || count > len(parents)):
 		n.builder.addError(n.location(), fmt.Errorf("AfterAtLeast(%d) of %d parents: must be 1 to %d", count, len(parents), len(parents)))
@@ -361,7 +361,7 @@ func (n *Node) addParent(p Parent) {
 	case c.on == 0 || c.on&^Always != 0:
 		n.builder.addError(n.location(), fmt.Errorf("set of outcomes %d: must be 1 to %d; combine constants such as Succeeded and Failed", c.on, Always))
 	case c.node == nil && !n.builder.allowsExisting:
-		n.builder.addError(n.location(), fmt.Errorf("parent %q: Existing only works for nodes that are appended to a workflow", c.path))
+		n.builder.addError(n.location(), fmt.Errorf("parent %q: Existing only works for nodes that are appended to a submitted workflow; in a new workflow, pass the parent node itself", c.path))
 	case c.node != nil && c.node.builder != n.builder:
 		n.builder.addError(n.location(), fmt.Errorf("parent %s belongs to another graph; to depend on a node of a submitted workflow, use Run.Append with Existing, or wait for the node with Ended", c.node.location()))
 	default:

@@ -89,7 +89,7 @@ func (l Lock) acquire(f *heddle.Flow, key string, limit time.Duration) (*Place, 
 	case !validName.MatchString(l.name):
 		r.ExitStuck("lock %.100q: the name must have 1 to 30 letters, digits, spaces, dots, dashes and underscores", l.name)
 	case l.places < 1 || l.places > maxPlaces:
-		r.ExitStuck("lock %q: places %d: must be 1 to %d; to let more flows run at once, spread them over several lock keys", l.name, l.places, maxPlaces)
+		r.ExitStuck("lock %q: places %d: must be 1 to %d (the number of flows that may hold the lock at once); to allow more, spread the flows over several lock keys", l.name, l.places, maxPlaces)
 	}
 	p := &Place{flow: f, round: r, claim: claim{
 		KeeperKey: l.keeperKey(key), Queue: l.queue, Places: l.places, Limit: limit, Holder: f.Address(), MayHold: r.MayHoldUnknownPlace(),

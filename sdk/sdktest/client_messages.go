@@ -72,7 +72,7 @@ func (e *Engine) servePost(req *heddlev1.PostRequest) (*heddlev1.PostResponse, e
 		e.drain()
 		res.State = m.state()
 		if res.State == heddlev1.MessageState_MESSAGE_STATE_WAITING || res.State == heddlev1.MessageState_MESSAGE_STATE_RECEIVED {
-			return nil, idleError{fmt.Errorf("sdktest: there is no reply yet, because %s; post the message with an ID, call Advance, and post it again with Reply", m.run.explain(m.node)[0].Text)}
+			return nil, idleError{fmt.Errorf("sdktest: there is no reply yet, because %s; post the message with PostOptions.ID, call Advance, and post it again with the same ID and PostOptions.Reply", m.run.explain(m.node)[0].Text)}
 		}
 		res.Reply = m.reply.GetValue()
 		res.Error = m.reply.GetError()

@@ -107,7 +107,7 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 	}
 	switch {
 	case n.State == dag.Ended && n.Stopped:
-		return one("failed fast", "%s was stopped because an enclosing batch failed fast; it continues once that batch's failures are retried or dismissed", r.called(id))
+		return one("failed fast", "%s was stopped because an enclosing batch failed fast; it continues once that batch's failed jobs are retried or dismissed (counted as succeeded)", r.called(id))
 	case n.Queued:
 		return []heddle.Reason{r.explainQueued(id)}
 	case n.State == dag.Ended && j.err != "":
@@ -166,7 +166,7 @@ func (r *Run) explainQueued(id dag.ID) heddle.Reason {
 	for batch.Queued {
 		batch = r.sim.Node(batch.Batch)
 	}
-	text := fmt.Sprintf("%s is waiting for a place in %s, whose concurrency limit is %d", r.called(id), r.called(batch.ID), batch.Concurrency)
+	text := fmt.Sprintf("%s is waiting because %s has reached its concurrency limit of %d", r.called(id), r.called(batch.ID), batch.Concurrency)
 	return heddle.Reason{Code: "concurrency", Text: text, Nodes: []int{int(batch.ID)}}
 }
 

@@ -97,7 +97,7 @@ func TestANewCheckDoesNotFailAStrictFlowThatIsPastIt(t *testing.T) {
 	d.shipOrRefund(noChange)
 	d.shipOrRefund(func(*heddle.Flow) error { return errors.New("no") })
 	d.Advance(2 * time.Hour)
-	d.isStuck("wrap the new check in f.Since", "pay ship")
+	d.isStuck("if new code returns that error, wrap the code in f.Since", "pay ship")
 	d.shipOrRefund(func(f *heddle.Flow) error {
 		if f.Since("check") {
 			return errors.New("no")

@@ -261,7 +261,7 @@ func (e *Engine) reply(m *message, into any) error {
 	case state == heddlev1.MessageState_MESSAGE_STATE_UNREAD:
 		return fmt.Errorf("post %s: %w: the flow finished without receiving the message", m.signal, heddle.ErrNoResult)
 	default:
-		e.t.Fatalf("sdktest: post %s: there is no reply yet, because %s; to let time pass, post the message with an ID, call Advance, and post it again with Reply",
+		e.t.Fatalf("sdktest: post %s: there is no reply yet, because %s; to let time pass, post the message with PostOptions.ID, call Advance, and post it again with the same ID and PostOptions.Reply",
 			m.signal, r.explain(m.node)[0].Text)
 	}
 	return nil

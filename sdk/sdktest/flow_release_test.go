@@ -159,7 +159,7 @@ func TestFlowsKeepTheirWordThroughReleases(t *testing.T) {
 			d.lines("pay", "undo refund", "wait")
 			d.lines("check", "pay", "undo refund", "wait")
 			d.Advance(time.Hour)
-			d.isStuck("wrap the new check in f.Since", "pay")
+			d.isStuck("if new code returns that error, wrap the code in f.Since", "pay")
 			d.run.Dismiss("", nil)
 			d.Drain()
 			d.hasEnded(heddle.Failed, heddle.MarkUndoSkipped, "pay")

@@ -374,7 +374,7 @@ func TestADismissalWaivesOnlyTheStoredSince(t *testing.T) {
 			d.Advance(time.Hour)
 			release(d, code{refunds: true})
 			d.Advance(time.Hour)
-			d.isStuck(`"prepay" after "since second"`, "notify 110 prepay")
+			d.isStuck(`"prepay" after the f.Since check "since second"`, "notify 110 prepay")
 		},
 		"undo functions are owed": func(d rollingDeploy) {
 			release(d, code{})
@@ -394,7 +394,7 @@ func TestADismissalWaivesOnlyTheStoredSince(t *testing.T) {
 			release(d, code{first: true, refunds: true})
 			release(d, code{refunds: true})
 			d.Advance(time.Hour)
-			d.isStuck(`"notify" after "since first"`, "notify 110")
+			d.isStuck(`"notify" after the f.Since check "since first"`, "notify 110")
 			d.run.Dismiss("", nil)
 			d.Drain()
 			play(d)

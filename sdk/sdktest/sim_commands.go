@@ -58,7 +58,7 @@ func (s *simServer) findRun(id string) (*Run, error) {
 	if r := s.e.targetByID(id); r != nil {
 		return r, nil
 	}
-	return nil, fmt.Errorf("%w: workflow %s; work that was submitted in a transaction does not reach heddle sim", heddle.ErrNotFound, id)
+	return nil, fmt.Errorf("%w: workflow %s; if it was submitted in a transaction, heddle sim cannot see it, because the simulator does not read your database", heddle.ErrNotFound, id)
 }
 
 // pathRequest names a node by its path.

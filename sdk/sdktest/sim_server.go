@@ -133,7 +133,7 @@ func (s *simServer) nextNumber() uint64 {
 // withoutGoAdvice rewords the engine's texts for tests in other languages.
 var withoutGoAdvice = strings.NewReplacer(
 	"sdktest: ", "", "sdktest.Post", "post", "call AllowUnreached", "list them in allowUnreached", "call Seal", "seal it",
-	"post the message with an ID, call Advance, and post it again with Reply", "advance the clock before you await the reply",
+	"post the message with PostOptions.ID, call Advance, and post it again with the same ID and PostOptions.Reply", "advance the clock before you await the reply",
 	"call Advance", "advance the clock",
 )
 

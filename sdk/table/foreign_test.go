@@ -47,7 +47,7 @@ func TestTheRealCause(t *testing.T) {
 		archive(t, "mimetype", "", "content.xml", ""): "OpenDocument",
 		archive(t, "Index/Document.iwa", ""):          "Numbers",
 		archive(t, "_rels/.rels", "<Relationships"):   "the workbook is damaged: _rels/.rels: XML syntax error",
-		workbook(t, "", "hidden:"+grid("a", "1")):     `a hidden one such as "S1", set sheet`,
+		workbook(t, "", "hidden:"+grid("a", "1")):     `a hidden one such as "S1", set the "sheet" option`,
 		"# export\n\n{\"a\":1}\n":                     "JSON Lines data starts on line 3",
 		"Export\n{\"a\":1,\"b\":2}\n":                 "JSON Lines data starts on line 2",
 		// These only look like something else.

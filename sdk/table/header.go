@@ -56,7 +56,7 @@ func findHeader(head []record, o Options, sheet bool) (*header, error) {
 	if o.HeaderRow != 0 {
 		at := slices.IndexFunc(head, func(r record) bool { return r.number == o.HeaderRow })
 		if at < 0 {
-			return nil, fmt.Errorf("header-row is %d, but that row is empty or too far from the top; the first non-empty row is %s",
+			return nil, fmt.Errorf("the \"header-row\" option is %d, but that row is empty or too far from the top; the first non-empty row is %s",
 				o.HeaderRow, newHeader(head[0], sheet, o).place(head[0].number))
 		}
 		head = head[at : at+1]
@@ -99,9 +99,9 @@ func (h *header) refuseTitle(head []record) error {
 			r.cells = r.cells[h.named()-1:] // before it, the rows may be numbered
 		}
 		if filled(r) > 1 {
-			wayOut := "set header-row to the row with the column names"
+			wayOut := "set the \"header-row\" option to the number of the row with the column names"
 			if !h.sheet {
-				wayOut += ", or, if the table has only one column, set delimiter to a character that the text does not contain"
+				wayOut += ", or, if the table has only one column, set the \"delimiter\" option to a character that the text does not contain"
 			}
 			return fmt.Errorf("%s has one cell, %s, but %s has %d; %s", h.place(h.number), list(h.names), h.place(r.number), filled(r), wayOut)
 		}

@@ -124,7 +124,7 @@ func TestSheets(t *testing.T) {
 		"the one that is not hidden":  {[]string{"hidden:" + that, this}, table.Options{}, "row 2: a=1"},
 		"the one that is not empty":   {[]string{"", this}, table.Options{}, "row 2: a=1"},
 		"the named one":               {[]string{this, "hidden:" + that}, table.Options{Sheet: "s2"}, "row 2: a=2"},
-		"two that fit":                {[]string{this, that}, table.Options{}, `"S1" and "S2" could both hold the table; set sheet`},
+		"two that fit":                {[]string{this, that}, table.Options{}, `"S1" and "S2" could both hold the table; set the "sheet" option`},
 		"a name that is not there":    {[]string{this, that}, table.Options{Sheet: "People"}, `"People" is missing or empty; the sheets are "S1", "S2"`},
 		"none that fits":              {[]string{notes, this}, table.Options{Columns: []string{"b"}}, `sheet "S2": there is no column "b"; row 1 has "a"`},
 		"nothing at all":              {[]string{"", "<row/>"}, table.Options{}, "the table is empty"},

@@ -133,11 +133,11 @@ func (h *header) damage(cell string) string {
 		// Most such files come from Windows in Western Europe and America. Whoever
 		// sees the text as it would be read knows whether this one does.
 		text, _ := charmap.Windows1252.NewDecoder().String(cell) // it has every byte
-		return fmt.Sprintf("%q is not UTF-8; save the file as UTF-8, or set encoding to the file's encoding; in windows-1252, this value reads %q", cell, text)
+		return fmt.Sprintf("%q is not UTF-8; save the file as UTF-8, or set the \"encoding\" option to the file's encoding; in windows-1252, this value reads %q", cell, text)
 	case h.options.Encoding != "" && strings.ContainsRune(cell, utf8.RuneError):
-		return fmt.Sprintf("%q has bytes that are not %s; set encoding to the file's actual encoding", cell, h.options.Encoding)
+		return fmt.Sprintf("%q has bytes that are not %s; set the \"encoding\" option to the file's actual encoding", cell, h.options.Encoding)
 	case strings.ContainsRune(cell, 0):
-		return fmt.Sprintf("%q has a NUL character, so the file is damaged or uses another encoding; check the file, or set encoding", cell)
+		return fmt.Sprintf("%q has a NUL character, so the file is damaged or uses another encoding; check the file, or set the \"encoding\" option", cell)
 	}
 	return ""
 }
@@ -193,7 +193,7 @@ func findDelimiter(sample []byte, line int, whole bool, o Options) (byte, *heade
 				found, by = h, i
 			}
 		case len(h.names) > 1:
-			return 0, nil, fmt.Errorf("%s can be read with %s or %s as the delimiter; set delimiter", h.place(h.number), delimiters[by].name, d.name)
+			return 0, nil, fmt.Errorf("%s can be read with %s or %s as the delimiter; set the \"delimiter\" option", h.place(h.number), delimiters[by].name, d.name)
 		}
 	}
 	if found == nil || len(found.names) == 1 && firstErr != nil {

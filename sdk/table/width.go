@@ -52,7 +52,7 @@ func (h *header) checkWidth(r record) (odd bool, err error) {
 	case !h.options.StrictWidth:
 		return true, nil
 	case short:
-		problem = "; add the missing delimiter, or set ragged if lines omit trailing empty cells (ragged turns off this check, so values in the wrong column go undetected)"
+		problem = "; add the missing delimiter, or set the \"ragged\" option if lines omit trailing empty cells (the option turns off this check, so values in the wrong column go undetected)"
 	default:
 		problem = "; put quotation marks around a value that contains the delimiter, or remove the extra delimiter"
 	}

@@ -16,7 +16,7 @@ func TestOddWidth(t *testing.T) {
 		strict string // the error with StrictWidth
 	}{
 		"even":                         {text: "a,b\n1,2\n\n,,,\n3,"},
-		"a lost comma":                 {text: "a,b,c\n1,2,3\n4 5,6\n7,8,9\n", odd: []int{3}, strict: "line 3 has 2 cells where the header has 3; add the missing delimiter, or set ragged"},
+		"a lost comma":                 {text: "a,b,c\n1,2,3\n4 5,6\n7,8,9\n", odd: []int{3}, strict: "line 3 has 2 cells where the header has 3; add the missing delimiter, or set the \"ragged\" option"},
 		"a comma in a name":            {text: "a,b,c\n1,2,\nBerg, Bo,2,\n", odd: []int{3}, strict: "line 3 has 4 cells where the header has 3; put quotation marks"},
 		"a comma in the only name":     {text: "a,b,c\nBerg, Bo,2,\n", odd: []int{2}, strict: "line 2 has 4 cells"},
 		"all lines are short":          {text: "a,b,c\n1,2\n3,4\n", odd: []int{2, 3}, strict: "line 2 has 2 cells"},

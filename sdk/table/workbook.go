@@ -226,7 +226,7 @@ func (b *workbook) find(o Options) (*sheet, *header, error) {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("sheet %q: %w", s.name, err))
 		case found != nil:
-			return nil, nil, fmt.Errorf("the sheets %q and %q could both hold the table; set sheet to choose one", found.name, s.name)
+			return nil, nil, fmt.Errorf("the sheets %q and %q could both hold the table; set the \"sheet\" option to choose one", found.name, s.name)
 		default:
 			found, h = s, its
 		}
@@ -240,7 +240,7 @@ func (b *workbook) find(o Options) (*sheet, *header, error) {
 		return nil, nil, fmt.Errorf("the sheet %q is missing or empty; the sheets are %s", o.Sheet, list(names))
 	}
 	if at := slices.IndexFunc(b.sheets, func(s *sheet) bool { return s.hidden }); at >= 0 {
-		return nil, nil, fmt.Errorf("the visible sheets are empty; to read a hidden one such as %q, set sheet", b.sheets[at].name)
+		return nil, nil, fmt.Errorf("the visible sheets are empty; to read a hidden one such as %q, set the \"sheet\" option", b.sheets[at].name)
 	}
 	return nil, nil, errEmpty
 }

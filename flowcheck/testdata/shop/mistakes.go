@@ -182,11 +182,11 @@ func lateUndos(f *heddle.Flow) error {
 	if _, err := Pay.Run(f, 1); err != nil {
 		return err
 	}
-	f.Undo(func() error { return refund("first") }) // want this Undo is below Pay.Run
+	f.Undo(func() error { return refund("first") }) // want this Undo comes after Pay.Run
 	receipt, _ := Pay.Run(f, 2)
-	f.Undo(func() error { return refund(receipt) }) // want this Undo is below Pay.Run
+	f.Undo(func() error { return refund(receipt) }) // want this Undo comes after Pay.Run
 	err := heddle.DoStep(f, "pay", func(context.Context) error { return nil })
-	f.Undo(func() error { return refund("last") }) // want this Undo is below heddle.DoStep
+	f.Undo(func() error { return refund("last") }) // want this Undo comes after heddle.DoStep
 	return err
 }
 
@@ -200,7 +200,7 @@ func travel(f *heddle.Flow, _ int) error {
 func unlistedChanges(w heddle.Registry) {
 	helpers.Trip.Do(w, travel) // want f.Since("tasks") at helpers.go:
 	versioned := Sell.Versioned()
-	versioned.Handle(w, func(f *heddle.Flow, _ int) (heddle.None, error) { // want add the name to Versioned
+	versioned.Handle(w, func(f *heddle.Flow, _ int) (heddle.None, error) { // want add the name to the arguments of Versioned
 		_ = f.Since("postage")
 		return heddle.None{}, nil
 	})

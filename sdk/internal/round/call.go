@@ -346,7 +346,7 @@ func (c *Call) NoteOtherArgs(isExact bool, part, difference string) {
 		r.previewOtherArgs(c, difference)
 		return
 	}
-	wayOut := fmt.Sprintf("if it is still the same work, give it the Name %q, which also works after a rollback", c.GetName())
+	wayOut := fmt.Sprintf("if the call is still the same work, give it the Name %q to reuse its stored result (this also works after a rollback)", c.GetName())
 	if c.GetUndo() {
 		wayOut += "; to run it with the new arguments, give it another Name"
 	}

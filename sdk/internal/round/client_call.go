@@ -66,10 +66,10 @@ func NoticeClientCall() {
 		r.preview.addFinding(NotPlayed, fmt.Sprintf("cannot be previewed: the function uses a client at %s; move that into a step", line))
 		r.exitWith(&exit{kind: exitParked})
 	case r.checksMistakes:
-		r.ExitStuck("the flow function uses a client at %s, so every replay repeats the request; move the call into a step, or start a child", line)
+		r.ExitStuck("the flow function uses a client at %s, so every replay repeats the request; move the request into a step, or start a child job with Kind.Run", line)
 	}
 	if _, warned := warnedLines.LoadOrStore(line, true); !warned && r.attempt.BaseLogger != nil {
-		r.attempt.Logger().Warn("a flow function uses a client, so every replay repeats the request; move the call into a step, or start a child", "line", line)
+		r.attempt.Logger().Warn("a flow function uses a client, so every replay repeats the request; move the request into a step, or start a child job with Kind.Run", "line", line)
 	}
 }
 

@@ -113,11 +113,11 @@ func (r *Round) checkNewBranchIsKept() error {
 			case r.hasPassedOver(c.GetPlace()) && !g.isSkippedBy(c) && !r.hasGoneOnWithout(c):
 				difference = "has neither that f.Since nor the call, and might repeat the call's work"
 			case c.hasOtherArgs && !g.isSkippedBy(c) && !g.hasOldCodeGoneOn() && r.state.GetNowUs()-c.GetAtUs() < deployTime.Microseconds():
-				difference = "lacks that f.Since and passes different arguments (this check expires two hours after the call)"
+				difference = "lacks that f.Since and passes different arguments to the call (which blocks the flow for up to two hours after the call was made)"
 			default:
 				continue
 			}
-			err := fmt.Errorf("the flow made the call %q after %q, but this worker's code %s; "+
+			err := fmt.Errorf("the flow made the call %q after the f.Since check %q, but this worker's code %s; "+
 				"the flow is waiting for a worker that has the f.Since, so finish the deploy or restore the f.Since line%s", c.GetName(), g.marker.GetName(), difference, errtext.PassOver)
 			return errcode.Attach(errcode.SinceMissing, err)
 		}

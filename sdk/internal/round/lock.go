@@ -132,7 +132,7 @@ func (l *lockState) withRetryAdvice(err error) error {
 	if l.notRetried == "" {
 		return err
 	}
-	return fmt.Errorf("%w; the call %q ran under a lock, so the retry did not repeat it; to repeat it, retry the flow from that call", err, l.notRetried)
+	return fmt.Errorf("%w; the call %q ran under a lock, and a plain retry does not repeat such calls; to repeat it, retry the flow from that call (in RetryOptions, set Downstream, and set Path to the call's path)", err, l.notRetried)
 }
 
 // checkNoneHeld returns an error if the function holds a lock when it returns Again. The next run could not release it.

@@ -67,9 +67,9 @@ func (r *Round) checkNoCallIsMissed(end *exit) error {
 	case end.newCall != "":
 		action, advice = fmt.Sprintf("stops at the new call %q", end.newCall), "wrap that call in f.Since"
 	case end.kind == exitReturned:
-		action, advice = "returns an error", "wrap the new check in f.Since"
+		action, advice = "returns an error", "if new code returns that error, wrap the code in f.Since"
 	}
-	err := fmt.Errorf("the flow has stored the call %q, but its code now %s before reaching the stored call, so compensation would miss that call's work; %s%s%s",
+	err := fmt.Errorf("the flow has stored the call %q, but its code now %s before reaching the stored call, so that call's work would not be undone; %s%s%s",
 		missed.GetName(), action, advice, errtext.UndoAnyway, end.errorSuffix())
 	return errcode.Attach(errcode.CallNotReached, err)
 }

@@ -36,7 +36,7 @@ type Gaps interface {
 	Dropped(first *heddlev1.FieldGaps) string
 }
 
-const renameAdvice = "keep the old name in a json tag until existing flows have finished"
+const renameAdvice = "keep the field's old name in its json tag until existing flows have finished"
 
 // CheckArgs makes the flow stuck if a release has renamed a field of the flow's arguments.
 func (r *Round) CheckArgs(gaps Gaps) {
@@ -95,7 +95,7 @@ func (r *Round) CheckMessage(c *Call, gaps Gaps) {
 			r.addPendingBytes(proto.Size(c.Call))
 		}
 	} else if err := checkRenamedFields(gaps, first); err != nil {
-		c.ExitUnreadable("the message of the call %q no longer fits its type: %v; %s", c.GetName(), err, renameAdvice)
+		c.ExitUnreadable("the message received by the call %q no longer fits its type: %v; %s", c.GetName(), err, renameAdvice)
 	}
 }
 

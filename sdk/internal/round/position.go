@@ -143,7 +143,7 @@ func (r *Round) checkMayProceed(what string) error {
 	case r.rejectionOwedToTake() != nil:
 		return notRejectedAgain(r.rejectionOwedToTake(), what)
 	case r.isStrict() && r.position.isBehind() && flow.StrictRefusesLateCalls.Applies():
-		return fmt.Errorf("the flow is strict and has stored the call %q, but its code now %s before reaching the stored call; "+
+		return fmt.Errorf("the flow is strict (it must replay its stored calls first) and has stored the call %q, but its code now %s before reaching the stored call; "+
 			"restore the old code, or use f.Since to keep the old behaviour for existing flows",
 			r.nextAhead(), what)
 	}

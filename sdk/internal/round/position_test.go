@@ -52,12 +52,12 @@ func TestReleases(t *testing.T) {
 func TestStrictFlows(t *testing.T) {
 	begun := move{code: beforeRelease.code, want: "write; run a; write; start b; park for b"}
 	playStories(t, Rules{Strict: true}, map[string]story{
-		"no late call":   {begun, {code: do(step("new"), begun.code), want: `stuck: the flow is strict and has stored the call "a", but its code now makes the new call "new"...`}},
-		"no early end":   {begun, {code: step("a"), want: `stuck: the flow is strict and has stored the call "b", but its code now returns...`}},
+		"no late call":   {begun, {code: do(step("new"), begun.code), want: `stuck: the flow is strict (it must replay its stored calls first) and has stored the call "a", but its code now makes the new call "new"...`}},
+		"no early end":   {begun, {code: step("a"), want: `stuck: the flow is strict (it must replay its stored calls first) and has stored the call "b", but its code now returns...`}},
 		"new calls last": {begun, {after: succeeds("b"), code: do(begun.code, child("c")), want: "start c; park for c"}},
 		"a step that was cut off cannot be renamed": {
 			{code: stepThat("a", panics), want: "write; run a; cut off; stuck: ...oops..."},
-			{code: step("renamed"), want: `stuck: the flow is strict and has stored the call "a"...`},
+			{code: step("renamed"), want: `stuck: the flow is strict (it must replay its stored calls first) and has stored the call "a"...`},
 		},
 	})
 }

@@ -57,8 +57,8 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 		r.ExitStuck("Reply was called before the flow had received a message")
 	}
 	if c.isTake { // the reply may be meant for an earlier Receive, and must not reach another sender
-		r.ExitStuck("f.Reply was called, but the call %q received the last message with Take; "+
-			"use that message's Reply method or, to reply to an earlier Receive, call f.Reply before the Take", c.GetName())
+		r.ExitStuck("f.Reply cannot reply to the last message, because the call %q received it with Take; "+
+			"use that message's Reply method; to reply to an earlier Receive, call f.Reply before the Take", c.GetName())
 	}
 	r.replyTo(c, encode, rejection)
 }
@@ -128,24 +128,24 @@ func (r *Round) checkReply(c *Call, rejects bool) {
 	switch {
 	case r.undoing:
 	case owesRejection && !rejects:
-		r.ExitStuck("the flow previously rejected the message of the call %q, but its code now accepts it; %s", c.GetName(), advice)
+		r.ExitStuck("the flow previously rejected the message received by the call %q, but its code now accepts it; %s", c.GetName(), advice)
 	case !rejects || !flow.AcceptancesAreFinal.Applies():
 	case r.mustRepeatReply(c) && !r.hasRejected(c):
-		r.ExitStuck("the flow previously accepted the message of the call %q, but its code now rejects it; %s", c.GetName(), advice)
+		r.ExitStuck("the flow previously accepted the message received by the call %q, but its code now rejects it; %s", c.GetName(), advice)
 	case !c.GetReplied() && r.position.hasWorkAhead():
-		r.ExitStuck("the flow previously continued to %q after the message of the call %q, but its code now rejects that message; %s", r.nextAhead(), c.GetName(), advice)
+		r.ExitStuck("the flow previously continued to %q without rejecting the message received by the call %q, but its code now rejects that message; %s", r.nextAhead(), c.GetName(), advice)
 	}
 }
 
 // notRejectedAgain returns the error of a function that does something before it has repeated the rejection of a call's message.
 func notRejectedAgain(c *Call, what string) error {
-	return fmt.Errorf("the flow previously rejected the message of the call %q, but its code now %s without rejecting it again; %s", c.GetName(), what, c.replyAdvice())
+	return fmt.Errorf("the flow previously rejected the message received by the call %q, but its code now %s without rejecting it again; %s", c.GetName(), what, c.replyAdvice())
 }
 
 // replyAdvice says how to heal a flow whose code has reversed its reply to the message of the call.
 func (c *Call) replyAdvice() string {
 	if c.isTake {
-		return "use f.Since after the Take to keep the old code for messages already received"
+		return "branch on f.Since after the Take, so that the old code handles messages that were already received"
 	}
-	return "use f.Since after the Receive to keep the old check for messages already received"
+	return "branch on f.Since after the Receive, so that the old code handles messages that were already received"
 }

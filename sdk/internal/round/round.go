@@ -357,7 +357,7 @@ func (r *Round) Path() string {
 	kind := exitFailed
 	if err == nil {
 		kind = exitStuck
-		err = errors.New("the flow has no path, because it or an enclosing batch has no name; set Name on the flow and on each enclosing batch")
+		err = errors.New("the flow has no path that identifies it within its workflow, because the flow or an enclosing batch has no name; set Name on the flow and on each enclosing batch")
 	}
 	if r.inStepOrFill.Load() { // a step may be on another goroutine than the function, so it fails by a panic
 		panic(err)

@@ -170,7 +170,7 @@ func TestWaits(t *testing.T) {
 		"the order settles a draw": {race, {after: all(passes(time.Hour), posted("go", "x"), succeeds("a")), want: "return a"}},
 		"the winner stays if a release reorders the events": {
 			{after: posted("go", "x"), code: do(first("1h", "go"), child("a")), want: "start a; park for a"},
-			{code: do(first("1h"), child("a")), want: `stuck: the call "first" was completed by signal go, but the code no longer waits for...`},
+			{code: do(first("1h"), child("a")), want: `stuck: the call "first" stopped waiting because of an event (signal go), but the code no longer waits for...`},
 			{after: succeeds("a"), code: do(first("go", "1h"), child("a")), want: "return go A"},
 		},
 		"no events": {{code: first(), want: `stuck: the call "first" waits for 0 events...`}},
@@ -197,11 +197,11 @@ func TestMessages(t *testing.T) {
 		"a reply needs a message": {{code: accept, want: "stuck: Reply was called before the flow had received a message"}},
 		"an acceptance stands": {
 			{after: posted("go", "x"), code: do(receive("go"), accept, sleep(time.Hour)), want: "reply ok to 1; park for 13:00"},
-			{code: do(receive("go"), reject), want: `stuck: the flow previously accepted the message of the call "go", but its code now rejects it...`},
+			{code: do(receive("go"), reject), want: `stuck: the flow previously accepted the message received by the call "go", but its code now rejects it...`},
 		},
 		"to go on is to accept": {
 			{after: posted("go", "x"), code: do(receive("go"), child("a")), want: "start a; park for a"},
-			{code: do(receive("go"), reject), want: `stuck: the flow previously continued to "a" after the message of the call "go"...`},
+			{code: do(receive("go"), reject), want: `stuck: the flow previously continued to "a" without rejecting the message received by the call "go"...`},
 		},
 		"a rejection stands": {
 			{after: posted("go", "x"), code: do(receive("go"), reject, receive("go")), want: "reject 1; park for signal go"},

@@ -136,13 +136,13 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 func (end *exit) whyNoMoreUndos() string {
 	switch {
 	case end.kind == exitStuck:
-		return "when it fails; fix the code"
+		return "by the time the flow function fails; fix the code"
 	case end.newCall != "":
 		return fmt.Sprintf("when the flow stops at the new call %q; wrap that call in f.Since", end.newCall)
 	case end.kind == exitStopped:
 		return "when the flow stops; register the undo functions as early as the old code did"
 	}
-	return "when it returns an error; wrap the new check in f.Since, or register the undo functions before the check"
+	return "by the time the flow function returns an error; if new code returns that error, wrap the code in f.Since, or register the undo functions before it"
 }
 
 // errorSuffix returns the error of the function in a form that can end another error's text, or "" if there is none.

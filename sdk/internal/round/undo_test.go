@@ -31,7 +31,7 @@ func TestUndoFunctions(t *testing.T) {
 		},
 		"one is owed until somebody waives it": {
 			owesOne,
-			{after: fails("a"), code: child("a"), want: "stuck: the flow has to run 1 undo function, but its code has registered 0 when it returns an error..."},
+			{after: fails("a"), code: child("a"), want: "stuck: the flow has to run 1 undo function, but its code has registered 0 by the time the flow function returns an error..."},
 			{after: waived, want: "fail: a broke"},
 		},
 		"they keep their number once the undoing has begun": {

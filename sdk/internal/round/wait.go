@@ -153,7 +153,7 @@ func (r *Round) Wait(key CallKey, events []Event) (winner int, c *Call) {
 	r.followHeaders(c, wasOpen)
 	winner = slices.Index(keys, c.GetWinner())
 	if winner < 0 {
-		r.ExitStuck("the call %q was completed by %s, but the code no longer waits for that event; restore the event in the code, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
+		r.ExitStuck("the call %q stopped waiting because of an event (%s), but the code no longer waits for that event; restore the event in the code, or give the call another name", name, strings.Replace(c.GetWinner(), ":", " ", 1))
 	}
 	r.noteAnswerRead(c)
 	r.noteSignalSeen(c, events[winner].Signal)

@@ -116,7 +116,7 @@ func (r *Round) publishedState() ([]byte, error) {
 	state, err := encodeState(r.pending.published)
 	if jsonvalue.IsEmptied(err) { // no flow reads its published state, so that must not hold one up
 		if _, warned := warnedLines.LoadOrStore(r.attempt.Lease.GetKind()+err.Error(), true); !warned {
-			r.warnAt(nil, "part of the published state is lost", "error", err)
+			r.warnAt(nil, "part of the state passed to f.Publish is lost in JSON encoding", "error", err)
 		}
 		err = nil
 	}

@@ -32,7 +32,7 @@ export const runningFlow = sharedState("runningFlow", () => new AsyncLocalStorag
 export function refuseInFlow(operation: string): void {
   const driver = runningFlow.getStore();
   if (!driver?.isFunctionRunning) return;
-  const cure = "move the call into f.step, or start a child with run(f, ...)";
+  const cure = "move the call into f.step, or start a child job with run(f, ...)";
   const error = new InvalidError(`the flow function uses a client (${operation}), so every replay would repeat the request; ${cure}`);
   driver.endAsStuck(error);
   throw error;

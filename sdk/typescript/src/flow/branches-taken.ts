@@ -137,10 +137,10 @@ export class BranchesTaken {
       const call = calls.find((each) => !hasSkipped(each, marker) && isLost(each));
       if (!call) continue;
       const difference = call.reached
-        ? "lacks that f.since and passes different arguments (this check expires two hours after the call)"
+        ? "lacks that f.since and passes different arguments to the call (which blocks the flow for up to two hours after the call was made)"
         : "has neither that f.since nor the call, and might repeat the call's work";
       return (
-        `the flow made the call ${quote(call.name)} after ${quote(marker.name)}, but this worker's code ${difference}; ` +
+        `the flow made the call ${quote(call.name)} after the f.since check ${quote(marker.name)}, but this worker's code ${difference}; ` +
         "the flow is waiting for a worker that has the f.since, " +
         `so finish the deploy or restore the f.Since line${waive}${passOver}`
       );

@@ -21,7 +21,7 @@ export function noteOtherArgs(round: Ledger, call: Call, { isExact }: CallKey, d
   if (isExact) return round.preview?.noteOtherArgs(call, difference);
   const name = quote(call.name);
   const runAnew = call.data.undo ? "; to run it with the new arguments, give it another name" : "";
-  const wayOut = `if it is still the same work, give it the name ${name}, which also works after a rollback${runAnew}; otherwise ${argsAdvice}`;
+  const wayOut = `if the call is still the same work, give it the name ${name} to reuse its stored result (this also works after a rollback)${runAnew}; otherwise ${argsAdvice}`;
   throw stuck(`${part} ${name} was started with different arguments than the code now passes: ${difference}; ${wayOut}`);
 }
 

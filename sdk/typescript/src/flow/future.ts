@@ -92,7 +92,7 @@ export class Future<R = unknown> {
 /** Returns the path of a flow in its run, and throws if it has none. */
 export async function pathOfFlow(round: Ledger): Promise<string> {
   const path = await round.host.path();
-  if (path === undefined) throw new InvalidError("the flow has no path, because it or an enclosing batch has no name; name the flow and each enclosing batch");
+  if (path === undefined) throw new InvalidError("the flow has no path that identifies it within its workflow, because the flow or an enclosing batch has no name; name the flow and each enclosing batch");
   return path;
 }
 

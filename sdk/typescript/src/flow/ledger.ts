@@ -230,7 +230,7 @@ export abstract class Ledger implements CallOwner {
     this.replies.checkNoRejectionOwed(action);
     if (this.isStrict && this.position.isBehind) {
       throw stuck(
-        `the flow is strict and has stored the call ${quote(this.position.nextAhead)}, but its code now ${action} before reaching the stored call; ` +
+        `the flow is strict (it must replay its stored calls first) and has stored the call ${quote(this.position.nextAhead)}, but its code now ${action} before reaching the stored call; ` +
           "restore the old code, or use f.since to keep the old behaviour for existing flows",
       );
     }

@@ -12,13 +12,13 @@ export function describeMissedCall(round: Ledger, end: Exit): string | undefined
   const missed = findMissedCall(round);
   if (!missed) return undefined;
   const [action, advice] = describeEnd(end);
-  const consequence = "so compensation would miss that call's work";
+  const consequence = "so that call's work would not be undone";
   return `the flow has stored the call ${quote(missed.name)}, but its code now ${action} before reaching the stored call, ${consequence}; ${advice}`;
 }
 
 function describeEnd(end: Exit): [action: string, advice: string] {
   if (end.type === "stuck") return ["fails", "fix the code"];
-  if (end.type !== "stopped") return ["throws", "wrap the new check in f.since"];
+  if (end.type !== "stopped") return ["throws", "if new code throws that error, wrap the code in f.since"];
   if (end.newCall) return [`stops at the new call ${quote(end.newCall)}`, "wrap that call in f.since"];
   return ["stops", "restore the old code, or use f.since to keep the old behaviour for existing flows"];
 }

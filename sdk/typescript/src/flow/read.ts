@@ -89,7 +89,7 @@ function describeUnreadable(call: Call, error: unknown): string {
   const cure = error instanceof NoResultError ? "return small, plain data from now on, and" : "change the schema, or";
   return (
     `the result of the call ${quote(call.name)} cannot be read: ${whyUnreadable(error)}; ` +
-    `${cure} dismiss the ${sort} with a valid replacement result, if no later call depends on it`
+    `${cure} dismiss the ${sort} with a valid replacement result (heddle dismiss ID/CALL --result JSON), if no later call depends on the result`
   );
 }
 
@@ -121,7 +121,7 @@ export function readArgs(round: Ledger, schema: Schema<unknown> | undefined): un
 export function readMessage<T>(round: Ledger, call: Call, schema: Schema<T> | undefined, versioning: Versioning | undefined): T {
   if (call.guessed) return undefined as T;
   const first = call.notes.messageGaps;
-  const { value, gaps } = readFromSender(round, schema, versioning, call.data.result, first, `the message of the call ${quote(call.name)}`);
+  const { value, gaps } = readFromSender(round, schema, versioning, call.data.result, first, `the message received by the call ${quote(call.name)}`);
   if (!first) call.editNotes({ messageGaps: gapsAtFirstRead(round, gaps, `a message of ${quote(call.data.kind)}`) });
   return value;
 }

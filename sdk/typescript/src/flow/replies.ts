@@ -10,7 +10,7 @@ import type { Ledger } from "./ledger.js";
 import { errorText, quote } from "./text.js";
 import type { Writer } from "./writer.js";
 
-const advice = "use f.since after the receive to keep the old check for messages already received";
+const advice = "branch on f.since after the receive, so that the old code handles messages that were already received";
 
 // What the replies need of the round.
 interface RoundOfReplies extends Ledger {
@@ -71,7 +71,7 @@ export class Replies {
   checkNoRejectionOwed(action: string): void {
     if (!this.#owedRejection) return;
     const name = quote(this.#owedRejection.name);
-    throw stuck(`the flow previously rejected the message of the call ${name}, but its code now ${action} without rejecting it again; ${advice}`);
+    throw stuck(`the flow previously rejected the message received by the call ${name}, but its code now ${action} without rejecting it again; ${advice}`);
   }
 
   /** Replies to the last message. Only the first reply to it counts. */
@@ -104,7 +104,7 @@ export class Replies {
   /** Throws if a reply reverses a decision. A message without a reply counts as accepted once the flow has gone on. */
   #check(call: Call, rejects: boolean): void {
     const { position } = this.round;
-    const message = `the message of the call ${quote(call.name)}`;
+    const message = `the message received by the call ${quote(call.name)}`;
     if (this.#isAmbiguous && !call.data.replied) {
       const cure = "reply before the next await, or receive in one branch only";
       throw stuck(`the reply would go to ${message}, but may be meant for the message of another branch; ${cure}`);
@@ -115,7 +115,7 @@ export class Replies {
       throw stuck(`the flow previously accepted ${message}, but its code now rejects it; ${advice}`);
     }
     if (!call.data.replied && position.hasWorkAhead) {
-      throw stuck(`the flow previously continued to ${quote(position.nextAhead)} after ${message}, but its code now rejects it; ${advice}`);
+      throw stuck(`the flow previously continued to ${quote(position.nextAhead)} without rejecting ${message}, but its code now rejects it; ${advice}`);
     }
   }
 }

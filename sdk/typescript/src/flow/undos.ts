@@ -164,8 +164,8 @@ export class Undos {
 
 /** Returns the second half of the error about too few undo functions: where the function has ended, and what to do. */
 function whyNoMore(end: Exit): string {
-  if (end.type === "stuck") return "when it fails; fix the code";
-  if (end.type !== "stopped") return "when it throws; wrap the new check in f.since, or register the undo functions before the check";
+  if (end.type === "stuck") return "by the time the flow function fails; fix the code";
+  if (end.type !== "stopped") return "by the time the flow function throws; if new code throws that error, wrap the code in f.since, or register the undo functions before it";
   if (end.newCall) return `when the flow stops at the new call ${quote(end.newCall)}; wrap that call in f.since`;
   return "when the flow stops; register the undo functions as early as the old code did";
 }

@@ -159,7 +159,7 @@ export class Waits {
     const index = call.guessed ? 0 : keys.indexOf(winner);
     if (index < 0) {
       const advice = "restore the event in the code, or give the call another name";
-      throw stuck(`the call ${quote(call.name)} was completed by ${winner.replace(":", " ")}, which the code no longer waits for; ${advice}`);
+      throw stuck(`the call ${quote(call.name)} stopped waiting because of an event (${winner.replace(":", " ")}) that the code no longer waits for; ${advice}`);
     }
     if (message !== 0n || (call.guessed && type === CallType.RECEIVE)) {
       this.round.host.afterMessage(kind, call.notes.messageHeaders, wasOpen);

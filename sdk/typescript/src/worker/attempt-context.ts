@@ -199,7 +199,7 @@ export class AttemptContext implements JobContext {
   }
 
   #checkIsJob(what: string): void {
-    if (this.#attempt.lease.flow) throw new InvalidError(`${what}: this job is a flow; use a step of the flow, or start a child`);
+    if (this.#attempt.lease.flow) throw new InvalidError(`${what}: this job is a flow; use a step of the flow, or start a child job`);
   }
 
   #buildGraph(build: Build, onIterableError?: (error: unknown) => void): Graph | undefined {

@@ -137,5 +137,5 @@ test("a reply that could reach the sender of another branch makes the flow stuck
   await Left.post(run, "");
   await Right.post(run, "");
   await Go.post(run, undefined);
-  assert.match(await untilStuck(run), /the reply would go to the message of the call "right"/);
+  assert.match(await untilStuck(run), /the reply would go to the message received by the call "right"/);
 });

@@ -19,7 +19,7 @@ test("old code does not charge an order that new code has prepaid", async (t) =>
   await untilStored(run, "packed");
   deploy(sell(false));
   await Packed.post(run);
-  assert.match(await untilStuck(run), /made the call "prepay" after "since v2", but this worker's code has neither/);
+  assert.match(await untilStuck(run), /made the call "prepay" after the f.since check "since v2", but this worker's code has neither/);
   deploy(sell(true));
   assert.equal(await run.wait(), "succeeded");
   assert.deepEqual(echoed, ["prepay"]);
