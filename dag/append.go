@@ -7,7 +7,7 @@ func (d *decider) applyAppend(eventIndex int, e *Event) error {
 		return nil
 	}
 	if d.nodes[batch].Flow {
-		return refused("only the function of %s can add nodes to it; start a job that adds nodes inside Flow.Batch", label(&d.nodes[batch]))
+		return refused("only the function of %s can add nodes to it; if a job needs to add nodes, start that job inside Flow.Batch", label(&d.nodes[batch]))
 	}
 	if !d.nodes[batch].IsBatch {
 		return invalid("%s is not a batch; nodes can only be appended to a batch", label(&d.nodes[batch]))
@@ -298,7 +298,7 @@ func (d *decider) countEdgesOfNew(firstNew nodeIndex) error {
 		n := &d.nodes[node]
 		parents := int32(len(d.added.in[n.ID]))
 		if n.Join < 0 || n.Join > parents {
-			return invalid("node %d cannot start after %d of %d parents", n.ID, n.Join, parents)
+			return invalid("node %d cannot start after %d of %d parents; join must be between 0 and the number of parents", n.ID, n.Join, parents)
 		}
 		d.recountEdges(node)
 	}

@@ -162,7 +162,7 @@ func (b *Builder) addNode(def *Def) Node {
 	b.enterBatch(id, int32(def.Batch))
 	parents, children := b.numParents[id], b.numChildren[id]
 	if def.Join < 0 || def.Join > parents {
-		b.addMistake("%s cannot start after %d of %d parents", b.label(id), def.Join, parents)
+		b.addMistake("%s cannot start after %d of %d parents; join must be between 0 and the number of parents", b.label(id), def.Join, parents)
 	}
 
 	n := Node{

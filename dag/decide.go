@@ -120,7 +120,7 @@ func (d *decider) applyReport(e *Event) error {
 	case n.State == Blocked || n.Queued:
 		return refused("%s has not been released", label(n))
 	case n.Flow && n.Total > 0:
-		return refused("%s has %d calls that have not finished", label(n), n.Total)
+		return refused("%s cannot finish yet: it has %d calls that have not finished", label(n), n.Total)
 	}
 	outcome := e.Outcome
 	if n.LeftOut && outcome != Succeeded {

@@ -22,7 +22,7 @@ type GoneOnError struct {
 
 // Error completes Fact with the advice to retry with downstream.
 func (e *GoneOnError) Error() string {
-	return fmt.Sprintf("%v: %s to run the flow again from there, retry the call with downstream", ErrRefused, e.Fact)
+	return fmt.Sprintf("%v: %s to run the flow again from there, retry the call with the downstream option (--downstream)", ErrRefused, e.Fact)
 }
 
 // Unwrap lets errors.Is match ErrRefused.

@@ -44,7 +44,7 @@ func (d *decider) checkFlowsOrRepair(node nodeIndex, mayRepair bool) error {
 func checkFlowHasNotActed(flow, call, retried *Node) error {
 	beforeAdvice := ";"
 	if call.Outcome != Succeeded && (call.Flow || retried.Flow) {
-		beforeAdvice = "; if the call has a compensation status (mark), undo its work manually and then dismiss the mark; otherwise"
+		beforeAdvice = "; if the call has incomplete compensation, undo its work manually and then dismiss the mark with \"heddle dismiss-mark\"; otherwise"
 	}
 	if flow.State != Ended {
 		return refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it finishes",

@@ -19,7 +19,7 @@ func (d *decider) applyGiveUp(e *Event) error {
 	}
 	n := &d.nodes[node]
 	if !n.Hold {
-		return refused("%s does not hold its dependents when it fails (it lacks the Hold option), so there is nothing to give up", label(n))
+		return refused("%s lacks the Hold option, so no jobs wait for it to be repaired, and there is nothing to give up", label(n))
 	}
 	if n.State == Ended {
 		d.giveUpHold(node)

@@ -106,7 +106,7 @@ func (d *decider) checkCanRerun(node nodeIndex) error {
 	case n.Replaced || n.skippedByDrop():
 		return refused("%s was replaced when the job that added it ran again; rerun its replacement instead", label(n))
 	case n.LeftOut && !n.IsBatch:
-		return refused("%s was left out, so it cannot run again", label(n))
+		return refused("%s was left out (excluded permanently), so it cannot run again", label(n))
 	case n.State == Blocked:
 		return refused("%s has not started yet, so there is nothing to repeat", label(n))
 	case !n.Released && n.Outcome == Cancelled:

@@ -48,7 +48,7 @@ func (d *decider) retryJob(job nodeIndex, e *Event) error {
 	case succeeded && n.Flow && e.Force:
 	case succeeded && n.Wait:
 		if !e.Downstream {
-			return refused("%s has succeeded; to let it wait again, retry it with downstream enabled", label(n))
+			return refused("%s has succeeded; to make this wait node wait again, retry it with the downstream option (--downstream)", label(n))
 		}
 	default:
 		if err := checkFailedOrCancelled(n, "retried"); err != nil {
@@ -103,7 +103,7 @@ func checkFailedOrCancelled(n *Node, action string) error {
 	case n.State != Ended:
 		return refused("%s has not finished", label(n))
 	case n.LeftOut && n.Outcome == Skipped:
-		return refused("%s was left out, so it cannot be %s", label(n), action)
+		return refused("%s was left out (excluded permanently), so it cannot be %s", label(n), action)
 	case n.Outcome != Failed && n.Outcome != Cancelled:
 		return refused("%s has finished (%s); only failed and cancelled jobs can be %s", label(n), n.Outcome, action)
 	}

@@ -57,11 +57,11 @@ func (d *decider) checkCanRestart(node nodeIndex, command string) error {
 	n := &d.nodes[node]
 	switch {
 	case n.isUnderWay() && !d.hasMark(node, markReset):
-		return refused("%s has not finished; %s would start it again", label(n), command)
+		return refused("%s has not finished, and %s would start it again; wait until it finishes, or cancel it", label(n), command)
 	case n.Cascade == CascadeStart:
-		return refused("%s is being started; %s would start it again", label(n), command)
+		return refused("%s is being started, and %s would start it again; wait until it finishes, or cancel it", label(n), command)
 	case n.Released && d.hasMark(node, markResetsLater) && d.countIndependent(node, n.openMembers(), (*Node).isOpen) > 0:
-		return refused("%s has jobs that have not finished; %s would start them again", label(n), command)
+		return refused("%s has jobs that have not finished, and %s would start them again; wait until they finish, or cancel them", label(n), command)
 	}
 	return nil
 }

@@ -64,7 +64,7 @@ func (c Config) validatePeers(fault func(format string, args ...any)) {
 		}
 	}
 	if len(c.Peers) > 0 && c.Ephemeral {
-		fault("Peers: an ephemeral engine does not persist its Raft votes and cannot be a member of a cluster; give it a DataDir")
+		fault("Peers: an ephemeral engine does not persist its Raft votes, so it cannot be a member of a cluster; give it a DataDir")
 	}
 	switch own, known := c.ownAddr(); {
 	case c.ClusterExpect < 0 || c.ClusterExpect > maxClusterExpect:

@@ -203,7 +203,7 @@ var unseenScenes = map[string]func(s *unseenScene){
 	"hung slots": func(s *unseenScene) {
 		s.serve(1, nil)
 		s.hang(heddle.JobOptions{})
-		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_STALLED, s.name+" stands still: all slots")
+		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_STALLED, s.name+" is stalled: all slots")
 	},
 	"hung places": func(s *unseenScene) {
 		s.ok(s.client.PutLimit(s.t.Context(), heddle.Limit{Match: s.name, Running: 1}))

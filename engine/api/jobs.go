@@ -122,7 +122,7 @@ func (s *jobService) RunNow(ctx context.Context, req *connect.Request[heddlev1.J
 	// A wait is due when its time limit is over, so making it due would end it without its signal.
 	job, err := s.reader.Job(ctx, id)
 	if err == nil && job.GetTarget() != nil && !hasEnded(job.GetState()) {
-		return nil, fmt.Errorf("%w: the node is waiting for another run, not for a scheduled time; to continue without that run, cancel this wait node and then dismiss it", model.ErrRefused)
+		return nil, fmt.Errorf("%w: the node is waiting for another run, not for a scheduled time; to continue without that run, cancel this wait node and then dismiss it (count it as succeeded)", model.ErrRefused)
 	}
 	if err == nil && waitsForSignalOrDecision(job) {
 		return nil, fmt.Errorf("%w: the node is waiting for a signal or an approval, not for a scheduled time; send its signal, approve it or reject it", model.ErrRefused)

@@ -235,7 +235,7 @@ func (s *jobService) adviceForUnhandledKind(job *heddlev1.Job) string {
 	case !isFlow && s.scheduler.Serving(job.GetQueue(), flow.Prefix+name).Kind:
 		return fmt.Sprintf(`workers have a flow called %q, so cancel this run and submit it as "flow", not as "job"`, name)
 	case job.GetKind() == placeholder.RunKind:
-		return "start the built-in worker or heddle dev with --allow-run and the folder of the file"
+		return "start the built-in worker or heddle dev with --allow-run DIR, where DIR contains the workflow file"
 	}
 	return "start one that has a handler for this job kind"
 }

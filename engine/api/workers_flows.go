@@ -82,7 +82,7 @@ func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *he
 	}
 	for _, call := range state.GetCalls() {
 		if call.GetUsed() && call.GetNotes().GetFoundTimeout() && !m.GetKnowsErrorCodes() {
-			return nil, fmt.Errorf("%w: the flow matched ErrTimeout in the error of %q, but this worker's SDK would not match it on replay; upgrade the worker", model.ErrRefused, call.GetName())
+			return nil, fmt.Errorf("%w: the flow handled the error of its call %q as ErrTimeout, but this worker's SDK is too old to recognize that error on replay; upgrade the worker", model.ErrRefused, call.GetName())
 		}
 		if call.GetType() == heddlev1.CallType_CALL_TYPE_SINCE && !m.GetKnowsSince() {
 			return nil, fmt.Errorf("%w: the flow has passed %q, a Since version marker, which this worker's SDK does not support; upgrade the worker", model.ErrRefused, call.GetName())

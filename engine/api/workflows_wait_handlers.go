@@ -30,7 +30,7 @@ func callingJob(m *heddlev1.LeaseRef) (*uid.Job, error) {
 // does (W2). That is its own job, a batch around it, or its workflow.
 func (s *workflowService) checkHandlerMayWait(ctx context.Context, caller uid.Job, node dag.ID, isBatch bool) error {
 	refuse := func(what string) error {
-		return fmt.Errorf("%w: job %s cannot wait for %s, which cannot finish before the job does", model.ErrRefused, caller, what)
+		return fmt.Errorf("%w: job %s cannot wait for %s, which cannot finish before the job does, so the wait would deadlock", model.ErrRefused, caller, what)
 	}
 	if node == dag.Root {
 		return refuse("its own workflow")

@@ -155,10 +155,10 @@ func TestWaitOfAHandler(t *testing.T) {
 	w := (&fake{}).service()
 	own := &heddlev1.LeaseRef{WorkflowId: theID[:], Node: 3, Lease: 7, Session: 11}
 	for path, want := range map[string]string{
-		"":                  "refused: job " + textID + "/3 cannot wait for its own workflow, which cannot finish before the job does",
-		"all":               "refused: job " + textID + "/3 cannot wait for its own batch, which cannot finish before the job does",
-		"all/emails":        "refused: job " + textID + "/3 cannot wait for its own batch, which cannot finish before the job does",
-		"all/emails/render": "refused: job " + textID + "/3 cannot wait for itself, which cannot finish before the job does",
+		"":                  "refused: job " + textID + "/3 cannot wait for its own workflow, which cannot finish before the job does, so the wait would deadlock",
+		"all":               "refused: job " + textID + "/3 cannot wait for its own batch, which cannot finish before the job does, so the wait would deadlock",
+		"all/emails":        "refused: job " + textID + "/3 cannot wait for its own batch, which cannot finish before the job does, so the wait would deadlock",
+		"all/emails/render": "refused: job " + textID + "/3 cannot wait for itself, which cannot finish before the job does, so the wait would deadlock",
 		"other":             "",
 	} {
 		err := failure(w.Wait, &heddlev1.WaitRequest{WorkflowId: textID, Path: path, Lease: own})

@@ -221,8 +221,8 @@ func (p *Plan) Notes() []string {
 	if p.ReplacesAdditions {
 		notes = append(notes, "Jobs that were added by other jobs would be replaced with new ones. The total does not include the new jobs.")
 	}
-	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, use heddle rerun with the same change.")
-	noteCount(p.KeptAdditions, "node", "The job would keep %s that it added to the workflow with its old arguments. To replace them, use heddle rerun with the same change.")
+	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, use heddle rerun with the new arguments.")
+	noteCount(p.KeptAdditions, "node", "The job would keep %s that it added to the workflow with its old arguments. To replace them, use heddle rerun with the new arguments.")
 	resolved := "%s that somebody already resolved (gave up, cancelled individually or marked as dealt with) would run again. To omit such jobs, search with resolved:no."
 	if p.HasUncountedResolved {
 		resolved = "At least " + resolved
@@ -232,10 +232,10 @@ func (p *Plan) Notes() []string {
 	noteCount(p.CancelledRows, "cancelled row", "%s would run after all. To exclude a row permanently, use heddle leave-out before you retry.")
 	noteCount(p.RepeatedSteps, "stored step", "%s would run again.")
 	noteCount(p.ReceivedAgain, "message", "%s would be received again.")
-	noteCount(p.UndoneFlows, "flow", "%s would finish with the same outcome as before, because compensation has already undone the work. To start over, retry with the fresh option.")
+	noteCount(p.UndoneFlows, "flow", "%s would finish with the same outcome as before, because compensation has already undone the work. To start over, retry with the fresh option (--fresh).")
 	noteCount(p.UndoingFlows, "flow", "%s would resume compensation (the undo functions), and then finish without succeeding.")
 	notes = append(notes, p.Retry.Notes()...)
-	noteCount(p.DismissedProducers, "producer", "%s would not add the jobs that are still missing, so the batch could succeed without them. To add those jobs, retry instead of dismissing.")
+	noteCount(p.DismissedProducers, "producer", "A producer is a job that fills a batch. %s would not add the jobs that are still missing, so the batch could succeed without them. To add those jobs, retry instead of dismissing.")
 	if len(p.ReadersOfZero) > 0 {
 		notes = append(notes, fmt.Sprintf("You gave no result, so these downstream jobs would read a zero value: %s. To provide a result, dismiss a single job with --result.", p.ReadersOfZero))
 	}
@@ -258,7 +258,7 @@ func (p *Plan) Notes() []string {
 		noteCount(p.Runs, "run", "This removes all %s of the flow.")
 	}
 	noteCount(p.OpenMarks, "flow", "This removes %s with incomplete compensation, whose work might still need to be undone.")
-	noteCount(p.NotListening, "flow", "The message would stay unread for now in %s not currently waiting for this signal.")
+	noteCount(p.NotListening, "flow", "In %s, the message would stay unread for now, because the flow is not currently waiting for this signal.")
 	for _, o := range p.passedOver {
 		if o.jobs == 1 {
 			notes = append(notes, fmt.Sprintf("Job %s would be left unchanged: %s.", o.example, o.why))

@@ -71,15 +71,15 @@ func (f *RetryFindings) Notes() []string {
 	}
 	if f.KeepsAnswer {
 		notes = append(notes, "The flow keeps the result that it already received from this batch. To make it read the new result, retry the flow "+
-			"with --from and the name of the call that follows the batch.")
+			"with --from CALL, where CALL is the call that follows the batch.")
 	}
 	if f.FlowsWithoutRepeats == 0 {
 		return notes
 	}
-	wayOut := "To execute a call again, retry with --from and its name."
+	wayOut := "To execute a call again, retry with --from CALL, where CALL is the call's name."
 	if f.HandledCall != "" {
 		wayOut = fmt.Sprintf("The flow continued after its call %[1]q failed; to execute that call again, retry with --from %[1]q. If the call is"+
 			" a batch, you can retry the batch by its path to repeat only its failed jobs.", f.HandledCall)
 	}
-	return append(notes, fmt.Sprintf("The retry repeats no call of %s: it reuses all stored results, so it only helps if you have fixed the flow's code. %s", countOf(f.FlowsWithoutRepeats, "flow"), wayOut))
+	return append(notes, fmt.Sprintf("For %s, the retry reuses all stored results and repeats no call, so it only helps if you have fixed the flow's code. %s", countOf(f.FlowsWithoutRepeats, "flow"), wayOut))
 }

@@ -41,7 +41,7 @@ func (b backoff) String() string {
 
 // blockedMessage says what the backoff means for the schedule, and what to do.
 func (b backoff) blockedMessage() string {
-	return fmt.Sprintf("no run can start while run %s waits to retry: %s; run that job now or cancel the run, and give the work a deadline or fewer attempts", b.ID, b)
+	return fmt.Sprintf("no run can start while run %s waits to retry: %s; run that job now or cancel the run; to prevent this, give the scheduled work a deadline or fewer attempts", b.ID, b)
 }
 
 // delaysSchedule reports whether the run has kept a time from starting, or is about to.

@@ -35,18 +35,18 @@ func checkWork(work *heddlev1.Submission) (nodes int, err error) {
 	case work.GetRunAt() != nil:
 		return 0, wire.Invalid("work.run_at", "is set, but the schedule determines when a run starts; omit it")
 	case uniquekey.BringsContent(work.GetOnConflict()):
-		return 0, wire.Invalid("work.on_conflict", "schedules do not support the conflict policies replace and run again; use the schedule's overlap policy")
+		return 0, wire.Invalid("work.on_conflict", "schedules do not support the conflict policies ON_CONFLICT_REPLACE and ON_CONFLICT_RUN_AGAIN; use the schedule's overlap policy")
 	}
 	nodes = len(work.GetGraph().GetNodes())
 	if nodes > maxNodesPerRun {
 		return 0, wire.Invalid("work.graph", "%d nodes are over the limit of %d; schedule a smaller workflow, and let one of its jobs add the remaining nodes", nodes, maxNodesPerRun)
 	}
 	if at := flow.Spec(work).GetRunAt(); at != nil {
-		return 0, wire.Invalid("work.job.run_at", "is set, but the schedule determines when a run starts; use the option delay")
+		return 0, wire.Invalid("work.job.run_at", "is set, but the schedule determines when a run starts; to start the job later, set its \"delay\" option")
 	}
 	for i, n := range work.GetGraph().GetNodes() {
 		if flow.Spec(n).GetRunAt() != nil {
-			return 0, wire.Invalid("work.graph.nodes["+strconv.Itoa(i)+"].job.run_at", "is set, but the schedule determines when a run starts; use the option delay")
+			return 0, wire.Invalid("work.graph.nodes["+strconv.Itoa(i)+"].job.run_at", "is set, but the schedule determines when a run starts; to start the job later, set its \"delay\" option")
 		}
 	}
 	return max(nodes, 1), nil

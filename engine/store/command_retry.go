@@ -157,15 +157,15 @@ func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 	case row.flags&tables.FlagRefused != 0:
 		return "the submission was refused, so there is no job to change; submit the work again"
 	case n.LeftOut:
-		return "the job was left out, so it cannot run again"
+		return "the job was left out (excluded permanently), so it cannot run again"
 	case n.Call:
-		return "the job is a call of a flow, whose code decides its arguments; if the flow has failed, retry the flow with new arguments and the fresh option instead"
+		return "the job is a call of a flow, whose code decides its arguments; if the flow has failed, retry the flow with new arguments and the fresh option (--fresh) instead"
 	case n.State != dag.Ended:
 		return "the job has not finished; cancel it first"
 	case n.Outcome&(dag.Failed|dag.Cancelled) == 0:
 		return fmt.Sprintf("the job's outcome is %s, but only one that has failed or was cancelled can be retried; rerun it with the new arguments instead", n.Outcome)
 	case n.Flow && !fresh:
-		return "the flow's stored calls depend on its old arguments; retry it with the fresh option, which discards the stored calls"
+		return "the flow's stored calls depend on its old arguments; retry it with the fresh option (--fresh), which discards the stored calls"
 	}
 	return ""
 }

@@ -272,7 +272,7 @@ func (graphs *graphSet) jobsNotYetDue(ctx context.Context, tx *pipelinedTx, step
 		return nil, err
 	}
 	if len(failing) > maxFailingInsideFlows {
-		return nil, fmt.Errorf("%w: more than %d jobs inside flows such as %s are failing; select those jobs instead, such as by their kind or with workflow:%[3]s",
+		return nil, fmt.Errorf("%w: the selected flows contain more than %d failing jobs (for example in %s); select those jobs instead of their flows, by job kind or with the search term workflow:%[3]s",
 			model.ErrRefused, maxFailingInsideFlows, failing[0].ID)
 	}
 	for _, r := range failing {

@@ -122,13 +122,13 @@ func admitRedirected(g *graph, mailbox flow.Mailbox, move *model.UnreadMove, mes
 	for _, m := range messages {
 		signal := move.SignalOf(m.Signal)
 		if sameFlow && signal == m.Signal {
-			return tables.Invalid("message %d has the signal %q in that flow already, so redirecting it would change nothing; name another flow or another signal", m.Number, signal)
+			return tables.Invalid("message %d is already addressed to the signal %q of that flow, so redirecting it would change nothing; name another flow or another signal", m.Number, signal)
 		}
 		if sameFlow && m.PostedTwice {
 			return fmt.Errorf("%w: cannot redirect message %d: its sender also posted it as the signal %q, so the flow would receive it twice; drop it instead", model.ErrRefused, m.Number, signal)
 		}
 		if why := mailbox.Refusal(signal, int(m.Size), row.listensFor(signal)); why != "" {
-			return fmt.Errorf("%w: the mailbox of flow %s cannot hold all of the messages: the flow then %s; redirect fewer at a time", model.ErrRefused, to, why)
+			return fmt.Errorf("%w: the mailbox of flow %s cannot hold all of the messages: with them, the flow %s; redirect fewer at a time", model.ErrRefused, to, why)
 		}
 		mailbox.Add(signal, int(m.Size))
 	}

@@ -162,7 +162,7 @@ func (cmd *lockedCommand) refuseAfterUndoing(callName string, child int32) error
 	if err != nil {
 		return err
 	}
-	advice := "retry it with the fresh option to run all of it again"
+	advice := "retry it with the fresh option (--fresh) to run all of it again"
 	// The nodes inside a call have higher numbers than the call.
 	if i := slices.IndexFunc(marks, func(m db.OpenMarksOfRow) bool { return child != 0 && m.Node >= child }); i >= 0 {
 		advice = fmt.Sprintf("flow %d has a compensation status (mark), so %s", marks[i].Node, flow.UndoByHand)
@@ -201,7 +201,7 @@ func (cmd *lockedCommand) planOpenRewind(id dag.ID, forgotten []*heddlev1.Call) 
 func (g *graph) checkCallsEnd(calls []*heddlev1.Call) error {
 	for _, call := range calls {
 		if !g.decisionEnds(dag.ID(call.GetNode())) {
-			return fmt.Errorf("%w: its call %q cannot be stopped immediately, because it is running, "+
+			return fmt.Errorf("%w: the flow's call %q cannot be stopped immediately, because it is running, "+
 				"is large, or may have work to undo; wait until that call has finished, or cancel the call first",
 				model.ErrRefused, call.GetName())
 		}
@@ -252,7 +252,7 @@ func (cmd *lockedCommand) correctAdvice(refusal error) error {
 	case callIndex < 0:
 		advice = "the flow no longer stores this call, so there is nothing left to repeat"
 	case !flow.CanRewind(calls, callIndex):
-		advice = "the flow has started compensation, so it can only start over; retry the flow with the fresh option"
+		advice = "the flow has started compensation, so it can only start over; retry the flow with the fresh option (--fresh)"
 	default:
 		return refusal
 	}

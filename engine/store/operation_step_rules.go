@@ -182,7 +182,7 @@ func (graphs *graphSet) decideDroppingRefused(ctx context.Context, tx *pipelined
 }
 
 // errCoveredByEarlierEvent replaces a refusal that only the operation's own work has caused, as for the call of a flow that it has retried.
-var errCoveredByEarlierEvent = model.Explain(model.ErrRefused, "it is covered by the same action on another job of its run, such as its parent flow")
+var errCoveredByEarlierEvent = model.Explain(model.ErrRefused, "this operation already handles it through another job of the same run, such as its parent flow")
 
 // dropFirstRefusedEvent removes the first event of a graph that the rules refuse, and returns its job with the reason.
 // It finds the event by a binary search for the shortest prefix of the events that is refused.

@@ -16,7 +16,7 @@ import (
 
 // reasonAlreadyUndone is why a retry of a flow with the mark "undone" is of no use.
 const reasonAlreadyUndone = "the flow has undone its work, so a retry would have the same outcome; " +
-	"to start over, retry it with the fresh option, or from its first call"
+	"to start over, retry it with the fresh option (--fresh), or from its first call"
 
 // describeCommand fills in the plan of a command that the rules have decided.
 func (cmd *lockedCommand) describeCommand(c *command) error {

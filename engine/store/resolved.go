@@ -93,7 +93,7 @@ func failuresIn(batch *dag.Node) (outcomes []int16) {
 // maxResolvedRead bounds the members of a large batch that readResolved examines.
 const maxResolvedRead int32 = 1000
 
-var errReachesResolved = errors.New("retrying it would also rerun a resolved job in the same flow; to do that anyway, retry it by its ID")
+var errReachesResolved = errors.New("retrying it would also rerun another job in the same flow, whose failure somebody has already resolved; to do that anyway, retry it by its ID")
 
 // passOverFlowsWithResolvedCalls is for an operation that omits resolved jobs. A flow and its failed calls are retried together,
 // so the retry of one could still reach a resolved other. It removes the events in such flows, and decides again.

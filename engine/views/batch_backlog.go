@@ -67,7 +67,7 @@ func (v *Views) readBacklog(ctx context.Context, id uid.Workflow, node int32) (*
 	case row.State == tables.StateBlocked:
 		b.Unknown = "the batch has not started yet"
 	case open || row.Flags&tables.FlagOpen != 0:
-		b.Unknown = "more jobs may be added until it is sealed"
+		b.Unknown = "more jobs may be added until it is sealed (closed to new jobs)"
 	}
 	rows, err := v.readDB.BacklogOf(ctx, db.BacklogOfParams{
 		WorkflowID: id,

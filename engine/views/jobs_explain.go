@@ -283,7 +283,7 @@ func (v *Views) describeNodes(ctx context.Context, id uid.Workflow, nodes []int3
 	}
 	name := nodeName(textOrEmpty(batches[0].Name), nodes[0])
 	if b := batches[0]; b.State != tables.StateEnded && b.Flags&tables.FlagOpen != 0 {
-		name += ", an open batch, which cannot finish until it is sealed"
+		name += ", an open batch, which cannot finish until it is sealed (closed to new jobs)"
 	} else if incoming := decodeDetails(b.Details).Incoming; incoming > 0 {
 		name += fmt.Sprintf(", to which jobs are still being added (%d to go)", incoming)
 	}

@@ -9,7 +9,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-const stoppedText = "an enclosing batch failed fast and stopped this job; to resume it, retry or dismiss the failed jobs of that batch"
+const stoppedText = "an enclosing batch failed fast and stopped this job; to resume it, retry the batch's failed jobs, or dismiss them (count them as succeeded)"
 
 // explainPlace says which batch has yet to admit a job, or a batch or flow around the job. It returns nil if there is
 // no such batch. around has the containers of the job, the innermost first.

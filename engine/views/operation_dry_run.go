@@ -103,10 +103,10 @@ func (d *dryRun) withoutSettledCalls(ctx context.Context, rows []jobRow) ([]jobR
 		case unhandled:
 			return false
 		case handled:
-			why = "it is a call that its flow has already continued past; " +
+			why = "it was started by a flow that has already continued past it; " +
 				"if it belongs to a batch of the flow, retry the job or the batch by its ID; otherwise, repair the flow"
 		case undecided:
-			why = "it is a call of a flow that is still running and may have acted on its outcome; wait until the flow ends, or run the flow again from that call"
+			why = "it was started by a flow that is still running and may already have used its result; wait until the flow ends, or run the flow again from that call"
 		}
 		d.plan.PassOver(jobIDOf(&r), why, why)
 		return true

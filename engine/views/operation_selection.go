@@ -81,7 +81,7 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 		return nil, false, err
 	}
 	if action == heddlev1.Action_ACTION_DISMISS && sel.GetFilter().GetStuck() {
-		return nil, false, tables.Invalid("filter.stuck is set, but an operation dismisses only jobs that have finished; dismiss each stuck flow by its id")
+		return nil, false, tables.Invalid("filter.stuck is set, but a bulk dismiss applies only to finished jobs, and a stuck flow has not finished; dismiss each stuck flow by its id")
 	}
 	frozen = proto.CloneOf(sel)
 	if frozen.GetFilter() == nil {

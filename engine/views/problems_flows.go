@@ -146,7 +146,7 @@ func (v *Views) addUnreadFailureProblems(ctx context.Context, _ model.ProblemSea
 				Type:    heddlev1.ProblemType_PROBLEM_TYPE_UNREAD_FAILURE,
 				Subject: route.Kind,
 				Title:   route.Kind + " ignores failed calls",
-				Cause:   fmt.Sprintf("%s succeeded, but its function never checked the result of a call that failed; call Get, and handle the error", keys.nameOf(run).GetName()),
+				Cause:   fmt.Sprintf("%s succeeded, but its function never checked the result of a call that failed; call Get on every call that the flow starts, and handle the error", keys.nameOf(run).GetName()),
 				Count:   &heddlev1.Count{More: len(rows) == maxUnreadFailuresRead},
 				Last:    tables.ProtoTimeOfColumn(r.At),
 				Ongoing: true,

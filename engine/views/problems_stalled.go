@@ -119,8 +119,8 @@ func stalledProblem(due *heddlev1.Job, congestion model.Congestion) *heddlev1.Pr
 	return &heddlev1.Problem{
 		Type:    heddlev1.ProblemType_PROBLEM_TYPE_STALLED,
 		Subject: due.GetQueue(),
-		Title:   "Queue " + due.GetQueue() + " stands still",
-		Cause:   cause + "; if handlers hang, restart their workers; if they need that long, give their jobs a timeout",
+		Title:   "Queue " + due.GetQueue() + " is stalled",
+		Cause:   cause + "; if handlers hang, restart their workers; if the jobs are just slow, give them a timeout, because jobs within their timeout are not reported",
 		First:   due.GetRunAt(),
 		Ongoing: true,
 		Path:    "/jobs?state=running,available&q=" + url.QueryEscape(searchWord("queue", due.GetQueue())),

@@ -167,8 +167,8 @@ func jobsOfNodes(id uid.Workflow, nodes []int32) []uid.Job {
 
 var phaseWords = map[targets.Phase]string{
 	targets.Missing: ", which does not exist",
-	targets.Coming:  ", which has been submitted, but is still in the inbox or waiting for its unique key",
-	targets.NotYet:  ", which that run does not contain yet; the wait fails if the run ends without it",
+	targets.Coming:  ", which has been submitted, but is waiting for the engine to import it, or for another run to release its unique key",
+	targets.NotYet:  ", which does not exist yet; the wait fails if the awaited run finishes without adding that node",
 	targets.NoNode:  ", which does not exist",
 	targets.Ended:   ", which has just ended",
 }
@@ -178,7 +178,7 @@ func describeTarget(w *targets.Wait, shown *heddlev1.Target) string {
 	isMissing := w.Other.Phase == targets.Missing
 	switch {
 	case w.Other.HasEarlierRun:
-		text += ", which its schedule has not started for this period"
+		text += ", whose schedule has not started the current occurrence"
 	case w.MayShowTarget() || isMissing:
 		text += phaseWords[w.Other.Phase]
 	}

@@ -34,7 +34,7 @@ func storeIfFirst(ctx context.Context, q *db.Queries, job uid.Job, wait approval
 func respondToLate(ctx context.Context, q *db.Queries, job uid.Job, node *lockedWait, wait approval.Wait, answer approval.Answer) (a model.Signalled, err error) {
 	a = model.Signalled{State: tables.OutcomeState(node.Outcome), Error: node.Error}
 	if dag.Outcome(node.Outcome) == dag.Skipped && node.Flags&tables.FlagWithdrawn != 0 {
-		a.Error = "what follows it has started without it"
+		a.Error = "the wait is no longer needed, because everything that depends on it has already started without it"
 	}
 	end := approval.End{Succeeded: dag.Outcome(node.Outcome) == dag.Succeeded, Error: node.Error, RunHasEnded: node.runHasEnded}
 	meetsValue := end.Succeeded && !answer.IsRejection

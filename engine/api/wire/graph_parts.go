@@ -79,7 +79,7 @@ func convertParts(m *heddlev1.GraphParts, order *graphOrder) (*model.Parts, erro
 	case m.GetCount() < 1:
 		return nil, Invalid("count", "%d is not a valid number of parts; omit parts if there are none", m.GetCount())
 	case !slices.IsSorted(order.depthFirst):
-		return nil, Invalid("", "is set, but the nodes are not in depth-first order; let the members of each batch follow it directly")
+		return nil, Invalid("", "is set, but the nodes are not in depth-first order; list each batch's members directly after the batch")
 	}
 	return &model.Parts{Upload: upload, Count: m.GetCount()}, nil
 }

@@ -59,7 +59,7 @@ func (l Limits) convertJobAsSent(spec *heddlev1.JobSpec, defaults *jobDefaults, 
 		return err
 	}
 	if spec.GetQueue() == model.WaitQueue {
-		return Invalid("queue", "%q has no workers; to wait for a signal or a time, set wait instead of job", spec.GetQueue())
+		return Invalid("queue", "%q is reserved for the engine and has no workers; to wait for a signal or a time, set wait instead of job", spec.GetQueue())
 	}
 	if err := Between("priority", spec.GetPriority(), 0, 4); err != nil {
 		return err

@@ -81,7 +81,7 @@ func encodeLogEntries(chunk *heddlev1.LogChunk, nowUs int64) error {
 func checkLogChunk(chunk *heddlev1.LogChunk) error {
 	switch {
 	case chunk.GetFirst() < 1 || chunk.GetLast() < chunk.GetFirst():
-		return Invalid("", "lines %d to %d are not numbered from 1", chunk.GetFirst(), chunk.GetLast())
+		return Invalid("", "lines %d to %d are not a valid range; first must be at least 1, and last must not be less than first", chunk.GetFirst(), chunk.GetLast())
 	case len(chunk.GetLines()) > maxLogChunkBytes:
 		return Invalid("lines", "%d bytes are over the limit of %d", len(chunk.GetLines()), maxLogChunkBytes)
 	case !looksLikeLogLines(chunk.GetLines()):

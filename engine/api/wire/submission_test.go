@@ -66,7 +66,7 @@ func TestSubmissionRefuses(t *testing.T) {
 		{"join", `{"graph":{"nodes":[{"job":{"kind":"a"},"join":-1}]}}`, `graph.nodes[0].join: -1 is negative`},
 		{"container", `{"graph":{"nodes":[{"job":{"kind":"a"},"container":2}]}}`, `graph.nodes[0].container: 2 is not a node of the graph (1 to 1)`},
 		{"container job", `{"graph":{"nodes":[{"job":{"kind":"a"}},{"job":{"kind":"a"},"container":1}]}}`, `graph.nodes[1].container: 1 is not a batch`},
-		{"not depth first", `{"graph":{"nodes":[{"batch":{}},{"job":{"kind":"a"}},{"job":{"kind":"a"},"container":1}]}}`, `graph.nodes[2].container: 1 does not contain this node: the members of a batch must follow it directly`},
+		{"not depth first", `{"graph":{"nodes":[{"batch":{}},{"job":{"kind":"a"}},{"job":{"kind":"a"},"container":1}]}}`, `graph.nodes[2].container: 1 is not a batch that can contain a node at this position: the members of a batch must follow it directly`},
 		{"in itself", `{"graph":{"nodes":[{"batch":{},"container":1},{"job":{"kind":"a"},"after":[{"path":"x"}]}]}}`, `graph.nodes[0].container: 1 is inside itself`},
 		{"in both", `{"graph":{"nodes":[{"batch":{},"name":"b"},{"job":{"kind":"a"},"container":1,"in":"b"}]}}`, `graph.nodes[1].in: "b" is set, but so is container, 1; set only one of them`},
 		{"in unknown", `{"graph":{"nodes":[{"job":{"kind":"a"},"in":"b"}]}}`, `graph.nodes[0].in: "b" is not the path of a batch of the graph`},
