@@ -19,7 +19,7 @@ const (
 	WithdrawnText  = "the request was withdrawn before it could be delivered"
 	NoParentText   = "the flow is not the child of another flow, so it has no parent to send to; " +
 		"if it was started with Detach, pass the starting flow's Address in its arguments"
-	OwnKeyText = "the flow's own run holds that unique key, so the child cannot start; give the child another key, or return Again to restart this flow"
+	OwnKeyText = "the flow's own run holds that unique key, so the child cannot start; give the child another key or, to restart this flow, continue as new with Again"
 )
 
 // RefusedPostLog is the log message for a post in a user's transaction that cannot be delivered. No caller is left to tell.

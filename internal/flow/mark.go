@@ -54,7 +54,7 @@ func (r *Remains) Verdict() Verdict {
 	case !r.ByFunction && hasUndos && ForceIsMarked.Applies():
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "it was cancelled with force before its undo functions finished", true}
 	case r.Undoing.GetWaived(), start.GetNotes().GetUndoing().GetWaived():
-		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "someone dismissed the stuck flow, which skipped the undo functions that its code no longer registers", true}
+		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "someone dismissed the stuck flow, which let it finish without the undo functions that its code no longer registers", true}
 	case r.ByFunction && r.Undoing == nil && start == nil && r.Undos > 0:
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "a worker with an older SDK finished the flow without running its undo functions", true}
 	}
@@ -95,19 +95,19 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 		switch {
 		case r.ByFunction && unreached[c.GetPlace()] && c.GetNotes() == nil:
 			// Nobody has counted the undo functions that were registered on the way to this call.
-			all = append(all, doubt{fmt.Sprintf("its last replay did not reach %q, a call made by a worker with an older SDK", c.GetName()), true})
+			all = append(all, doubt{fmt.Sprintf("its last replay did not reach %q, a call made by a worker with an older SDK, so some undo functions may have been missed", c.GetName()), true})
 		case !IsWork(c.GetType()):
 		case (c.GetMayHaveRun() || c.GetNotes().GetCutOff()) && LostWorkIsUnsure.Applies():
 			all = append(all, doubt{fmt.Sprintf("an attempt of %q was lost or timed out, so it may have run", c.GetName()), lastWork[c.GetPlace()]})
 		case unaccounted[c.GetPlace()] && InterruptedWorkIsUnsure.Applies():
 			all = append(all, doubt{fmt.Sprintf("%q was cancelled while it was running, so it may have done its work", c.GetName()), lastWork[c.GetPlace()]})
 		case r.ByFunction && unreached[c.GetPlace()] && UnreachedWorkIsUnsure.Applies():
-			all = append(all, doubt{fmt.Sprintf("its last replay did not reach %q", c.GetName()), lastWork[c.GetPlace()]})
+			all = append(all, doubt{fmt.Sprintf("its last replay did not reach %q, so that call's work may not have been undone", c.GetName()), lastWork[c.GetPlace()]})
 		}
 	}
 	atStart := start.GetNotes().GetUndoing()
 	if r.Undoing.GetCodeFailed() || atStart.GetCodeFailed() {
-		all = append(all, doubt{"it was stopped while stuck on an error in its code", len(lastWork) > 0})
+		all = append(all, doubt{"it was stopped while stuck on an error in its code, so some undo functions may not have been registered", len(lastWork) > 0})
 	}
 	moved := (r.Undoing.GetMoved() || atStart.GetMoved()) && MovedUndosAreUnsure.Applies()
 	if moved || r.UndosSeen > r.Undos && UndosOfFailedRoundsCount.Applies() || r.lacksUndoOfLastLap() {

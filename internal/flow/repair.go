@@ -13,7 +13,7 @@ func CheckRepair(calls []*heddlev1.Call, node int32) error {
 	case !slices.ContainsFunc(calls, func(c *heddlev1.Call) bool { return c.GetNode() == node }):
 		return errors.New("this call is no longer in the flow's history, so it cannot be repeated")
 	case slices.ContainsFunc(calls, BeginsUndoing):
-		return errors.New("the flow has started compensation, so it can only start over; retry the flow with the fresh option")
+		return errors.New("the flow has started compensation, so it can only start over; retry the flow with the \"fresh\" option (heddle retry --fresh)")
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ func (s *Stuck) CancelWaits() string {
 func (s *Stuck) obstacle() string {
 	switch {
 	case s.Declined():
-		return "until a worker with newer code runs it (unless only an unread message needs the newer code)"
+		return "until a worker with newer code runs it (if the unknown field is only in an unread message, the flow can stop without newer code)"
 	case s.Registered == nil:
 		return "on a worker whose SDK cannot undo the work of a stuck flow"
 	case s.wrongUndos() && s.Undoing:
@@ -115,22 +115,22 @@ func (s *Stuck) skipped() string {
 }
 
 // DeployNewerCode is the first way out for a declined job or flow.
-const DeployNewerCode = "deploy code that knows the field or f.Since change (if you removed the field or change on purpose, list it in Versioned)"
+const DeployNewerCode = "deploy code that knows the new field or f.Since name (if you removed it on purpose, pass its name to Versioned)"
 
 // WaysOut says what somebody can do about the flow.
 func (s *Stuck) WaysOut() string {
 	if s.Declined() {
-		return DeployNewerCode + "; or, if an unread message has the field, drop that message; or cancel the flow with force, which skips " +
+		return DeployNewerCode + "; or, if the unknown field is in an unread message, drop that message; or cancel the flow with force, which skips " +
 			s.skipped() + " (a plain cancel may have to wait for newer code too)"
 	}
-	dismiss := "if the code cannot read a call's result and no later call depends on it, dismiss that call with a replacement result"
+	dismiss := "if the code cannot read a call's result and no later call depends on it, replace that result (heddle dismiss --result)"
 	if s.waivable() {
-		dismiss = "dismiss the flow, so that it continues with the undo functions that are registered"
+		dismiss = "dismiss the flow (heddle dismiss), so that it continues with only the undo functions that its current code registers"
 	}
 	correct := "fix the flow's code or roll back the release"
 	if s.Codes.Has(errcode.SinceMissing) {
 		correct = "finish the deploy, or restore the f.Since call"
-		dismiss = "dismiss the flow, so that it continues without that call and may repeat the call's work"
+		dismiss = "dismiss the flow (heddle dismiss), so that it continues without the call named in the error, and may repeat that call's work"
 	}
 	cancel := "cancel it with force, which skips " + s.skipped()
 	if !s.Stopping && s.obstacle() == "" {
@@ -147,10 +147,10 @@ func (s *Stuck) Reasons() []*heddlev1.Reason {
 	} else if s.Waived && s.asksForWaiver() { // that error is from before the waiver
 		text := "the missing undo functions were waived, so the flow will continue without them"
 		if s.Codes.Has(errcode.CallNotReached) {
-			text = "the flow was dismissed, so it will run its undo functions anyway"
+			text = "the flow was dismissed (allowed to continue), so it will run its undo functions anyway"
 		}
 		if s.Codes.Has(errcode.SinceMissing) {
-			text = "the flow was dismissed, so it will continue without that call"
+			text = "the flow was dismissed (allowed to continue), so it will continue without the call named in the error"
 		}
 		return append(reasons, &heddlev1.Reason{Code: "stuck", Text: text})
 	}
@@ -163,7 +163,7 @@ func (s *Stuck) Reasons() []*heddlev1.Reason {
 // The ways out of a mark that is a problem.
 const (
 	// UndoByHand is for every mark.
-	UndoByHand = "undo the remaining work manually, and then dismiss the mark"
+	UndoByHand = "undo the remaining work manually, and then record it as handled (heddle dismiss-mark)"
 	// RetryUndoing is for a flow whose undo function has failed, and which no flow has called.
 	RetryUndoing = "fix the cause and retry the flow, which resumes compensation; or " + UndoByHand
 	// UndoChildByHand is for such a flow inside another.

@@ -50,7 +50,7 @@ func (h *History) Check(calls []*heddlev1.Call, withNewNode map[int32]bool, aban
 	slices.Sort(newPlaces)
 	for i, place := range newPlaces {
 		if next := h.Count + int32(i); place != next {
-			return fmt.Errorf("a new call has the place %d, but the next free place in the flow's history is %d; number the calls from 0, without gaps", place, next)
+			return fmt.Errorf("a new call has the index (\"place\") %d, but the next free index in the flow's history is %d; number the calls from 0, without gaps", place, next)
 		}
 	}
 	return nil
@@ -59,7 +59,7 @@ func (h *History) Check(calls []*heddlev1.Call, withNewNode map[int32]bool, aban
 // checkChange returns an error if c may not replace the stored call at its place.
 func (h *History) checkChange(old, c *heddlev1.Call) error {
 	if c.GetName() != old.GetName() || c.GetType() != old.GetType() || c.GetKind() != old.GetKind() || c.GetUndo() != old.GetUndo() {
-		return fmt.Errorf("place %d has the call %q already, and a stored call's name, type, kind and undo fields cannot change; give a new call the place %d", old.GetPlace(), old.GetName(), h.Count)
+		return fmt.Errorf("index %d of the flow's history has the call %q already, and a stored call's name, type, kind and undo fields cannot change; to add a new call, set its \"place\" field to %d", old.GetPlace(), old.GetName(), h.Count)
 	}
 	// A retry of the flow lets a failed step run again, unless the function has gone on after the failure.
 	mayRunAgain := old.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED && !old.GetUsed() && old.GetLife() < h.Life

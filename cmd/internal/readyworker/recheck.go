@@ -30,7 +30,7 @@ const (
 	longestFileWait  = 5 * time.Minute
 )
 
-var errNothingToRecheck = heddle.NoRetry(errors.New("recheck is set, but it is valid only for jobs that a workflow file with recheck creates from its rows; remove the field"))
+var errNothingToRecheck = heddle.NoRetry(errors.New("the \"recheck\" field is set, but this job has no row to recheck against a workflow file; remove the field"))
 
 // recheckList applies the except and the where of a list with recheck to the row of a job.
 func (f *filler) recheckList(ctx context.Context, job heddle.Info, call placeholder.Call, record *workfile.Record) error {

@@ -90,7 +90,7 @@ func (r fileRunner) run(ctx context.Context, args runArgs) (runResult, error) {
 		notes = append(notes, line)
 	})
 	// The run keeps the arguments of this job, so an edit of the file that has run would not reach it.
-	check.SkipBadHint = fmt.Sprintf("skip-bad-rows: true next to the run key (for future runs), or for this run with: heddle retry %s --set skip_bad_rows:=true", job.ID())
+	check.SkipBadHint = fmt.Sprintf("skip-bad-rows: true next to the \"run\" key, which affects only future runs; to skip them in this run, use: heddle retry %s --set skip_bad_rows:=true", job.ID())
 	err = check.ReadAll(ctx, file)
 	if ctx.Err() != nil {
 		return runResult{}, context.Cause(ctx)

@@ -127,7 +127,7 @@ func (s *seriesReading) reasonToAsk(ctx context.Context) (string, error) {
 	if err != nil || s.newRows <= 2*busiest {
 		return "", err
 	}
-	return fmt.Sprintf("That is unusually many: recently, the series started for at most %s a day.", workfile.Count(busiest, "row")), nil
+	return fmt.Sprintf("That is unusually many new rows: recently, the series started for at most %s a day.", workfile.Count(busiest, "row")), nil
 }
 
 // A call of Submit is full with so many runs or bytes.
@@ -231,7 +231,7 @@ func (s *seriesReading) result(ctx context.Context, last string) runResult {
 func (r fileRunner) addDueJob(ctx context.Context, args workfile.RunArgs) (runResult, error) {
 	row, hasRow := workfile.RowOf(heddle.JobInfo(ctx).Headers)
 	if !hasRow {
-		return runResult{}, heddle.NoRetry(errors.New("the argument entry is set, but the job has no row; remove entry, which is only for jobs that a series creates"))
+		return runResult{}, heddle.NoRetry(errors.New("the \"entry\" argument is only for jobs that a series creates for its rows, but this job has no row; remove the argument"))
 	}
 	file, err := workfile.ReadForJob(args, r.folders.check, time.Now())
 	if err != nil {

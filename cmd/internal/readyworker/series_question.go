@@ -159,7 +159,7 @@ func (s *seriesReading) startAmong(ctx context.Context, among map[string]bool, f
 	// Nobody may be watching, and only a failure sends an alarm.
 	if err == nil && s.goneRows > 0 {
 		return runResult{}, heddle.NoRetry(fmt.Errorf("%s no longer has %s that the approval covered (%s started); "+
-			"restore the missing rows and retry this job, or dismiss the job if those rows should not start",
+			"restore the missing rows and retry this job, or run \"heddle dismiss\" on the job if those rows should not start",
 			s.file.ListName(), workfile.Count(s.goneRows, "row"), workfile.Count(s.started, "row")))
 	}
 	return result, err
@@ -176,5 +176,5 @@ func (r fileRunner) saysOld(ctx context.Context, question string) (bool, error) 
 	if choice := answer.Values[answerField]; choice == answerNew || choice == answerOld {
 		return choice == answerOld, nil
 	}
-	return false, heddle.NoRetry(fmt.Errorf("%s does not say whether the rows are new or old, so nothing starts; the next scan of the list will ask for approval again", question))
+	return false, heddle.NoRetry(fmt.Errorf("%s does not say whether the rows are new (to be started) or old (to be skipped), so nothing starts; the next scan of the list will ask for approval again", question))
 }

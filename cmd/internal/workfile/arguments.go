@@ -89,7 +89,7 @@ func (r *reader) arguments(e *Entry, n *yaml.Node) {
 		e.args.EscapeCells()
 	}
 	for _, ref := range e.args.Unescaped() {
-		advice := "add |url for form data, use json instead of body, or add |raw if the value is already safe to insert"
+		advice := "add |url for form data, use the \"json\" key instead of \"body\", or add |raw if the value is already safe to insert"
 		if ref.Source == placeholder.Row {
 			advice = "set a Content-Type and use the placeholder as a whole value, " + advice
 		}

@@ -202,7 +202,7 @@ e@x.de,left out,left out later: in offer,a
 `
 	file := mailsTo("{file: p.csv, id: email}", "text: t")
 	wantKept(t, file, "a", "p.csv", export)
-	const want = "skipping 2 rows (b@x.de, c@x.de), because the earlier run excluded them from another of its jobs; to include someone, clear the column heddle_error"
+	const want = "skipping 2 rows (b@x.de, c@x.de), because the earlier run excluded the same people from another job; to include someone, clear the column heddle_error"
 	if got := told(t, file, "p.csv", export); !strings.Contains(got, want) {
 		t.Errorf("no %q in:\n%s", want, got)
 	}

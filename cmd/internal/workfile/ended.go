@@ -21,7 +21,7 @@ func (r *reader) target(n *yaml.Node) *heddlev1.Target {
 	} else {
 		at := r.fields(n, "ended", targetKeys)
 		if (at["id"] == nil) == (at["unique"] == nil) {
-			r.fault(n, "the \"ended\" key, which waits for another run, needs either id or unique, as in ended: {unique: close-day}")
+			r.fault(n, "the \"ended\" key, which waits for another run, needs either \"id\" or \"unique\", as in ended: {unique: close-day}")
 		}
 		t.Id = r.withInputs(at["id"], "id")
 		t.Unique = r.withInputs(at["unique"], "unique")
@@ -46,7 +46,7 @@ func (r *reader) checkTarget(n *yaml.Node, t *heddlev1.Target) {
 		r.fault(n, "ended: unique has %d bytes; the limit is %d", len(t.GetUnique()), bounds.Text)
 	case t.GetPath() == "":
 	case node.Node != 0:
-		r.fault(n, "ended: the ID %s already identifies a job; remove either its job number or the path", t.GetId())
+		r.fault(n, "ended: the ID %s already identifies a job; remove either the job number from the ID, or the \"path\" key", t.GetId())
 	case strings.Contains("/"+t.GetPath()+"/", "//"):
 		r.fault(n, "ended: %q is not a path such as load/orders", t.GetPath())
 	}

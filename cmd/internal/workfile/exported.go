@@ -145,7 +145,7 @@ func (l *listReader) warningsOfExport() (warnings []string) {
 			rows.text(), doubtColumn, l.Rows.File))
 	}
 	if rows := l.marks.keptOut; rows.count > 0 {
-		warnings = append(warnings, fmt.Sprintf("skipping %s, because the earlier run excluded them from another of its jobs; to include someone, clear the column %s in their rows of %s",
+		warnings = append(warnings, fmt.Sprintf("skipping %s, because the earlier run excluded the same people from another job; to include someone, clear the column %s in their rows of %s",
 			rows.text(), errorColumn, l.Rows.File))
 	}
 	return warnings

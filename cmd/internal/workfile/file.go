@@ -88,7 +88,7 @@ func (r *reader) read(text string, inputs map[string]string) (*File, error) {
 	case !r.finite(root, 0):
 		r.fault(root, "the file is nested too deeply, or its aliases expand to too much data")
 	case root.Kind != yaml.MappingNode:
-		r.fault(root, "this is not a workflow file; it needs the keys name and jobs")
+		r.fault(root, "this is not a workflow file; it needs the keys \"name\" and \"jobs\"")
 	default:
 		r.top(root, inputs)
 	}

@@ -122,7 +122,7 @@ func (e *Entry) spec(values placeholder.Values) (*heddlev1.JobSpec, error) {
 	fill := func(what string, t placeholder.Text) string {
 		text, err := t.Fill(values)
 		if len(text) > bounds.Text || strings.ContainsRune(text, 0) {
-			err = fmt.Errorf("%q has a zero byte or more than %d bytes", clip(text, 40), bounds.Text)
+			err = fmt.Errorf("%q contains a zero byte, or is longer than %d bytes", clip(text, 40), bounds.Text)
 		}
 		if err != nil {
 			fault = cmp.Or(fault, fmt.Errorf("%s: %w", what, err))
@@ -253,7 +253,7 @@ func (e *Entry) Continue(first *Record) error {
 	case fold(first.List.ID) != fold(e.Each.ID):
 		return fmt.Errorf("the ID column of %s is %q in the run, but %q in the file", e.Name, first.List.ID, e.Each.ID)
 	case first.Args == nil:
-		return errors.New("the run does not have the arguments of " + e.Name)
+		return errors.New("the run has no stored arguments for the job " + e.Name)
 	}
 	args, err := placeholder.ParseArgs(e.Kind, first.Args)
 	if err != nil {

@@ -204,7 +204,7 @@ func (r *Rechecker) readWhere() (map[digest]whereVerdict, error) {
 	}
 	if best == notKept && rows > maxRowsAllLeaving { // A skipped job cannot be retried, so an accident must not skip all.
 		return nil, fmt.Errorf(`%s: the "where" filter no longer matches any of its %s; check whether the spelling of the values changed; `+
-			"if this is intended, use heddle cancel, or heddle run --drop-rows with the file that you submitted", r.each.File, Count(rows, "row"))
+			"if this is intended, cancel the run with \"heddle cancel\", or exclude its unsent rows with \"heddle run FILE --drop-rows\"", r.each.File, Count(rows, "row"))
 	}
 	return verdicts, nil
 }

@@ -54,7 +54,7 @@ func (r Row) AddCells(cells map[string]string, args *placeholder.Args) (map[stri
 			at = slices.IndexFunc(r.Columns, isAddressColumn)
 		}
 		if at < 0 {
-			missing = fmt.Errorf("%s: the row had no such column when the run stored it", ref)
+			missing = fmt.Errorf("%s: the row had no such column when it was submitted", ref)
 			return
 		}
 		all := map[string]string{ref.Cell(): ""}

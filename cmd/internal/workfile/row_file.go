@@ -89,7 +89,7 @@ func (e *Entry) fileKeys() (keys []string) {
 func (e *Entry) checkFileKeys() error {
 	for _, key := range e.fileKeys() {
 		if e.rowFiles[key].rest == nil {
-			return fmt.Errorf("the submitted emails of %s attach %s, but the workflow file no longer has that attachment; restore that path", e.Name, key)
+			return fmt.Errorf("the submitted emails of %s attach %s, but the workflow file no longer has that attachment; add the attachment to the file again, with the same path", e.Name, key)
 		}
 	}
 	return nil

@@ -86,7 +86,7 @@ func ReadForJob(args RunArgs, allow func(path string) error, now time.Time) (*Fi
 
 // Check returns the check for the lists of the file that the job runs.
 func (args RunArgs) Check(tell func(line string)) ListCheck {
-	return ListCheck{SkipBad: args.SkipBadRows, SkipBadHint: "skip-bad-rows: true next to the run key", Tell: tell}
+	return ListCheck{SkipBad: args.SkipBadRows, SkipBadHint: "skip-bad-rows: true next to the \"run\" key", Tell: tell}
 }
 
 // Result returns the result of the job that has read the file, without its notes.

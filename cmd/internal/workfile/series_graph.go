@@ -114,7 +114,7 @@ func (f *File) DueJob(ctx context.Context, entry string, stored Row) (graph *hed
 	e := f.Entry(entry)
 	if f.Series == nil || e == nil || !e.IsReadWhenDue() {
 		return nil, "", BadRowError{fmt.Errorf("%s no longer has the job %s of the series; "+
-			"restore it in the file and retry this job, or dismiss this job to continue without it", f.Path, entry)}
+			"restore it in the file and retry this job, or run \"heddle dismiss\" on this job to continue without the removed one", f.Path, entry)}
 	}
 	row, err := e.checkedRowFor(ctx, stored)
 	if err != nil || row.Why != "" {

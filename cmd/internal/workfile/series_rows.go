@@ -216,7 +216,7 @@ func (e *Entry) checkedRowFor(ctx context.Context, stored Row) (Row, error) {
 		err = cmp.Or(err, startedErr)
 	}
 	if errors.As(err, new(BadRowError)) {
-		err = fmt.Errorf("%w; fix the row in the list and retry the job; if the row's ID was wrong, give up the run", err)
+		err = fmt.Errorf("%w; fix the row in the list and retry the job; if the row's ID was wrong, correct the ID and run \"heddle give-up\" on this run instead", err)
 	}
 	return row, err
 }

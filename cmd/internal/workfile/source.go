@@ -129,7 +129,7 @@ func (r *reader) parse(text string) *yaml.Node {
 		switch err := d.Decode(&doc); {
 		case errors.Is(err, io.EOF):
 			if root == nil {
-				r.mistakes = append(r.mistakes, Mistake{r.path, 1, 1, "the file is empty; it needs name and jobs"})
+				r.mistakes = append(r.mistakes, Mistake{r.path, 1, 1, "the file is empty; it needs the keys \"name\" and \"jobs\""})
 			}
 			return root
 		case err != nil:

@@ -199,10 +199,10 @@ func (r *reader) problem(u use) string {
 	}
 	from := f.Entry(ref.Source)
 	if u.filled == early && from != nil && from.Run != nil {
-		return fmt.Sprintf("%s is evaluated before %s reads its nested workflow file, so it cannot refer to that job; move it into the nested file", u.what, from.Name)
+		return fmt.Sprintf("%s is evaluated before %s reads its nested workflow file, so it cannot refer to that job; use the placeholder in the nested file instead", u.what, from.Name)
 	}
 	if u.filled == early {
-		return u.what + " is evaluated before the run starts, so it can use only these placeholders: row, input, run.name and a job's rows field"
+		return u.what + " is evaluated before the run starts, so it can use only these placeholders: ${row.COLUMN}, ${input.NAME}, ${run.name} and ${JOB.rows}"
 	}
 	return ""
 }

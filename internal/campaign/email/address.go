@@ -25,7 +25,7 @@ func (a *Addresses) UnmarshalJSON(raw []byte) error {
 		return nil
 	}
 	if json.Unmarshal(raw, (*[]string)(a)) != nil {
-		return fmt.Errorf("to, cc, bcc or only: %s is not an address or a list of addresses", textcut.Excerpt(string(raw)))
+		return fmt.Errorf("%s is not an address or a list of addresses; check the fields \"to\", \"cc\", \"bcc\" and \"only\"", textcut.Excerpt(string(raw)))
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (d Defaults) Envelope(l Message) (e Envelope, err error) {
 	case len(seen) == 0:
 		return e, errors.New("to, cc and bcc: all are empty; name at least one recipient")
 	case len(e.Rcpts) == 0:
-		return e, errors.New("only: none of these addresses is in to, cc or bcc, so the email has no recipient")
+		return e, errors.New("only: none of these addresses is in the \"to\", \"cc\" or \"bcc\" field, so the email has no recipient")
 	}
 	return e, nil
 }

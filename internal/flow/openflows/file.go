@@ -85,7 +85,7 @@ func check(open *heddlev1.OpenFlow) error {
 	}
 	for place, c := range open.GetState().GetCalls() {
 		if int(c.GetPlace()) != place {
-			return fmt.Errorf("the call %q has the place %d, but is at position %d in the file's list of calls; the two numbers must match", c.GetName(), c.GetPlace(), place)
+			return fmt.Errorf("the call %q has \"place\" set to %d, but is at position %d in the file's list of calls; the two numbers must match", c.GetName(), c.GetPlace(), place)
 		}
 	}
 	return nil

@@ -56,7 +56,7 @@ func TestParseTakesFilesAsPeopleSaveThem(t *testing.T) {
 		"name,kind\n":               "line 1 is not",
 		line + "\n" + line[:40]:     "line 3 is not",
 		line + `{"heddle_job":"a"}`: `line 2 is not an exported flow: it needs "id"`,
-		strings.Replace(line, `"name"`, `"place":1,"name"`, 1): "has the place 1",
+		strings.Replace(line, `"name"`, `"place":1,"name"`, 1): `has "place" set to 1`,
 	} {
 		if _, err := Parse([]byte(file)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", file, err, want)

@@ -116,7 +116,7 @@ func (p *Port) judge(h hello, state *tls.ConnectionState) string {
 	case h.from == p.cfg.Node:
 		return fmt.Sprintf("this is node %q, and the connecting node has the same ID; give that node a different --node-id", h.from)
 	case h.to != p.cfg.Node:
-		return fmt.Sprintf("node %q expected node %q at this address, but this is node %q; correct --advertise on the node that is missing, or remove it from the cluster if it is gone", h.from, h.to, p.cfg.Node)
+		return fmt.Sprintf("node %q expected node %q at this address, but this is node %q; correct --advertise on the expected node, or remove that node from the cluster if it is gone", h.from, h.to, p.cfg.Node)
 	case state == nil:
 		return ""
 	case len(state.VerifiedChains) == 0:

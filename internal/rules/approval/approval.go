@@ -51,7 +51,7 @@ func text(field, s string, most int) error {
 	case len(s) > most:
 		return invalid(field, "%d bytes are over the limit of %d", len(s), most)
 	case !utf8.ValidString(s) || strings.ContainsRune(s, 0):
-		return invalid(field, "%q is not UTF-8 without zero bytes", short(s))
+		return invalid(field, "%q is not valid UTF-8, or contains a zero byte", short(s))
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func TestWrongQuestions(t *testing.T) {
 		"fields[0].choices: are set, but only a text field can have choices; omit": func(q *heddlev1.Question) { q.Fields[0].Choices = []string{"1"} },
 		"fields[3].type: 9 is not a field type":                                    func(q *heddlev1.Question) { q.Fields[3].Type = 9 },
 		"fields: 51 fields are over the limit of 50":                               func(q *heddlev1.Question) { q.Fields = make([]*heddlev1.Field, 51) },
-		"fields[3].label: \"a\\x00\" is not UTF-8 without zero bytes":              func(q *heddlev1.Question) { q.Fields[3].Label = "a\x00" },
+		"fields[3].label: \"a\\x00\" is not valid UTF-8, or contains a zero byte":  func(q *heddlev1.Question) { q.Fields[3].Label = "a\x00" },
 	} {
 		q := proto.CloneOf(form)
 		change(q)

@@ -26,7 +26,7 @@ func ApplyUniqueUpTo(defaults *heddlev1.KindDefaults, s *heddlev1.Submission, hi
 	case !s.GetUniqueByArgs() && !defaults.GetUniqueByArgs():
 		return nil
 	case flow.Spec(s) == nil:
-		return errors.New("is set, but only a job or a flow has arguments from which to compute a unique key; for a workflow, set unique to an explicit key")
+		return errors.New("is set, but only a job or a flow has arguments from which to compute a unique key; for a workflow, set an explicit key in the \"unique\" field")
 	case s.GetUniqueByArgs() && s.GetUnique() != "":
 		return errors.New("is set, but so is unique; set only one of them")
 	case s.GetUnique() == "":
@@ -63,9 +63,9 @@ func keyFromArgs(s *heddlev1.Submission) (string, error) {
 	}
 	switch {
 	case storedform.IsEncoded(args):
-		return "", fmt.Errorf("%s, but a codec has encoded the arguments, so the engine cannot compute a unique key from them; set unique instead", reason)
+		return "", fmt.Errorf("%s, but a codec has encoded the arguments, so the engine cannot compute a unique key from them; set an explicit key in the \"unique\" field", reason)
 	case len(args) > 0 && (!json.Valid(args) || !utf8.Valid(args)):
-		return "", fmt.Errorf("%s, but the arguments are not JSON; correct them, or set unique instead", reason)
+		return "", fmt.Errorf("%s, but the arguments are not JSON; correct them, or set an explicit key in the \"unique\" field", reason)
 	}
 	return argskey.OfValues(kind, args), nil
 }

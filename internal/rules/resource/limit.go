@@ -47,7 +47,7 @@ func (l *Limit) Check() error {
 		return &Fault{"weight", fmt.Sprintf(`%v is set, but only keys and tenants have weights; start the match pattern %q with "key/" or "tenant/", or remove weight`, l.Weight, l.Match)}
 	}
 	if l.Running == 0 && l.Rate == 0 && l.Weight == 0 {
-		return &Fault{"running", fmt.Sprintf("is not set, and neither are rate and weight, so nothing would be limited; set one of the three, or delete the limit %q", l.Match)}
+		return &Fault{"running", fmt.Sprintf("is not set, and neither are \"rate\" and \"weight\", so nothing would be limited; set one of the three, or delete the limit %q", l.Match)}
 	}
 	return nil
 }
@@ -70,9 +70,9 @@ func (l *Limit) checkRate() error {
 	case l.Rate > 0 && l.Per == 0:
 		return &Fault{"per", fmt.Sprintf("is not set; set the period in which %d jobs may start, such as a minute", l.Rate)}
 	case l.Rate <= 0 && l.Per != 0:
-		return &Fault{"rate", fmt.Sprintf("is not set; set how many jobs may start in %v, or remove per", l.Per)}
+		return &Fault{"rate", fmt.Sprintf("is not set; set how many jobs may start in %v, or remove the \"per\" field", l.Per)}
 	case l.Rate <= 0 && l.Smooth:
-		return &Fault{"smooth", "is set without a rate; set rate and per as well"}
+		return &Fault{"smooth", "is set without a rate; set the \"rate\" and \"per\" fields as well"}
 	case l.Rate > 0 && (l.Per < time.Second || l.Per > MaxPer):
 		return &Fault{"per", fmt.Sprintf("%v is not between 1s and 744h (31 days)", l.Per)}
 	}

@@ -25,7 +25,7 @@ func TestCheckLimit(t *testing.T) {
 		{Limit{Match: strings.Repeat("x", 209), Running: 1}, "209 bytes are over the limit of 208"},
 		{Limit{Match: "smtp", Running: -2}, "running: -2 is not a number of jobs"},
 		{Limit{Match: "smtp", Running: 1 << 40}, "running: 1099511627776 is over the limit"},
-		{Limit{Match: "smtp"}, "running: is not set, and neither are rate and weight"},
+		{Limit{Match: "smtp"}, "running: is not set, and neither are \"rate\" and \"weight\""},
 		{Limit{Match: "smtp", Weight: 2}, "weight: 2 is set, but only keys and tenants have weights"},
 		{Limit{Match: "key/a", Weight: 101}, "weight: 101 is not between 0.01 and 100"},
 		{Limit{Match: "key/a", Weight: math.NaN()}, "weight: NaN is not between 0.01 and 100"},

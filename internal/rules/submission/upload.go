@@ -32,7 +32,7 @@ func NewUploadCheck(graph []idempotency.Node, isBatch func(index int) bool) *Upl
 // AddJob checks the next job, and returns how many earlier nodes have the same identity. container is as in NodeSpec.
 func (c *UploadCheck) AddJob(container int32, name string, identity idempotency.Key) (twins int32, err error) {
 	if index := int(-container - 1); container < 0 && (index >= c.nodes || !c.isBatch(index)) {
-		return 0, fmt.Errorf("parts: a job has the container %d, which is not a batch of the graph", container)
+		return 0, fmt.Errorf("parts: a job's \"container\" field is %d, which does not refer to a batch in the workflow graph", container)
 	}
 	twins = c.seen[identity]
 	if name != "" && twins > 0 {

@@ -91,12 +91,12 @@ func Missing(t *heddlev1.Target) string {
 
 // OfEarlierPeriod is the error of a scheduled wait whose key leads only to a run of an earlier period, and whose target's schedule is paused.
 func OfEarlierPeriod(t *heddlev1.Target) string {
-	return describeRun(t) + " is from an earlier period, and its schedule is paused; trigger that schedule to start a current run, and retry this wait"
+	return describeRun(t) + " is from an earlier occurrence of its schedule, which is now paused; trigger that schedule to start a current run, and retry this wait"
 }
 
 // OfLostPeriod is the error of a scheduled wait whose target's schedule has let a time pass without a run.
 func OfLostPeriod(t *heddlev1.Target, lost time.Time) string {
-	return fmt.Sprintf("%s is from another period than this wait needs, because its schedule started no run for %s; "+
+	return fmt.Sprintf("%s is not the scheduled run that this wait needs, because its schedule started no run for %s; "+
 		"backfill or trigger that schedule, and retry this wait", describeRun(t), lost.UTC().Format(time.RFC3339))
 }
 
@@ -111,7 +111,7 @@ func NoSuchNode(t *heddlev1.Target) string {
 }
 
 // OwnRun is the error of a wait for the run that it is a part of.
-const OwnRun = "a run cannot wait for its own completion; name another run, or the path of a node"
+const OwnRun = "a run cannot wait for its own completion; wait for another run, or add the path of a single job or batch"
 
 // Unsuccessful is the error of a wait whose target has not succeeded, and has no error of its own.
 func Unsuccessful(t *heddlev1.Target, outcome heddlev1.Outcome) string {

@@ -60,7 +60,7 @@ func (m *moving) takeDay(item string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("write L for the last day, L-2 for two days before it, 15W for the weekday nearest to the 15th, or LW for the last weekday; # belongs in the day of the week")
+	return fmt.Errorf("write L for the last day, L-2 for two days before it, 15W for the weekday nearest to the 15th, or LW for the last weekday; \"#\" is valid only in the day-of-week field")
 }
 
 func (m *moving) takeWeekday(f *field, item string) error {
@@ -77,7 +77,7 @@ func (m *moving) takeWeekday(f *field, item string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("write mon#1 for the first Monday of the month, or friL for the last Friday; W and L alone belong in the day of the month")
+	return fmt.Errorf("write mon#1 for the first Monday of the month, or friL for the last Friday; \"W\", and \"L\" without a weekday, are valid only in the day-of-month field")
 }
 
 // onDate reports whether t is one of the days that the day of the month names.

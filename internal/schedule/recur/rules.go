@@ -144,7 +144,7 @@ func (r *Rules) settle() error {
 	}
 	switch {
 	case r.queueMax != 0 && r.overlap != heddlev1.Overlap_OVERLAP_QUEUE:
-		return fault("queue_max", "applies only to the overlap policy queue")
+		return fault("queue_max", "applies only if the overlap policy is \"queue\"")
 	case r.queueMax < 0 || r.queueMax > maxQueue:
 		return fault("queue_max", "%d is not from 1 to %d", r.queueMax, maxQueue)
 	case r.queueMax == 0:

@@ -65,11 +65,11 @@ func (w *warner) times(now time.Time) {
 		w.warn("end", "there is no occurrence before %s, so the schedule never runs; set a later end", w.end.In(w.Zone).Format(time.RFC3339))
 	}
 	if w.onCreate && w.OnCreate().IsZero() && now.Before(w.start) {
-		w.warn("run_on_create", "no run starts before %s, so run_on_create has no effect; remove start or run_on_create", w.start.In(w.Zone).Format(time.RFC3339))
+		w.warn("run_on_create", "no run starts before %s, so run_on_create has no effect; remove either \"start\" or \"run_on_create\"", w.start.In(w.Zone).Format(time.RFC3339))
 	}
 	// Later, nobody expects those times any longer.
 	if fresh := now.Sub(w.created) < day; fresh && w.missed == heddlev1.Missed_MISSED_ALL && !w.start.IsZero() && !w.Last(w.start.Add(-time.Second), w.created).IsZero() {
-		w.warn("start", "the occurrences from %s until the schedule was created do not run automatically, because they do not count as missed; start them with a backfill", w.start.In(w.Zone).Format(time.RFC3339))
+		w.warn("start", "%s is before the schedule was created, and occurrences from before its creation do not run automatically; start them with a backfill", w.start.In(w.Zone).Format(time.RFC3339))
 	}
 	if every := w.Spec.Every(); every > 0 && every%day == 0 && changesClocks(w.Zone, now) {
 		w.warn("zone", `@every %s ignores the zone, so the runs move by an hour when the clocks in %s change; use a cron expression with a time of day, such as "30 2 * * *"`, text(every), w.Zone)
@@ -108,10 +108,10 @@ func (w *warner) key(work *heddlev1.Submission, now time.Time) {
 	held := work.GetUniqueFor().AsDuration()
 	switch {
 	case held > w.shortest && w.KeyStopsATime(now, held):
-		w.warn("work.unique_for", "a run holds its unique key for %s, but the next occurrence can be due after %s and starts no run while the key is held; shorten or remove unique_for", text(held), text(w.shortest))
+		w.warn("work.unique_for", "a run holds its unique key for %s, but occurrences can be only %s apart, and an occurrence starts no run while the key is held; shorten or remove unique_for", text(held), text(w.shortest))
 	case w.overlap == heddlev1.Overlap_OVERLAP_ALLOW:
-		w.warn("work.unique", "the unique key %q prevents concurrent runs, although the overlap policy is allow: an occurrence starts "+
-			"no run while the key is held; remove the key, or use the overlap policy queue", work.GetUnique())
+		w.warn("work.unique", "the unique key %q prevents concurrent runs, although the overlap policy is \"allow\": an occurrence starts "+
+			"no run while the key is held; remove the key, or use the overlap policy \"queue\"", work.GetUnique())
 	}
 }
 
@@ -125,7 +125,7 @@ func (w *warner) pauses(work *heddlev1.Submission) {
 			longest = max(longest, wait.GetFor().AsDuration())
 		}
 		if id := wait.GetEnded().GetId(); id != "" {
-			w.warn(fmt.Sprintf("work.graph.nodes[%d].wait.ended.id", i), "every run waits for the same run, %s, so scheduled runs will fail once that run's retention ends and it is deleted; wait for a unique key instead", id)
+			w.warn(fmt.Sprintf("work.graph.nodes[%d].wait.ended.id", i), "every scheduled run waits for the fixed ID %s, and will fail once retention deletes the run with that ID; wait for a unique key instead", id)
 		}
 		if until := wait.GetUntil(); until != nil {
 			w.warn(fmt.Sprintf("work.graph.nodes[%d].wait.until", i), "%s is the same for every run, so runs that start after that time do not wait; wait for a duration instead", until.AsTime().In(w.Zone).Format(time.RFC3339))
@@ -138,5 +138,5 @@ func (w *warner) pauses(work *heddlev1.Submission) {
 	if w.overlap == heddlev1.Overlap_OVERLAP_CANCEL {
 		then = "runs are cancelled before they are done"
 	}
-	w.warn("overlap", "the work has a delay or sleep of %s, but the next occurrence can be due after %s, so %s; use the overlap policy allow, or shorten the wait", text(longest), text(w.shortest), then)
+	w.warn("overlap", "the work has a delay or sleep of %s, but occurrences can be only %s apart, so %s; use the overlap policy \"allow\", or shorten the wait", text(longest), text(w.shortest), then)
 }
