@@ -181,7 +181,7 @@ func Check(ctx context.Context, q Querier) error {
 		return err
 	}
 	if !there {
-		return fmt.Errorf("the database has no Heddle tables yet; run the migrations with \"heddle engine migrate up\": %w", ErrOlder)
+		return fmt.Errorf("the database has no Heddle tables yet; run the migrations: %w", ErrOlder)
 	}
 	version, err := readVersion(ctx, q)
 	if err != nil {
@@ -195,7 +195,7 @@ func compare(schema string, version, known int) error {
 	case version > known:
 		return fmt.Errorf("schema %q is at version %d, but this program only knows versions up to %d; use a newer program: %w", schema, version, known, ErrNewer)
 	case version < known:
-		return fmt.Errorf("schema %q is at version %d, but this program needs version %d; run the migrations with \"heddle engine migrate up\": %w", schema, version, known, ErrOlder)
+		return fmt.Errorf("schema %q is at version %d, but this program needs version %d; run the migrations: %w", schema, version, known, ErrOlder)
 	}
 	return nil
 }
