@@ -91,7 +91,7 @@ func (m *devMail) greetingLines(page string) []string {
 	if m.isCaught() {
 		next := "To send real emails, start with --smtp-addr HOST:PORT."
 		if m.previousServer != "" {
-			next = fmt.Sprintf("Any earlier work that sends real emails does not run until you start with --smtp-addr %s, without --catch-mail.", m.previousServer)
+			next = fmt.Sprintf("Work that you submitted while real emails were being sent does not run in this mode. To return to it, start with --smtp-addr %s, without --catch-mail.", m.previousServer)
 		}
 		return []string{"Emails are CAUGHT, NOT SENT. Read them at " + page, next}
 	}

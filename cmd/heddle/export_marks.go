@@ -45,8 +45,8 @@ func (p *program) warnOfNextRun(run *account.Run, x *runExport) {
 			p.commandLine("cancel", p.shortID(run.ID)) + ", and export again after the run has finished")
 	}
 	if x.hasLeftOutLater && len(run.Readers) > 0 {
-		p.say("warning: some recipients were excluded during the run; this export records that, but your other recipient lists do not, " +
-			"so before a new run, also add them to the suppression list (`except`) of any nested workflow files")
+		p.say("warning: some recipients were excluded during the run, and only this export records that. Nested workflow files read their own lists, " +
+			"so a new run could email those recipients; add them to the suppression list (`except`) of each nested file")
 	}
 }
 

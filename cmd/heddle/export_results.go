@@ -55,7 +55,7 @@ func incompleteResultsError(results *account.Results) error {
 	case results == nil || !results.Incomplete:
 		return nil
 	case len(results.Columns) == account.MostResultColumns:
-		return fmt.Errorf("the export is incomplete: the results have more than %d different fields; return fewer fields from the jobs, or read them from the result.body column", account.MostResultColumns)
+		return fmt.Errorf("the export is incomplete: the results have more than %d different fields; return fewer fields from the jobs, or read the missing fields from the result.body column", account.MostResultColumns)
 	}
 	return errors.New("the export is incomplete: some result fields have no column, " +
 		"which can happen if jobs finish during the export; export again after the run has finished")

@@ -43,7 +43,7 @@ func (p *program) exportSeries(ctx context.Context, e *dial.Engine, name string,
 	if err := table.write(p, bom); err != nil {
 		return err
 	}
-	p.sayf("%s: the engine has the runs of %s; the report omits rows that were too old to start, "+
+	p.sayf("%s: the report covers %s; it omits rows that were too old to start, "+
 		"and rows whose runs were deleted or removed by retention", name, workfile.Count(len(ids), "row"))
 	for _, sum := range sums {
 		for _, line := range append([]string{sum.String()}, failureLines(sum, "  ")...) {

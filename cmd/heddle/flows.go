@@ -83,7 +83,7 @@ heddle list kind:flow:sell at:label for:failing`,
 			return err
 		}
 		if p.format == output.Table && !p.quiet && kind.GetOpen().GetN()+kind.GetOpenMarks().GetN() > 0 {
-			p.say("to see the flows counted in a table row: " + p.commandLine("list", quotedSearchWord("kind", kind.GetKind()), "WORDS"))
+			p.say("to list the flows in a row of this table, replace WORDS with the value in its WORDS column: " + p.commandLine("list", quotedSearchWord("kind", kind.GetKind()), "WORDS"))
 		}
 		return nil
 	})

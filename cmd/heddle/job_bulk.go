@@ -225,7 +225,7 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 			c.idsCameFromSearch = true
 			return c.planIDs(ctx, ids)
 		case len(ids) > 0:
-			c.p.say("that tag is on the runs of a series, not on their jobs; to retry all runs of the series: " + c.p.commandLine("retry", output.ShellWord("tag:"+f.GetTag())))
+			c.p.say("that tag is on the runs of a series, not on their jobs, so it cannot be combined with other search terms; to retry all runs of the series: " + c.p.commandLine("retry", output.ShellWord("tag:"+f.GetTag())))
 		}
 	}
 	return &changePlan{selections: []*heddlev1.Selection{c.selectionFor(f)}, usesOperations: true, needsConfirmation: true}, nil
@@ -262,7 +262,8 @@ func (c *change) planIDs(ctx context.Context, ids []string) (*changePlan, error)
 		}
 	}
 	if pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.callPath != "" }) {
-		return nil, usageErrorf("a step (or another flow call that is not a job) cannot be combined with --state or with batch or workflow IDs; use a separate command for the step")
+		return nil, usageErrorf("one of the IDs names a part of a flow that is not a job, such as a step; " +
+			"pass that ID in a separate command, without --state and without batch or workflow IDs")
 	}
 	pl.needsConfirmation = pl.usesOperations || c.idsCameFromSearch
 	return pl, nil

@@ -98,7 +98,7 @@ func (c *change) reportOperations(all []*heddlev1.Operation) error {
 	if passedOver > 0 {
 		text += "; it did not apply to " + when.Number(passedOver)
 		if c.action == heddlev1.Action_ACTION_CANCEL && !c.force {
-			text += " (jobs that were already cancelled, or that do cleanup or compensation; --force skips that work)"
+			text += " (jobs that were already cancelled, or that do cleanup or compensation; to cancel cleanup and compensation too, add --force)"
 		}
 	} else if changed == 0 && len(faults) == 0 {
 		text = fmt.Sprintf("no matching %s can be %s; nothing was changed", cmp.Or(c.noun, "job"), c.pastTense)

@@ -66,7 +66,7 @@ func (c *change) awaitTurn(ctx context.Context, s snapshot, refusal error) bool 
 		return false
 	}
 	c.awaitedRuns = append(c.awaitedRuns, other)
-	c.p.say(fmt.Sprintf("%s must wait until %s has finished; if you stop this command, the waiting run will not be %s", c.p.nameOfSnapshot(s), c.p.shortID(other), c.pastTense))
+	c.p.say(fmt.Sprintf("%s must wait until %s has finished; keep this command running, or the waiting run will not be %s", c.p.nameOfSnapshot(s), c.p.shortID(other), c.pastTense))
 	for {
 		run, err := readSnapshot(ctx, c.e, node{other, wholeRun}, maxPollInterval)
 		if run.ended && run.state != heddlev1.State_STATE_SUCCEEDED {

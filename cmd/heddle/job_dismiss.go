@@ -34,7 +34,7 @@ func (p *program) dismissCommand() *cobra.Command {
 			return usageErrorf("--result is for one job or step; give its ID, as in 01a28975-6c14/invoice")
 		}
 		if slices.ContainsFunc(pl.selections, func(sel *heddlev1.Selection) bool { return sel.GetFilter().GetStuck() }) {
-			return usageErrorf("stuck flows can only be dismissed by ID; to let many flows continue without their missing undo functions: %s | %s",
+			return usageErrorf("stuck flows can only be dismissed by ID; to dismiss all of them, which skips any undo functions that their code no longer has: %s | %s",
 				p.commandLine("list", "problem:stuck", "-q"), p.commandLine("dismiss", "-"))
 		}
 		d.warnOfSpentAlarms(ctx, pl, func(node, []*heddlev1.Card) { p.say(p.laterFailuresAdvice()) })
@@ -87,15 +87,15 @@ func (d *dismissal) send(ctx context.Context, s snapshot, command *heddlev1.Plan
 	text := "dismissed; it now counts as succeeded"
 	switch {
 	case s.callPath != "":
-		text = "dismissed; the flow will read its result again"
+		text = "dismissed; the flow will use the result that you supplied"
 	case s.state == heddlev1.State_STATE_SUCCEEDED:
 		text = answerReplacedText
 	case !s.ended && s.jobOrRun != nil && errtext.CodesOf(s.jobOrRun.GetStuck()).Has(errcode.SinceMissing):
-		text = "dismissed; the flow continues without the recorded calls that its current code skips"
+		text = "dismissed; the flow continues, and ignores the calls in its history that its current code no longer makes"
 	case !s.ended:
 		text = `the missing undo functions are skipped; the flow runs the remaining ones, and finishes with the compensation status "undo skipped"`
 	case s.jobOrRun.GetMarkOpen():
-		text += "; its compensation status is listed as a problem until you run: " + d.p.commandLine("dismiss-mark", d.p.nameOfSnapshot(s))
+		text += "; its compensation may be incomplete, so it is listed as a problem until you run: " + d.p.commandLine("dismiss-mark", d.p.nameOfSnapshot(s))
 	}
 	return describeResponse(d.e.Workflows.Dismiss(ctx, connect.NewRequest(command.GetDismiss())))(text)
 }

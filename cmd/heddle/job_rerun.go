@@ -169,7 +169,7 @@ func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
 			}
 			wait := node{w.GetId(), number}
 			if j, _ := getJob(ctx, r.e, wait); j.GetKind() == builtin.EndedKind { // a batch is no job, and no wait
-				pl.warnings = append(pl.warnings, fmt.Sprintf("the workflow node %s has an outdated result, because the run that it waited for has since been repeated; to read the new result: %s",
+				pl.warnings = append(pl.warnings, fmt.Sprintf("the workflow node %s has an outdated result, because it waited for another run, and that run has since been repeated; to update the node: %s",
 					cmp.Or(j.GetName(), decimal(number)), r.p.commandLine("rerun", r.p.shortID(wait.String()))))
 			}
 		}

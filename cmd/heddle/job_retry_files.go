@@ -105,7 +105,8 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 	}
 	runs := slices.Sorted(maps.Keys(rows.runs))
 	if len(runs) > maxRunsCompared {
-		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep their original template and suppression list; to compare a run with its current files, %s that run by itself", len(runs), r.verb))
+		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep their original template and suppression list, even if you have edited the files; "+
+			"to see which edits a run would miss, %s that run by itself", len(runs), r.verb))
 		return nil
 	}
 	isStale := false
@@ -116,7 +117,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 		}
 		r.p.say(warnings...)
 		if err != nil {
-			r.p.say(fmt.Sprintf("the rows of %s keep their original template and suppression list, and cannot be compared with the current files: %v", r.p.shortID(id), err))
+			r.p.say(fmt.Sprintf("the rows of %s keep their original template and suppression list; cannot check whether you have edited the files since: %v", r.p.shortID(id), err))
 		}
 		isStale = isStale || len(warnings) > 0
 	}
@@ -125,7 +126,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 	}
 	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
 	if r.repeatsSucceeded() {
-		return r.p.confirm(r.yes, "Any rows that the rerun repeats use their stored version, without these changes. Continue?")
+		return r.p.confirm(r.yes, "The rerun ignores these changes, and repeats rows as they were originally submitted. Continue?")
 	}
 	return r.p.confirm(r.yes, "Retry the rows as they were, without these changes?")
 }
@@ -200,7 +201,7 @@ func (r *retryChange) warningsOfList(ctx context.Context, run *account.Run, e *w
 	}
 	if excepted.count > 0 {
 		warnings = append(warnings,
-			fmt.Sprintf("warning: %s: the suppression list (`except`) now matches %s %s, but a %s does not read that list again", e.Path(), workfile.Count(excepted.count, noun), excepted.names(), r.verb),
+			fmt.Sprintf("warning: %s: the suppression list (`except`) now matches %s %s, but a %s does not read that list again, so those rows are not excluded", e.Path(), workfile.Count(excepted.count, noun), excepted.names(), r.verb),
 			"  to exclude them, "+keepOut+r.p.commandLine("leave-out", r.p.shortID(run.ID), "ADDRESS"))
 	}
 	return warnings

@@ -80,7 +80,7 @@ func recipientWarnings(ctx context.Context, run *account.Run, list *account.List
 		case isExcluded && name == list.Name() && len(own) == 1: // With several, it may be for the sake of another one.
 			return fmt.Errorf("%s was excluded from %s, so that run cannot email that address; nothing was changed", who, name)
 		case isExcluded:
-			warning = fmt.Sprintf("warning: a row for %s was excluded from %s", who, name)
+			warning = fmt.Sprintf("warning: a row for %s was excluded from %s, but this retry would email that address", who, name)
 		case line.Job != nil && name == list.Name():
 			warning = fmt.Sprintf("warning: another row of %s goes to %s, who would get the email twice", name, who)
 		}

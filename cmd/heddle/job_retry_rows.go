@@ -118,7 +118,7 @@ func (r *retryChange) warnOfSkippedWork(ctx context.Context, pl *changePlan) err
 		}
 	}
 	if rows.count > 0 {
-		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s. It does start the jobs that those rows were blocking, such as later stages, so more jobs may run than the count shows",
+		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s. However, it starts the downstream jobs that those rows were blocking, so more jobs may run than this command reports",
 			workfile.Count(rows.count, "excluded row"), rows.names()))
 	}
 	return nil

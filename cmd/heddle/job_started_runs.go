@@ -111,7 +111,7 @@ func (c *change) sayHowToInclude(runs []*heddlev1.StartedRun) {
 		c.p.say("to include them: " + c.p.commandLine(append([]string{c.name}, own...)...))
 	}
 	if len(shared) > 0 {
-		c.p.say("runs with a unique key may be shared with other callers; to include them anyway: " + c.p.commandLine(append([]string{c.name}, shared...)...))
+		c.p.say("runs with a unique key may be shared with other callers that still need them; to include them anyway: " + c.p.commandLine(append([]string{c.name}, shared...)...))
 	}
 	if c.action == heddlev1.Action_ACTION_DELETE && slices.ContainsFunc(runs, (*heddlev1.StartedRun).GetOpen) {
 		c.p.say("some of these runs have not finished; cancel those first")

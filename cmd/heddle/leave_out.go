@@ -108,7 +108,7 @@ heddle leave-out --all --file unsubscribed.csv`,
 	flags.BoolVar(&l.all, "all", false, "apply to every run that still has emails to send or a nested workflow file to read")
 	flags.StringVar(&l.file, "file", "", "read the addresses from this `file`: one per line, or a table with an address column")
 	flags.BoolVar(&l.dryRun, "dry-run", false, "show what would change without changing it")
-	flags.BoolVarP(&l.yes, "yes", "y", false, "do not ask for confirmation if invoices would also be stopped")
+	flags.BoolVarP(&l.yes, "yes", "y", false, "do not ask for confirmation before stopping emails that look like invoices or receipts")
 	flags.StringVar(&l.note, "note", "", "`reason` to record with the change")
 	return p.withEngine(cmd, l.execute)
 }
@@ -279,7 +279,7 @@ func (l *leaveOutCall) storeKeys(ctx context.Context, run *account.Run, path str
 
 // leaveOutAdvice suggests heddle leave-out if a cancel seems to be meant for one person.
 func (p *program) leaveOutAdvice(words []string, pl *changePlan) []string {
-	const better = "a cancelled row counts against the failure tolerance, and a retry sends it; to exclude a recipient permanently"
+	const better = "a cancelled row counts as a failure in its batch, and a later retry would still send its email; to exclude a recipient permanently"
 	for _, word := range words {
 		name, address, _ := strings.Cut(word, ":")
 		if search.IsNamed(word) && slices.Contains([]string{"tag", "name", "args"}, name) && workfile.IsAddress(address) {

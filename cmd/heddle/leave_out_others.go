@@ -78,7 +78,7 @@ func (run *leftOutRun) stillToSend() string {
 
 func (l *leaveOutCall) commandForAll(addresses []string) string {
 	if l.file != "" || len(addresses) > maxAddressesShown {
-		return "repeat the command with --all in place of the run"
+		return "repeat the command with --all in place of the run's ID"
 	}
 	return l.commandLine(append([]string{"leave-out", "--all"}, mapped(addresses, output.ShellWord)...)...)
 }

@@ -55,7 +55,7 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 		will = "would"
 	}
 	if slices.ContainsFunc(l.people, func(who string) bool { return !workfile.IsAddress(workfile.Identity(who)) }) {
-		proviso = "; a row ID matches only in lists that use exactly the same ID, so pass the address as well"
+		proviso = "; its list may have the same person under a different row ID, so pass the address as well"
 	}
 	for _, run := range l.result.Runs {
 		lines = append(lines, fmt.Sprintf("%s%s %s:", l.enginePrefix(), l.shortID(run.ID), run.Name))

@@ -103,7 +103,7 @@ func (s *runSearch) respellNumbers(ctx context.Context) error {
 		switch ids := spellings[workfile.PlainNumber(who)]; {
 		case len(ids) == 0, slices.Contains(ids, workfile.Identity(who)):
 		case len(ids) > 1:
-			s.addProblem("%s was not excluded, because it matches the row IDs %s; pass the exact ID", who, strings.Join(ids, " and "))
+			s.addProblem("%s was not excluded, because it is ambiguous: it matches the row IDs %s; pass the exact ID", who, strings.Join(ids, " and "))
 		case s.typedByIdentity[ids[0]] == "":
 			s.typedByIdentity[ids[0]] = who
 			s.respelledIDs = append(s.respelledIDs, ids[0])
@@ -183,7 +183,7 @@ func (s *runSearch) examineLine(ctx context.Context, line account.Line) error {
 	}
 	hasOtherLists := !s.run.IsOfSeries() && len(s.run.Readers) > 0 || len(s.run.Lists) > 1
 	if len(otherAddresses) > 0 && len(otherAddresses) == len(audience.Own) && hasOtherLists && s.namedNode == 0 {
-		s.sayf("warning: %s is a row ID, so lists that use other IDs may still email %s; to prevent that: %s",
+		s.sayf("warning: %s is a row ID, and other lists in the run may have %s under a different ID; to exclude that address from all lists: %s",
 			s.typedByIdentity[people[0]], otherAddresses[0], s.commandLine("leave-out", s.shortID(s.run.ID), output.ShellWord(otherAddresses[0])))
 	}
 	return nil
@@ -228,7 +228,7 @@ func (s *runSearch) noteProblems(line account.Line, audience workfile.Audience) 
 	for _, identity := range audience.Fixed {
 		if who := s.typedByIdentity[identity]; who != "" {
 			s.isMatched[who] = true
-			s.addProblem("%s was not excluded from %s, because the file sends every row's email to that address; to stop all of those emails: %s", who, where, s.commandLine("cancel", where))
+			s.addProblem("%s was not excluded from %s, because that address is a fixed recipient of every row's email; to stop all of those emails: %s", who, where, s.commandLine("cancel", where))
 		}
 	}
 	if audience.Unknown {
@@ -299,7 +299,7 @@ func (s *runSearch) stageNote(line account.Line) string {
 	stage := s.batches[line.Job.GetBatch()]
 	switch {
 	case stage != nil && isHeld(stage):
-		return was + ", and no longer blocks its stage"
+		return was + ", and no longer keeps its batch on hold"
 	case stage != nil && slices.Contains(failedOrCancelled, stage.GetState()):
 		return was + ", and the jobs skipped because of it stay skipped until you retry the run"
 	}

@@ -167,7 +167,7 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 	}
 	switch {
 	case lacksKey:
-		return fmt.Errorf("no open run is sending from %s, so there is nothing to correct and nothing was submitted; runs that read the file later will use your edits", path)
+		return fmt.Errorf("no unfinished run is sending from %s, so --replace has nothing to correct, and nothing was submitted; runs that read the file later will use your edits", path)
 	case r.tryTo != "":
 		if err := r.warnIfStale(ctx); err != nil {
 			return err
@@ -192,7 +192,7 @@ func (r *fileRun) printVerdict(path string) error {
 	case r.file.OnlyReadsSeries() && !errors.Is(err, fs.ErrNotExist):
 		return usageErrorf("%s cannot start any rows until you fix these errors", path)
 	}
-	return r.out.Line("%s itself is valid, but an input table that it reads later currently has errors", path)
+	return r.out.Line("%s itself is valid, but one of its input tables has errors; fix them before the run reads that table", path)
 }
 
 func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {

@@ -202,7 +202,7 @@ func (c *fileDiff) describeRows(e *workfile.Entry, l *listDiff) {
 		if e.Each.ID == "" {
 			noun = "new row"
 		}
-		say("%s has %s; use --add-rows to add them to the run %s", file, workfile.Count(g.count, noun), g.names())
+		say("%s has %s %s; use --add-rows to add them to the run", file, workfile.Count(g.count, noun), g.names())
 	}
 	if g := l.gone; g.count > 0 {
 		say("%s no longer has %s %s; %s", file, workfile.Count(g.count, "row"), g.names(), g.dropAdvice())

@@ -97,7 +97,7 @@ func (r *fileRun) correctRun(ctx context.Context, run *account.Run, c *fileDiff)
 			c.begunJob, strings.Join(c.otherEdits, "\n  "), r.newRunAdvice(ctx, run, r.listToExport()))
 	}
 	if c.outline.Partial {
-		r.sayf("only the templates (`args`) are replaced; other edits cannot be detected, because the run did not record the rest of its file")
+		r.sayf("only the templates (`args`) are replaced; other edits cannot be detected, because the run did not record the other settings of its workflow file")
 	}
 	r.sayLines(c.rows)
 	return r.correctLists(ctx, run, r.file)
@@ -108,7 +108,7 @@ func (r *fileRun) correctLists(ctx context.Context, run *account.Run, submitted 
 	files, err := r.rereadFiles(run)
 	for _, file := range files {
 		defer file.Close()
-		r.sayf("%s has already read %s, so only the templates (`args`) are replaced, and other edits to that file are ignored", file.Under, filepath.Base(file.Path))
+		r.sayf("the job %s has already read %s, so only the templates (`args`) are replaced, and other edits to that file are ignored", file.Under, filepath.Base(file.Path))
 	}
 	var corrections map[string]*correction
 	if err == nil {

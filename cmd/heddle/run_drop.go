@@ -71,7 +71,7 @@ func (d *listDrop) reasonToAsk() string {
 	file := d.entry.Rows.File
 	switch {
 	case 2*n > d.rowCount && n > 1, n == d.rowCount && n > 0:
-		return fmt.Sprintf("that is %s of the run's %s", numberText(n), workfile.Count(d.rowCount, "row"))
+		return fmt.Sprintf("this would drop %s of the run's %s", numberText(n), workfile.Count(d.rowCount, "row"))
 	case missing > maxGoneWithoutAsking && 10*missing > d.rowCount:
 		return fmt.Sprintf("%s lacks %s of the run's %s, so it may have been truncated", file, numberText(missing), workfile.Count(d.rowCount, "row"))
 	case missing > 0 && d.entry.Rows.LeftOut[workfile.Bad] > d.badBefore:
@@ -166,7 +166,7 @@ func (r *fileRun) findDrops(ctx context.Context, run *account.Run, files []*work
 		}
 	}
 	if len(drops)+len(run.Readers) == 0 {
-		return nil, "", usageErrorf("%s has no entry with an `each` key, so it has no rows to drop", r.file.Path)
+		return nil, "", usageErrorf("%s has no job with an `each` key, so it has no rows to drop", r.file.Path)
 	}
 	unknown := map[string]bool{}
 	err = run.Each(ctx, false, func(line account.Line) error {
@@ -202,7 +202,7 @@ func (r *fileRun) confirmDrop(d *listDrop) error {
 		}
 		if hasNew {
 			return usageErrorf("the rows of %s have no `id` key, and %s has new or changed rows. Without IDs, "+
-				"Heddle cannot tell whether you removed or edited %s %s; no row was dropped\nuse heddle leave-out with the addresses",
+				"Heddle cannot tell whether you removed or edited %s %s; no row was dropped\nto exclude recipients by address instead: heddle leave-out RUN ADDRESS",
 				path, d.entry.Rows.File, workfile.Count(g.count, "row"), g.names())
 		}
 	}
@@ -212,7 +212,7 @@ func (r *fileRun) confirmDrop(d *listDrop) error {
 		}
 	}
 	if g := d.groups[workfile.Bad]; g != nil {
-		r.sayf("warning: %s: the run keeps %s that would now be invalid %s", path, workfile.Count(g.count, "row"), g.names())
+		r.sayf("warning: %s: the run keeps the old values of %s that would now be invalid %s", path, workfile.Count(g.count, "row"), g.names())
 	}
 	reasonToAsk := d.reasonToAsk()
 	switch {

@@ -52,7 +52,7 @@ func (r *fileRun) join(ctx context.Context, id string) (string, error) {
 	if w.GetName() != f.Name {
 		r.sayf("warning: the key %q belongs to a run with the name %q; if this file is a different workflow, give its `once` key a new value", f.Once, w.GetName())
 	}
-	r.sayf("%sjoined the run %s of %s, which has the key %q", r.enginePrefix(), r.shortID(id), when.Show(w.GetCreatedAt().AsTime(), r.now), f.Once)
+	r.sayf("%sattached to the existing run %s (created %s), because it has the same `once` key, %q", r.enginePrefix(), r.shortID(id), when.Show(w.GetCreatedAt().AsTime(), r.now), f.Once)
 	if r.dropRows {
 		if err := r.dropLeftOutRows(ctx, run); err != nil || r.isDryRun && !r.addRows {
 			return id, err
@@ -100,7 +100,7 @@ func (r *fileRun) sayLines(lines []string) {
 func (r *fileRun) addNewRows(ctx context.Context, run *account.Run, outline *workfile.Outline) error {
 	f := r.file
 	if len(f.Lists()) == 0 {
-		return usageErrorf("%s has no entry with an `each` key, so it has no rows to add; %s", f.Path, seriesAdvice)
+		return usageErrorf("%s has no job with an `each` key, so it has no rows to add; %s", f.Path, seriesAdvice)
 	}
 	newcomers := f.Newcomers()
 	newcomers.Follow(outline)
@@ -185,8 +185,8 @@ func (r *fileRun) newcomerNotes(run *account.Run, newcomers *workfile.Newcomers)
 	}
 	for _, e := range newcomers.Lists() {
 		if earlier := earlierLists(e.Name); earlier != "" && e.Rows.Jobs > 0 {
-			lines = append(lines, fmt.Sprintf("%s: added rows keep the workflow's order: a row that was also added to %s runs there first, "+
-				"and then waits for any sleeps in between. No added row runs before the original rows of %[1]s", e.Name, earlier))
+			lines = append(lines, fmt.Sprintf("%s: if a row was added to both %s and %[1]s, it runs in %[2]s first, "+
+				"waits for any sleeps in between, and then runs in %[1]s. In %[1]s, added rows never run before the original rows", e.Name, earlier))
 		}
 	}
 	for _, reader := range run.Readers {
@@ -197,8 +197,8 @@ func (r *fileRun) newcomerNotes(run *account.Run, newcomers *workfile.Newcomers)
 		case reader.Job.GetState() == heddlev1.State_STATE_SUCCEEDED:
 			lines = append(lines, fmt.Sprintf("warning: %s has already read %s, so it ignores rows that were added to that file's lists afterwards", entry, file))
 		default:
-			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows added to %s. If %s also lists those rows, they are processed at the same time as the original rows, "+
-				"even if you only just added them. To exclude them, add them to that file's suppression list (`except`); %s", entry, earlier, file, seriesAdvice))
+			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows added to %s. If %s also lists the added rows, %[1]s runs them together with the original rows, "+
+				"which may be too early for them. To prevent that, add them to the suppression list (`except`) of %[3]s; %[4]s", entry, earlier, file, seriesAdvice))
 		}
 	}
 	return lines

@@ -119,7 +119,7 @@ func (r *fileRun) entryText(e *workfile.Entry) string {
 		return "reads " + filepath.Base(e.Run.File) + " and its list, and starts a run for each new row"
 	}
 	if e.Run != nil {
-		return "reads " + filepath.Base(e.Run.File) + " and its lists when it starts, and runs it"
+		return "reads " + filepath.Base(e.Run.File) + " and its lists when it starts, and runs that workflow"
 	}
 	if e.Each != nil && !e.Checked() {
 		return e.Kind + " for each row of " + filepath.Base(e.Each.File)

@@ -75,9 +75,10 @@ func (p *program) newRunAdvice(ctx context.Context, run *account.Run, list strin
 	if list == "" {
 		return first + "remove the completed jobs from the file, and give the `once` key a new value"
 	}
-	advice := fmt.Sprintf("%ssave %s > rest.csv, set file: rest.csv and where: {heddle_status: {not: succeeded}} under the `each` key, and give the `once` key a new value", first, p.commandLine("export", id+"/"+list))
+	advice := fmt.Sprintf("%sexport the rows with `%s > rest.csv`, and then edit the workflow file: "+
+		"under the `each` key, set `file: rest.csv` and `where: {heddle_status: {not: succeeded}}`, and give the `once` key a new value", first, p.commandLine("export", id+"/"+list))
 	if slices.ContainsFunc(run.Lists, func(l *account.List) bool { return l.Recheck != nil && len(l.Recheck.Where) > 0 }) {
-		advice += " (rest.csv is a copy, so add anyone who unsubscribes later to the suppression list)"
+		advice += " (rest.csv is a copy that does not follow changes to your list, so add anyone who unsubscribes later to the suppression list)"
 	}
 	repeats, err := rowsDoneByOtherEntries(ctx, run, list)
 	if err != nil {
@@ -86,7 +87,7 @@ func (p *program) newRunAdvice(ctx context.Context, run *account.Run, list strin
 	if len(repeats) == 0 {
 		return advice
 	}
-	return fmt.Sprintf("%s. Do not use the same export for several jobs in the file: %s. Remove completed jobs, and give each remaining job its own export; %s",
+	return fmt.Sprintf("%s. Do not use the same export for several jobs in the file, because %s. Remove the completed jobs from the file, and give each remaining job its own export; %s",
 		advice, strings.Join(repeats, ", and "), rowResultsAdvice)
 }
 

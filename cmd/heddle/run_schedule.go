@@ -18,7 +18,7 @@ func (p *program) readSchedules(ctx context.Context, e *dial.Engine, words []str
 	case err != nil:
 	case !hasJSONField(text, "jobs") && (hasJSONField(text, "schedules") || json.Valid([]byte(text)) || strings.HasSuffix(words[0], ".json")):
 		if len(words) > 1 {
-			return nil, usageErrorf("unexpected argument %q; only workflow files can be followed by inputs and more files", words[1])
+			return nil, usageErrorf("unexpected argument %q; a JSON file of schedules must be the last argument", words[1])
 		}
 		err = parseMessage(words[0], []byte(text), "schedules", req)
 	default:

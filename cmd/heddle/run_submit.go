@@ -47,7 +47,7 @@ func (r *fileRun) submit(ctx context.Context) (string, error) {
 		r.sayf("the run may have been submitted; to find out: %s", r.commandLine("show", head.Id))
 	case err != nil:
 	case id != head.Id:
-		r.sayf("%s%s was submitted by somebody else just now; joined the run %s", r.enginePrefix(), r.file.Name, r.shortID(id))
+		r.sayf("%s%s was submitted by somebody else just now; attached to the existing run %s", r.enginePrefix(), r.file.Name, r.shortID(id))
 	default:
 		r.sayf("%s%s is submitted: %s/workflows/%s", r.enginePrefix(), r.file.Name, r.adminPageURL(), id)
 	}

@@ -115,7 +115,8 @@ func (r *fileRun) movedFileNote(reader account.Reader) string {
 	if slices.Contains(failedOrCancelled, reader.Job.GetState()) {
 		return text + "; to use the new location: " + retry
 	}
-	return text + "; keep the old files up to date. To switch to the new location instead, remove the old folder, wait for the job to fail, and use: " + retry
+	return text + "; keep the old files up to date. To switch to the new location instead, remove the old folder. " +
+		"The job then fails when it tries to read the file; after that, retry it with the new path: " + retry
 }
 
 // confirmIfSentTwice warns if running the file may send what a schedule or a waiting run sends too. A terminal asks.
@@ -124,7 +125,7 @@ func (r *fileRun) confirmIfSentTwice(ctx context.Context) error {
 	mailsList := slices.ContainsFunc(f.Entries, (*workfile.Entry).MailsList)
 	switch {
 	case f.Schedule != nil && f.OnlyReadsSeries():
-		r.sayf("this command checks the list for new rows only once; to install the schedule: %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
+		r.sayf("this command checks the list for new rows only once; to check regularly, install the schedule: %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
 	case f.Schedule != nil:
 		r.sayf("warning: this runs %s now, and again each time you repeat the command; it installs no schedule", f.Path)
 		r.sayf("  to install it:         %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
@@ -148,7 +149,7 @@ func (r *fileRun) warnOfWaitingRun(ctx context.Context) bool {
 		job, err := getJob(ctx, r.e, node{listed.GetWorkflowId(), listed.GetNode()})
 		if err == nil && isSameFile(runArgsOf(job).File, r.file.Path) {
 			id := r.shortID(job.GetWorkflowId())
-			r.sayf("warning: the run %s will also run %s, regardless of the file's `once` key, "+
+			r.sayf("warning: the run %s will also run %s later, as a nested workflow. The file's `once` key does not prevent that, "+
 				"so the recipients would be emailed twice; to make that run send now, instead of starting another: %s",
 				id, r.file.Path, r.commandLine("trigger", id))
 			return true

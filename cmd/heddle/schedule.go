@@ -92,7 +92,7 @@ func (p *program) scheduleListCommand() *cobra.Command {
 			return p.printSchedules(all, nextPageToken)
 		},
 	}
-	cmd.Flags().StringVar(&owner, "owner", "", "show only the schedules of this `owner`")
+	cmd.Flags().StringVar(&owner, "owner", "", "show only the schedules of this `owner`, as given to \"heddle schedule apply\"")
 	addRowsFlag(cmd, &maxRows, 50)
 	return cmd
 }

@@ -12,7 +12,7 @@ func (p *program) scheduleApplyCommand() *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "apply OWNER FILE [KEY=VALUE]...",
-		Short: "make an owner's schedules match a file",
+		Short: "create, update and delete schedules to match a file",
 		Long: `Makes the schedules of OWNER match a file, atomically. It creates or updates the schedules in the
 file, and deletes the owner's other schedules.
 

@@ -54,7 +54,7 @@ heddle schedule set ping --cron @hourly`,
 	f.StringVar(&s.zone, "zone", "", "time `zone` such as Europe/Berlin; if empty, UTC")
 	f.StringVar(&s.file, "file", "", "`file` with the workflow to run, as JSON; - reads it from stdin")
 	f.StringVar(&s.overlap, "overlap", "", "`policy` for when an earlier run is still in progress: skip (the default for new schedules), queue, allow or cancel")
-	f.Int32Var(&s.queueMax, "queue-max", 0, "with --overlap queue, the maximum `number` of queued runs; 0 means one run (with --missed all, missed runs are also queued)")
+	f.Int32Var(&s.queueMax, "queue-max", 0, "with --overlap queue, the maximum `number` of queued runs; 0 is the default, which allows one run, plus the missed runs of --missed all")
 	f.StringVar(&s.missed, "missed", "", "`policy` for occurrences missed while no engine was running: "+
 		"\"once\" runs the latest (the default for new schedules), \"skip\" runs none, and \"all\" runs every one")
 	f.StringVar(&s.jitter, "jitter", "", "delay each run by up to this `duration`")

@@ -35,7 +35,7 @@ func isNameOfSeries(ctx context.Context, e *dial.Engine, word string) bool {
 func (p *program) freeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "free SERIES ID",
-		Short: "let a series (a per-row workflow) start again for one row",
+		Short: "let a series run its workflow again for one row of its list",
 		Long: `A series starts each row of its list only once. It stores a key for the row, and keeps that key even
 after the row's run is deleted. This command frees the key. If the row is still in the list, the
 next scan of the list restarts the series for that row from the beginning.
@@ -53,18 +53,18 @@ ID is the row's ID, such as an email address.`,
 			return err
 		}
 		if res.Msg.GetChanged() > 0 {
-			return p.out.Line("%s%s was freed in the series %s; if the row is in the list, the next scan of the list starts it again", p.enginePrefix(), output.Plain(id), output.Plain(name))
+			return p.out.Line("%s%s was freed in the series %s; if the row is still in the list, the series starts it again the next time that it reads the list", p.enginePrefix(), output.Plain(id), output.Plain(name))
 		}
 		found, err := e.Workflows.FindRows(ctx, connect.NewRequest(&heddlev1.FindRowsRequest{Name: name, Rows: rows}))
 		switch {
 		case err != nil:
 			return err
 		case !found.Msg.GetHasBegun():
-			return fmt.Errorf("no series with the name %q has started a row; use the name at the top of its file", name)
+			return fmt.Errorf("there is no series with the name %q, or it has not started any rows yet; use the `name` from the top of the series' file", name)
 		case len(found.Msg.GetNewRows()) > 0:
 			return fmt.Errorf("%s has no record of the row %s, so there is nothing to free", name, id)
 		}
-		return fmt.Errorf("the run of %s is still open, so the row was not freed; wait for it to finish, or stop it: %s", id, p.commandLine("cancel", series.Key(name, rows[0])))
+		return fmt.Errorf("the run of %s has not finished, so the row cannot be freed to start again; wait for the run to finish, or stop it: %s", id, p.commandLine("cancel", series.Key(name, rows[0])))
 	})
 }
 

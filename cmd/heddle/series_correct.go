@@ -25,7 +25,7 @@ import (
 
 func (p *program) pauseSeries(ctx context.Context, e *dial.Engine, name string) (proto.Message, string, error) {
 	if old := outdatedWorker(ctx, e); old != "" {
-		return nil, "", fmt.Errorf("the worker %s runs an earlier release, and creates jobs that the pause would not hold back; upgrade or stop it", old)
+		return nil, "", fmt.Errorf("the worker %s runs an earlier release, so the jobs that it creates would run even while the series is paused; upgrade or stop that worker", old)
 	}
 	req := &heddlev1.LimitServiceCloseRequest{Resource: resource.OfSeries(name), For: durationpb.New(bounds.Duration)}
 	res, err := e.Limits.Close(ctx, connect.NewRequest(req))
@@ -146,7 +146,7 @@ func (r *fileRun) planSeriesCorrections(ctx context.Context, file *workfile.File
 		call, template, isFilledLater := templateCall(job)
 		if e == nil || e.Kind != job.GetKind() || !isFilledLater {
 			r.sayOnce(fmt.Sprintf("warning: the jobs of %s that are already due were not updated, "+
-				"because the file no longer defines that job with the kind smtp, http or exec", reader.Batch.GetPath()))
+				"because that job was removed from the file, its kind has changed, or its kind is not smtp, http or exec", reader.Batch.GetPath()))
 			return nil
 		}
 		if revision, isRevised := run.Revisions[job.GetNode()]; isRevised {
@@ -157,8 +157,8 @@ func (r *fileRun) planSeriesCorrections(ctx context.Context, file *workfile.File
 			return err
 		}
 		if run.Workflow.GetState() == heddlev1.State_STATE_CANCELLED { // The engine adds nothing to such a run.
-			r.sayOnce("warning: rows that were cancelled keep their template; to send them the new one, use " +
-				r.commandLine("retry", output.ShellWord("tag:"+series.Tag(file.Name))) + " during the pause, and repeat this command")
+			r.sayOnce("warning: rows that were cancelled keep their template; to send them with the new template, use " +
+				r.commandLine("retry", output.ShellWord("tag:"+series.Tag(file.Name))) + " while the series is paused, and then repeat this command")
 			return nil
 		}
 		c := &correction{Correction: corrected, run: run, node: job.GetNode(), after: run.PathOf(reader.Job), queue: job.GetQueue(), exclusion: exclusion}

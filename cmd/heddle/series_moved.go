@@ -29,7 +29,8 @@ func (p *program) warnOfMovedSeries(ctx context.Context, e *dial.Engine, file *w
 			if isSameFile(other, path) && isSameFile(filepath.Dir(other), filepath.Dir(path)) {
 				continue
 			}
-			p.sayf("warning: %s has %s whose templates and suppression list still come from %s. Adding someone only to the suppression list of %s may not stop their emails",
+			p.sayf("warning: %s has %s whose templates and suppression list still come from the old location, %s. "+
+				"Those rows may still email someone whom you add only to the suppression list of %s",
 				name, howMany(int64(len(runsByPath[other])), "open row"), other, path)
 			p.sayf("  keep the old files up to date until those rows have finished, or replace the old folder with a symbolic link to the new one")
 		}

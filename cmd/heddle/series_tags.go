@@ -67,7 +67,7 @@ func (c *change) runWithRespelledRows(ctx context.Context, args []string) error 
 		return err
 	}
 	for _, run := range runs {
-		c.p.say(fmt.Sprintf("the series %s has %s with a different spelling, in the run %s", run.GetName(), tag, c.p.shortID(run.GetId())))
+		c.p.say(fmt.Sprintf("the series %s has a row whose ID is another spelling of %s; the command applies to that row's run, %s", run.GetName(), tag, c.p.shortID(run.GetId())))
 	}
 	c.idsCameFromSearch = true
 	err = c.run(ctx, mapped(runs, (*heddlev1.Workflow).GetId))

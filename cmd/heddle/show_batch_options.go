@@ -45,5 +45,5 @@ func failFastText(b *heddlev1.Batch) string {
 	if !b.GetFailedFast() || b.GetStopped() == 0 {
 		return yesOrEmpty(b.GetFailFast())
 	}
-	return fmt.Sprintf("stopped %d of the batch's members; they continue when the failures are retried or dismissed", b.GetStopped())
+	return fmt.Sprintf("stopped %d of the batch's members; they continue when the failures are retried or dismissed (marked as succeeded)", b.GetStopped())
 }

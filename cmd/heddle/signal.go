@@ -117,7 +117,7 @@ func (p *program) printWaitOutcome(res waitOutcome, n node, id string, want hedd
 	state := stateName(res.GetState())
 	switch got := res.GetState(); {
 	case res.GetNotTaken() && got == heddlev1.State_STATE_BLOCKED:
-		return p.printResult(res, n.String(), "this had no effect: %s already has an earlier signal or decision stored, which applies when the workflow reaches it", id)
+		return p.printResult(res, n.String(), "this had no effect: %s already has an earlier signal or decision, which will be used when the workflow reaches that node", id)
 	case res.GetNotTaken() && got == want:
 		return p.printResult(res, n.String(), "this had no effect: %s has already %s", id, state)
 	case got == heddlev1.State_STATE_BLOCKED:

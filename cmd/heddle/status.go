@@ -60,7 +60,8 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 	}
 	heldLimits := ""
 	if t.GetLimitsHeld() {
-		heldLimits = "held until any queue is resumed; resend lost messages, signals and approvals first, so that nothing times out waiting for them"
+		heldLimits = "held until any queue is resumed, because an engine was started with --paused; " +
+			"before you resume, resend any lost messages, signals and approvals, so that nothing times out waiting for them"
 	}
 	waiting := &heddlev1.Count{N: t.GetScheduled().GetN() + t.GetBlocked().GetN(), More: t.GetScheduled().GetMore() || t.GetBlocked().GetMore()}
 	if err := p.out.Fields([][2]string{

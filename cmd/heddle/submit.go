@@ -87,8 +87,8 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 	flags.Int32Var(&job.Priority, "priority", 0, "priority from 1 (highest) to 4; default: the job kind's priority, or 2")
 	flags.Int32Var(&job.Options.Retry.Attempts, "attempts", 0, "maximum number of attempts; default: the job kind's setting, or 10")
 	flags.StringVar(&sub.Unique, "unique", "", "unique `key`; if an unfinished job has the same key, that job is used and no new job is submitted")
-	flags.StringVar(&job.Key, "key", "", "the `customer` that the job is for; customers share the workers fairly")
-	flags.StringVar(&job.Tenant, "tenant", "", "the `tenant` that the customer belongs to")
+	flags.StringVar(&job.Key, "key", "", "fairness key, such as the `customer` that the job is for; workers are shared fairly among keys")
+	flags.StringVar(&job.Tenant, "tenant", "", "the `tenant` that the job and its fairness key (--key) belong to")
 	flags.StringSliceVar(&job.Uses, "uses", nil, "`resources` whose rate and concurrency limits apply to the job, such as smtp/gmail.com")
 	flags.StringSliceVar(&job.Options.Tags, "tag", nil, "`tags` by which you can find the job")
 	completeFlag(cmd, "queue", func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {

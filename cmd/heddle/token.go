@@ -72,7 +72,7 @@ func (p *program) tokenCreateCommand() *cobra.Command {
 	var flags tokenFlags
 	cmd := &cobra.Command{
 		Use:   "create NAME ROLE",
-		Short: "create and print a new token, without an engine",
+		Short: "create and print a new token; does not need an engine",
 		Long: "Creates a token with one of these roles:\n\n" + enginecmd.RolesHelp +
 			"\n\nThe token is printed only once. Only its hash is stored in the engine's --tokens file.",
 		Example: "heddle token create ada operator --file tokens\nheddle token create mailer worker --file tokens -q\n" +
