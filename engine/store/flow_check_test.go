@@ -35,13 +35,13 @@ func TestRoundsAreCheckedAgainstTheirHistory(t *testing.T) {
 		refusal string
 		calls   []*heddlev1.Call
 	}{
-		{`place 0 has the call "pay"`, []*heddlev1.Call{endedStep(0, "ship", "1")}},
+		{`index 0 of the flow's history has the call "pay"`, []*heddlev1.Call{endedStep(0, "ship", "1")}},
 		{`"pay" has finished, so its result cannot change`, []*heddlev1.Call{endedStep(0, "pay", "2")}},
 		{`"pay" has finished, so its result cannot change`, []*heddlev1.Call{reopened}},
 		{`already has a call named "pay"`, []*heddlev1.Call{endedStep(1, "pay", "1")}},
 		{`already has a call named "ship"`, []*heddlev1.Call{endedStep(1, "ship", "1"), endedStep(2, "ship", "1")}},
-		{"has the place 5, but the next free place in the flow's history is 1", []*heddlev1.Call{endedStep(5, "ship", "1")}},
-		{"has the place 3, but the next free place in the flow's history is 2", []*heddlev1.Call{endedStep(1, "pack", "1"), endedStep(3, "ship", "1")}},
+		{"has the index (\"place\") 5, but the next free index in the flow's history is 1", []*heddlev1.Call{endedStep(5, "ship", "1")}},
+		{"has the index (\"place\") 3, but the next free index in the flow's history is 2", []*heddlev1.Call{endedStep(1, "pack", "1"), endedStep(3, "ship", "1")}},
 		{"would exceed 128 MiB", []*heddlev1.Call{endedStep(1, "ship", strings.Repeat("1", 2000))}},
 	} {
 		for _, ending := range []model.Ending{model.EndStored, model.EndParked} {

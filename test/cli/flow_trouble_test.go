@@ -126,9 +126,9 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"dismiss " + invoice + "/invoice --result paid", 2, `is not JSON`},
 		{"dismiss " + invoice + "/invoices --result 1", 1, `invoices`},
 		{"dismiss kind:flow:sell --result 1", 2, `is for one job or step`},
-		{"dismiss " + invoice + `/invoice --result "17.pdf"`, 0, `will read its result again`},
+		{"dismiss " + invoice + `/invoice --result "17.pdf"`, 0, `will use the result that you supplied`},
 		{"watch " + invoice, 0, `succeeded`},
-		{"dismiss " + resize + `/resize/3 --result "small"`, 0, `will read its result again`},
+		{"dismiss " + resize + `/resize/3 --result "small"`, 0, `will use the result that you supplied`},
 		{"watch " + resize, 0, `succeeded`},
 
 		{"cancel " + slow, 0, `: asked to stop; it finishes after its undo functions have run`},

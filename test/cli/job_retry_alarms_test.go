@@ -134,7 +134,7 @@ func TestExportsContinueARun(t *testing.T) {
 			remind: {after: mails, run: later.yaml}}}`))
 		o.want(o.heddle("", "leave-out", id, "bob@example.com"), exitDone)
 		cancel(id)
-		o.want(o.heddle("", "export", id+"/mails"), exitDone, "add them to the suppression list (`except`) of any nested workflow files")
+		o.want(o.heddle("", "export", id+"/mails"), exitDone, "add them to the suppression list (`except`) of each nested file")
 	})
 }
 

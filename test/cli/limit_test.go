@@ -50,7 +50,7 @@ tenant/acme  unlimited                   3
 		{"limit close gpu --for x", 2, "", `--for: "x" is not a duration such as 30m`},
 		{"limit list -q", 0, "smtp/*\ntenant/acme\n", ""},
 		{"limit set tenant/acme --weight= -q", 0, "tenant/acme\n", ""},
-		{"limit set tenant/acme --running=", 1, "", `is not set, and neither are rate and weight, so nothing would be limited; set one of the three, or delete the limit "tenant/acme"`},
+		{"limit set tenant/acme --running=", 1, "", `is not set, and neither are "rate" and "weight", so nothing would be limited; set one of the three, or delete the limit "tenant/acme"`},
 		{"limit set gpu", 2, "", "nothing to set; pass --running, --rate or --weight, as in: heddle limit set gpu --running 20"},
 		{"limit set gpu --running 0", 2, "", `--running: "0" is not a positive integer or "unlimited"`},
 		{"limit set gpu --rate 5", 2, "", `--rate: "5" is not a rate such as 100/1m, or "unlimited"`},

@@ -73,13 +73,13 @@ func TestRepairsOfFlows(t *testing.T) {
 		"the advice for a saga works": {"undone", []line{
 			{"retry RUN", 1, `would have the same outcome; .* fresh`},
 			{"show RUN/label", 0, `state +failed, handled`},
-			{"retry RUN/label", 1, `can only start over; retry the flow with the fresh`},
-			{"dismiss RUN/label", 1, `retry the flow with the fresh option`},
+			{"retry RUN/label", 1, `can only start over; retry the flow with the "fresh"`},
+			{"dismiss RUN/label", 1, `retry the flow with the "fresh" option`},
 			{"retry workflow:RUN -y", 1, `(?s)would have the same outcome.*nothing was retried`},
 			{"retry RUN --fresh", 0, `made again: "pay"\.`},
 		}, "pay:2 refund:2"},
 		"the advice for a call in a call works": {"around handled", []line{
-			{"retry RUN/pay/label", 1, `flow 2 is a call of flow 1, .* retry the call with downstream`},
+			{"retry RUN/pay/label", 1, `flow 2 is a call of flow 1, .* retry the call with the downstream option`},
 			{"retry RUN/2 --downstream", 0, `retried`},
 		}, "pay:2"},
 		"a failed undo": {"half undone", []line{

@@ -30,7 +30,7 @@ func TestAddedRowsFollowTheChain(t *testing.T) {
 	// Bob is new in both lists, and Cy only in the second.
 	o.write("people.csv", people("ada", "bob"))
 	o.write("later.csv", people("ada", "bob", "cy"))
-	o.want(o.heddle("", "run", file, "--add-rows", "--no-wait"), exitDone, "runs there first", "last does not wait for the rows added",
+	o.want(o.heddle("", "run", file, "--add-rows", "--no-wait"), exitDone, "first, waits for any sleeps in between", "last does not wait for the rows added",
 		"are not sent until someone approves them: heddle approve "+id+"/mails.2.ok")
 	o.want(o.heddle("", "show", id+"/reminder.3"), exitDone, "waiting")
 	approve("mails.2.ok")

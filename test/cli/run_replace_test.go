@@ -26,7 +26,7 @@ func TestRunningAgainSaysWhatHasChanged(t *testing.T) {
 	o.write("news.yaml", asking("edits", "9% off")+"limits: {smtp/a: {running: 2}}\n")
 	differences := []string{
 		`mails: the email's subject is "90% off" in the run, but "9% off" in the file`,
-		"1 new ID; use --add-rows to add them to the run (eve@example.com)",
+		"1 new ID (eve@example.com); use --add-rows to add them to the run",
 		"people.csv no longer has 1 row (bob@example.com); the run keeps them, unless you use --drop-rows",
 		"except now excludes 1 row (dan@example.com)", "1 changed row (cy@example.com)", "--replace can restart it", "heddle limit set smtp/a --running 2",
 	}
@@ -123,5 +123,5 @@ func TestRunningAgainTellsListsOfOneNameApart(t *testing.T) {
 	o.wantMails("ada", "bob")
 	o.want(o.heddle("", "run", file), exitDone, "no changes were found, but the comparison is incomplete")
 	o.write("people.csv", people("ada", "bob"))
-	o.want(o.heddle("", "run", file), exitDone, "1 new ID; use --add-rows to add them to the run (bob@example.com)")
+	o.want(o.heddle("", "run", file), exitDone, "1 new ID (bob@example.com); use --add-rows to add them to the run")
 }

@@ -157,7 +157,7 @@ func TestRunTheExampleCampaign(t *testing.T) {
 	o.wantTable(o.table(id, "Email", "First name", "heddle_status", "heddle_attempts")[3:6],
 		"info@example.com||succeeded|1", "linus@example.com|Linus|left out|0", "anne@example.com|Anne, Marie|succeeded|1")
 
-	o.want(o.heddle("", "run", file), exitDone, "joined the run", "nothing has changed", "7 succeeded")
+	o.want(o.heddle("", "run", file), exitDone, "attached to the existing run", "nothing has changed", "7 succeeded")
 	o.wantMails()
 }
 
@@ -308,7 +308,7 @@ func TestRunInStagesAndAddRows(t *testing.T) {
 	// The new rows get the first run's letter. The bad rows of the first run need no second --skip-bad-rows.
 	o.write("people.csv", people("dan", "Bob", "ada", "gone", "silent", "a b", "cy", "eve"))
 	o.write("news.yaml", strings.Replace(campaign("stages", ""), "First", "Second", 1))
-	o.want(o.heddle("", "run", file), exitFailed, "people.csv has 2 new IDs; use --add-rows")
+	o.want(o.heddle("", "run", file), exitFailed, "people.csv has 2 new IDs (", "); use --add-rows")
 	o.want(o.heddle("yes\n", "run", file, "--add-rows"), exitFailed, "Add 2 new rows to mails?",
 		"9 rows read = 2 left out + 4 succeeded + 1 dismissed + 1 failed + 0 cancelled + 1 skipped + 0 open")
 	if header, _ := opened(t, o.wantMails("dan", "eve")["eve@example.com"][0]); header.Get("Subject") != "First" {

@@ -109,7 +109,7 @@ func TestWorkflowFilesWithRestrictedTokens(t *testing.T) {
 	for i, caller := range callers {
 		once := o.write("once.yaml", fmt.Sprintf("{name: once, once: key-%d, jobs: {nap: {sleep: 1ms}}}", i))
 		o.want(o.heddle("", "run", once, "--token", caller.secret), exitDone, "succeeded in")
-		o.want(o.heddle("", "run", once, "--token", caller.secret), exitDone, "joined the run")
+		o.want(o.heddle("", "run", once, "--token", caller.secret), exitDone, "attached to the existing run")
 		o.want(o.heddle("yes\n", "run", nap, "--token", caller.secret), exitDone, "succeeded in")
 		o.want(o.heddle("", "run", chain, "--dry-run", "--token", caller.secret), exitDone, caller.noteOnWorkers)
 		o.want(o.heddle("", "run", chain, "--no-wait", "--token", caller.secret), exitDone, "is submitted")

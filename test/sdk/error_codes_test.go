@@ -312,7 +312,7 @@ func TestErrorCodesTakeAndTagAcrossUpgrades(t *testing.T) {
 				late := errorOf(unservedJob.Run(f, 1, heddle.JobOptions{WaitTimeout: tooShort}))
 				return errors.Join(s.do(f, "before"), s.do(f, foundIn(late)))
 			})
-			s.sticks("matched ErrTimeout")
+			s.sticks("as ErrTimeout, but")
 			s.is(s.t, "before [attempt timed out]")
 			s.release.Add(1)
 			s.ends(run, heddle.Succeeded)

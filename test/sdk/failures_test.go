@@ -122,7 +122,7 @@ func TestWaitForWhatIsOpen(t *testing.T) {
 		}
 	}
 	explain("files", "open", `the batch "files" is open for more jobs; to let it finish, call Run.Seal`)
-	explain("", "parents", `the job is waiting for "files", an open batch, which cannot finish until it is sealed`)
+	explain("", "parents", `the job is waiting for "files", an open batch, which cannot finish until it is sealed (closed to new jobs)`)
 	if err := run.Seal(p.ctx, "files"); err != nil {
 		t.Fatal(err)
 	}

@@ -121,7 +121,7 @@ func TestAMarkNamesTheWayOut(t *testing.T) {
 				errorOf(run.Retry(s.ctx, heddle.RetryOptions{Path: "inner"})),
 				errorOf(run.Retry(s.ctx, heddle.RetryOptions{Path: "inner", Downstream: true})),
 			} {
-				s.says(answer, "manually", "then dismiss the mark")
+				s.says(answer, "manually", "then record it as handled")
 				if strings.Contains(fmt.Sprint(answer), "fresh") {
 					s.t.Errorf("%v points to a fresh retry", answer)
 				}

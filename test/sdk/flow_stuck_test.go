@@ -139,7 +139,7 @@ func TestMarksAreSeenAndDismissed(t *testing.T) {
 			if len(failures) != 1 || failures[0].Mark != heddle.MarkUndoFailed {
 				s.t.Errorf("failures %+v", failures)
 			}
-			s.says(must(run.Explain(s.ctx, "")), `the mark "undo failed"`, "dismiss the mark")
+			s.says(must(run.Explain(s.ctx, "")), `the mark "undo failed"`, "heddle dismiss-mark")
 			calls := s.flowView(run).GetCalls()
 			if undo := calls[len(calls)-2]; undo.GetName() != "undo" || undo.GetState() != heddlev1.State_STATE_FAILED || !strings.Contains(undo.GetError(), "broken") {
 				s.t.Errorf("the undoing is %v", undo)
@@ -284,7 +284,7 @@ func TestWaysOutOfBeingStuck(t *testing.T) {
 			around := strings.Repeat("order/", depth)
 			s.says(s.dismisses(run, around+"early3", nil), `then made the call "early4"`)
 			s.refuses(heddle.ErrNotFound, run.Dismiss(s.ctx, path+"0", "small", ""))
-			s.says(run.Dismiss(s.ctx, strings.TrimSuffix(around, "/"), nil, ""), "dismissing it would not help", "dismiss that call with a replacement result")
+			s.says(run.Dismiss(s.ctx, strings.TrimSuffix(around, "/"), nil, ""), "dismissing it would not help", "replace that result (heddle dismiss --result)")
 			s.ok(s.dismisses(run, path, "small"))
 			s.ends(run, heddle.Succeeded)
 			if n := must(s.flow.ResultOf(s.ctx, run, "")); n != len("small") {

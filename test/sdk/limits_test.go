@@ -83,9 +83,9 @@ func TestMistakesInLimits(t *testing.T) {
 	}
 	for want, l := range map[string]heddle.Limit{
 		"match: is empty; name a resource":                         {Running: 1},
-		"running: is not set, and neither are rate":                {Match: "gpu"},
+		"running: is not set, and neither are \"rate\"":            {Match: "gpu"},
 		"running: -2 is not a number of jobs":                      {Match: "gpu", Running: -2},
-		"weight: 3 is set, but only keys and tenants have weights":  {Match: "gpu", Weight: 3},
+		"weight: 3 is set, but only keys and tenants have weights": {Match: "gpu", Weight: 3},
 		`match: "a*b" has a "*" that is not its last character`:    {Match: "a*b", Running: 1},
 		"weight: 1000 is not between 0.01 and 100; the default is": {Match: "key/a", Weight: 1000},
 	} {

@@ -316,7 +316,7 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 			count := must(s.operationAPI().Count(s.ctx, connect.NewRequest(&heddlev1.OperationServiceCountRequest{
 				Action: heddlev1.Action_ACTION_RETRY, Selection: &heddlev1.Selection{Filter: &heddlev1.JobFilter{WorkflowId: new(run.ID())}},
 			}))).Msg
-			if said := count.String(); strings.Contains(said, "still running") || !strings.Contains(said, "is covered by the same action on") {
+			if said := count.String(); strings.Contains(said, "still running") || !strings.Contains(said, "already handles it through another job") {
 				s.t.Errorf("the dry run says %s", said)
 			}
 		},
@@ -545,7 +545,7 @@ func TestScheduledWaitsFollowEveryFate(t *testing.T) {
 			s := beginImports(host, heddle.Schedule{})
 			s.oldRunEnds()
 			report := s.startReport()
-			s.stillWaits(report, "other", "has not started for this period")
+			s.stillWaits(report, "other", "has not started the current occurrence")
 			s.searchesPastGrace(report)
 			s.reportTakes(report, s.timeGets(s.newYear, heddlev1.Fate_FATE_STARTED))
 		},
@@ -568,7 +568,7 @@ func TestScheduledWaitsFollowEveryFate(t *testing.T) {
 			s := beginImports(host, heddle.Schedule{Overlap: heddle.OverlapQueue})
 			s.timeGets(s.newYear, heddlev1.Fate_FATE_WAITING)
 			report := s.startReport()
-			s.stillWaits(report, "other", "has not started for this period")
+			s.stillWaits(report, "other", "has not started the current occurrence")
 			s.oldRunEnds()
 			s.reportTakes(report, s.timeGets(s.newYear, heddlev1.Fate_FATE_STARTED))
 		},
@@ -612,7 +612,7 @@ func TestScheduledWaitsFollowEveryFate(t *testing.T) {
 			must(s.db.Exec(s.ctx, `UPDATE schedules SET paused_at = decided_to, due_at = NULL WHERE name = $1`, s.name))
 			report := s.startReport()
 			s.skipGrace(report)
-			s.waitEnds(report, heddle.Failed, "its schedule is paused")
+			s.waitEnds(report, heddle.Failed, "its schedule, which is now paused")
 			triggered := must(s.c.TriggerSchedule(s.ctx, s.name))
 			s.retry(report, heddle.RetryOptions{})
 			s.reportTakes(report, triggered.ID())

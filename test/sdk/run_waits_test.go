@@ -121,7 +121,7 @@ func TestRunWaitsEndWithTheirTargets(t *testing.T) {
 			holder, next := s.submit(gatedWorkflow(keyed)), s.submit(gatedWorkflow(keyed))
 			waiter := s.submitWait(heddle.Ended(next.ID(), asOther))
 			s.skipGrace(waiter)
-			s.stillWaits(waiter, "other", "waiting for its unique key")
+			s.stillWaits(waiter, "other", "to release its unique key")
 			s.openGate(holder)
 			s.openGate(next)
 			s.waitEnds(waiter, heddle.Succeeded, "")
@@ -184,7 +184,7 @@ func TestRunWaitsEndWithTheirTargets(t *testing.T) {
 			s.waitEnds(s.submitWait(heddle.Ended(target.ID()+"/99", asOther)), heddle.Failed, "no such node")
 			s.ok(target.Append(s.ctx, "", func(g *heddle.Group) { g.Add(s.job.Job("late", heddle.JobOptions{Name: "added"})) }))
 			s.waitEnds(waiters["added"], heddle.Succeeded, "late")
-			s.stillWaits(waiters["typo"], "other", "does not contain yet")
+			s.stillWaits(waiters["typo"], "other", "does not exist yet")
 			s.ok(target.Seal(s.ctx))
 			s.waitEnds(waiters["typo"], heddle.Failed, "no such node")
 		},

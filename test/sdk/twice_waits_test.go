@@ -89,6 +89,6 @@ var twiceWaitCases = []twiceCase{
 	{"a wait for a run that is cancelled", awaiting(heddle.EndedOptions{}, "ok", staged.cancel), "cancelled | "},
 	{"a wait for a node that is skipped", awaiting(heddle.EndedOptions{Path: "b"}, "final", nil), "cancelled | a#1/3"},
 	{"a wait for a node that does not exist", awaiting(heddle.EndedOptions{Path: "c"}, "ok", nil), `failed: "c" of run ID does not exist; the run has no such node | a#1/3 b#1/3`},
-	{"a wait for its own run", awaitingKey("", 0), "failed: a run cannot wait for its own completion; name another run, or the path of a node | "},
+	{"a wait for its own run", awaitingKey("", 0), "failed: a run cannot wait for its own completion; wait for another run, or add the path of a single job or batch | "},
 	{"a wait with a limit", awaitingKey("/missing", 50*time.Millisecond), "failed: the other run did not end in time | "},
 }
