@@ -12,7 +12,6 @@ import (
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/engine/views"
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
-	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/schema"
 )
 
@@ -102,7 +101,7 @@ func (e *Engine) connect(ctx context.Context, maxConns int32) (d database, err e
 	}
 	d.store, err = store.Open(ctx, d.pg, store.Config{
 		MaxBody: e.cfg.MaxBody, MaxNodes: e.cfg.MaxNodes, WentBack: e.endReignAfterDataLoss, Leads: e.hasReign, Audit: e.audit, Logger: e.log,
-		HasTokens: e.cfg.Tokens != "", Level: e.levelInUse,
+		HasTokens: e.cfg.Tokens != "", Level: e.cluster.Abilities().InUse,
 	})
 	if err != nil {
 		d.pg.Close()
@@ -110,17 +109,6 @@ func (e *Engine) connect(ctx context.Context, maxConns int32) (d database, err e
 	}
 	d.views = views.New(d.pg, d.store)
 	return d, nil
-}
-
-// levelInUse returns the level that every engine which may lead has. Only commands and their plans depend on it,
-// so it may be too low until this node has first led.
-func (e *Engine) levelInUse() ability.Level {
-	select {
-	case <-e.firstReign:
-		return e.cluster.Abilities().InUse()
-	default:
-		return ability.Oldest
-	}
 }
 
 // hasReign reports whether this node leads, also while it is taking over. It may be called

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/heddle-io/heddle/dag"
@@ -197,6 +198,9 @@ func (cmd *lockedCommand) decide(c *command) error {
 		return err
 	}
 	if err := cmd.correctAdvice(refused[c.id]); err != nil {
+		if goneOn, ok := errors.AsType[*dag.GoneOnError](refused[c.id]); ok && c.name == nameRetry && !cmd.mayRepair && cmd.graph.rows[goneOn.Call].before.IsBatch {
+			return fmt.Errorf("%w; to retry only the failed jobs of the batch instead, upgrade all engines first", err)
+		}
 		return err
 	}
 	if cmd.checkDecision != nil {
