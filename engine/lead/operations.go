@@ -27,9 +27,6 @@ const (
 	operationPoll = cascadePoll
 	// trialPoll is how often the leader checks whether the jobs that an operation has tried first have ended.
 	trialPoll = 500 * time.Millisecond
-	// maxGraphsPerTx is how many graphs one transaction of an operation changes at most. None of their jobs can start
-	// while it runs.
-	maxGraphsPerTx = 16
 )
 
 // operations starts, stops and shows operations. runOperations carries them out.
@@ -185,7 +182,10 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	if len(page.WorkflowsToCancel) > 0 {
 		return l.cancelWorkflows(ctx, op, page)
 	}
-	parts := splitPage(page.Jobs)
+	parts := [][]model.OperationJob{page.Jobs}
+	if op.Request.GetAction() != heddlev1.Action_ACTION_POST { // posts have their own transactions, and are counted with the cursor
+		parts = splitPage(page.Jobs)
+	}
 	for i, part := range parts {
 		step := &store.OperationStep{}
 		if i == len(parts)-1 { // only the last transaction moves the operation's cursor
@@ -198,7 +198,7 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	return nil
 }
 
-// splitPage divides jobs into parts that touch at most maxGraphsPerTx graphs each. Lone jobs do not count. It
+// splitPage divides jobs into parts that touch at most model.MaxGraphsPerStep graphs each. Lone jobs do not count. It
 // returns one part even if there are no jobs, since the cursor still has to move.
 func splitPage(jobs []model.OperationJob) [][]model.OperationJob {
 	var parts [][]model.OperationJob
@@ -208,7 +208,7 @@ func splitPage(jobs []model.OperationJob) [][]model.OperationJob {
 		if j.Lone || graphs[j.ID.Workflow] {
 			continue
 		}
-		if len(graphs) == maxGraphsPerTx {
+		if len(graphs) == model.MaxGraphsPerStep {
 			parts = append(parts, jobs[from:i])
 			from = i
 			clear(graphs)

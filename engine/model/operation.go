@@ -45,6 +45,10 @@ type OperationPage struct {
 	Last   bool // there is no next page
 }
 
+// MaxGraphsPerStep is how many graphs one transaction of an operation changes at most. None of their jobs can start
+// while it runs.
+const MaxGraphsPerStep = 16
+
 // OperationJob is a job of an operation.
 type OperationJob struct {
 	ID   uid.Job

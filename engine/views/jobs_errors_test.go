@@ -7,6 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
@@ -14,6 +15,7 @@ import (
 func tried(t testing.TB, s *opened, reign model.Reign, row dispatch.Row, how model.Ending, text string, delay time.Duration) dispatch.Row {
 	t.Helper()
 	f := again(row, how)
+	f.ErrorCodes = errtext.CodesOf(&heddlev1.AttemptReport{Error: text}) // as for the report of an older worker
 	f.Error, f.Delay = text, delay
 	return mustFlush(t, s, reign, f).Ready[0]
 }

@@ -64,7 +64,7 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 const operationPageSize = 500
 
 // OperationPage returns the next jobs of an operation. A filter selects only the jobs that matched
-// it when the operation started. Jobs that the operation has changed no longer match.
+// it when the operation started. After a failover, the last page is read again, and must not offer work that was already repeated.
 func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
 	readPage := v.pageOfWholeFlows
 	if op.Cursor == model.InTurnCursor {
@@ -183,6 +183,9 @@ func (v *Views) pageOfIDs(ctx context.Context, op *RunningOperation) (*model.Ope
 		}
 	}
 	rows, err := v.readApplicable(ctx, op.Request.GetAction(), keys)
+	if err == nil && op.Request.GetAction() == heddlev1.Action_ACTION_RETRY {
+		rows, err = v.filterMatchedAtStart(ctx, op, rows) // an earlier leader may have retried a job that has failed again since
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -54,10 +54,10 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 
 // filterMatchedAtStart leaves out the rows that match an operation's filter now, but did not when it
 // started. The Postgres snapshot in op.Snapshot says which rows existed then, so that does not
-// depend on any clock or on the times in ids.
+// depend on any clock or on the times in ids. Only open rows need op.filter.
 func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, rows []jobRow) ([]jobRow, error) {
 	ended := db.EndedThenParams{Seen: op.Snapshot}
-	open := db.OpenThenParams{Seen: op.Snapshot, At: tables.TimeParam(op.StartedAt), WithError: op.filter.asksForError()}
+	open := db.OpenThenParams{Seen: op.Snapshot, At: tables.TimeParam(op.StartedAt)}
 	for i := range rows {
 		r := &rows[i]
 		if r.State == tables.StateEnded {
@@ -82,6 +82,7 @@ func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, 
 		}
 	}
 	if len(open.Ords) > 0 {
+		open.WithError = op.filter.asksForError()
 		open.First, open.Last = tables.BoundsOf(open.Ids)
 		pastStates, err := v.mainDB.OpenThen(ctx, open)
 		if err != nil {

@@ -209,6 +209,48 @@ func TestOperationTakesWhatHadEnded(t *testing.T) {
 	}
 }
 
+// Only the last transaction of a page moves the cursor, so the next leader reads the page again.
+func TestAPageThatIsReadAgainRepeatsNoWork(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	retried, untouched := submitOne(t, s, lone("k")), submitOne(t, s, lone("k"))
+	failRows(t, s, reign, slices.Concat(retried.Ready, untouched.Ready))
+	selections := map[string]*heddlev1.Operation{
+		"filter": startOp(t, s, actRetry, filterOf(&heddlev1.JobFilter{Kind: new("k"), States: []heddlev1.State{heddlev1.State_STATE_FAILED}})),
+		"IDs":    startOp(t, s, actRetry, &heddlev1.Selection{Ids: []string{retried.ID.String(), untouched.ID.String()}}),
+	}
+	_, effects, err := s.Retry(t.Context(), reign, retried.ID, 1, false, false, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	failRows(t, s, reign, effects.Ready)
+	for name, op := range selections {
+		if got := takenBy(t, s, op.GetId()); !slices.Equal(got, []uid.Job{untouched.Ready[0].Job}) {
+			t.Errorf("the retry by %s takes %v, want only the job that was not retried yet", name, got)
+		}
+	}
+
+	// A rewound flow still matches, so each page has to be a single transaction.
+	const flows = model.MaxGraphsPerStep + 1
+	for range flows {
+		flow := lone("flow:f")
+		flow.Nodes[0].Job.Flow = true
+		submitOne(t, s, flow)
+	}
+	rewind := startOp(t, s, heddlev1.Action_ACTION_RETRY_FROM, filterOf(&heddlev1.JobFilter{Kind: new("flow:f")}))
+	ops, err := s.RunningOperations(t.Context(), 10)
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := s.OperationPage(t.Context(), ops[len(ops)-1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	if all := takenBy(t, s, rewind.GetId()); len(page.Jobs) != model.MaxGraphsPerStep || len(all) != flows {
+		t.Errorf("the first page has %d of %d flows, want %d of %d", len(page.Jobs), len(all), model.MaxGraphsPerStep, flows)
+	}
+}
+
 // Between the page and the hold of its jobs some move; what does not match then is
 // left alone.
 func TestOperationLooksAgain(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -62,10 +63,16 @@ func (op *RunningOperation) trialJobsLeft() int {
 
 // pageSize is how many jobs an operation takes next.
 func (op *RunningOperation) pageSize() int {
+	size := operationPageSize
 	if n := op.trialJobsLeft(); n > 0 {
-		return n
+		size = n
 	}
-	return operationPageSize
+	// A rewound flow may still match. Its page must fit in the transaction that moves the cursor, or the next leader would
+	// rewind it again.
+	if op.Request.GetAction() == heddlev1.Action_ACTION_RETRY_FROM {
+		return min(size, model.MaxGraphsPerStep)
+	}
+	return size
 }
 
 // Trying reports whether the next jobs are among those that the operation tries first.
