@@ -148,7 +148,7 @@ func (p *program) repairText(ctx context.Context, e *dial.Engine, j *heddlev1.Jo
 	return ""
 }
 
-// outOfDateText names the continuations of a run that are out of date, and offers the rerun of the first.
+// outOfDateText names the continuations of a run that are out of date, and offers their rerun.
 func (p *program) outOfDateText(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) string {
 	const maxNamed = 5
 	nodes := w.GetOutOfDate()
@@ -165,12 +165,18 @@ func (p *program) outOfDateText(ctx context.Context, e *dial.Engine, w *heddlev1
 	if len(nodes) > maxNamed {
 		names = append(names, "and others")
 	}
-	return strings.Join(names, ", ") + " " + p.rerunOffer(node{w.GetId(), nodes[0]})
+	return strings.Join(names, ", ") + " " + p.rerunOffer(w.GetId(), nodes)
 }
 
-// rerunOffer says why a node is out of date, and how to repeat it. The rerun is only offered, since the node may have sent emails.
-func (p *program) rerunOffer(n node) string {
-	return "(an upstream job ran again after this one; if this job is safe to repeat: " + p.commandLine("rerun", p.shortID(n.String())) + ")"
+// rerunOffer says why nodes of a run are out of date, and how to repeat them. The rerun is only offered, since they may have
+// sent emails. One command names them all, because a node that is rerun alone may read the stale result of another.
+func (p *program) rerunOffer(run string, outOfDate []int32) string {
+	ids := mapped(outOfDate, func(number int32) string { return p.shortID(node{run, number}.String()) })
+	command := p.commandLine(append([]string{"rerun"}, ids...)...)
+	if len(ids) == 1 {
+		return "(an upstream job ran again after this one; if this job is safe to repeat: " + command + ")"
+	}
+	return "(an upstream job ran again; if the run's out-of-date jobs are all safe to repeat, rerun them together: " + command + ")"
 }
 
 // planOrNil returns the plan of one command, or nil after any error. It is for remarks that may be left out.

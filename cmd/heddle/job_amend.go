@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -35,20 +36,43 @@ func amendedArgs(j *heddlev1.Job, pairs []string) (string, error) {
 	if j.GetKind() == placeholder.RunKind {
 		pairs = withAbsolutePath(pairs)
 	}
-	changes, err := pairsToJSON(pairs)
+	call, template, isFilledLater := templateCall(j)
+	oldArgs := j.GetArgs()
+	if isFilledLater {
+		oldArgs = template.Args
+	}
+	changes, err := pairsToJSON(keepTypes(oldArgs, pairs))
 	if err != nil {
 		return "", usageErrorf("%v", err)
 	}
 	if call, isRow := rowCall(j); isRow {
 		return withCells(call, pairs)
 	}
-	if call, template, isFilledLater := templateCall(j); isFilledLater {
+	if isFilledLater {
 		template.Args, err = withFields(j, template.Args, strings.ReplaceAll(changes, "${", "$${"))
 		call.Template = placeholder.JSON(template)
 		return string(placeholder.JSON(call)), err
 	}
 	args, err := withFields(j, j.GetArgs(), changes)
 	return string(args), err
+}
+
+// keepTypes turns KEY=VALUE into KEY:=VALUE if the field in args and the new value are both numbers, or both booleans.
+// The handler could not decode a string there.
+func keepTypes(args []byte, pairs []string) []string {
+	var fields map[string]any
+	_ = json.Unmarshal(args, &fields) // withFields reports arguments that are not an object
+	return mapped(pairs, func(pair string) string {
+		key, text, _ := strings.Cut(pair, "=")
+		switch old := fields[key].(type) {
+		case float64, bool:
+			var value any
+			if json.Unmarshal([]byte(text), &value) == nil && reflect.TypeOf(value) == reflect.TypeOf(old) {
+				return key + ":=" + text
+			}
+		}
+		return pair
+	})
 }
 
 // withFields returns the JSON object in args with the fields of the one in changes.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"connectrpc.com/connect"
@@ -184,6 +185,10 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	mails := when.Number(int64(len(inDoubt))) + " of these emails " + errcode.MayHaveBeenDelivered + " already"
 	if !r.skipDelivered {
 		pl.needsConfirmation, pl.warnings = true, []string{mails + ", and would then arrive twice", "  to skip them, add --skip-delivered"}
+		ids := slices.Sorted(maps.Keys(inDoubt))
+		for _, id := range ids[:min(len(ids), maxNamedInDoubt)] {
+			pl.warnings = append(pl.warnings, "  to check one of them: "+r.p.commandLine("show", r.p.shortID(id)))
+		}
 		return nil
 	}
 	if !pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.hasMembers() && s.state == heddlev1.State_STATE_CANCELLED }) {
@@ -255,6 +260,9 @@ func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map
 	}
 	return found, nil
 }
+
+// maxNamedInDoubt is how many emails in doubt a warning names.
+const maxNamedInDoubt = 5
 
 // mailsInDoubt names what findMailsInDoubt looks for.
 const mailsInDoubt = "emails that " + errcode.MayHaveBeenDelivered

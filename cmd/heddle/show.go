@@ -177,7 +177,9 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		state += ", dismissed"
 	}
 	if j.GetOutOfDate() {
-		state += ", out of date " + p.rerunOffer(nodeOfJob(j, nil))
+		outOfDate := append([]int32{j.GetNode()}, runOrNil(ctx, e, j.GetWorkflowId()).GetOutOfDate()...)
+		slices.Sort(outOfDate)
+		state += ", out of date " + p.rerunOffer(j.GetWorkflowId(), slices.Compact(outOfDate))
 	}
 	advised, repair := p.adviceForJob(ctx, e, j, run), p.repairText(ctx, e, j, f)
 	if repair != "" && j.GetState() == heddlev1.State_STATE_FAILED && j.GetMark() == 0 { // a retry of the flow may not reach the batch

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -147,6 +150,11 @@ func (m *Mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setba
 	wanted := &hold{why: m.describe(d, back), summary: back.Summary(), length: back.firstHold(d.known), login: back.refusedLogin()}
 	if back.refusedLogin() && m.cfg.TokenFile == "" {
 		wanted.length = holdPassword
+		// The leader reopens the resource after a restart only for the built-in worker.
+		job := heddle.JobInfo(ctx)
+		if provider := resource.OfKind(job.Uses, resourceKind); provider != "" && !slices.Contains(builtin.HoldingKinds, job.Kind) {
+			wanted.why += fmt.Sprintf(`; then run "heddle limit open %s" to resume sending immediately`, provider)
+		}
 	}
 	if back.step > loggingIn {
 		wanted.triedOrigins = []string{d.origin}

@@ -219,6 +219,41 @@ func TestRerunFromHere(t *testing.T) {
 	await.Until(t, "both have run again", func() bool { return slices.Equal(done.sorted(), []string{"a", "b", "b2", "c", "c"}) })
 }
 
+// Jobs that a retry has made out of date are rerun together, so each runs only once more.
+func TestRerunOutOfDateJobs(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	step := heddle.NewKind[string, heddle.None]("step")
+	var done ledger
+	w := heddle.NewWorker(s.client, heddle.WorkerConfig{})
+	step.Do(w, func(_ context.Context, name string) error {
+		done.add(name)
+		if len(done.sorted()) == 1 {
+			return heddle.NoRetry(errors.New("the bank is down"))
+		}
+		return nil
+	})
+	s.works(w)
+	wf := heddle.NewWorkflow("nightly")
+	total := wf.Add(step.Job("total", heddle.JobOptions{Name: "total"}))
+	bill := wf.Add(step.Job("bill", heddle.JobOptions{Name: "bill"})).On(heddle.Finished)
+	total.After(bill, wf.Add(step.Job("subtotal", heddle.JobOptions{Name: "subtotal"})).After(bill))
+	run := s.submit(wf)
+	s.ended(run, heddle.Failed)
+	if _, err := run.Retry(t.Context(), heddle.RetryOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	s.ended(run, heddle.Succeeded)
+
+	p := open(t, s.url, "/workflows/"+run.ID(), wide)
+	p.click("Rerun out-of-date jobs")
+	p.sees("This changes 2 jobs")
+	p.agree("Rerun the out-of-date jobs?")
+	await.Until(t, "both have run again", func() bool {
+		return slices.Equal(done.sorted(), []string{"bill", "bill", "subtotal", "subtotal", "total", "total"})
+	})
+}
+
 // A backfill shows what is left and can be stopped, and its runs are named by their times.
 func TestABackfillIsShownAndStopped(t *testing.T) {
 	t.Parallel()

@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/test/harness"
 )
 
 // repairScene has an engine, and a worker whose parts fail if their number is above limit.
@@ -32,6 +33,10 @@ type partArgs struct {
 
 func newRepairScene(t *testing.T) *repairScene {
 	url, _ := startEngine(t, func(*engine.Config) {})
+	return newRepairSceneAt(t, url)
+}
+
+func newRepairSceneAt(t *testing.T, url string) *repairScene {
 	s := &repairScene{office: &office{t: t, url: url}, client: sdkClient(t, url), part: heddle.NewKind[partArgs, int]("part")}
 	s.worker = heddle.NewWorker(s.client, heddle.WorkerConfig{})
 	s.part.Handle(s.worker, func(_ context.Context, args partArgs) (int, error) {
@@ -136,9 +141,63 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	}
 }
 
-func TestAdviceRepairsTheBatchOfAFlow(t *testing.T) {
+// The total has a lower node number than the subtotal that it reads. A rerun of the total alone would publish a wrong sum.
+func TestOfferedRerunIncludesStaleSubtotals(t *testing.T) {
 	t.Parallel()
 	s := newRepairScene(t)
+	subtotal := heddle.NewKind[heddle.None, int]("subtotal")
+	subtotal.Handle(s.worker, func(ctx context.Context, _ heddle.None) (sum int, _ error) {
+		for member, err := range s.part.AllResults(ctx, "parts") {
+			if err != nil {
+				return 0, err
+			}
+			sum += member.Value
+		}
+		return sum, nil
+	})
+	published := make(chan int, 10)
+	total := heddle.NewKind[heddle.None, heddle.None]("total")
+	total.Do(s.worker, func(ctx context.Context, _ heddle.None) error {
+		sum, err := subtotal.Result(ctx, "subtotal")
+		published <- sum
+		return err
+	})
+	works(t, s.worker)
+	s.limit.Store(2)
+	wf := heddle.NewWorkflow("sum")
+	totalNode := wf.Add(total.Job(heddle.None{}, heddle.JobOptions{Name: "total"}))
+	batch := wf.Batch("parts", heddle.BatchOptions{Tolerance: heddle.Percent(50)})
+	batch.AddAll(slices.Values(s.parts(3)))
+	totalNode.After(batch, wf.Add(subtotal.Job(heddle.None{}, heddle.JobOptions{Name: "subtotal"})).After(batch))
+	id := s.runToEnd(wf)
+	await.Receive(t, "the first total", published)
+	s.limit.Store(3)
+	s.want(s.line("retry "+id+" --wait"), exitDone)
+
+	offerOf := func(shown string) string {
+		_, offer, _ := strings.Cut(s.line("show "+shown).out, "rerun them together: heddle ")
+		offer, _, _ = strings.Cut(offer, ")")
+		return offer
+	}
+	offer := offerOf(id)
+	if ofJob := offerOf(id + "/total"); offer == "" || ofJob != offer {
+		t.Fatalf("the run offers %q, and its total offers %q; want the same rerun", offer, ofJob)
+	}
+	s.want(s.line(offer+" -y"), exitDone, "running 2 jobs again")
+	if sum := await.Receive(t, "the corrected total", published); sum != 6 {
+		t.Errorf("after %q, the total is %d, want 6", offer, sum)
+	}
+}
+
+// The commands go to a follower that has never led, which has to plan them as the leader would.
+func TestAdviceRepairsTheBatchOfAFlow(t *testing.T) {
+	t.Parallel()
+	cluster, _, followers := harness.StartThreeNodes(t)
+	s := newRepairSceneAt(t, cluster.URL(followers[0]))
+	// The follower accepts a batch option only once it knows that all engines can repair batches.
+	probe := heddle.NewWorkflow("probe")
+	probe.Batch("empty", heddle.BatchOptions{FailFast: true})
+	s.runToEnd(probe)
 	campaign := heddle.NewFlowKind[heddle.None, heddle.None]("campaign")
 	campaign.Do(s.worker, func(f *heddle.Flow, _ heddle.None) error {
 		emails := f.Batch("emails", func(_ context.Context, g *heddle.Group) { g.AddAll(slices.Values(s.parts(5))) })

@@ -304,6 +304,21 @@ function rerun(t: Target): Action {
   }, () => ({ rerun: nodeAddress(t) }));
 }
 
+/** Repeats the out-of-date nodes of a run together. One that is rerun alone may read the stale result of another. */
+export function rerunOutOfDate(workflowId: string, [node = 0, ...otherNodes]: number[]): Action {
+  const request = { workflowId, node, otherNodes };
+  return actionWithQuestion({ label: "Rerun out-of-date jobs", effect: "Repeats them in order, and everything after them" }, {
+    title: "Rerun the out-of-date jobs?",
+    text: "They and everything after them run again from the start, under new idempotency keys. Emails are sent again, and payments are made again.",
+    action: "Rerun",
+    note: true,
+    danger: true,
+  }, async (a) => {
+    const { jobs = 0 } = await call("WorkflowService/Rerun", { ...request, ...noteIn(a) });
+    return `${plural(jobs, "job")} will run again`;
+  }, () => ({ rerun: request }));
+}
+
 function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
   const request = (options: Options) => ({ ...nodeAddress(t), force: options.force ?? false });
   return actionWithQuestion({ label: "Cancel", effect: "Stops all unfinished work" }, {

@@ -4,7 +4,7 @@ export { batch, computed, effect, signal, untracked } from "@preact/signals";
 export { createElement, Fragment, render } from "preact";
 export { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 export { isAdmin, isOperator, login, me } from "./access.ts";
-export { batchActions, formActions, jobActions, loneFlowActions, perform, runNow, workflowActions } from "./actions.ts";
+export { batchActions, formActions, jobActions, loneFlowActions, perform, rerunOutOfDate, runNow, workflowActions } from "./actions.ts";
 export { argsFault, compact, distinctFields, indented } from "./args.ts";
 export { batchColumns, batchHref, batchLabel, batchQuery, BatchTags, pausedBatch } from "./batchrow.tsx";
 export { now, thisInstant } from "./clock.ts";

@@ -1,7 +1,8 @@
 // The header above every view of a workflow: its name, its state and its actions.
 import type { JSX } from "preact";
 import { useRef } from "preact/hooks";
-import { workflowActions } from "../actions.ts";
+import { isOperator } from "../access.ts";
+import { rerunOutOfDate, workflowActions } from "../actions.ts";
 import { batchLabel } from "../batchrow.tsx";
 import { now } from "../clock.ts";
 import { ActionBar } from "../components/actions.tsx";
@@ -67,7 +68,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
       </div>
       <div class="wf-do"><ActionBar actions={actions} label={`Actions on ${name}`} /></div>
       <Failures model={model} root={model.state === "failed" ? root.data?.batch?.batch : undefined} causes={causes} />
-      <OutOfDate model={model} />
+      <OutOfDate id={id} model={model} />
       <div class="wf-counts">
         <StackedBar counts={w?.jobs} class="thick" />
         <div class="row wf-legend">
@@ -104,6 +105,7 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
         {judged.slice(0, ROWS_SHOWN).map((b) => (
           <> {b.node ? <a href={withQuery({ sel: b.node, fold: null })}>{batchLabel(b)}</a> : "The run"}: {toleranceText(b)}{b.stopped ? `, ${number(b.stopped)} stopped` : ""}{b.failedProducers ? ", and its producer did not succeed" : ""}.</>
         ))}
+        {judged.length > ROWS_SHOWN ? " Other batches have failures too." : ""}
       </p>
       {causes ? <CauseList of={causes} part={{}} few={ROWS_SHOWN} /> : <p><a href={withQuery(jobsQuery({}, { state: "failed,cancelled" }))}>List the failed and cancelled jobs</a></p>}
     </Notice>
@@ -111,16 +113,18 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
 }
 
 /** Names the continuations whose input was repeated after they ran. A rerun is only offered, since they may have sent emails. */
-function OutOfDate({ model }: { model: Model }): JSX.Element | null {
+function OutOfDate({ id, model }: { id: string; model: Model }): JSX.Element | null {
   const nodes = model.workflow?.outOfDate ?? [];
   if (nodes.length === 0) return null;
+  const rerun = rerunOutOfDate(id, nodes);
   const labelOf = (node: number): string => (model.scene && cardOf(model.scene.graph, { node })?.label) || `node ${node}`;
   return (
     <Notice kind="warn">
       <p>
         <b>Out of date:</b> {nodes.slice(0, ROWS_SHOWN).map((node, i) => <>{i > 0 ? ", " : ""}<a href={withQuery({ sel: node, fold: null })}>{labelOf(node)}</a></>)}
-        {nodes.length > ROWS_SHOWN ? ", and others" : ""}. An upstream job was rerun afterwards. If a node is safe to repeat, select it and choose Rerun from here.
+        {nodes.length > ROWS_SHOWN ? ", and others" : ""}. An upstream job ran again afterwards. If they are safe to repeat, rerun them together.
       </p>
+      {isOperator.value ? <p><button type="button" class="small" onClick={rerun.run}>{rerun.label}</button></p> : null}
     </Notice>
   );
 }

@@ -52,7 +52,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
         <EnclosingBatches around={relatives.data?.around} />
         <Dismissal job={job} />
       </div>
-      {state === "skipped" && !job.leftOut && !job.replaced ? <WhySkipped reason={shownError} parents={relatives.data?.before} /> : shownError ? <ErrorText text={shownError} /> : null}
+      {state === "skipped" && !job.leftOut && !job.replaced ? <WhySkipped reason={shownError} parents={relatives.data && (relatives.data.before ?? [])} /> : shownError ? <ErrorText text={shownError} /> : null}
       <div class="row wf-acts">
         {relatives.data || relatives.error ? ( // one that came later would move the others
           <>
@@ -97,7 +97,7 @@ function WhySkipped({ reason, parents }: { reason: string | undefined; parents: 
       <p>
         {reason || (parent
           ? <><NodeLink node={parent.node ?? 0}>{nodeLabel(parent)}</NodeLink> ended as {stateName(parent.state)}, so the condition of this job was not met.</>
-          : "The job skipped itself, or an enclosing batch was skipped.")}
+          : parents && "The job skipped itself, or an enclosing batch was skipped.")}
       </p>
     </InspectorSection>
   );
