@@ -72,14 +72,14 @@ heddle retry kind:flow:sell at:label --from label --dry-run`,
 	})
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("from") && r.fromCall == "" {
-			return usageErrorf("--from is empty; name a call, such as label")
+			return usageErrorf("--from is empty; give the name of a step or child job")
 		}
 		return nil
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&r.skipDelivered, "skip-delivered", false, "do not retry emails that may already have been delivered")
 	flags.BoolVar(&r.downstream, "downstream", false, "also repeat downstream jobs that have already run")
-	flags.StringVar(&r.fromCall, "from", "", "run flows again from this `call`, such as label")
+	flags.StringVar(&r.fromCall, "from", "", "run flows again from this `call`: the name of a step or child job")
 	flags.BoolVar(&r.fresh, "fresh", false, "discard stored step and call results, so that the steps and calls run again; needs IDs")
 	flags.BoolVar(&r.wait, "wait", false, `watch the work until it finishes, like "heddle watch"; needs exactly one ID`)
 	flags.Int32Var(&r.tryFirst, "try-first", 0, "retry `n` jobs first, as a test, and the remaining jobs only if the first ones succeed")

@@ -108,7 +108,7 @@ func TestOddLines(t *testing.T) {
 		t.Errorf("%v\n%s", err, out.String())
 	}
 	err = run(t.Context(), []string{"-recipients", save(t, text+"dee@example.co"), "-dry-run", "-skip-bad-rows"}, &out)
-	if err == nil || !strings.Contains(err.Error(), "line 5") || !strings.Contains(err.Error(), "cut off") {
+	if err == nil || !strings.Contains(err.Error(), "line 5") || !strings.Contains(err.Error(), "truncated") {
 		t.Errorf("a file that is cut off: %v", err)
 	}
 }

@@ -85,7 +85,7 @@ func TestCorrectedSettingsTakeEffectAtOnce(t *testing.T) {
 		await.Until(t, "the mail waits, and says why", func() bool {
 			var why struct{ Reasons []struct{ Text string } }
 			c.call(&why, "JobService/Explain", `{"id": "%s/1"}`, id)
-			return strings.Contains(fmt.Sprint(why), "535 5.7.8 wrong password; correct them")
+			return strings.Contains(fmt.Sprint(why), "535 5.7.8 wrong password; correct the credentials")
 		})
 		ids = append(ids, id)
 	}

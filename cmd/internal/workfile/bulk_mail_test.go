@@ -217,7 +217,7 @@ c@x.de,succeeded,may have run twice,coupon
 d@x.de,dismissed,may have been delivered,a
 `
 	got := told(t, mailsTo("{file: p.csv, id: email, where: {heddle_status: {not: dismissed}}}", "text: t"), "p.csv", export)
-	if want := "1 row (a@x.de) would run again, although heddle_doubt"; !strings.Contains(got, want) {
+	if want := "1 row (a@x.de) would run again, although the column heddle_doubt"; !strings.Contains(got, want) {
 		t.Errorf("no %q in:\n%s", want, got)
 	}
 }
