@@ -171,6 +171,11 @@ func (p *program) outOfDateText(ctx context.Context, e *dial.Engine, w *heddlev1
 // rerunOffer says why nodes of a run are out of date, and how to repeat them. The rerun is only offered, since they may have
 // sent emails. One command names them all, because a node that is rerun alone may read the stale result of another.
 func (p *program) rerunOffer(run string, outOfDate []int32) string {
+	const maxListed = 100 // see Workflow.out_of_date
+	if len(outOfDate) >= maxListed {
+		return "(an upstream job ran again, and too many jobs are out of date to list; if they are safe to repeat, rerun those furthest upstream: " +
+			p.commandLine("rerun", "workflow:"+p.shortID(run), "kind:KIND") + ")"
+	}
 	ids := mapped(outOfDate, func(number int32) string { return p.shortID(node{run, number}.String()) })
 	command := p.commandLine(append([]string{"rerun"}, ids...)...)
 	if len(ids) == 1 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -186,9 +187,8 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	if !r.skipDelivered {
 		pl.needsConfirmation, pl.warnings = true, []string{mails + ", and would then arrive twice", "  to skip them, add --skip-delivered"}
 		ids := slices.Sorted(maps.Keys(inDoubt))
-		for _, id := range ids[:min(len(ids), maxNamedInDoubt)] {
-			pl.warnings = append(pl.warnings, "  to check one of them: "+r.p.commandLine("show", r.p.shortID(id)))
-		}
+		named := mapped(ids[:min(len(ids), maxNamedInDoubt)], r.p.shortID)
+		pl.warnings = append(pl.warnings, "  they include: "+strings.Join(named, ", "))
 		return nil
 	}
 	if !pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.hasMembers() && s.state == heddlev1.State_STATE_CANCELLED }) {

@@ -75,7 +75,7 @@ func convertUnreadSelection(m *heddlev1.UnreadSelection) (model.UnreadMove, erro
 	case move.Signal != "" && len(move.Numbers) > 0:
 		return move, wire.Invalid("messages.signal", "is %q; set signal or numbers, not both", move.Signal)
 	case len(move.Numbers) > maxMessageNumbers:
-		return move, wire.Invalid("messages.numbers", "%d numbers are over the limit of %d; name their signal instead", len(move.Numbers), maxMessageNumbers)
+		return move, wire.Invalid("messages.numbers", "has %d message numbers, which is over the limit of %d; select the messages by their signal instead", len(move.Numbers), maxMessageNumbers)
 	}
 	return move, wire.OptionalText("messages.signal", move.Signal)
 }

@@ -42,7 +42,7 @@ func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddle
 	case len(others) > 0 && slices.Min(others) < 1:
 		return nil, wire.Invalid("other_nodes", "has %d, but node numbers start at 1", slices.Min(others))
 	case len(others) > 0 && len(args) > 0:
-		return nil, wire.Invalid("other_nodes", "is set, but so are the arguments, which can only be changed when retrying a single job; set only one of them")
+		return nil, wire.Invalid("other_nodes", "is set, but so are the arguments, which can only be changed when rerunning a single job; set only one of them")
 	}
 	ctx, err = withAuditNote(ctx, m)
 	if err != nil {

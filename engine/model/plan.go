@@ -222,7 +222,7 @@ func (p *Plan) Notes() []string {
 		notes = append(notes, "Jobs that were added by other jobs would be replaced with new ones. The total does not include the new jobs.")
 	}
 	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, use heddle rerun with the new arguments.")
-	noteCount(p.KeptAdditions, "node", "The job would keep %s that it added to the workflow with its old arguments. To replace them, use heddle rerun with the new arguments.")
+	noteCount(p.KeptAdditions, "node", "The job would keep %s that it added to the workflow with its old arguments. To replace those nodes, use heddle rerun with the new arguments.")
 	resolved := "%s that somebody already resolved (gave up, cancelled individually or marked as dealt with) would run again. To omit such jobs, search with resolved:no."
 	if p.HasUncountedResolved {
 		resolved = "At least " + resolved

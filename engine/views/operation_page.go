@@ -183,8 +183,8 @@ func (v *Views) pageOfIDs(ctx context.Context, op *RunningOperation) (*model.Ope
 		}
 	}
 	rows, err := v.readApplicable(ctx, op.Request.GetAction(), keys)
-	if err == nil && op.Request.GetAction() == heddlev1.Action_ACTION_RETRY {
-		rows, err = v.filterMatchedAtStart(ctx, op, rows) // an earlier leader may have retried a job that has failed again since
+	if action := op.Request.GetAction(); err == nil && (action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_DISMISS) {
+		rows, err = v.filterMatchedAtStart(ctx, op, rows) // an earlier leader may have changed a job that has failed again since
 	}
 	if err != nil {
 		return nil, err

@@ -146,7 +146,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 		{"delete " + deleted + " -y", 0, `deletes 1 flow whose compensation may be incomplete`},
 		{"dismiss-mark " + marked + " --note refunded", 0, `no longer listed as a problem`},
 		{"show " + marked, 0, `mark +undo failed: [^\n]*; dismissed by [^\n]*refunded`},
-		{"dismiss-mark " + invoice, 1, `has no compensation status (mark`},
+		{"dismiss-mark " + invoice, 1, `has no compensation status \(mark`},
 		{"dismiss-mark", 2, `heddle dismiss-mark needs an ID`},
 		{"dismiss-mark undo:skipped --dry-run", 0, `would dismiss 2 marks`},
 		{"dismiss-mark --all -y", 0, `dismissed 2 marks`},

@@ -46,7 +46,7 @@ func TestLeaveOut(t *testing.T) {
 		for _, command := range [][]string{{"retry", bob}, {"retry", bob, "--downstream"}, {"retry", bob, "--set", "email=zoe@example.com"}, {"dismiss", bob}} {
 			o.want(o.heddle("", command...), exitRefused, "left out")
 		}
-		o.want(o.heddle("", "retry", "workflow:"+id, "--yes"), exitDone, "no job matches")
+		o.want(o.heddle("", "retry", "workflow:"+id, "--yes"), exitDone, "no matching job can be retried")
 		o.want(o.heddle("", "retry", id+"/ok", "--downstream"), exitDone)
 		o.want(o.heddle("yes\n", "run", file), exitDone, "4 left out + 1 succeeded")
 		o.wantMails()

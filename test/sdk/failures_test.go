@@ -129,7 +129,7 @@ func TestWaitForWhatIsOpen(t *testing.T) {
 	if _, err := run.Wait(p.ctx, "all there"); err != nil {
 		t.Fatal(err)
 	}
-	explain("files", "ended", `the batch "files" has ended: succeeded`)
+	explain("files", "ended", `the batch "files" has finished: succeeded`)
 	explain("", "open", "the workflow is open for more jobs; to let it finish, call Run.Seal")
 	if err := run.Seal(p.ctx); err != nil {
 		t.Fatal(err)

@@ -372,7 +372,7 @@ func TestRunWaitsFromJSONAndSQL(t *testing.T) {
 			`{"id": "ID", "unique": "import"}`:     "wait.ended: set exactly one of id, unique",
 			`{"id": "order-7"}`:                    `wait.ended.id: "order-7" is not the id of a run or a job`,
 			`{"id": "ID/0"}`:                       "is not the id of a run or a job",
-			`{"id": "ID/1", "path": "gate"}`:       "wait.ended.path: is set, but the ID already identifies a node",
+			`{"id": "ID/1", "path": "gate"}`:       "wait.ended.path: is set, but the id names a node already",
 			`{"id": "ID", "path": "/gate"}`:        `wait.ended.path: "/gate" has an empty name`,
 			`{"id": "ID"}, "signal": "paid"`:       "wait.ended: is set, but so is signal",
 		} {

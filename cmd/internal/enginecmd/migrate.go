@@ -18,7 +18,7 @@ const migrateSynopsis = `migrate up|down|status --postgres URL [flags]
   down    rolls back the newest migration, or more with --to or --steps. Stop all
           engines first. If the rollback would drop data, the command lists that
           data and needs --yes. Rolling back the first migration deletes all tables.
-          --dry-run shows what would be dropped and what blocks the rollback, and
+          Use --dry-run to see what would be lost and what blocks the rollback. That
           is safe while engines are running.
   status  lists the migrations`
 

@@ -25,7 +25,7 @@ func convertTarget(t *heddlev1.Target) (*model.Target, error) {
 	case t.GetId() != "" && !isID:
 		return nil, Invalid("id", "%q is not the id of a run or a job; for a unique key, set unique instead", clipForError(t.GetId()))
 	case t.GetPath() != "" && id.Node != 0:
-		return nil, Invalid("path", "is set, but the ID already identifies a node; use the ID of its run")
+		return nil, Invalid("path", "is set, but the id names a node already; use the ID of its run")
 	case t.GetPath() != "" && strings.Contains("/"+t.GetPath()+"/", "//"):
 		return nil, Invalid("path", `%q has an empty name; write it as in "load/orders"`, clipForError(t.GetPath()))
 	}

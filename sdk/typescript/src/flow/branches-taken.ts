@@ -142,7 +142,7 @@ export class BranchesTaken {
       return (
         `the flow made the call ${quote(call.name)} after the f.since check ${quote(marker.name)}, but this worker's code ${difference}; ` +
         "the flow is waiting for a worker that has the f.since, " +
-        `so finish the deploy or restore the f.Since line${waive}${passOver}`
+        `so finish the deploy or restore the f.since line${waive}${passOver}`
       );
     }
     return undefined;

@@ -112,6 +112,9 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
   );
 }
 
+/** The engine lists at most so many nodes. A rerun of an incomplete list could read stale results. */
+const MAX_OUT_OF_DATE = 100;
+
 /** Names the continuations whose input was repeated after they ran. A rerun is only offered, since they may have sent emails. */
 function OutOfDate({ id, model }: { id: string; model: Model }): JSX.Element | null {
   const nodes = model.workflow?.outOfDate ?? [];
@@ -124,7 +127,7 @@ function OutOfDate({ id, model }: { id: string; model: Model }): JSX.Element | n
         <b>Out of date:</b> {nodes.slice(0, ROWS_SHOWN).map((node, i) => <>{i > 0 ? ", " : ""}<a href={withQuery({ sel: node, fold: null })}>{labelOf(node)}</a></>)}
         {nodes.length > ROWS_SHOWN ? ", and others" : ""}. An upstream job ran again afterwards. If they are safe to repeat, rerun them together.
       </p>
-      {isOperator.value ? <p><button type="button" class="small" onClick={rerun.run}>{rerun.label}</button></p> : null}
+      {isOperator.value && nodes.length < MAX_OUT_OF_DATE ? <p><button type="button" class="small" onClick={rerun.run}>{rerun.label}</button></p> : null}
     </Notice>
   );
 }
