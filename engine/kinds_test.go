@@ -94,7 +94,7 @@ func TestStoredDefaultsReachAllReplicas(t *testing.T) {
 func TestStoredDefaultsWithAnOldMember(t *testing.T) {
 	t.Parallel()
 	r := ringWithMemberBelow(t, ability.Languages)
-	if err := putDefaultQueue(t, r.engines["a"], "payments"); !strings.Contains(fmt.Sprint(err), "engine b (version 0.9) does not support stored defaults") {
+	if err := putDefaultQueue(t, r.engines["a"], "payments"); !strings.Contains(fmt.Sprint(err), "engine b (version 0.9) does not support stored kind defaults") {
 		t.Error(err)
 	}
 }

@@ -60,7 +60,7 @@ func unanswered(err error) string {
 	if connect.CodeOf(err) == connect.CodeDeadlineExceeded {
 		return fmt.Sprintf("no response within %v", describeTime)
 	}
-	return "no answer: " + err.Error()
+	return "no response: " + err.Error()
 }
 
 // saysOfItself copies what a member says of itself.

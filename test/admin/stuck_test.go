@@ -70,7 +70,7 @@ func TestStuckFlowsAndMarks(t *testing.T) {
 	p.sees("The flow is stuck", "no VAT number", "three options")
 	p.act("Cancel")
 	p.agree("Cancel the flow")
-	p.sees("sell has not ended: the cancellation is pending", "The cancel is waiting", "skip its 1 undo function")
+	p.sees("sell has not ended: the cancellation is pending", "The cancellation is pending", "skip its 1 undo function")
 	p.accessible()
 	p.picture("stuck-cancel-waits")
 	p.act("Undo what it can")

@@ -67,7 +67,7 @@ func TestHeddlesOwnPartsAreShownAsWhatTheyAreFor(t *testing.T) {
 	o.until("explain books-feb", `the message "signed"`)
 	submit(clerk.Job("books-feb", heddle.JobOptions{Unique: "clerk-ada"}))
 	o.until("explain books-feb", "the flow is waiting for the lock accounts/41, held by books-jan\n")
-	o.want(o.line("show books-feb"), 0, "held by books-jan", "got accounts/42", "clerk-ada")
+	o.want(o.line("show books-feb"), 0, "held by books-jan", "acquired accounts/42", "clerk-ada")
 	o.want(o.line("list --by workflow"), 0, "lock accounts/41")
 	o.want(o.line("flows books"), 0, "a lock")
 

@@ -33,7 +33,7 @@ func TestCodecKeysAreMadeAndRotated(t *testing.T) {
 		t.Errorf("%v, %v", info, err)
 	}
 	notes := o.write("notes.txt", "something else")
-	o.want(call(t, nil, "codec", "add-key", notes), exitRefused, "line 1: it is not")
+	o.want(call(t, nil, "codec", "add-key", notes), exitRefused, "line 1: expected")
 	if files, _ := os.ReadDir(o.dir); len(files) != 2 {
 		t.Errorf("the folder has %v", files)
 	}

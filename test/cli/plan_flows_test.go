@@ -40,7 +40,7 @@ func TestRepairsOfFlows(t *testing.T) {
 		}, "label:3 pay:1"},
 		"again while it waits": {"waiting", []line{
 			{"retry RUN/pay --downstream", 1, `--from CALL.*RetryFlowsFrom`},
-			{"retry workflow:RUN kind:flow:sell --from pay -y", 0, `(?s)retried 1 flow.*made again: "pay".*would never undo it`},
+			{"retry workflow:RUN kind:flow:sell --from pay -y", 0, `(?s)retried 1 flow.*executed again: "pay".*would never undo it`},
 			{"cancel RUN", 0, ``}, // it has registered its undo function anew
 		}, "pay:2 refund:1"},
 		"the rows of where flows stand": {"failing", []line{
@@ -62,7 +62,7 @@ func TestRepairsOfFlows(t *testing.T) {
 			{"list workflow:RUN kind:work", 0, `(?s)retryable.*cancelled.*succeeded`},
 		}, "pay:1"},
 		"not again above a flow that has begun": {"around failing", []line{
-			{"retry RUN --from pay", 1, `its call "pay" cannot be stopped immediately`},
+			{"retry RUN --from pay", 1, `flow.s call "pay" cannot be stopped immediately`},
 			{"trigger RUN", 0, `its failing steps and child jobs are due now`},
 			{"show RUN/pay/label", 0, `attempts +2 of 3`},
 		}, "pay:1"},
@@ -73,10 +73,10 @@ func TestRepairsOfFlows(t *testing.T) {
 		"the advice for a saga works": {"undone", []line{
 			{"retry RUN", 1, `would have the same outcome; .* fresh`},
 			{"show RUN/label", 0, `state +failed, handled`},
-			{"retry RUN/label", 1, `can only start over; retry the flow with the "fresh"`},
-			{"dismiss RUN/label", 1, `retry the flow with the "fresh" option`},
+			{"retry RUN/label", 1, `can only start over; retry the flow with the fresh`},
+			{"dismiss RUN/label", 1, `retry the flow with the fresh option`},
 			{"retry workflow:RUN -y", 1, `(?s)would have the same outcome.*nothing was retried`},
-			{"retry RUN --fresh", 0, `made again: "pay"\.`},
+			{"retry RUN --fresh", 0, `executed again: "pay"\.`},
 		}, "pay:2 refund:2"},
 		"the advice for a call in a call works": {"around handled", []line{
 			{"retry RUN/pay/label", 1, `flow 2 is a call of flow 1, .* retry the call with the downstream option`},

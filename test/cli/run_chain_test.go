@@ -197,7 +197,7 @@ func TestAChainIsCheckedBeforeItIsSubmitted(t *testing.T) {
 		{"{a: {run: missing.yaml}}", exitUsage, "chain.yaml:3:8: a: open"},
 		{"{a: {run: /srv/elsewhere/x.yaml}}", exitDone, "is not on this machine"},
 		{"{a: {run: typo.yaml}}", exitUsage, "typo.yaml:6:"},
-		{"{a: {run: fine.yaml, inputs: {x: 1}}}", exitUsage, `the entry that runs this file gives "x"`},
+		{"{a: {run: fine.yaml, inputs: {x: 1}}}", exitUsage, `the entry that runs this file sets "x"`},
 		{"{a: {run: fine.yaml, inputs: {x: '${secret.a}'}}}", exitUsage, "an input cannot be a secret"},
 		{"{a: {run: timed.yaml}}", exitUsage, "cannot have a schedule"},
 		{"{a: {run: back.yaml}}", exitUsage, "leads back to"},

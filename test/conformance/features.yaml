@@ -11,16 +11,16 @@
 - {name: since, within: flows, words: [since], what: "[`Since`](../changing-flows.md#since)"}
 - {name: strict, within: flows, words: [strict], what: "[Strict flows](../unversioned-kinds.md#strict-flows)"}
 - {name: versioned, within: flows, words: [versioned], what: "[Versioned kinds and signals](../changing-flows.md)"}
-- {name: preview, within: flows, words: [preview], what: "[The preview](../changing-flows.md#see-it-before-you-deploy)"}
+- {name: preview, within: flows, words: [preview], what: "[The preview](../changing-flows.md#previewing-a-deploy)"}
 - {name: tags, within: flows, words: [tag], what: Tags that a flow sets itself, instead: Tag the flow when you submit it.}
-- {name: take, within: flows, words: [take], what: "[Keeping several messages open](../flows-together.md#answering-later)", instead: Reply before you receive the next one.}
-- {name: tell, within: flows, words: [tell], what: "[Telling another flow](../flows-together.md#telling-another-flow)", instead: "Post the message in a step, with the step's idempotency key as the message ID."}
-- {name: detach, within: flows, words: [detach], what: "[A child that outlives its flow](../flows-together.md#a-child-that-outlives-its-flow)", instead: "Submit it in a step, with a unique key."}
+- {name: take, within: flows, words: [take], what: "[Keeping several messages open](../flows-together.md#replying-later)", instead: Reply before you receive the next one.}
+- {name: tell, within: flows, words: [tell], what: "[Telling another flow](../flows-together.md#sending-a-message-to-another-flow)", instead: "Post the message in a step, with the step's idempotency key as the message ID."}
+- {name: detach, within: flows, words: [detach], what: "[A child that outlives its flow](../flows-together.md#detached-children)", instead: "Submit it in a step, with a unique key."}
 - {name: await, within: flows, words: [await], what: "[Waiting for another run in a flow](../other-runs.md#in-a-flow)", instead: Let that run post a message.}
-- {name: flow-batch, within: flows, words: [batch], what: "[A graph or a large batch in a flow](../flows.md#a-million-jobs)", instead: "Use `map`."}
+- {name: flow-batch, within: flows, words: [batch], what: "[A graph or a large batch in a flow](../flows.md#large-batches)", instead: "Use `map`."}
 
 # The suite has no cases for these.
-- {name: resident, within: flows, what: "[Resident flows](../flows.md#long-and-busy-flows)", instead: "Return `again` after a few hundred calls."}
+- {name: resident, within: flows, what: "[Resident flows](../flows.md#resident-flows)", instead: "Return `again` after a few hundred calls."}
 - {name: locks, within: flows, what: "[Locks](../flows-together.md#locks)", instead: "Put a [limit](../limits.md) on the children."}
 - {name: streamed-graphs, within: client, what: Graphs that are too large for one request, instead: "Let jobs add the rest, or submit the graph from Go."}
 - {name: finish-in-transaction, within: client, what: "[Finishing a job in your transaction](../transactions.md#finishing-a-job-in-your-transaction)", instead: Store the job's idempotency key in a unique column.}

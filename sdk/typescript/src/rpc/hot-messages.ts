@@ -127,7 +127,8 @@ function writeReports(request: ReportRequest): Uint8Array {
 }
 
 function isPlainSuccess(report: AttemptReport): boolean {
-  const hasFailureFields = report.error || report.errorCodes.length || report.after || report.throttled || report.cutOff;
+  const hasFailureFields =
+    report.error || report.errorCodes.length || report.errorCodesComplete || report.after || report.throttled || report.cutOff;
   const hasFlowFields = report.round || report.nextRead || report.stepTries || report.hasUnreadFailure || report.undos !== undefined;
   const hasOtherFields = report.then || report.done || report.resultJson || report.noResult || report.replaceLargeResult;
   return report.ending === Ending.SUCCEEDED && !hasFailureFields && !hasFlowFields && !hasOtherFields;
