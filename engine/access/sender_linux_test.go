@@ -269,8 +269,8 @@ func TestAmong(t *testing.T) {
 	}{
 		"somebody at a desk":             {map[string]process{"1": init, "60": sshd}, 500, ""},
 		"root, beside a proxy":           {map[string]process{"1": init, "70": master, "71": worker}, 0, ""},
-		"a proxy that has changed":       {map[string]process{"1": init, "60": sshd, "80": {"haproxy", "1", 500}}, 500, "so does haproxy (process 80)"},
-		"a proxy that is root":           {map[string]process{"1": init, "80": {"haproxy", "1", 0}}, 0, "so does haproxy (process 80)"},
+		"a proxy that has changed":       {map[string]process{"1": init, "60": sshd, "80": {"haproxy", "1", 500}}, 500, "so does the possible proxy haproxy (process 80)"},
+		"a proxy that is root":           {map[string]process{"1": init, "80": {"haproxy", "1", 0}}, 0, "so does the possible proxy haproxy (process 80)"},
 		"nobody here":                    {map[string]process{"1": init}, 500, "another container"},
 		"a container without root":       {nil, 0, "another container"},
 		"one that ended in the meantime": {map[string]process{"90": {uid: nobody}}, 500, "another container"},

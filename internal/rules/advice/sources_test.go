@@ -25,6 +25,7 @@ var retrySources = map[string]string{
 	"cmd/heddle/job_retry_alarms.go":      "the user has asked for a retry",
 	"cmd/heddle/job_retry_files.go":       "the user has asked for a retry",
 	"engine/store/flow_rewind.go":         "the user has asked for a retry",
+	"internal/flow/repair.go":             "the user has asked for a retry",
 	"cmd/heddle/run_unread.go":            "it says how to correct the path of a file",
 	"cmd/internal/readyworker/run.go":     "it says how to correct the path or the rows of a file",
 	"cmd/heddle/series_correct.go":        "it says how a correction reaches failed rows",
