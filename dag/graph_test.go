@@ -215,7 +215,7 @@ func TestGrowNamesMistakes(t *testing.T) {
 		"must lead to new nodes":             {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: -1, Child: 2, On: 1}}},
 		"there is no node 10":                {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: 10, Child: -1, On: 1}}},
 		"itself cannot be a parent":          {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: 0, Child: -1, On: 1}}},
-		"the invalid condition 0":                    {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: 2, Child: -1}}},
+		"the invalid condition 0":            {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: 2, Child: -1}}},
 		"two edges from node 2":              {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: 2, Child: -1, On: 1}, {Parent: 2, Child: -1, On: 2}}},
 		"after 3 of 1 parents":               {Nodes: []dag.Def{{Batch: 4, Join: 3}}, Edges: []dag.Edge{{Parent: 2, Child: -1, On: 1}}},
 		"wait for each other in a cycle":     {Nodes: []dag.Def{{Batch: 4}, {Batch: 4}}, Edges: []dag.Edge{{-1, -2, 1}, {-2, -1, 1}}},
