@@ -51,7 +51,7 @@ var brokenRules = []struct {
 	{"late work keeps the clock", "if (!keepsClock)", "", drawn.BasicSeeds + 40271},
 	{"strict flows refuse late calls", "this.isStrict && this.position.isBehind", "false", drawn.BasicSeeds + 89},
 	{"strict flows store steps first", "(isUndoing || !isStrict)", "true", drawn.BasicSeeds + 3229},
-	{"since makes a flow strict", "this.isStrictKind || this.hasSince", "this.isStrictKind", drawn.BasicSeeds + 8745},
+	{"since makes a flow strict", "this.rules.strict || this.hasSince", "this.rules.strict", drawn.BasicSeeds + 8745},
 	{"undos wait for stored calls", "this.count > 0 ? describeMissedCall(", "false ? describeMissedCall(", drawn.SagaSeeds + 1392},
 	{"branches do not mix", "marker.reached || this.state.waived", "true", drawn.TurnSeeds},
 	{"since follows stored work", "this.branches.choice.ignored.includes(stored.place)", "false", drawn.TurnSeeds},
