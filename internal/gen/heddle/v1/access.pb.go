@@ -26,15 +26,15 @@ type Role int32
 
 const (
 	Role_ROLE_UNSPECIFIED Role = 0
-	// Sees everything, except arguments and results if the engine hides them.
+	// Can read everything, except arguments and results if the engine hides payloads.
 	Role_ROLE_VIEWER Role = 1
-	// Also submits and manages jobs, workflows and queues.
+	// Has the viewer's permissions, and can submit and manage jobs, workflows and queues.
 	Role_ROLE_OPERATOR Role = 2
-	// Also changes the cluster.
+	// Has the operator's permissions, and can change the cluster.
 	Role_ROLE_ADMIN Role = 3
 	// May only use the worker protocol.
 	Role_ROLE_WORKER Role = 4
-	// Submits runs, and posts to and waits for those that it has submitted.
+	// Can submit runs, and can post messages to and wait for its own runs.
 	Role_ROLE_SUBMITTER Role = 5
 	// Both a worker and a submitter.
 	Role_ROLE_SUBMITTING_WORKER Role = 6
@@ -127,23 +127,23 @@ func (*AccessServiceWhoAmIRequest) Descriptor() ([]byte, []int) {
 
 type AccessServiceWhoAmIResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the caller's token, or "anonymous" without one. After single sign-on,
-	// the name of the person, followed by " (sso)".
+	// The name of the caller's token, or "anonymous" if there is no token. With single sign-on, it is the user's name
+	// followed by " (sso)".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Role Role   `protobuf:"varint,2,opt,name=role,proto3,enum=heddle.v1.Role" json:"role,omitempty"`
-	// The caller has to log in: it sent no token, and the engine requires one.
+	// True if the engine requires a token, and the caller did not send one.
 	LoginRequired bool `protobuf:"varint,3,opt,name=login_required,json=loginRequired,proto3" json:"login_required,omitempty"`
-	// No one may change anything.
+	// True if the engine rejects changes from all callers.
 	ReadOnly bool `protobuf:"varint,4,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	// Arguments, headers and results are not shown to this caller.
+	// True if arguments, headers and results are hidden from this caller.
 	PayloadsHidden bool `protobuf:"varint,5,opt,name=payloads_hidden,json=payloadsHidden,proto3" json:"payloads_hidden,omitempty"`
-	// The engine runs for development on one machine: it offers a demo workflow.
+	// True if the engine is running in local development mode, which offers a demo workflow.
 	Dev bool `protobuf:"varint,6,opt,name=dev,proto3" json:"dev,omitempty"`
-	// Path under which the API is mounted, without a slash at the end.
+	// The path under which the API is mounted, without a trailing slash.
 	Base string `protobuf:"bytes,7,opt,name=base,proto3" json:"base,omitempty"`
-	// Where a browser begins single sign-on. Empty if the engine has none.
+	// The URL at which a browser starts single sign-on. Empty if single sign-on is not configured.
 	SsoUrl string `protobuf:"bytes,8,opt,name=sso_url,json=ssoUrl,proto3" json:"sso_url,omitempty"`
-	// The engine has single sign-on, and no token file.
+	// True if the engine uses single sign-on and has no token file.
 	SsoOnly bool `protobuf:"varint,9,opt,name=sso_only,json=ssoOnly,proto3" json:"sso_only,omitempty"`
 	// The queues and the tenant to which the caller is limited, such as
 	// "queues=shop,shop-*". Empty if it has no scope.
@@ -255,9 +255,9 @@ func (x *AccessServiceWhoAmIResponse) GetScope() string {
 type AccessServiceLoginRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Token string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// Instead of a token: the code that a person has got at sso_url + "?challenge=...".
+	// An alternative to `token`: the code that the user obtained at sso_url + "?challenge=...".
 	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
-	// With a code: the secret from which the challenge was made, by S256 of RFC 7636.
+	// The secret from which the challenge was derived, using the S256 method of RFC 7636 (PKCE). Send it with `code`.
 	Verifier      string `protobuf:"bytes,3,opt,name=verifier,proto3" json:"verifier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -318,9 +318,9 @@ type AccessServiceLoginResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Role  Role                   `protobuf:"varint,2,opt,name=role,proto3,enum=heddle.v1.Role" json:"role,omitempty"`
-	// Only for a code: the login, to be sent like a token.
+	// The login credential, to be sent like a token. Set only if the request had a `code`.
 	Token string `protobuf:"bytes,3,opt,name=token,proto3" json:"token,omitempty"`
-	// Only for a code: when the login expires.
+	// When the login expires. Set only if the request had a `code`.
 	ExpiresAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

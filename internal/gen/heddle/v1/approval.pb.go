@@ -22,16 +22,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Approval is a node that waits for a decision, or did.
+// Approval describes a node that is waiting, or was waiting, for a person's decision.
 type Approval struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Node       int32                  `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Name of the node, and of its workflow.
+	// The node name and the workflow name.
 	Name     string    `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Workflow string    `protobuf:"bytes,4,opt,name=workflow,proto3" json:"workflow,omitempty"`
 	Question *Question `protobuf:"bytes,5,opt,name=question,proto3" json:"question,omitempty"`
-	// When the node fails if nobody decides. Unset: no limit.
+	// The deadline after which the node fails if nobody has answered. Unset if there is no deadline.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -112,13 +112,14 @@ func (x *Approval) GetUntil() *timestamppb.Timestamp {
 // Decision is an answer to a question.
 type Decision struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Why not: the node fails with it. Empty: the answer is yes.
+	// The reason for a rejection, which becomes the node's error. If empty, the request is approved.
 	Reject string `protobuf:"bytes,1,opt,name=reject,proto3" json:"reject,omitempty"`
-	// What the person adds to a yes.
+	// The approver's comment when approving.
 	Note string `protobuf:"bytes,2,opt,name=note,proto3" json:"note,omitempty"`
-	// What the person has filled in, as a JSON object with the names of the fields.
+	// The form values, as a JSON object keyed by field name.
 	ValuesJson string `protobuf:"bytes,3,opt,name=values_json,json=valuesJson,proto3" json:"values_json,omitempty"`
-	// Who decided, if a program passes it on for somebody. The record then has both.
+	// The person who decided, if a program submits the decision on their behalf. Both the person and the caller are
+	// recorded.
 	By            string `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -357,7 +358,7 @@ func (x *ApprovalServiceDecideRequest) GetDecision() *Decision {
 
 type ApprovalServiceDecideResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What has become of the node: see SignalResponse.
+	// The node's resulting state; see SignalResponse.
 	State         State  `protobuf:"varint,1,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	NotTaken      bool   `protobuf:"varint,3,opt,name=not_taken,json=notTaken,proto3" json:"not_taken,omitempty"`
@@ -421,8 +422,8 @@ type ApprovalServiceLinkRequest struct {
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Path       string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Node       int32                  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// For whom the link is: the record names them, and the caller, as in
-	// "grace, through mailer".
+	// The person that the link is for. The decision is recorded with both this name and the caller's, as in "grace,
+	// through mailer".
 	By            string `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -532,7 +533,7 @@ func (x *ApprovalServiceLinkResponse) GetUrl() string {
 
 type ApprovalServiceOpenRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What stands behind the last slash of the link.
+	// The part of the link's URL after the last slash.
 	Link          string `protobuf:"bytes,1,opt,name=link,proto3" json:"link,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -579,9 +580,9 @@ type ApprovalServiceOpenResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Question *Question              `protobuf:"bytes,1,opt,name=question,proto3" json:"question,omitempty"`
 	Until    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
-	// For whom the link is.
+	// The person that the link is for.
 	By string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
-	// Set once nobody is asked any more: what has become of the node.
+	// The node's resulting state. Set once the approval is no longer pending.
 	State         State  `protobuf:"varint,4,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	Error         string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -656,7 +657,7 @@ func (x *ApprovalServiceOpenResponse) GetError() string {
 type ApprovalServiceAnswerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Link  string                 `protobuf:"bytes,1,opt,name=link,proto3" json:"link,omitempty"`
-	// Without by.
+	// The decision. Leave Decision.by unset.
 	Decision      *Decision `protobuf:"bytes,2,opt,name=decision,proto3" json:"decision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

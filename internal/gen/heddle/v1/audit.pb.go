@@ -22,32 +22,33 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Deed is something that somebody did, to one thing or to many jobs at once.
+// Deed is an audit log entry. It records one action, which may affect a single object or many jobs.
 type Deed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
 	// Such as "retry", "cancel", "force cancel", "pause queue", "close resource" or "delete schedule".
 	Action string `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`
-	// The name of the caller; "anonymous" if the engine asks for no login.
+	// The caller's name, or "anonymous" if the engine does not require a login.
 	Author string `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`
-	// What the author has noted. Without a workflow: what it was done to.
+	// The author's note. If the entry has no workflow, this describes the target of the action.
 	Note string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
-	// The workflow, unless there is none or there are several; its name; and the node, if there is only one.
+	// The workflow's ID and name, if the action affected exactly one workflow, and the node number, if it affected
+	// exactly one node.
 	WorkflowId string `protobuf:"bytes,6,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Workflow   string `protobuf:"bytes,7,opt,name=workflow,proto3" json:"workflow,omitempty"`
 	Node       int32  `protobuf:"varint,8,opt,name=node,proto3" json:"node,omitempty"`
-	// To how many nodes or whole runs it was done. A change of very many comes in several parts.
+	// The number of nodes or whole runs affected. A very large change is split across several entries.
 	Nodes int32 `protobuf:"varint,9,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	// The unique key of the run, if that has one.
+	// The run's unique key, if it has one.
 	Unique string `protobuf:"bytes,10,opt,name=unique,proto3" json:"unique,omitempty"`
 	// "change", "submission", "read", "refusal" or "login".
 	Type string `protobuf:"bytes,11,opt,name=type,proto3" json:"type,omitempty"`
-	// The IP address of the caller, if it is known. Behind a proxy: "PROXY for CLIENT".
+	// The caller's IP address, if known. Behind a proxy, it has the form "PROXY for CLIENT".
 	Address string `protobuf:"bytes,12,opt,name=address,proto3" json:"address,omitempty"`
-	// How many refusals the entry stands for. It is 1 for the other types.
+	// The number of rejected requests that a "refusal" entry represents. It is 1 for other entry types.
 	Times int64 `protobuf:"varint,13,opt,name=times,proto3" json:"times,omitempty"`
-	// The ids of the runs that it was done to, at most 100.
+	// The IDs of the affected runs, at most 100.
 	Runs          []string `protobuf:"bytes,14,rep,name=runs,proto3" json:"runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -183,18 +184,18 @@ func (x *Deed) GetRuns() []string {
 
 type AuditServiceListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize  int32  `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Some of the types of a Deed. If empty: "change".
+	// The entry types to return; see Deed.type. If empty, only "change" entries are returned.
 	Types []string `protobuf:"bytes,3,rep,name=types,proto3" json:"types,omitempty"`
-	// The whole name of a caller.
+	// Filters by the caller's exact name.
 	Author string `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`
-	// A part of an action, such as "cancel".
+	// Filters by a substring of the action, such as "cancel".
 	Action string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
-	// The id of a run, which may have been deleted.
+	// The ID of a run, which may have been deleted.
 	WorkflowId string `protobuf:"bytes,6,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// The entries from this time on, and before that one.
+	// The time range, from `since` (inclusive) to `until` (exclusive).
 	Since         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`
 	Until         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -291,9 +292,9 @@ type AuditServiceListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Deeds         []*Deed                `protobuf:"bytes,1,rep,name=deeds,proto3" json:"deeds,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Set if the search has ended at this time before the page was full. The next page continues it.
+	// How far back the search reached, if it stopped before the page was full. The next page continues from there.
 	SearchedBackTo *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=searched_back_to,json=searchedBackTo,proto3" json:"searched_back_to,omitempty"`
-	// The types that were searched. An engine of an earlier release leaves it empty, and ignores all conditions.
+	// The entry types that were searched. Older engines leave this empty, and ignore all conditions in the request.
 	Types         []string `protobuf:"bytes,4,rep,name=types,proto3" json:"types,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

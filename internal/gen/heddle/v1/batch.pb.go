@@ -26,10 +26,10 @@ const (
 type BatchOf struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	Workflow   string                 `protobuf:"bytes,2,opt,name=workflow,proto3" json:"workflow,omitempty"` // its name
+	Workflow   string                 `protobuf:"bytes,2,opt,name=workflow,proto3" json:"workflow,omitempty"` // the workflow name
 	CreatedAt  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	Batch      *Batch                 `protobuf:"bytes,4,opt,name=batch,proto3" json:"batch,omitempty"`
-	// The workflow is paused: nothing new starts in the batch.
+	// True if the workflow is paused, so nothing new starts in the batch.
 	WorkflowPaused bool `protobuf:"varint,5,opt,name=workflow_paused,json=workflowPaused,proto3" json:"workflow_paused,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -105,7 +105,7 @@ type BatchServiceListRequest struct {
 	States     []State                `protobuf:"varint,1,rep,packed,name=states,proto3,enum=heddle.v1.State" json:"states,omitempty"`
 	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	WorkflowId string                 `protobuf:"bytes,3,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize      int32  `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -181,7 +181,7 @@ type BatchServiceListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Batches       []*BatchOf             `protobuf:"bytes,1,rep,name=batches,proto3" json:"batches,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// How far back the search got, if it ran out of its budget.
+	// How far back the search reached, if it stopped at its scan limit.
 	SearchedBackTo *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=searched_back_to,json=searchedBackTo,proto3" json:"searched_back_to,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -241,7 +241,7 @@ func (x *BatchServiceListResponse) GetSearchedBackTo() *timestamppb.Timestamp {
 type BatchServiceGetRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// 0 is the root.
+	// The batch's node number, or 0 for the root batch.
 	Node          int32 `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -294,17 +294,17 @@ func (x *BatchServiceGetRequest) GetNode() int32 {
 type BatchServiceGetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Batch *BatchOf               `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
-	// Members that ended per second over the last minute, and the time left at
-	// that rate. Unset if none has ended. Forecast also knows limits and closed resources.
+	// The number of members that finished per second over the last minute, and the time remaining at that rate. Unset if
+	// no member finished. For an estimate that accounts for limits and closed resources, use Forecast.
 	Rate        float64              `protobuf:"fixed64,2,opt,name=rate,proto3" json:"rate,omitempty"`
 	Left        *durationpb.Duration `protobuf:"bytes,3,opt,name=left,proto3" json:"left,omitempty"`
-	Nested      []*Batch             `protobuf:"bytes,4,rep,name=nested,proto3" json:"nested,omitempty"` // direct, at most 1,000
+	Nested      []*Batch             `protobuf:"bytes,4,rep,name=nested,proto3" json:"nested,omitempty"` // directly nested batches, at most 1,000
 	Before      []*Relative          `protobuf:"bytes,5,rep,name=before,proto3" json:"before,omitempty"` // at most 100
 	After       []*Relative          `protobuf:"bytes,6,rep,name=after,proto3" json:"after,omitempty"`   // at most 100
 	BeforeTotal int32                `protobuf:"varint,8,opt,name=before_total,json=beforeTotal,proto3" json:"before_total,omitempty"`
 	AfterTotal  int32                `protobuf:"varint,9,opt,name=after_total,json=afterTotal,proto3" json:"after_total,omitempty"`
-	// Members that hold it up: failed ones first, then those that have waited
-	// longest; at most 20.
+	// The members that are blocking the batch, at most 20. Failed members come first, followed by those that have waited
+	// longest.
 	Blockers      []*Job `protobuf:"bytes,7,rep,name=blockers,proto3" json:"blockers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -406,7 +406,7 @@ func (x *BatchServiceGetResponse) GetBlockers() []*Job {
 type BatchServiceForecastRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// 0 is the root.
+	// The batch's node number, or 0 for the root batch.
 	Node          int32 `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -456,17 +456,18 @@ func (x *BatchServiceForecastRequest) GetNode() int32 {
 	return 0
 }
 
-// Empty if it has ended.
+// The response is empty if the batch or workflow has finished.
 type BatchServiceForecastResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The time left is between these. If there is no upper end, unknown says why.
+	// The lower and upper bounds of the time remaining. If there is no upper bound, `unknown` explains why.
 	Least   *durationpb.Duration `protobuf:"bytes,1,opt,name=least,proto3" json:"least,omitempty"`
 	Most    *durationpb.Duration `protobuf:"bytes,2,opt,name=most,proto3" json:"most,omitempty"`
 	Unknown string               `protobuf:"bytes,3,opt,name=unknown,proto3" json:"unknown,omitempty"`
-	// The longest first; at most 100.
+	// The resources that are delaying jobs, longest delay first, at most 100.
 	Holds      []*Hold `protobuf:"bytes,4,rep,name=holds,proto3" json:"holds,omitempty"`
 	HoldsTotal int32   `protobuf:"varint,5,opt,name=holds_total,json=holdsTotal,proto3" json:"holds_total,omitempty"`
-	// Why jobs are not running; at most 5. Those that wait for a person come first, and then the largest groups.
+	// Groups of waiting jobs, with the reasons why they are not running, at most 5. Groups that are waiting for a person
+	// come first, followed by the largest groups.
 	Waiting       []*WaitingJobs `protobuf:"bytes,6,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -544,18 +545,18 @@ func (x *BatchServiceForecastResponse) GetWaiting() []*WaitingJobs {
 	return nil
 }
 
-// Hold is a resource that holds back jobs of a batch.
+// Hold describes a resource that is delaying a batch's jobs.
 type Hold struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Resource string                 `protobuf:"bytes,1,opt,name=resource,proto3" json:"resource,omitempty"`
-	// The jobs that still have to start, and how many of them are due.
+	// The number of jobs that have not started yet, and how many of them are due.
 	Jobs int64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	Due  int64 `protobuf:"varint,3,opt,name=due,proto3" json:"due,omitempty"`
-	// About how long it takes until the last of them can start; unset if that is not known.
+	// The estimated time until the last of the jobs can start. Unset if unknown.
 	Least *durationpb.Duration `protobuf:"bytes,4,opt,name=least,proto3" json:"least,omitempty"`
-	// Why, in a sentence.
+	// A human-readable explanation.
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
-	// No further job may start now.
+	// True if the resource currently allows no more jobs to start.
 	Full          bool                   `protobuf:"varint,6,opt,name=full,proto3" json:"full,omitempty"`
 	ClosedUntil   *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=closed_until,json=closedUntil,proto3" json:"closed_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -641,12 +642,13 @@ func (x *Hold) GetClosedUntil() *timestamppb.Timestamp {
 	return nil
 }
 
-// WaitingJobs are jobs of one queue and kind that do not wait for other jobs, and are not running.
+// WaitingJobs describes jobs with the same queue and kind that are not running, even though they are not waiting for
+// other jobs.
 type WaitingJobs struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Jobs  int64                  `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	// One of them, with its state and what JobService.Explain says about it.
+	// An example job, with its state and the reasons from JobService.Explain.
 	Node          int32     `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
 	State         State     `protobuf:"varint,4,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	Reasons       []*Reason `protobuf:"bytes,5,rep,name=reasons,proto3" json:"reasons,omitempty"`
@@ -722,7 +724,7 @@ func (x *WaitingJobs) GetReasons() []*Reason {
 type BatchServiceFailuresRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// The batch; 0 is the workflow. Its inner batches are included, and the calls of its flows are not.
+	// The batch's node number, or 0 for the whole workflow. Nested batches are included, but flow calls are not.
 	Node int32 `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
 	// As in JobFilter.
 	Card          *int32 `protobuf:"varint,3,opt,name=card,proto3,oneof" json:"card,omitempty"`
@@ -783,13 +785,13 @@ func (x *BatchServiceFailuresRequest) GetCard() int32 {
 
 type BatchServiceFailuresResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The causes of the failed jobs, without the resolved ones; at most 50. The cause with the most failures
-	// that were not tolerated comes first.
+	// The unresolved failures grouped by cause, at most 50 groups. The cause with the most untolerated failures comes
+	// first.
 	Groups      []*FailureGroup `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	GroupsTotal int32           `protobuf:"varint,2,opt,name=groups_total,json=groupsTotal,proto3" json:"groups_total,omitempty"`
-	// How many of those jobs a person has resolved.
+	// The number of failed jobs that were manually resolved.
 	Resolved int64 `protobuf:"varint,3,opt,name=resolved,proto3" json:"resolved,omitempty"`
-	// Not all failed jobs outside the inner batches that have succeeded were read.
+	// True if the search did not cover all failed jobs. Jobs in nested batches that succeeded do not affect this flag.
 	More          bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -76,22 +76,22 @@ func (Suffrage) EnumDescriptor() ([]byte, []int) {
 // Member is a node of the cluster.
 type Member struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 100 bytes.
+	// The node ID, 1 to 100 bytes.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// host:port of its one port.
+	// The node's address as host:port. Each node uses a single port.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// URL of its API, as workers and other nodes call it.
+	// The URL at which workers and other nodes reach this node's API.
 	Api      string   `protobuf:"bytes,3,opt,name=api,proto3" json:"api,omitempty"`
 	Version  string   `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	Suffrage Suffrage `protobuf:"varint,5,opt,name=suffrage,proto3,enum=heddle.v1.Suffrage" json:"suffrage,omitempty"`
 	Leader   bool     `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`
-	// Time since this member last answered the leader. Unset if this node is not
-	// the leader, or if the member has never answered it.
+	// The time since this member last responded to the leader. Unset if it never has, or if the node that reports the
+	// status is not the leader.
 	LastContact *durationpb.Duration `protobuf:"bytes,7,opt,name=last_contact,json=lastContact,proto3" json:"last_contact,omitempty"`
-	// Highest log index that the leader knows to be stored there; 0 if unknown.
+	// The highest log index that the leader knows to be stored on this member, or 0 if unknown.
 	MatchIndex uint64 `protobuf:"varint,8,opt,name=match_index,json=matchIndex,proto3" json:"match_index,omitempty"`
-	// The rest is what the member says of itself. Its state as in
-	// ClusterServiceStatusResponse; empty: it did not answer, and trouble says why.
+	// The remaining fields are reported by the member itself. `state` is as in ClusterServiceStatusResponse. If the
+	// member did not respond, `state` is empty and `trouble` explains why.
 	State        string `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
 	AppliedIndex uint64 `protobuf:"varint,10,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	CheckedIndex uint64 `protobuf:"varint,11,opt,name=checked_index,json=checkedIndex,proto3" json:"checked_index,omitempty"`
@@ -99,9 +99,9 @@ type Member struct {
 	Trouble      string `protobuf:"bytes,13,opt,name=trouble,proto3" json:"trouble,omitempty"`
 	// The feature levels that this member supports.
 	Features map[string]uint64 `protobuf:"bytes,14,rep,name=features,proto3" json:"features,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// When it started. Only known of engines that find each other.
+	// When the member started. Set only in discovery mode.
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	// It does not reach the leader. Only engines that find each other say so.
+	// True if the member cannot reach the leader. Set only in discovery mode.
 	Lonely        bool `protobuf:"varint,16,opt,name=lonely,proto3" json:"lonely,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -251,7 +251,7 @@ func (x *Member) GetLonely() bool {
 
 type ClusterServiceStatusRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Return only what the node that answers knows, without asking the others.
+	// If true, the responding node returns only its local view, without contacting the other members.
 	Here          bool `protobuf:"varint,1,opt,name=here,proto3" json:"here,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -296,13 +296,13 @@ func (x *ClusterServiceStatusRequest) GetHere() bool {
 
 type ClusterServiceStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Id of the cluster; empty before its first leader.
+	// The cluster ID. Empty until the first leader is elected.
 	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The node that answers.
+	// The responding node.
 	Node string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
-	// "leader", "follower", "candidate", "waiting" (for a cluster), "stopped".
+	// The node's state: "leader", "follower", "candidate", "waiting" (for a cluster) or "stopped".
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
-	// Id of the leader, empty if none is known here.
+	// The leader's ID. Empty if this node knows of no leader.
 	Leader string `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"`
 	// URL of the leader's API.
 	LeaderApi     string    `protobuf:"bytes,5,opt,name=leader_api,json=leaderApi,proto3" json:"leader_api,omitempty"`
@@ -318,27 +318,25 @@ type ClusterServiceStatusResponse struct {
 	Sessions int64 `protobuf:"varint,14,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	// Elections this node has seen since it started.
 	Elections int64 `protobuf:"varint,15,opt,name=elections,proto3" json:"elections,omitempty"`
-	// The leader reaches a quorum and dispatches.
+	// True if the leader can reach a quorum and is dispatching jobs.
 	Dispatching bool `protobuf:"varint,16,opt,name=dispatching,proto3" json:"dispatching,omitempty"`
-	// The replicated state as of an index that all nodes note; equal everywhere.
+	// A log index at which all nodes hash their replicated state, and that hash. It should be the same on every node.
 	CheckedIndex uint64 `protobuf:"varint,17,opt,name=checked_index,json=checkedIndex,proto3" json:"checked_index,omitempty"`
 	StateHash    string `protobuf:"bytes,18,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"`
-	// What this node is waiting for or what is wrong with it, in a sentence;
-	// otherwise empty.
+	// A description of what this node is waiting for, or what is wrong with it. Otherwise empty.
 	Trouble string `protobuf:"bytes,19,opt,name=trouble,proto3" json:"trouble,omitempty"`
 	// Smallest number of voters that can commit.
 	Quorum int32 `protobuf:"varint,20,opt,name=quorum,proto3" json:"quorum,omitempty"`
 	// The feature levels that all members use.
 	Features map[string]uint64 `protobuf:"bytes,21,rep,name=features,proto3" json:"features,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Terms this node has seen begin since it started.
+	// The number of new terms that this node has seen since it started.
 	Terms int64 `protobuf:"varint,22,opt,name=terms,proto3" json:"terms,omitempty"`
-	// The engines find each other in the database. One of them leads; nobody votes.
+	// True in discovery mode, in which the engines coordinate through the database. There is one leader, but no voting.
 	Discover bool `protobuf:"varint,23,opt,name=discover,proto3" json:"discover,omitempty"`
-	// Why no job can start although the leader dispatches, such as an outage of
-	// Postgres; otherwise empty.
+	// The reason, such as a Postgres outage, if no job can start even though `dispatching` is true. Otherwise empty.
 	Stalled string `protobuf:"bytes,24,opt,name=stalled,proto3" json:"stalled,omitempty"`
-	// Says that the database was copied or restored, and when the leader found
-	// that; empty if it never was.
+	// A notice that the database was copied or restored, with the time at which the leader detected it. Empty if this has
+	// never happened.
 	Moved         string `protobuf:"bytes,25,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -631,7 +629,7 @@ func (*ClusterServiceRemoveResponse) Descriptor() ([]byte, []int) {
 
 type ClusterServiceTransferRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Id of the voter that should lead. If empty, the most up-to-date one.
+	// The ID of the voter that should become the leader. If empty, the most up-to-date voter is chosen.
 	To            string `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -720,8 +718,8 @@ func (x *ClusterServiceTransferResponse) GetLeader() string {
 
 type ClusterServiceAdoptRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Id of the cluster that owned the database, as given in the error message.
-	// It proves that the caller knows whose jobs will run again.
+	// The ID of the cluster that previously owned the database, as given in the error message. It confirms that the
+	// caller knows which cluster's jobs will run again.
 	Owner         string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -802,10 +800,10 @@ func (*ClusterServiceAdoptResponse) Descriptor() ([]byte, []int) {
 
 type PeerServiceMeetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node that asks, as it would answer the same call.
+	// The calling node's own identity.
 	From *PeerServiceMeetResponse `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	// Ids of the nodes with which it would begin a cluster; the one asked
-	// promises itself to that set, if it is fresh and free.
+	// The IDs of the nodes with which the caller proposes to bootstrap a cluster. The receiving node commits to this set
+	// if it has no cluster and has not committed to another set.
 	Founding      []string `protobuf:"bytes,2,rep,name=founding,proto3" json:"founding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -859,14 +857,13 @@ type PeerServiceMeetResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Address string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// The node belongs to no cluster yet.
+	// True if the node does not belong to a cluster yet.
 	Fresh bool `protobuf:"varint,3,opt,name=fresh,proto3" json:"fresh,omitempty"`
-	// The cluster it belongs to; of a fresh node, the one it has promised itself
-	// to, if any.
+	// The node's cluster. For a node without a cluster, this is the cluster that it has committed to join, if any.
 	ClusterId string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Address of the leader, if it knows one.
+	// The leader's address, if known.
 	Leader string `protobuf:"bytes,5,opt,name=leader,proto3" json:"leader,omitempty"`
-	// The promise of the request's founding set is given.
+	// True if the node has committed to the request's `founding` set.
 	Promised      bool `protobuf:"varint,6,opt,name=promised,proto3" json:"promised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -948,9 +945,9 @@ type PeerServiceJoinRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The node, with its addresses, version and features.
 	Member *Member `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
-	// The cluster it belonged to; empty: none yet.
+	// The cluster that the node previously belonged to. Empty for a new node.
 	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Id of the member that passes the request on, which it does once at most.
+	// The ID of the member that forwarded the request. A request is forwarded at most once.
 	PassedOnBy    string `protobuf:"bytes,3,opt,name=passed_on_by,json=passedOnBy,proto3" json:"passed_on_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1051,7 +1048,7 @@ func (x *PeerServiceJoinResponse) GetClusterId() string {
 	return ""
 }
 
-// Lane is a place in the ready order.
+// Lane identifies a group of ready jobs in the dispatch order.
 type Lane struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Route         int32                  `protobuf:"varint,1,opt,name=route,proto3" json:"route,omitempty"`
@@ -1115,10 +1112,9 @@ func (x *Lane) GetPriority() int32 {
 type PeerServiceHintRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lanes []*Lane                `protobuf:"bytes,1,rep,name=lanes,proto3" json:"lanes,omitempty"`
-	// Batches wait for their members to be moved.
+	// True if batches have pending state changes to apply to their members.
 	Cascades bool `protobuf:"varint,2,opt,name=cascades,proto3" json:"cascades,omitempty"`
-	// The earliest time at which one of the rows expires, in microseconds since
-	// the Unix epoch; 0: none does.
+	// The earliest expiry time of the committed rows, in microseconds since the Unix epoch. It is 0 if no row expires.
 	ExpiresUs     int64 `protobuf:"varint,3,opt,name=expires_us,json=expiresUs,proto3" json:"expires_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1213,7 +1209,8 @@ func (*PeerServiceHintResponse) Descriptor() ([]byte, []int) {
 
 type PeerServiceReachRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node must also log in anew. Otherwise it is enough that its open connections are served.
+	// If true, the node must also open a new database connection. Otherwise, it is enough that its existing connections
+	// work.
 	LogIn         bool `protobuf:"varint,1,opt,name=log_in,json=logIn,proto3" json:"log_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1258,7 +1255,7 @@ func (x *PeerServiceReachRequest) GetLogIn() bool {
 
 type PeerServiceReachResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The node has logged in anew. Earlier releases ignore log_in, and never set this.
+	// True if the node opened a new database connection. Earlier releases ignore log_in, and never set this field.
 	LoggedIn      bool `protobuf:"varint,1,opt,name=logged_in,json=loggedIn,proto3" json:"logged_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1307,9 +1304,10 @@ type PeerServiceReplaceRequest struct {
 	Holder string `protobuf:"bytes,1,opt,name=holder,proto3" json:"holder,omitempty"`
 	// An encoded heddle.v1.Submission.
 	Submission []byte `protobuf:"bytes,2,opt,name=submission,proto3" json:"submission,omitempty"`
-	// Who submitted it, for the record.
+	// The caller to record as the author of the submission.
 	Author string `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
-	// The author is a submitter or has a scope, so it comes to own the new run. The holder is in its reach.
+	// True if the author is a submitter or has a scope, and therefore becomes the owner of the new run. The author has
+	// access to the `holder` run.
 	Restricted    bool `protobuf:"varint,4,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1375,7 +1373,7 @@ func (x *PeerServiceReplaceRequest) GetRestricted() bool {
 
 type PeerServiceReplaceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The run that does the work; the holder, if that had started.
+	// The run that does the work. This is `holder` if that run had already started.
 	Run           string `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1420,7 +1418,7 @@ func (x *PeerServiceReplaceResponse) GetRun() string {
 
 type PeerServiceDescribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Ask Postgres first whether it works.
+	// If true, the node first checks that Postgres is working.
 	Examine       bool `protobuf:"varint,1,opt,name=examine,proto3" json:"examine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

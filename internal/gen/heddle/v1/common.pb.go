@@ -23,8 +23,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Outcome of a node that has ended. The values are bits, so that an edge's
-// condition is the sum of the outcomes it fires on (1 to 15).
+// Outcome is the final state of a node. The values are bit flags: an edge's condition is the sum of the outcomes that
+// fire the edge (1 to 15).
 type Outcome int32
 
 const (
@@ -80,17 +80,17 @@ func (Outcome) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_common_proto_rawDescGZIP(), []int{0}
 }
 
-// State of a node as people see it. Workflows are never blocked or skipped.
+// State is the user-visible state of a node. Workflows are never blocked or skipped.
 type State int32
 
 const (
 	State_STATE_UNSPECIFIED State = 0
-	// Waits for parents or for its batch to start.
+	// The node is waiting for its parents to finish, or for its batch to start.
 	State_STATE_BLOCKED State = 1
 	// A job whose run_at is in the future.
 	State_STATE_SCHEDULED State = 2
 	State_STATE_AVAILABLE State = 3
-	// A leased job, or a batch or workflow that has started and not ended.
+	// A job that is leased to a worker, or a batch or workflow that has started but not finished.
 	State_STATE_RUNNING State = 4
 	// A job that failed an attempt and runs again at run_at.
 	State_STATE_RETRYABLE State = 5
@@ -158,7 +158,7 @@ func (State) EnumDescriptor() ([]byte, []int) {
 type Backoff int32
 
 const (
-	// attempt^4 + 15 s.
+	// The default backoff, attempt^4 + 15 s.
 	Backoff_BACKOFF_UNSPECIFIED Backoff = 0
 	Backoff_BACKOFF_EXPONENTIAL Backoff = 1
 	Backoff_BACKOFF_FIXED       Backoff = 2
@@ -265,7 +265,7 @@ func (FieldType) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_common_proto_rawDescGZIP(), []int{3}
 }
 
-// WaitingFor is why a flow stands where it does.
+// WaitingFor identifies what a flow is waiting for.
 type WaitingFor int32
 
 const (
@@ -275,16 +275,16 @@ const (
 	WaitingFor_WAITING_FOR_TIME WaitingFor = 2
 	// A child, a Map or a batch.
 	WaitingFor_WAITING_FOR_JOB WaitingFor = 3
-	// A child or a step that has failed and will be tried again.
+	// A child or step that failed and will be retried.
 	WaitingFor_WAITING_FOR_FAILING_JOB WaitingFor = 4
 	WaitingFor_WAITING_FOR_APPROVAL    WaitingFor = 5
 	// The first of several events.
 	WaitingFor_WAITING_FOR_FIRST WaitingFor = 6
-	// Its next round is due or running.
+	// A worker: the flow's next replay is due or running.
 	WaitingFor_WAITING_FOR_WORKER WaitingFor = 7
-	// The flow is stuck.
+	// A code fix: the flow is stuck.
 	WaitingFor_WAITING_FOR_FIX WaitingFor = 8
-	// Another run. The engine stores these values as one digit, so a further one needs a migration.
+	// Another run. The engine stores this enum as a single digit, so adding another value needs a migration.
 	WaitingFor_WAITING_FOR_RUN WaitingFor = 9
 )
 
@@ -343,19 +343,19 @@ func (WaitingFor) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_common_proto_rawDescGZIP(), []int{4}
 }
 
-// Mark says what became of the work of a flow that has ended without success.
+// Mark is the compensation status of a flow that finished unsuccessfully. It shows whether the flow's work was undone.
 type Mark int32
 
 const (
-	// It had nothing to undo.
+	// The flow had nothing to undo.
 	Mark_MARK_UNSPECIFIED Mark = 0
-	// Every undo function has returned nil.
+	// Every undo function succeeded.
 	Mark_MARK_UNDONE Mark = 1
-	// An undo function has returned an error.
+	// An undo function returned an error.
 	Mark_MARK_UNDO_FAILED Mark = 2
-	// It was forced while it had undo functions, or some were waived.
+	// Undo functions were skipped, because the flow was force-cancelled or an operator waived some of them.
 	Mark_MARK_UNDO_SKIPPED Mark = 3
-	// It has run the undo functions that it has, but they may not cover its work.
+	// The flow ran its undo functions, but they may not have covered all of its work.
 	Mark_MARK_UNSURE Mark = 4
 )
 
@@ -404,22 +404,22 @@ func (Mark) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_common_proto_rawDescGZIP(), []int{5}
 }
 
-// RetryPolicy says how often and when a failed job runs again. Unset fields
-// inherit: job, then kind, then the default (10 attempts, attempt^4 + 15 s).
+// RetryPolicy controls how often and when a failed job is retried. A field that the job leaves unset is inherited from
+// the job kind, and then from the default policy (10 attempts, with a backoff of attempt^4 + 15 s).
 type RetryPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Total number of attempts, 1 to 1000. 0: the default, 10.
+	// The total number of attempts, 1 to 1000. If 0, the default of 10 is used.
 	Attempts int32   `protobuf:"varint,1,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	Backoff  Backoff `protobuf:"varint,2,opt,name=backoff,proto3,enum=heddle.v1.Backoff" json:"backoff,omitempty"`
-	// First delay (exponential) or the delay (fixed). Unset: 1 s.
+	// The first delay of an exponential backoff, or every delay of a fixed backoff. If unset, 1 s is used.
 	Initial *durationpb.Duration `protobuf:"bytes,3,opt,name=initial,proto3" json:"initial,omitempty"`
-	// Factor between delays (exponential), at least 1. 0: 2.
+	// The multiplier of an exponential backoff, at least 1. If 0, the default of 2 is used.
 	Factor float64 `protobuf:"fixed64,4,opt,name=factor,proto3" json:"factor,omitempty"`
-	// Upper bound of a delay. 0: one day.
+	// The maximum delay. If 0, the maximum is one day.
 	Max *durationpb.Duration `protobuf:"bytes,5,opt,name=max,proto3" json:"max,omitempty"`
-	// Explicit delays (list); the last one repeats.
+	// The delays for BACKOFF_LIST. The last delay repeats for any further attempts.
 	Delays []*durationpb.Duration `protobuf:"bytes,6,rep,name=delays,proto3" json:"delays,omitempty"`
-	// Jitter as a fraction of the delay, 0 to 1. Unset: 0.2.
+	// The jitter as a fraction of the delay, 0 to 1. If unset, 0.2 is used.
 	Jitter        *float64 `protobuf:"fixed64,7,opt,name=jitter,proto3,oneof" json:"jitter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -504,30 +504,30 @@ func (x *RetryPolicy) GetJitter() float64 {
 	return 0
 }
 
-// JobOptions are the rarely used settings of a job; they are stored with it
-// as one message, absent when all are zero.
+// JobOptions holds a job's less common settings. They are stored with the job as one message, which is omitted if all
+// fields are zero.
 type JobOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Retry *RetryPolicy           `protobuf:"bytes,1,opt,name=retry,proto3" json:"retry,omitempty"`
-	// Longest time that one attempt may take. 0: no limit.
+	// The maximum duration of one attempt. If 0, there is no limit.
 	Timeout *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// Longest time that a running handler may go without reporting progress. 0:
-	// no limit.
+	// The maximum time that a handler may run without reporting progress. If 0, there is no limit.
 	HeartbeatTimeout *durationpb.Duration `protobuf:"bytes,3,opt,name=heartbeat_timeout,json=heartbeatTimeout,proto3" json:"heartbeat_timeout,omitempty"`
-	// Longest time that the job may wait in its queue once it is due. 0: no
-	// limit.
+	// The maximum time that the job may wait in its queue once it is due. If 0, there is no limit.
 	WaitTimeout *durationpb.Duration `protobuf:"bytes,4,opt,name=wait_timeout,json=waitTimeout,proto3" json:"wait_timeout,omitempty"`
-	// Deadline over all attempts, counted from max(release, run_at). 0: none.
+	// The time limit for all attempts together. It starts when the job is unblocked or at run_at, whichever is later. If
+	// 0, there is no deadline.
 	Deadline *durationpb.Duration `protobuf:"bytes,5,opt,name=deadline,proto3" json:"deadline,omitempty"`
-	// Carried to the handler's context (trace context, tenant, locale).
+	// Metadata that is passed to the handler's context, such as a trace context, tenant or locale.
 	Headers map[string]string `protobuf:"bytes,6,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Tags    []string          `protobuf:"bytes,7,rep,name=tags,proto3" json:"tags,omitempty"`
-	// Delay counted from the release of the job. 0: none.
+	// How long to delay the job after it is unblocked. If 0, there is no delay.
 	Delay *durationpb.Duration `protobuf:"bytes,8,opt,name=delay,proto3" json:"delay,omitempty"`
-	// Only in a lease: what the idempotency key of a job that was not submitted is made from. See
-	// docs/protocol.md. The engine sets it, and ignores what a client sends.
+	// An input to the idempotency key of a job that was not directly submitted; see docs/protocol.md. The engine sets
+	// this field only in a lease, and ignores any value that a client sends.
 	KeyStamp []byte `protobuf:"bytes,9,opt,name=key_stamp,json=keyStamp,proto3" json:"key_stamp,omitempty"`
-	// Only in a lease: the 16 bytes of Job.started_by. The engine sets it, and ignores what a client sends.
+	// Job.started_by as a 16-byte UUID. The engine sets this field only in a lease, and ignores any value that a client
+	// sends.
 	StartedBy     []byte `protobuf:"bytes,10,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -633,31 +633,32 @@ func (x *JobOptions) GetStartedBy() []byte {
 	return nil
 }
 
-// JobSpec describes a job to submit. What it leaves unset comes from the stored defaults of its kind, if there are any (KindService).
+// JobSpec describes a job to submit (enqueue). Unset fields are filled in from the job kind's stored defaults, if any;
+// see KindService.
 type JobSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name that selects the handler: 1 to 200 bytes.
+	// The job kind, which selects the handler. It must be 1 to 200 bytes long.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Queue: 1 to 200 bytes. Empty: "default".
+	// The queue name, 1 to 200 bytes. If empty, "default" is used.
 	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Priority 1 (first) to 4. 0: the nearest batch that has one, else the
-	// workflow, else 2.
+	// The priority, from 1 (dispatched first) to 4. If 0, the job inherits the priority of the nearest enclosing batch
+	// that has one, or else of the workflow. The default is 2.
 	Priority int32 `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Earliest start. Unset: at once.
+	// The earliest start time. If unset, the job can start immediately.
 	RunAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
-	// Arguments, opaque to the engine (the Go SDK writes JSON): at most 1 MiB
-	// unless configured otherwise.
+	// The job's arguments, which are opaque to the engine. The Go SDK encodes them as JSON. The size limit is 1 MiB by
+	// default.
 	Args []byte `protobuf:"bytes,5,opt,name=args,proto3" json:"args,omitempty"`
 	// Arguments as JSON text, for clients without the Go SDK. Set args or
 	// args_json, not both.
 	ArgsJson string `protobuf:"bytes,6,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
-	// Concurrency or fairness key; empty: none.
+	// An optional key that groups jobs for concurrency limits and fair scheduling.
 	Key     string      `protobuf:"bytes,7,opt,name=key,proto3" json:"key,omitempty"`
 	Options *JobOptions `protobuf:"bytes,8,opt,name=options,proto3" json:"options,omitempty"`
-	// The tenant whose job it is, above the key; empty: none.
+	// The tenant that owns the job, if any. A tenant is a group of fairness keys.
 	Tenant string `protobuf:"bytes,9,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Names of what the job uses, such as "smtp/gmail.com", beside its queue, kind,
-	// key and tenant: at most 4. With key and tenant, they have at most 400 bytes.
+	// The resources that the job uses in addition to its queue, kind, key and tenant, such as "smtp/gmail.com". A job can
+	// name at most 4. The resource names, `key` and `tenant` may total at most 400 bytes.
 	Uses          []string `protobuf:"bytes,10,rep,name=uses,proto3" json:"uses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -763,22 +764,22 @@ func (x *JobSpec) GetUses() []string {
 	return nil
 }
 
-// BatchSpec describes a batch to submit; its members name it as container.
+// BatchSpec describes a batch to submit. Its members refer to it in NodeSpec.container.
 type BatchSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How many members may fail or be cancelled without making the batch fail.
 	ToleranceCount int32 `protobuf:"varint,1,opt,name=tolerance_count,json=toleranceCount,proto3" json:"tolerance_count,omitempty"`
-	// The same in percent of the direct members, 0 to 100. Set only one of the
-	// two.
+	// The tolerance as a percentage of the direct members, 0 to 100. Set tolerance_count or tolerance_percent, not both.
 	TolerancePercent float64 `protobuf:"fixed64,2,opt,name=tolerance_percent,json=tolerancePercent,proto3" json:"tolerance_percent,omitempty"`
-	// An open batch does not end until sealed.
+	// If true, the batch accepts new members, and does not finish until it is sealed.
 	Open bool `protobuf:"varint,3,opt,name=open,proto3" json:"open,omitempty"`
-	// Default priority of the members, 1 to 4. 0: inherit.
+	// The default priority of the members, 1 to 4. If 0, the priority is inherited.
 	Priority int32 `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
-	// The batch stops once its failures exceed the tolerance, or a producer fails. Waiting members are cancelled, and
-	// continue when a repair brings the failures back within the tolerance. Not for the root.
+	// If true, the batch stops as soon as its failures exceed the tolerance or a producer job fails. Waiting members are
+	// cancelled, and resume when a repair brings the failures back within the tolerance. Not allowed on the root batch.
 	FailFast bool `protobuf:"varint,5,opt,name=fail_fast,json=failFast,proto3" json:"fail_fast,omitempty"`
-	// How many direct members may be under way at once, not counting producers and waits. 0: no limit. Not for the root.
+	// The maximum number of direct members in progress at once, not counting producers and waits. If 0, there is no
+	// limit. Not allowed on the root batch.
 	Concurrency   int32 `protobuf:"varint,6,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -856,21 +857,23 @@ func (x *BatchSpec) GetConcurrency() int32 {
 	return 0
 }
 
-// WaitSpec is a node that no worker runs: it waits for a signal, a decision, another run or a time.
+// WaitSpec describes a node that waits for a signal, an approval, another run or a timer. It does not use a worker.
 type WaitSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The signal that ends it, such as "order.paid": at most 200 bytes. The node's result
-	// is what was sent with it. Empty: the node sleeps.
+	// The name of the signal to wait for, such as "order.paid", at most 200 bytes. The signal's value becomes the node's
+	// result. A wait without a signal, question or target run is a sleep.
 	Signal string `protobuf:"bytes,1,opt,name=signal,proto3" json:"signal,omitempty"`
-	// How long it waits, counted from when everything before it is done. After that a sleep
-	// has succeeded, and a wait for a signal has failed. Unset, for a signal: no limit.
+	// How long to wait, starting when the node's dependencies have finished. When this time expires, a sleep succeeds and
+	// a wait for a signal fails. If unset, a wait for a signal has no time limit.
 	For *durationpb.Duration `protobuf:"bytes,2,opt,name=for,proto3" json:"for,omitempty"`
-	// The same as a time. If `for` is set, too, the later one counts.
+	// Like `for`, but as an absolute time. If both are set, the later time applies.
 	Until *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
-	// People decide whether the workflow goes on. Exclusive with signal.
+	// Makes the node an approval, in which a person decides whether the workflow continues. Set `question` or `signal`,
+	// not both.
 	Question *Question `protobuf:"bytes,4,opt,name=question,proto3" json:"question,omitempty"`
-	// The node ends when this has ended, with the same outcome, result and error. It fails if its time is over first.
-	// Exclusive with signal and question. Needs engines that support waits for other runs.
+	// Makes the node wait for another run or node, and finish with that target's outcome, result and error. The wait
+	// fails if its time limit expires first. Cannot be combined with `signal` or `question`. Needs engines that support
+	// waits for other runs.
 	Ended         *Target `protobuf:"bytes,40,opt,name=ended,proto3" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -941,16 +944,18 @@ func (x *WaitSpec) GetEnded() *Target {
 	return nil
 }
 
-// Target is the run, or the node of a run, for whose end a wait is waiting.
+// Target identifies the run, or the node in a run, whose completion a wait depends on.
 type Target struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of a run, or of one of its nodes, as in "<workflow id>/<node>". Set either id or unique.
-	// In answers, it is the id of the run that the engine has found, also for a key; after Again, that of the live run.
+	// A run ID, or a node ID in the form "<workflow id>/<node>". Set either `id` or `unique`.
+	//
+	// In responses, this is the ID of the run that the engine resolved, even if the target was given as a unique key. If
+	// the flow continued as new (Again), it is the ID of the current run.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// A unique key. It is resolved once, as by WorkflowService.Find, when the wait is reached.
-	// In answers, a run that was named by its id has its key too.
+	// The target run's unique key. The engine resolves the key once, when the wait is reached, in the same way as
+	// WorkflowService.Find. Responses include the key even if the target was given as an ID.
 	Unique string `protobuf:"bytes,2,opt,name=unique,proto3" json:"unique,omitempty"`
-	// The path of a node in that run. Empty: the run itself.
+	// The path of a node in the target run. If empty, the target is the run itself.
 	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	// The engine sets this for a restricted caller, and never returns it.
 	Reach         *TargetReach `protobuf:"bytes,4,opt,name=reach,proto3" json:"reach,omitempty"`
@@ -1016,15 +1021,15 @@ func (x *Target) GetReach() *TargetReach {
 	return nil
 }
 
-// TargetReach says which runs the caller who has made a wait may read.
+// TargetReach records which runs the caller that created a wait is allowed to read.
 type TargetReach struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Caller string                 `protobuf:"bytes,1,opt,name=caller,proto3" json:"caller,omitempty"`
 	Queues []string               `protobuf:"bytes,2,rep,name=queues,proto3" json:"queues,omitempty"`
 	Tenant string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// It may read all runs in its scope.
+	// True if the caller may read all runs in its scope.
 	SeesScope bool `protobuf:"varint,4,opt,name=sees_scope,json=seesScope,proto3" json:"sees_scope,omitempty"`
-	// It may take the jobs of its queues.
+	// True if the caller may run jobs from its queues.
 	RunsJobs      bool `protobuf:"varint,5,opt,name=runs_jobs,json=runsJobs,proto3" json:"runs_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1095,14 +1100,14 @@ func (x *TargetReach) GetRunsJobs() bool {
 	return false
 }
 
-// Question is what people are asked.
+// Question is the request that an approval shows to the approver.
 type Question struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Such as "Send to 50,000 people?": at most 200 bytes.
+	// The title, such as "Send to 50,000 people?", at most 200 bytes.
 	Title string `protobuf:"bytes,1,opt,name=title,proto3" json:"title,omitempty"`
-	// What they should know, as plain text of at most 8,000 bytes.
+	// Details for the approver, as plain text of at most 8,000 bytes.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// What they fill in when they say yes: at most 50.
+	// The form fields to fill in when approving, at most 50.
 	Fields        []*Field `protobuf:"bytes,3,rep,name=fields,proto3" json:"fields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1159,19 +1164,19 @@ func (x *Question) GetFields() []*Field {
 	return nil
 }
 
-// Field is a place in a form.
+// Field is an input field in an approval form.
 type Field struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Key of the value.
+	// The key under which the field's value is stored.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// What people read. Empty: the name.
+	// The label shown to the approver. If empty, `name` is shown.
 	Label string    `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
 	Type  FieldType `protobuf:"varint,3,opt,name=type,proto3,enum=heddle.v1.FieldType" json:"type,omitempty"`
-	// Set: the value is one of these texts.
+	// If set, the value must be one of these strings.
 	Choices []string `protobuf:"bytes,4,rep,name=choices,proto3" json:"choices,omitempty"`
-	// The field must be filled in; of a yes or no, the answer must be yes.
+	// If true, the field must be filled in. A required yes/no field must be answered with yes.
 	Required bool `protobuf:"varint,5,opt,name=required,proto3" json:"required,omitempty"`
-	// What is filled in at first.
+	// The field's initial value.
 	Value         string `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1249,12 +1254,12 @@ func (x *Field) GetValue() string {
 	return ""
 }
 
-// ParentRef names a parent of a node in a graph written by hand.
+// ParentRef declares a dependency by path, which is convenient in hand-written graphs.
 type ParentRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Path of the parent from the root, as in "emails/render".
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	// Outcomes that fire the edge. Empty: succeeded.
+	// The parent's outcomes that satisfy the dependency (fire the edge). If empty, the parent must succeed.
 	On            []Outcome `protobuf:"varint,2,rep,packed,name=on,proto3,enum=heddle.v1.Outcome" json:"on,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1304,19 +1309,18 @@ func (x *ParentRef) GetOn() []Outcome {
 	return nil
 }
 
-// NodeSpec is one node of a graph.
+// NodeSpec describes one node of a graph.
 //
-// The nodes of a graph are numbered 1, 2, ... in the order given, which must
-// be depth first: the members of a batch follow it directly, nested ones
-// inside. The root batch (the workflow) is 0. In a unary request whose nodes
-// use `in` and `after`, the engine puts them into that order itself.
+// Nodes are numbered 1, 2, ... in the order given, and the root batch (the workflow itself) is node 0. The order must
+// be depth-first: each batch is immediately followed by its members, including the members of nested batches. If the
+// nodes of a unary request use `in` and `after`, the engine sorts them into this order.
 type NodeSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name, unique in its batch, at most 200 bytes, without "/". Empty: none.
+	// An optional name of at most 200 bytes. It must be unique within the node's batch, and must not contain "/".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Number of the containing batch; 0 is the root.
+	// The node number of the containing batch, or 0 for the root batch.
 	Container int32 `protobuf:"varint,2,opt,name=container,proto3" json:"container,omitempty"`
-	// Path of the containing batch, instead of container.
+	// The path of the containing batch, as an alternative to `container`.
 	In string `protobuf:"bytes,3,opt,name=in,proto3" json:"in,omitempty"`
 	// Types that are valid to be assigned to Node:
 	//
@@ -1325,21 +1329,21 @@ type NodeSpec struct {
 	//	*NodeSpec_Wait
 	//	*NodeSpec_Flow
 	Node isNodeSpec_Node `protobuf_oneof:"node"`
-	// How many edges must fire: 0 = all.
+	// The number of incoming edges that must fire before the node starts. If 0, all of them must fire.
 	Join int32 `protobuf:"varint,6,opt,name=join,proto3" json:"join,omitempty"`
-	// Number of edges into and out of this node that the request's edges hold.
-	// Required in a stream, where nodes come first; the engine checks them.
-	// Ignored in a unary request.
+	// The number of edges in the request that lead into (`parents`) and out of (`children`) this node. In a stream, where
+	// nodes are sent before edges, both are required and validated. In a unary request, they are ignored.
 	Parents  int32        `protobuf:"varint,7,opt,name=parents,proto3" json:"parents,omitempty"`
 	Children int32        `protobuf:"varint,11,opt,name=children,proto3" json:"children,omitempty"`
 	After    []*ParentRef `protobuf:"bytes,8,rep,name=after,proto3" json:"after,omitempty"`
-	// If the node fails, edges that would die stay open until someone retries the
-	// node, cancels what waits for it, or gives it up.
+	// If true and the node fails, its dependents keep waiting instead of being skipped. They wait until someone retries
+	// the node, cancels the dependents or calls GiveUp.
 	Hold bool `protobuf:"varint,9,opt,name=hold,proto3" json:"hold,omitempty"`
-	// The node runs when its edges fire, even if its batch was cancelled.
+	// If true, the node runs when its dependencies are satisfied, even if its batch was cancelled.
 	Cleanup bool `protobuf:"varint,10,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
-	// The job fills its batch, and is not one of the items. Its failure or cancel is never tolerated, and it counts in
-	// no percentage or list of results. It must be a plain job without parents.
+	// Marks the job as a producer, which adds the other jobs to its batch. The batch never tolerates a producer's failure
+	// or cancellation, and omits producers from percentages and result lists. A producer must be a plain job without
+	// parents.
 	Producer      bool `protobuf:"varint,14,opt,name=producer,proto3" json:"producer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1506,8 +1510,8 @@ type NodeSpec_Wait struct {
 }
 
 type NodeSpec_Flow struct {
-	// A workflow that is written as a function. Its job has the kind "flow:" and this kind.
-	// Needs engines that support flows.
+	// A flow, which is a workflow written as a function. It runs as a job whose kind is prefixed with "flow:". Needs
+	// engines that support flows.
 	Flow *JobSpec `protobuf:"bytes,13,opt,name=flow,proto3,oneof"`
 }
 
@@ -1519,13 +1523,14 @@ func (*NodeSpec_Wait) isNodeSpec_Node() {}
 
 func (*NodeSpec_Flow) isNodeSpec_Node() {}
 
-// Edge ties a child to a parent by their numbers. In an appended graph the
-// new nodes are -1, -2, ... in order and numbers >= 0 are existing nodes.
+// Edge makes a child node depend on a parent node, both identified by node number. In an appended graph, the new nodes
+// are numbered -1, -2, ... in order, and numbers >= 0 refer to existing nodes.
 type Edge struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Parent int32                  `protobuf:"varint,1,opt,name=parent,proto3" json:"parent,omitempty"`
 	Child  int32                  `protobuf:"varint,2,opt,name=child,proto3" json:"child,omitempty"`
-	// Sum of the Outcome bits that fire it, 1 to 15. 0: succeeded.
+	// The parent's outcomes that satisfy the dependency (fire the edge), as a sum of Outcome bits from 1 to 15. If 0, the
+	// parent must succeed.
 	On            uint32 `protobuf:"varint,3,opt,name=on,proto3" json:"on,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1587,8 +1592,8 @@ type Graph struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Nodes []*NodeSpec            `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	Edges []*Edge                `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`
-	// Further jobs, which WorkflowService.AppendPart has stored. Only in AppendRequest.graph and AttemptReport.then,
-	// and only beside at least one node. The nodes must then be in depth-first order.
+	// Additional jobs that were uploaded with WorkflowService.AppendPart. Allowed only in AppendRequest.graph and
+	// AttemptReport.then. If set, `nodes` must contain at least one node, and must be in depth-first order.
 	Parts         *GraphParts `protobuf:"bytes,3,opt,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1645,8 +1650,8 @@ func (x *Graph) GetParts() *GraphParts {
 	return nil
 }
 
-// GraphParts names the parts of an upload. Their jobs are added together with the graph, or not at all. They join
-// their batches in the background, after the graph's nodes and in the order of the parts.
+// GraphParts refers to the parts of an upload. The uploaded jobs are committed atomically with the graph. The engine
+// then adds them to their batches in the background, after the graph's own nodes and in part order.
 type GraphParts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in AppendPartRequest.
@@ -1701,7 +1706,7 @@ func (x *GraphParts) GetCount() int32 {
 	return 0
 }
 
-// Counts of the members of a batch, or of the jobs of a workflow, by state.
+// Counts holds the number of batch members, or of workflow jobs, in each state.
 type Counts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Total         int64                  `protobuf:"varint,1,opt,name=total,proto3" json:"total,omitempty"`
@@ -1818,10 +1823,10 @@ func (x *Counts) GetSkipped() int64 {
 	return 0
 }
 
-// Job is a job as shown to people.
+// Job describes a stored job and its current state.
 type Job struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "<workflow id>/<node>".
+	// The job ID, in the form "<workflow id>/<node>".
 	Id         string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	WorkflowId string `protobuf:"bytes,2,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Node       int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
@@ -1831,7 +1836,7 @@ type Job struct {
 	Priority   int32  `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`
 	Key        string `protobuf:"bytes,8,opt,name=key,proto3" json:"key,omitempty"`
 	State      State  `protobuf:"varint,9,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// Attempts counted so far, including those before a retry by hand.
+	// The number of attempts counted so far, including those before a manual retry.
 	Attempt     int32                  `protobuf:"varint,10,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	MaxAttempts int32                  `protobuf:"varint,11,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
 	CreatedAt   *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
@@ -1839,81 +1844,84 @@ type Job struct {
 	StartedAt   *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt  *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	Worker      string                 `protobuf:"bytes,16,opt,name=worker,proto3" json:"worker,omitempty"`
-	// Of a retryable job in a list of jobs: the error of its latest attempt. Of another waiting job
-	// there: why it is held back, if a provider has turned its latest attempt away.
+	// The job's error. In job lists, a retryable job has the error of its latest attempt. Any other waiting job in a list
+	// has the reason why it is held back, if a provider throttled its latest attempt.
 	Error string `protobuf:"bytes,17,opt,name=error,proto3" json:"error,omitempty"`
-	// The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field.
+	// The error codes, as in AttemptReport. Engines before 0.7.0 set neither field.
 	ErrorCodes         []string    `protobuf:"bytes,57,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	ErrorCodesComplete bool        `protobuf:"varint,58,opt,name=error_codes_complete,json=errorCodesComplete,proto3" json:"error_codes_complete,omitempty"`
 	Args               []byte      `protobuf:"bytes,18,opt,name=args,proto3" json:"args,omitempty"`
 	Result             []byte      `protobuf:"bytes,19,opt,name=result,proto3" json:"result,omitempty"`
 	Options            *JobOptions `protobuf:"bytes,20,opt,name=options,proto3" json:"options,omitempty"`
-	// Number of the containing batch; 0 is the root.
+	// The node number of the containing batch, or 0 for the root batch.
 	Batch int32 `protobuf:"varint,21,opt,name=batch,proto3" json:"batch,omitempty"`
-	// Number of the parent whose end released the job; 0: none.
+	// The node number of the parent whose completion unblocked the job, or 0 if there is none.
 	ReleasedBy      int32      `protobuf:"varint,22,opt,name=released_by,json=releasedBy,proto3" json:"released_by,omitempty"`
 	CancelRequested bool       `protobuf:"varint,23,opt,name=cancel_requested,json=cancelRequested,proto3" json:"cancel_requested,omitempty"`
 	Attempts        []*Attempt `protobuf:"bytes,24,rep,name=attempts,proto3" json:"attempts,omitempty"`
-	// args and result as text, if they are JSON. Only set in answers that are
-	// JSON themselves.
+	// `args` and `result` as text, if they are JSON. Set only in JSON responses.
 	ArgsJson   string `protobuf:"bytes,25,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
 	ResultJson string `protobuf:"bytes,26,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
-	// Name of the workflow, in a list of jobs.
+	// The workflow name. Set in job lists.
 	Workflow string `protobuf:"bytes,27,opt,name=workflow,proto3" json:"workflow,omitempty"`
-	// What people did to the job, newest first, with what they did to the batches
-	// and the workflow around it until it ended. Like attempts, only set in the
-	// answer of JobService.Get; at most 1,000.
+	// Manual actions on the job, newest first, at most 1,000. Includes actions on the enclosing batches and workflow
+	// until the job finished. Like `attempts`, this is set only by JobService.Get.
 	Actions []*Event `protobuf:"bytes,28,rep,name=actions,proto3" json:"actions,omitempty"`
-	// Succeeded because somebody dismissed it. Nobody ran it to this end, so it
-	// has neither started_at nor a worker.
+	// True if someone manually marked the job as succeeded (dismissed it). No attempt produced this outcome, so
+	// `started_at` and `worker` are unset.
 	Dismissed bool `protobuf:"varint,29,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
-	// Of a job or a flow that was submitted on its own: its unique key.
+	// The unique key, if this is a standalone job or flow.
 	Unique string   `protobuf:"bytes,30,opt,name=unique,proto3" json:"unique,omitempty"`
 	Tenant string   `protobuf:"bytes,31,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Uses   []string `protobuf:"bytes,32,rep,name=uses,proto3" json:"uses,omitempty"`
-	// What the handler has stored of its work, newest first. Like attempts, only set in
-	// the answer of JobService.Get; at most 1,000.
+	// The steps that the handler has stored, newest first, at most 1,000. Like `attempts`, this is set only by
+	// JobService.Get.
 	Steps []*Step `protobuf:"bytes,33,rep,name=steps,proto3" json:"steps,omitempty"`
-	// In a list of jobs: the first 200 bytes of the arguments, if they are text.
+	// The first 200 bytes of the arguments, if they are text. Set in job lists.
 	ArgsStart string `protobuf:"bytes,40,opt,name=args_start,json=argsStart,proto3" json:"args_start,omitempty"`
-	// In a list of jobs: the unique key of the workflow.
+	// The workflow's unique key. Set in job lists.
 	WorkflowUnique string `protobuf:"bytes,41,opt,name=workflow_unique,json=workflowUnique,proto3" json:"workflow_unique,omitempty"`
-	// Arguments that somebody has replaced, the latest first; at most 10. Only JobService/Get has them.
+	// Earlier arguments that were manually replaced, newest first, at most 10. Set only by JobService.Get.
 	FormerArgs []*FormerArgs `protobuf:"bytes,42,rep,name=former_args,json=formerArgs,proto3" json:"former_args,omitempty"`
-	// In a list of jobs: a retry or a dismissal by hand has undone one of its ends. That may have been an
-	// attempt which did not count, so attempt does not tell.
+	// True if a manual retry or dismissal reverted an earlier outcome of the job. `attempt` does not always show this,
+	// because the reverted attempt may not have been counted. Set in job lists.
 	Undone bool `protobuf:"varint,43,opt,name=undone,proto3" json:"undone,omitempty"`
-	// Of a flow: what became of its work when it ended without success, and why. "Undo failed" stays during a retry.
+	// The compensation status of a flow that finished unsuccessfully, and the reason for it. The status "undo failed" is
+	// kept during a retry.
 	Mark       Mark   `protobuf:"varint,44,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
 	MarkReason string `protobuf:"bytes,45,opt,name=mark_reason,json=markReason,proto3" json:"mark_reason,omitempty"`
-	// The mark is a problem, and nobody has dismissed it.
+	// True if the compensation status (`mark`) needs attention and has not been dismissed.
 	MarkOpen bool `protobuf:"varint,46,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
-	// Set while the rounds of a flow fail through its code.
+	// Set while the flow is stuck, meaning that its code fails during replay.
 	Stuck *Stuck `protobuf:"bytes,47,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	// Of a flow that has not ended.
+	// The current position of an unfinished flow.
 	Standing *Standing `protobuf:"bytes,48,opt,name=standing,proto3" json:"standing,omitempty"`
-	// Of a flow that has begun anew with Again: the run in which it goes on.
+	// The ID of the flow's current run, if the flow continued as new (Again).
 	LiveRun string `protobuf:"bytes,49,opt,name=live_run,json=liveRun,proto3" json:"live_run,omitempty"`
-	// Of a call that has not succeeded: its flow has gone on after it, so it is not a problem and cannot be retried alone.
+	// True if this job is an unsuccessful flow call, and the flow continued past it. The job is then not listed as a
+	// problem, and cannot be retried individually.
 	Handled bool `protobuf:"varint,50,opt,name=handled,proto3" json:"handled,omitempty"`
-	// WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that.
+	// True if the job was excluded with WorkflowService.LeaveOut, and will never start again. It may have succeeded
+	// before it was excluded.
 	LeftOut bool `protobuf:"varint,51,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	// See NodeSpec.producer.
 	Producer bool `protobuf:"varint,52,opt,name=producer,proto3" json:"producer,omitempty"`
-	// Its batch has failed fast, and has cancelled it or allows it no further attempt. It continues after a repair.
+	// True if the job was cancelled or denied further attempts because its batch failed fast. The job resumes after the
+	// batch's failures are repaired.
 	Stopped bool `protobuf:"varint,53,opt,name=stopped,proto3" json:"stopped,omitempty"`
-	// The job that added it has run again since, so it no longer counts.
+	// True if this job no longer counts, because the job that added it has since run again.
 	Replaced bool `protobuf:"varint,54,opt,name=replaced,proto3" json:"replaced,omitempty"`
-	// It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. A wait for another run is
-	// out of date if that run was retried or rerun after the wait had ended. Only JobService.Get sets it.
+	// True if the job succeeded, but one of its parents was retried, rerun or dismissed after the job started. A wait for
+	// another run is out of date if that run was retried or rerun after the wait finished. Set only by JobService.Get.
 	OutOfDate bool `protobuf:"varint,55,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
-	// A person has resolved its failure or its cancel; see JobFilter.resolved.
+	// True if the job's failure or cancellation was manually resolved; see JobFilter.resolved.
 	Resolved bool `protobuf:"varint,56,opt,name=resolved,proto3" json:"resolved,omitempty"`
-	// Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
+	// The awaited run, if this node is a wait for another run (kind "heddle.ended"). Set only by JobService.Get.
 	Target *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`
-	// Of the first job of a run that another run has started: the id of that one, which may be gone by now.
+	// The ID of the run that started this job's run, if any. The starting run may have been deleted since. Set only on a
+	// run's first job.
 	StartedBy string `protobuf:"bytes,80,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
-	// The unique key of that run, if it has one. Only JobService.Get sets it.
+	// The unique key of the `started_by` run, if it has one. Set only by JobService.Get.
 	StartedByUnique string `protobuf:"bytes,81,opt,name=started_by_unique,json=startedByUnique,proto3" json:"started_by_unique,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -2334,21 +2342,24 @@ func (x *Job) GetStartedByUnique() string {
 	return ""
 }
 
-// Standing says where an open flow stands, and what it is waiting for.
+// Standing describes the current position of an unfinished flow: the call that it has reached, and what it is waiting
+// for.
 type Standing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of the call, without its number. Empty: the flow has made no call, or the engine has yet to work it out.
+	// The name of the current call, without its number suffix. Empty if the flow has made no calls, or the engine has not
+	// yet determined the current call.
 	Call string `protobuf:"bytes,1,opt,name=call,proto3" json:"call,omitempty"`
-	// The flow is undoing its work.
+	// True if the flow is running its undo functions (compensation).
 	Undoing bool `protobuf:"varint,2,opt,name=undoing,proto3" json:"undoing,omitempty"`
-	// The flow was cancelled, or its deadline is over.
+	// True if the flow was cancelled or has passed its deadline.
 	Stopping   bool       `protobuf:"varint,3,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	WaitingFor WaitingFor `protobuf:"varint,4,opt,name=waiting_for,json=waitingFor,proto3,enum=heddle.v1.WaitingFor" json:"waiting_for,omitempty"`
 	// When the call was made.
 	Since *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=since,proto3" json:"since,omitempty"`
-	// The first line of the error of a call that is failing, or of a flow that is stuck.
+	// The first line of the error, if the call is failing or the flow is stuck.
 	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
-	// The lock that the flow is waiting for, such as "accounts/42". If its key is not known, only its name.
+	// The lock that the flow is waiting for, such as "accounts/42". If the lock's key is unknown, this is just the lock
+	// name.
 	Lock          string `protobuf:"bytes,7,opt,name=lock,proto3" json:"lock,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2433,12 +2444,12 @@ func (x *Standing) GetLock() string {
 	return ""
 }
 
-// RunName is what people call a run, or a job in it.
+// RunName holds the ID and display name of a run, or of a job in a run.
 type RunName struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of the run, or of the job.
+	// The ID of the run, or of the job.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The unique key of the run. Without one, "run" and its id.
+	// The run's unique key. If the run has no key, this is "run" followed by the run ID.
 	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2488,24 +2499,27 @@ func (x *RunName) GetName() string {
 	return ""
 }
 
-// Stuck describes a flow whose rounds fail through its code. It is tried again without a limit.
+// Stuck describes a flow whose code fails during replay. The engine retries a stuck flow indefinitely.
 type Stuck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
-	// The first line of the error of its last failed round.
+	// The first line of the error from the last failed replay.
 	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	// How many undo functions it owes, and how many that round had registered. Unset: its worker did not say.
+	// The number of undo functions that the flow is expected to run, and the number that the failed replay registered.
+	// `undos_registered` is unset if the worker did not report it.
 	UndosOwed       int32  `protobuf:"varint,3,opt,name=undos_owed,json=undosOwed,proto3" json:"undos_owed,omitempty"`
 	UndosRegistered *int32 `protobuf:"varint,4,opt,name=undos_registered,json=undosRegistered,proto3,oneof" json:"undos_registered,omitempty"`
-	// WorkflowService.Dismiss lets it go on with the undo functions that it has.
+	// True if WorkflowService.Dismiss can let the flow continue with only the undo functions that it still registers.
 	Waivable bool `protobuf:"varint,5,opt,name=waivable,proto3" json:"waivable,omitempty"`
-	// If a cancel or a deadline is waiting for the flow: why, and what force would skip, in a sentence.
+	// Set if the stuck flow is blocking a cancellation or an expired deadline. It explains why, and what a forced
+	// cancellation would skip.
 	CancelWaits string `protobuf:"bytes,6,opt,name=cancel_waits,json=cancelWaits,proto3" json:"cancel_waits,omitempty"`
-	// What somebody can do about it, in a sentence.
+	// A human-readable description of the possible remedies.
 	WaysOut string `protobuf:"bytes,7,opt,name=ways_out,json=waysOut,proto3" json:"ways_out,omitempty"`
-	// Its code has not failed: the worker has declined the round with the error code "heddle.declined", so the flow waits for newer code.
+	// True if the flow is waiting for newer code rather than failing: the worker declined the replay with the error code
+	// "heddle.declined".
 	Declined bool `protobuf:"varint,8,opt,name=declined,proto3" json:"declined,omitempty"`
-	// The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field.
+	// The error codes, as in AttemptReport. Engines before 0.7.0 set neither field.
 	ErrorCodes         []string `protobuf:"bytes,9,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	ErrorCodesComplete bool     `protobuf:"varint,10,opt,name=error_codes_complete,json=errorCodesComplete,proto3" json:"error_codes_complete,omitempty"`
 	unknownFields      protoimpl.UnknownFields
@@ -2612,20 +2626,19 @@ func (x *Stuck) GetErrorCodesComplete() bool {
 	return false
 }
 
-// Step is a part of a handler's work that later attempts do not repeat.
+// Step is a checkpointed part of a handler's work, which later attempts do not repeat.
 type Step struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	StoredAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=stored_at,json=storedAt,proto3" json:"stored_at,omitempty"`
 	Ran      *durationpb.Duration   `protobuf:"bytes,3,opt,name=ran,proto3" json:"ran,omitempty"`
-	// The first 1,000 bytes. Once the job has succeeded, results are dropped.
+	// The first 1,000 bytes of the result. Step results are deleted once the job succeeds.
 	Result []byte `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
-	// The same as text, if all of it is there and is JSON. Only set in answers that are
-	// JSON themselves.
+	// `result` as text, if it is JSON and was not truncated. Set only in JSON responses.
 	ResultJson string `protobuf:"bytes,5,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
-	// Bytes of the whole result.
+	// The size of the full result, in bytes.
 	Size int32 `protobuf:"varint,6,opt,name=size,proto3" json:"size,omitempty"`
-	// The step has failed for good, and the result says why.
+	// True if the step failed permanently. `result` then holds the reason.
 	Failed        bool `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2710,24 +2723,23 @@ func (x *Step) GetFailed() bool {
 	return false
 }
 
-// Attempt is one counted or uncounted try that did not finish its job, or an
-// end of the job that somebody has undone since.
+// Attempt is an entry in a job's history. It records either an attempt that did not finish the job, whether or not it
+// counted toward the attempt limit, or an outcome that was later reverted manually.
 type Attempt struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Attempt int32                  `protobuf:"varint,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// "failed", "lost", "snoozed", "released" or "timeout"; of an end that was
-	// undone, "succeeded", "failed" or "cancelled".
+	// How the attempt finished: "failed", "lost", "snoozed", "released" or "timeout". For a reverted outcome, it is
+	// "succeeded", "failed" or "cancelled".
 	How string `protobuf:"bytes,2,opt,name=how,proto3" json:"how,omitempty"`
-	// Empty: the job failed before a worker got it.
+	// Empty if the job failed before it was dispatched to a worker.
 	Worker string `protobuf:"bytes,3,opt,name=worker,proto3" json:"worker,omitempty"`
 	Error  string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	// Unset: not known, or it never started.
+	// Unset if the start time is unknown, or the attempt never started.
 	StartedAt  *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	// When a retry or a dismissal by hand undid this end. Unset: the engine went
-	// on by itself.
+	// When a manual retry or dismissal reverted this outcome. Unset if the engine continued the job automatically.
 	UndoneAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=undone_at,json=undoneAt,proto3" json:"undone_at,omitempty"`
-	// The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field.
+	// The error codes, as in AttemptReport. Engines before 0.7.0 set neither field.
 	ErrorCodes         []string `protobuf:"bytes,8,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	ErrorCodesComplete bool     `protobuf:"varint,9,opt,name=error_codes_complete,json=errorCodesComplete,proto3" json:"error_codes_complete,omitempty"`
 	unknownFields      protoimpl.UnknownFields
@@ -2830,11 +2842,14 @@ func (x *Attempt) GetErrorCodesComplete() bool {
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	// "submitted", "attempt", "ended", "batch ended", "workflow ended", or what
-	// an operator did: "retry", "cancel", "force cancel", "dismiss", "give up", "pause",
-	// "resume", "run now", "append", "seal". Of waits: "signal", "reject", "signal not
-	// taken" (another came first), "signal dropped" (it was kept, and a retry came). Of flows: "marked" (by
-	// the engine), "dismiss mark", "waive undo", "replace answer".
+	// The event type:
+	//
+	//   - Lifecycle events: "submitted", "attempt", "ended", "batch ended", "workflow ended".
+	//   - Operator actions: "retry", "cancel", "force cancel", "dismiss", "give up", "pause", "resume", "run now",
+	//     "append", "seal".
+	//   - Wait events: "signal", "reject", "signal not taken" (another signal arrived first), "signal dropped" (a retry
+	//     discarded a buffered signal).
+	//   - Flow events: "marked" (the engine set a compensation status), "dismiss mark", "waive undo", "replace answer".
 	What    string `protobuf:"bytes,2,opt,name=what,proto3" json:"what,omitempty"`
 	Node    int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
 	Name    string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
@@ -2845,7 +2860,7 @@ type Event struct {
 	Worker  string `protobuf:"bytes,9,opt,name=worker,proto3" json:"worker,omitempty"`
 	Error   string `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
 	Note    string `protobuf:"bytes,11,opt,name=note,proto3" json:"note,omitempty"`
-	// Who did it.
+	// Who performed the action.
 	Author        string `protobuf:"bytes,12,opt,name=author,proto3" json:"author,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2965,14 +2980,14 @@ func (x *Event) GetAuthor() string {
 	return ""
 }
 
-// FormerArgs are the arguments that a job had until somebody retried it with others.
+// FormerArgs records the arguments that a job had before someone retried it with different arguments.
 type FormerArgs struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ChangedAt *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
 	ChangedBy string                 `protobuf:"bytes,2,opt,name=changed_by,json=changedBy,proto3" json:"changed_by,omitempty"`
 	Note      string                 `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
 	Args      []byte                 `protobuf:"bytes,4,opt,name=args,proto3" json:"args,omitempty"`
-	// The same as text, if it is JSON; only in JSON answers.
+	// `args` as text, if it is JSON. Set only in JSON responses.
 	ArgsJson      string `protobuf:"bytes,5,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

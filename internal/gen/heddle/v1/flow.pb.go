@@ -25,25 +25,25 @@ type CallType int32
 
 const (
 	CallType_CALL_TYPE_UNSPECIFIED CallType = 0
-	// These four have a node in the workflow: a job or flow, a batch whose results the flow
-	// reads, any other batch, and a question to people.
+	// These four types create a node in the workflow. CHILD is a job or flow, MAP is a batch whose results the flow
+	// reads, BATCH is any other batch, and APPROVAL is a request for a person's decision.
 	CallType_CALL_TYPE_CHILD    CallType = 1
 	CallType_CALL_TYPE_MAP      CallType = 2
 	CallType_CALL_TYPE_BATCH    CallType = 3
 	CallType_CALL_TYPE_APPROVAL CallType = 4
-	// These six exist only as calls. A round ends them.
+	// These six types do not create a node. The worker completes them during a replay.
 	CallType_CALL_TYPE_STEP    CallType = 5
 	CallType_CALL_TYPE_SLEEP   CallType = 6
 	CallType_CALL_TYPE_RECEIVE CallType = 7
 	CallType_CALL_TYPE_FIRST   CallType = 8
-	// From here on, the flow undoes its work.
+	// Marks the start of compensation, in which the flow runs its undo functions.
 	CallType_CALL_TYPE_UNDO CallType = 9
-	// The flow has taken the new branch of a change. Needs FlowState.keeps_notes.
+	// A version marker, which records that the flow took the new branch of a code change. Needs FlowState.keeps_notes.
 	CallType_CALL_TYPE_SINCE CallType = 10
-	// Its node is a wait for the end of another run. Needs FlowState.together.
+	// Creates a node that waits for another run to finish. Needs FlowState.together.
 	CallType_CALL_TYPE_AWAIT CallType = 11
-	// A message to another flow, and a child that is a run of its own. Each has a Delivery and no node, and the engine
-	// writes its answer. Both need FlowState.together.
+	// TELL sends a message to another flow, and DETACH starts a child as an independent run. These calls have a Delivery
+	// instead of a node, and the engine stores their results. Both need FlowState.together.
 	CallType_CALL_TYPE_TELL   CallType = 12
 	CallType_CALL_TYPE_DETACH CallType = 13
 )
@@ -111,73 +111,75 @@ func (CallType) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_flow_proto_rawDescGZIP(), []int{0}
 }
 
-// Call is one thing that a flow has asked for.
+// Call is an entry in a flow's history, such as a step, a child or a sleep.
 type Call struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Calls are numbered from 0, in the order in which they were first made.
+	// The call's index in the history. Calls are numbered from 0, in the order in which they were first made.
 	Place int32 `protobuf:"varint,1,opt,name=place,proto3" json:"place,omitempty"`
-	// Unique in the flow, at most 200 bytes. Its node, if it has one, has the same name.
+	// The call name, which is unique within the flow and at most 200 bytes. If the call has a node, the node has the same
+	// name.
 	Name string   `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Type CallType `protobuf:"varint,3,opt,name=type,proto3,enum=heddle.v1.CallType" json:"type,omitempty"`
-	// The kind of a child or of the jobs of a map; the signal of a receive.
+	// The job kind for a CHILD or MAP call, or the signal name for a RECEIVE call.
 	Kind string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
-	// When it was made.
+	// When the call was made.
 	AtUs int64 `protobuf:"varint,5,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
-	// When the time of a sleep, receive or first is over. 0: never.
+	// When the timer of a SLEEP, RECEIVE or FIRST call fires. If 0, there is no timer.
 	DueUs int64 `protobuf:"varint,6,opt,name=due_us,json=dueUs,proto3" json:"due_us,omitempty"`
-	// The answer. For a call with a node, the engine takes these four from the node when it
-	// reads the call. The error of a step that has not ended is that of its last attempt.
+	// These four fields hold the call's result. If the call has a node, the engine fills them in from that node when the
+	// call is read. For an unfinished step, `error` is the error of the last attempt.
 	EndedUs int64   `protobuf:"varint,7,opt,name=ended_us,json=endedUs,proto3" json:"ended_us,omitempty"`
 	Outcome Outcome `protobuf:"varint,8,opt,name=outcome,proto3,enum=heddle.v1.Outcome" json:"outcome,omitempty"`
 	Result  []byte  `protobuf:"bytes,9,opt,name=result,proto3" json:"result,omitempty"`
 	Error   string  `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
 	// As in AttemptReport. Needs FlowState.together.
 	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
-	// The number of its node. The engine sets it.
+	// The call's node number, set by the engine.
 	Node int32 `protobuf:"varint,11,opt,name=node,proto3" json:"node,omitempty"`
-	// The flow has cancelled the call, or has gone on after its failure. A retry leaves it alone.
+	// True if the flow cancelled the call, or handled its failure and continued. A manual retry does not repeat the call.
 	Used bool `protobuf:"varint,12,opt,name=used,proto3" json:"used,omitempty"`
-	// An undo function has made it. A cancel of the flow leaves it alone.
+	// True if an undo function made the call. Cancelling the flow does not cancel the call.
 	Undo bool `protobuf:"varint,13,opt,name=undo,proto3" json:"undo,omitempty"`
-	// The flow has replied to the message of this receive.
+	// True if the flow replied to the message that this RECEIVE call consumed.
 	Replied bool `protobuf:"varint,14,opt,name=replied,proto3" json:"replied,omitempty"`
-	// More jobs of the batch are to come. None of them starts until this is cleared.
+	// True while jobs are still being added to the call's batch. No job in the batch starts until this flag is cleared.
 	Filling bool `protobuf:"varint,15,opt,name=filling,proto3" json:"filling,omitempty"`
-	// Failed attempts of a step, and the life of the flow in which they count.
+	// The step's number of failed attempts, and the FlowState.life value to which that count applies.
 	Tries int32 `protobuf:"varint,16,opt,name=tries,proto3" json:"tries,omitempty"`
 	Life  int32 `protobuf:"varint,17,opt,name=life,proto3" json:"life,omitempty"`
-	// The number of the message that a receive has taken. 0: none.
+	// The number of the message that a RECEIVE call consumed, or 0 if there is none.
 	Message int64 `protobuf:"varint,18,opt,name=message,proto3" json:"message,omitempty"`
-	// When the flow began. Only set in the first call.
+	// When the flow started. Set only on the flow's first call.
 	FlowBeganUs int64 `protobuf:"varint,19,opt,name=flow_began_us,json=flowBeganUs,proto3" json:"flow_began_us,omitempty"`
-	// What a first waits for: "call:" or "signal:" and a name, or "time:" and a number.
+	// The events that a FIRST call waits for, each in the form "call:NAME", "signal:NAME" or "time:NUMBER".
 	Events []string `protobuf:"bytes,20,rep,name=events,proto3" json:"events,omitempty"`
-	// The event that has ended a first.
+	// The event that completed a FIRST call.
 	Winner string `protobuf:"bytes,21,opt,name=winner,proto3" json:"winner,omitempty"`
-	// The places of the calls whose answers the flow has read since the call before this one.
-	// If empty, this call runs beside that one.
+	// The indexes of the calls whose results the flow read since its previous call. If empty, this call runs concurrently
+	// with the previous call.
 	After []int32 `protobuf:"varint,22,rep,packed,name=after,proto3" json:"after,omitempty"`
-	// A round has waited for the end of its node.
+	// True if a replay has waited for the call's node to finish.
 	Awaited bool `protobuf:"varint,27,opt,name=awaited,proto3" json:"awaited,omitempty"`
-	// The jobs of the batch could not be made. The call has its own answer, not that of its node.
+	// True if the batch's jobs could not be created. The call then stores its own result instead of using the node's
+	// result.
 	Unfilled bool `protobuf:"varint,28,opt,name=unfilled,proto3" json:"unfilled,omitempty"`
-	// Whom a tell is for, as text for people, of at most 256 bytes. A detach stores its args instead.
+	// A human-readable description of a TELL call's recipient, at most 256 bytes. A DETACH call stores `args` instead.
 	Recipient string `protobuf:"bytes,50,opt,name=recipient,proto3" json:"recipient,omitempty"`
-	// The answer of a tell or a detach: the id of the job that has got the message, or of the child's run.
+	// The result of a TELL or DETACH call: the ID of the job that got the message, or the ID of the child run.
 	Address string `protobuf:"bytes,51,opt,name=address,proto3" json:"address,omitempty"`
-	// Why one has failed, as a code of the API such as "not_found".
+	// The API error code, such as "not_found", if a TELL or DETACH call failed.
 	Refusal string `protobuf:"bytes,52,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// Unset in a Round: as before. Needs FlowState.keeps_notes.
+	// If unset in a Round, the stored notes are kept. Needs FlowState.keeps_notes.
 	Notes *CallNotes `protobuf:"bytes,29,opt,name=notes,proto3" json:"notes,omitempty"`
-	// The engine fills in the rest when it reads a call with a node.
+	// The engine fills in the remaining fields when it reads a call that has a node.
 	Args            []byte `protobuf:"bytes,23,opt,name=args,proto3" json:"args,omitempty"`
 	CancelRequested bool   `protobuf:"varint,24,opt,name=cancel_requested,json=cancelRequested,proto3" json:"cancel_requested,omitempty"`
-	// The members of a batch that has ended.
+	// The member counts of a finished batch.
 	Counts *Counts `protobuf:"bytes,25,opt,name=counts,proto3" json:"counts,omitempty"`
-	// The jobs of a map that has ended.
+	// The jobs of a finished MAP call.
 	Members []*CallMember `protobuf:"bytes,26,rep,name=members,proto3" json:"members,omitempty"`
-	// The call has not succeeded, but its work may have been done: an attempt was lost, timed out or
-	// was interrupted, or the child is a flow that may have left work behind.
+	// True if the call did not succeed but may have done its work. Either an attempt was lost, timed out or was
+	// interrupted, or the child is a flow whose work may not have been fully undone.
 	MayHaveRun    bool `protobuf:"varint,30,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -451,43 +453,52 @@ func (x *Call) GetMayHaveRun() bool {
 	return false
 }
 
-// CallNotes is what a call says about the round that made it. The engine stores it apart from the
-// call, because workers that do not know these fields erase them when they write the call.
+// CallNotes holds metadata about the replay that made a call. The engine stores the notes separately, because workers
+// that do not support these fields would erase them when updating the call.
 type CallNotes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The call was made while stored calls lay ahead, so a release has added it above the flow's place.
+	// True if the call was made before the replay caught up with the stored history. This means that a deploy inserted
+	// the call at a point that the flow had already passed.
 	Late bool `protobuf:"varint,1,opt,name=late,proto3" json:"late,omitempty"`
-	// The step has not succeeded, and one of its attempts was lost or has timed out.
+	// True if the step has not succeeded, and one of its attempts was lost or timed out.
 	CutOff bool `protobuf:"varint,2,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
-	// The round that has set Call.used knew the codes of errors. Otherwise later rounds must not see them either.
-	// This and the next four need FlowState.together.
+	// True if the replay that set Call.used supported error codes. If false, later replays must also hide the call's
+	// error codes from the function. This field and the next four need FlowState.together.
 	KnowsErrorCodes bool `protobuf:"varint,55,opt,name=knows_error_codes,json=knowsErrorCodes,proto3" json:"knows_error_codes,omitempty"`
-	// The function has asked whether the error is a timeout, and it is. A worker that knows no codes would take another path.
+	// True if the function checked whether the call's error was a timeout, and it was. A worker without error code
+	// support would take a different branch.
 	FoundTimeout bool `protobuf:"varint,59,opt,name=found_timeout,json=foundTimeout,proto3" json:"found_timeout,omitempty"`
-	// The flow may still reply to the message of this receive after it has received others.
+	// True if the flow may still reply to this RECEIVE call's message after receiving other messages.
 	StaysOpen bool `protobuf:"varint,56,opt,name=stays_open,json=staysOpen,proto3" json:"stays_open,omitempty"`
-	// Of such a message: when it was sent, and how many calls the flow had when it replied.
+	// When the message was sent, and the flow's call count when it replied. Set only with stays_open.
 	SentUs       int64 `protobuf:"varint,57,opt,name=sent_us,json=sentUs,proto3" json:"sent_us,omitempty"`
 	CallsAtReply int32 `protobuf:"varint,58,opt,name=calls_at_reply,json=callsAtReply,proto3" json:"calls_at_reply,omitempty"`
-	// Only in the first call: how the flow's arguments differed from their type when they were first read.
+	// How the flow's arguments differed from their declared type when they were first decoded. Set only on the flow's
+	// first call.
 	ArgsGaps *FieldGaps `protobuf:"bytes,3,opt,name=args_gaps,json=argsGaps,proto3" json:"args_gaps,omitempty"`
-	// The same for the message of a receive.
+	// Like args_gaps, but for the message of a RECEIVE call.
 	MessageGaps *FieldGaps `protobuf:"bytes,4,opt,name=message_gaps,json=messageGaps,proto3" json:"message_gaps,omitempty"`
-	// The headers of that message. Needs FlowState.together.
+	// The headers of the received message. Needs FlowState.together.
 	MessageHeaders map[string]string `protobuf:"bytes,60,rep,name=message_headers,json=messageHeaders,proto3" json:"message_headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// Only in the call that begins the undoing.
+	// Set only on the UNDO call, which starts compensation.
 	Undoing *Undoing `protobuf:"bytes,5,opt,name=undoing,proto3" json:"undoing,omitempty"`
-	// Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated.
+	// True if the attempt before compensation was lost, and its work was not repeated. Set by the engine, and only on the
+	// UNDO call.
 	AfterLostAttempt bool `protobuf:"varint,6,opt,name=after_lost_attempt,json=afterLostAttempt,proto3" json:"after_lost_attempt,omitempty"`
-	// The flow first waited for the call's node while stored calls lay ahead, so that wait does not show how far it has come.
+	// True if the flow first waited for the call's node before the replay caught up with the history. In that case,
+	// Call.awaited does not show how far the flow had run.
 	AwaitedLate bool `protobuf:"varint,7,opt,name=awaited_late,json=awaitedLate,proto3" json:"awaited_late,omitempty"`
-	// The order in which the function has got its answers: from 1, and higher for each later one. Later rounds have to
-	// keep that order. A round sets it if the function was also waiting for other calls, as in a race.
-	// 0 in a Round clears it, unless the call is used, or has no node and has succeeded.
+	// The order in which the function received this call's result, increasing from 1. Later replays must deliver results
+	// in the same order. Set it if the function was also waiting for other calls, as in a race.
+	//
+	// Sending 0 in a Round clears the stored value, unless the call is marked `used`, or is a succeeded call without a
+	// node.
 	ReadOrder int32 `protobuf:"varint,75,opt,name=read_order,json=readOrder,proto3" json:"read_order,omitempty"`
-	// Only in the marker of a Since: code that skips the marker must not pass over the calls that were made with it.
+	// Set only on a SINCE marker. If true, code that skips the marker must not also skip the calls that were made on the
+	// marker's new branch.
 	GuardsBranch bool `protobuf:"varint,76,opt,name=guards_branch,json=guardsBranch,proto3" json:"guards_branch,omitempty"`
-	// The places of such markers that the function had skipped when it made the call. Only the last marker of each name counts.
+	// The indexes of the guards_branch markers that the function had skipped when it made this call. If several markers
+	// have the same name, only the last one is considered.
 	SkippedMarkers []int32 `protobuf:"varint,77,rep,packed,name=skipped_markers,json=skippedMarkers,proto3" json:"skipped_markers,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -635,14 +646,14 @@ func (x *CallNotes) GetSkippedMarkers() []int32 {
 	return nil
 }
 
-// FieldGaps lists the fields in which a JSON value and the type that reads it differ, by their paths.
+// FieldGaps lists the paths of the fields that differ between a JSON value and the type that it is decoded into.
 type FieldGaps struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Values that the type has no field for.
+	// Fields that are in the JSON value but not in the type.
 	Extra []string `protobuf:"bytes,1,rep,name=extra,proto3" json:"extra,omitempty"`
-	// Fields that get no value.
+	// Fields that are in the type but not in the JSON value.
 	Missing []string `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
-	// There are too many to list, so later reads are not checked.
+	// True if there are too many differences to list. Later replays then skip the comparison.
 	TooMany       bool `protobuf:"varint,3,opt,name=too_many,json=tooMany,proto3" json:"too_many,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -699,13 +710,13 @@ func (x *FieldGaps) GetTooMany() bool {
 	return false
 }
 
-// Undos describes the undo functions that the rounds of a flow have registered.
+// Undos describes the undo functions that a flow has registered across all replays.
 type Undos struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The most that any round has registered.
+	// The highest number of undo functions that any replay registered.
 	Count int32 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
-	// Where rounds have registered them: for each, 1 plus the place of the last call before it that is not
-	// late, or 0 if there is none. In rising order.
+	// The positions in the history at which undo functions were registered, in ascending order. A position is 1 plus the
+	// index of the preceding call, or 0 if there is none. Calls with CallNotes.late are ignored.
 	Positions     []int32 `protobuf:"varint,2,rep,packed,name=positions,proto3" json:"positions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -755,21 +766,23 @@ func (x *Undos) GetPositions() []int32 {
 	return nil
 }
 
-// Undoing is what a round knows about the undo functions of a flow that does not succeed.
+// Undoing is a replay's report on the compensation of a failed or cancelled flow.
 type Undoing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many there are to run.
+	// The number of undo functions to run.
 	Functions int32 `protobuf:"varint,1,opt,name=functions,proto3" json:"functions,omitempty"`
-	// The function was stopped where its code fails.
+	// True if the flow function was stopped at a point where its code fails.
 	CodeFailed bool `protobuf:"varint,2,opt,name=code_failed,json=codeFailed,proto3" json:"code_failed,omitempty"`
-	// An earlier round has registered an undo function that this one may have left out, although it has enough.
+	// True if this replay may have missed an undo function that an earlier replay registered, even though it registered
+	// enough of them in total.
 	Moved bool `protobuf:"varint,3,opt,name=moved,proto3" json:"moved,omitempty"`
-	// Some that the flow owes do not run, because somebody has waived them.
+	// True if some expected undo functions do not run, because an operator waived them.
 	Waived bool `protobuf:"varint,4,opt,name=waived,proto3" json:"waived,omitempty"`
-	// One has returned an error.
+	// True if an undo function returned an error.
 	Failed bool `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
-	// The children and batches without success that the function has cancelled, or whose outcome an undo function has read.
-	// Any other one that was interrupted makes the flow unsure. If unset, the calls that are used count instead.
+	// The unsuccessful children and batches that the flow function cancelled, or whose outcome an undo function read. If
+	// an interrupted child or batch is not listed, the compensation status becomes MARK_UNSURE. If this field is unset,
+	// the engine uses the calls marked `used` instead.
 	AccountedFor  *Places `protobuf:"bytes,6,opt,name=accounted_for,json=accountedFor,proto3" json:"accounted_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -933,16 +946,16 @@ func (x *CallMember) GetMayHaveRun() bool {
 	return false
 }
 
-// Mail is a message in the mailbox of a flow that the flow has not received.
+// Mail is an unread message in a flow's mailbox.
 type Mail struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Rises with each message of a flow.
+	// A sequence number that increases with each message to the flow.
 	Number  int64             `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Signal  string            `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"`
 	Value   []byte            `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	SentUs  int64             `protobuf:"varint,4,opt,name=sent_us,json=sentUs,proto3" json:"sent_us,omitempty"`
 	Headers map[string]string `protobuf:"bytes,60,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The mailbox has more messages of this signal than the answer.
+	// True if the mailbox has more messages for this signal than the response includes.
 	More          bool `protobuf:"varint,5,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1020,55 +1033,61 @@ func (x *Mail) GetMore() bool {
 	return false
 }
 
-// FlowState is what a round reads.
+// FlowState is the stored state that a worker loads to replay a flow.
 type FlowState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How often rounds have stored something. The next write has to name this number.
+	// The number of writes that replays have made so far. The next write must pass this value in Round.writes.
 	Writes int32 `protobuf:"varint,1,opt,name=writes,proto3" json:"writes,omitempty"`
 	NowUs  int64 `protobuf:"varint,2,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"`
-	// Rises when somebody retries the flow or changes one of its answers.
+	// A counter that increases when someone retries the flow or replaces one of its call results.
 	Life int32 `protobuf:"varint,3,opt,name=life,proto3" json:"life,omitempty"`
-	// Rises when the flow forgets calls. It is part of the keys of steps.
+	// A counter that increases when calls are removed from the history. It is an input to step idempotency keys.
 	Era int32 `protobuf:"varint,4,opt,name=era,proto3" json:"era,omitempty"`
-	// The flow was cancelled, or its deadline is over. It has to undo its work and end.
+	// `stopping` is true if the flow was cancelled or has passed its deadline (`overdue`). The flow must then run its
+	// undo functions and finish.
 	Stopping bool `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	Overdue  bool `protobuf:"varint,6,opt,name=overdue,proto3" json:"overdue,omitempty"`
-	// The calls from the place that was asked for.
+	// The calls, starting at the requested index.
 	Calls []*Call `protobuf:"bytes,7,rep,name=calls,proto3" json:"calls,omitempty"`
-	// There are more calls: ask again. Mail comes with the last of them.
+	// True if there are more calls to request. `mail` is returned with the last page.
 	More bool `protobuf:"varint,8,opt,name=more,proto3" json:"more,omitempty"`
-	// The oldest messages of each signal, in their order.
+	// The oldest unread messages for each signal, in order.
 	Mail []*Mail `protobuf:"bytes,9,rep,name=mail,proto3" json:"mail,omitempty"`
-	// SHA-256 of the published state. Empty: there is none.
+	// The SHA-256 hash of the published state. Empty if the flow has not published any.
 	PublishedSum []byte `protobuf:"bytes,10,opt,name=published_sum,json=publishedSum,proto3" json:"published_sum,omitempty"`
-	// As a round has last stored them.
+	// The tags that a replay last stored.
 	Tags *FlowTags `protobuf:"bytes,55,opt,name=tags,proto3" json:"tags,omitempty"`
-	// The places of stored calls that the last round did not make.
+	// The indexes of the stored calls that the last replay did not make.
 	Unreached []int32 `protobuf:"varint,11,rep,packed,name=unreached,proto3" json:"unreached,omitempty"`
-	// The most bytes of arguments, a result, a reply or the published state.
+	// The size limit, in bytes, for arguments, a result, a reply or the published state.
 	MaxBody int32 `protobuf:"varint,12,opt,name=max_body,json=maxBody,proto3" json:"max_body,omitempty"`
-	// If set, these count in place of the job's arguments: the flow has begun anew in its place.
+	// If set, the flow continued as new within the same job, and these arguments replace the job's arguments.
 	Again []byte `protobuf:"bytes,13,opt,name=again,proto3,oneof" json:"again,omitempty"`
-	// All engines that may lead know the fields that say so. Until then, an engine refuses a round that has one.
+	// A capability flag. True if every engine that can become the leader supports the fields marked "Needs
+	// FlowState.keeps_notes". While it is false, the engine rejects a Round that sets any of those fields.
 	KeepsNotes bool   `protobuf:"varint,14,opt,name=keeps_notes,json=keepsNotes,proto3" json:"keeps_notes,omitempty"`
 	Undos      *Undos `protobuf:"bytes,15,opt,name=undos,proto3" json:"undos,omitempty"`
-	// Somebody has allowed the flow to end without the undo functions that its code no longer registers.
+	// True if an operator allowed the flow to finish without the undo functions that its code no longer registers.
 	Waived bool `protobuf:"varint,16,opt,name=waived,proto3" json:"waived,omitempty"`
-	// The places of the receives whose messages the flow has rejected, in rising order. It has to reject them again.
+	// The indexes of the RECEIVE calls whose messages the flow rejected, in ascending order. Each replay must reject
+	// those messages again.
 	Rejected []int32 `protobuf:"varint,17,rep,packed,name=rejected,proto3" json:"rejected,omitempty"`
-	// The same for the receives whose replies no longer bind the flow, because it was retried from a call before the reply.
+	// The indexes of the RECEIVE calls whose messages the flow may now accept or reject differently, because it was
+	// retried from a call before the reply. They are in ascending order.
 	Unbound []int32 `protobuf:"varint,18,rep,packed,name=unbound,proto3" json:"unbound,omitempty"`
-	// The flow's arguments come from Again.
+	// True if the flow got its arguments by continuing as new (Again).
 	Continued bool `protobuf:"varint,19,opt,name=continued,proto3" json:"continued,omitempty"`
-	// An attempt was lost, and the flow has not got further since. The next step may be the one that was running.
+	// True if an attempt was lost, and the flow has made no progress since. The next step may be the one that was
+	// interrupted.
 	CutOff bool `protobuf:"varint,22,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
-	// For the idempotency keys of steps: how often retries have made the flow forget each call, by name, and
-	// how many of its eras began with such a retry. See docs/protocol.md.
+	// Inputs to step idempotency keys; see docs/protocol.md. `forgotten` maps each call name to the number of times that
+	// a retry discarded the call. `counted_eras` is the number of times that those retries increased `era`.
 	Forgotten   map[string]int32 `protobuf:"bytes,30,rep,name=forgotten,proto3" json:"forgotten,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	CountedEras int32            `protobuf:"varint,31,opt,name=counted_eras,json=countedEras,proto3" json:"counted_eras,omitempty"`
-	// Like keeps_notes, for the fields and types of calls that say that they need it.
+	// A capability flag like keeps_notes, for the fields and call types marked "Needs FlowState.together".
 	Together bool `protobuf:"varint,32,opt,name=together,proto3" json:"together,omitempty"`
-	// The clock is that of "heddle sim". It stands still during a round, so the worker adds no elapsed time to now_us, and no jitter to delays.
+	// True if the engine uses the simulated clock of "heddle sim". That clock does not advance during a replay, so the
+	// worker must not add elapsed time to now_us, or jitter to delays.
 	Simulated     bool `protobuf:"varint,85,opt,name=simulated,proto3" json:"simulated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1279,39 +1298,40 @@ func (x *FlowState) GetSimulated() bool {
 	return false
 }
 
-// Round is what a round stores: before or after a step, or with its report. It is stored
-// completely or not at all.
+// Round holds the changes that a replay stores in one atomic write. It is sent before or after a step, or with the
+// replay's report.
 type Round struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As in FlowState, plus 1 for each write of this round. If the engine counts otherwise,
-	// it stores nothing, and the round has to start again.
+	// FlowState.writes, plus 1 for each earlier write in this replay. If the value does not match the engine's count,
+	// nothing is stored, and the replay must restart.
 	Writes int32 `protobuf:"varint,1,opt,name=writes,proto3" json:"writes,omitempty"`
 	// New and changed calls.
 	Calls []*Call      `protobuf:"bytes,2,rep,name=calls,proto3" json:"calls,omitempty"`
 	Nodes []*CallNodes `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	// Batches that were never filled, and that a new one of the same name replaces.
+	// The node numbers of incompletely filled batches, each of which is replaced by a new batch with the same name.
 	Abandoned []int32  `protobuf:"varint,4,rep,packed,name=abandoned,proto3" json:"abandoned,omitempty"`
 	Replies   []*Reply `protobuf:"bytes,5,rep,name=replies,proto3" json:"replies,omitempty"`
 	// Needs FlowState.together.
 	Deliveries []*Delivery `protobuf:"bytes,50,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
-	// Unset: as before.
+	// The new published state. If unset, the stored state is kept.
 	Published []byte `protobuf:"bytes,6,opt,name=published,proto3,oneof" json:"published,omitempty"`
-	// Unset: as before. A round with again has to repeat them. Needs FlowState.together.
+	// The flow's tags. If unset, the stored tags are kept, except that a Round with `again` must resend them. Needs
+	// FlowState.together.
 	Tags *FlowTags `protobuf:"bytes,55,opt,name=tags,proto3" json:"tags,omitempty"`
-	// Unset: as before.
+	// The new value of FlowState.unreached. If unset, the stored list is kept.
 	Unreached *Places `protobuf:"bytes,7,opt,name=unreached,proto3" json:"unreached,omitempty"`
-	// The round knows that the flow is stopping.
+	// True if this replay has seen FlowState.stopping.
 	Stopping bool `protobuf:"varint,8,opt,name=stopping,proto3" json:"stopping,omitempty"`
-	// With ENDING_PARKED: what wakes the flow. If unset, the next round starts at once.
+	// The events that wake the flow, for ENDING_PARKED. If unset, the next replay starts immediately.
 	Awaited *Awaited `protobuf:"bytes,9,opt,name=awaited,proto3" json:"awaited,omitempty"`
-	// With ENDING_SUCCEEDED: the flow begins anew, with these arguments.
+	// If set with ENDING_SUCCEEDED, the flow continues as new with these arguments.
 	Again []byte `protobuf:"bytes,10,opt,name=again,proto3,oneof" json:"again,omitempty"`
-	// Unset: as before. Needs FlowState.keeps_notes.
+	// The registered undo functions. If unset, the stored value is kept. Needs FlowState.keeps_notes.
 	Undos *Undos `protobuf:"bytes,11,opt,name=undos,proto3" json:"undos,omitempty"`
-	// With a report that ends the flow without success. Needs FlowState.keeps_notes.
+	// Set in a report that finishes the flow unsuccessfully. Needs FlowState.keeps_notes.
 	Undoing *Undoing `protobuf:"bytes,12,opt,name=undoing,proto3" json:"undoing,omitempty"`
-	// With again: the kind of the flow, and options that replace its own. Those that are not set stay, and so do its times.
-	// An engine that does not know this field refuses the round.
+	// The flow's kind, and the options to override when it continues as new (`again`). Unset options and the flow's time
+	// settings keep their current values. Engines that do not support this field reject the Round.
 	AgainWith     *JobSpec `protobuf:"bytes,13,opt,name=again_with,json=againWith,proto3" json:"again_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1452,17 +1472,18 @@ func (x *Round) GetAgainWith() *JobSpec {
 	return nil
 }
 
-// Delivery is what a tell or a detach sends. It comes with the write that opens its call.
+// Delivery is the message of a TELL call, or the child of a DETACH call. Send it in the same write that starts the
+// call.
 type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The place of a call in Round.calls.
+	// The `place` of a call in Round.calls.
 	Place int32 `protobuf:"varint,1,opt,name=place,proto3" json:"place,omitempty"`
 	// Types that are valid to be assigned to Content:
 	//
 	//	*Delivery_Message
 	//	*Delivery_Child
 	Content isDelivery_Content `protobuf_oneof:"content"`
-	// The message names no flow, and is for the nearest one around the sender.
+	// If true, the message names no recipient, and is sent to the sender's nearest enclosing flow.
 	ToParent      bool `protobuf:"varint,4,opt,name=to_parent,json=toParent,proto3" json:"to_parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1542,12 +1563,13 @@ type isDelivery_Content interface {
 }
 
 type Delivery_Message struct {
-	// It has no wait. In a round, it has no path either.
+	// The message to send. It must not set `wait`. In a Round, it must not set `path` either.
 	Message *PostRequest `protobuf:"bytes,2,opt,name=message,proto3,oneof"`
 }
 
 type Delivery_Child struct {
-	// A job or a flow. It gets another id if its own is in use, or more than an hour off.
+	// The job or flow to start. The engine assigns a new ID if the given ID is in use, or if its timestamp is off by
+	// more than an hour.
 	Child *Submission `protobuf:"bytes,3,opt,name=child,proto3,oneof"`
 }
 
@@ -1555,15 +1577,15 @@ func (*Delivery_Message) isDelivery_Content() {}
 
 func (*Delivery_Child) isDelivery_Content() {}
 
-// CallNodes adds the node of a call, or more jobs to its batch.
+// CallNodes creates a call's node, or adds jobs to the call's batch.
 type CallNodes struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The place of a call in Round.calls.
+	// The `place` of a call in Round.calls.
 	Place int32 `protobuf:"varint,1,opt,name=place,proto3" json:"place,omitempty"`
-	// The new nodes are -1, -2, ..., and edges connect only those.
+	// The new nodes, numbered -1, -2, and so on. Edges can connect only these nodes.
 	Graph *Graph `protobuf:"bytes,2,opt,name=graph,proto3" json:"graph,omitempty"`
-	// If unset, the first node is that of the call, and holds the others. Otherwise they go into
-	// the batch that comes so many nodes after that of the call.
+	// The batch to add the nodes to, as an offset from the call's node number. If unset, the first new node becomes the
+	// call's node, and contains the others.
 	Into          *int32 `protobuf:"varint,3,opt,name=into,proto3,oneof" json:"into,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1625,11 +1647,12 @@ type Reply struct {
 	// The number of the message.
 	Message int64  `protobuf:"varint,1,opt,name=message,proto3" json:"message,omitempty"`
 	Value   []byte `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	// If set, the flow rejects the message with this reason. If no call has received it, it leaves the mailbox.
+	// If set, the flow rejects the message with this reason. A rejected message that no call has received is removed from
+	// the mailbox.
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// As in AttemptReport. Needs FlowState.together.
 	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
-	// How many calls the flow had when it replied. 0: not known. Needs FlowState.keeps_notes.
+	// The flow's call count when it replied, or 0 if unknown. Needs FlowState.keeps_notes.
 	Calls         int32 `protobuf:"varint,4,opt,name=calls,proto3" json:"calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1700,11 +1723,12 @@ func (x *Reply) GetCalls() int32 {
 	return 0
 }
 
-// FlowTags are all tags that the function of a flow has set.
+// FlowTags holds all tags that a flow function has set.
 type FlowTags struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Tags  []*FlowTag             `protobuf:"bytes,1,rep,name=tags,proto3" json:"tags,omitempty"`
-	// The run, era and life in which the counts and positions hold, in at most 200 bytes. Only rounds read it.
+	// Identifies the run, era and life for which the tags' `count` and `position` are valid, in at most 200 bytes. Only
+	// workers read this value.
 	History       string `protobuf:"bytes,2,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1754,14 +1778,15 @@ func (x *FlowTags) GetHistory() string {
 	return ""
 }
 
-// FlowTag gives the flow's job the tag "name=value", in place of those that begin with "name=".
+// FlowTag sets the tag "name=value" on the flow's job, replacing any tags that start with "name=".
 type FlowTag struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Empty: the job has no tag of this name.
+	// If empty, the tag is removed.
 	Value string `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
-	// How far the function had come, so that no later round stores an earlier value: how often it had changed this tag,
-	// 1 plus the place of the last call before it that is not late, and whether it was undoing its work.
+	// These three fields record when the tag was set, so that a later replay does not restore an older value. `count` is
+	// the number of times that the function had changed the tag. `position` is 1 plus the index of the preceding call,
+	// ignoring calls with CallNotes.late. `undo` is true if the tag was set during compensation.
 	Count         int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	Position      int32 `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
 	Undo          bool  `protobuf:"varint,5,opt,name=undo,proto3" json:"undo,omitempty"`
@@ -1878,22 +1903,22 @@ func (x *Places) GetPlaces() []int32 {
 	return nil
 }
 
-// Awaited lists events. The first of them wakes the flow; so does a cancel.
-// It may list 100 events, or with any_call 100 signals and all calls of the flow.
+// Awaited lists the events that a suspended flow is waiting for. The flow wakes when any of them occurs, or when it is
+// cancelled. The limit is 100 events or, with any_call, 100 signals plus all of the flow's calls.
 type Awaited struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The end of one of these nodes.
+	// Wakes the flow when any of these nodes finishes.
 	Nodes []int32 `protobuf:"varint,1,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
-	// The same for calls whose nodes come with this round, by their places.
+	// Like `nodes`, but lists the indexes of calls whose nodes are created in this write.
 	Places []int32 `protobuf:"varint,2,rep,packed,name=places,proto3" json:"places,omitempty"`
-	// A message of one of these signals.
+	// Wakes the flow when a message arrives for any of these signals.
 	Signals []string `protobuf:"bytes,3,rep,name=signals,proto3" json:"signals,omitempty"`
-	// 0: no time.
+	// Wakes the flow at this time. If 0, there is no timer.
 	UntilUs int64 `protobuf:"varint,4,opt,name=until_us,json=untilUs,proto3" json:"until_us,omitempty"`
-	// The answer of one of these tells or detaches, by their places. Needs FlowState.together.
+	// Wakes the flow when any of the TELL or DETACH calls at these indexes gets its result. Needs FlowState.together.
 	Deliveries []int32 `protobuf:"varint,50,rep,packed,name=deliveries,proto3" json:"deliveries,omitempty"`
-	// The end of any call wakes the flow. The lists must still name the calls that the round waits for, because
-	// one of them may have ended since the round read it. An older engine refuses more than 100 events.
+	// If true, the flow wakes when any of its calls finishes. The lists above must still include every awaited call,
+	// because a call may have finished since the replay read it. Older engines reject more than 100 events.
 	AnyCall       bool `protobuf:"varint,75,opt,name=any_call,json=anyCall,proto3" json:"any_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

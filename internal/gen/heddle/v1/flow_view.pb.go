@@ -24,15 +24,15 @@ const (
 
 type FlowServiceGetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of the flow's job, as in JobService.Get. For a flow that was submitted alone, that of its run is enough.
+	// The ID of the flow's job, as in JobService.Get. For a standalone flow, the run ID is enough.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// How many calls to return, 1 to 1000. 0: 100.
+	// The maximum number of calls to return, 1 to 1000. If 0, the default of 100 is used.
 	MaxCalls int32 `protobuf:"varint,2,opt,name=max_calls,json=maxCalls,proto3" json:"max_calls,omitempty"`
-	// Only calls before this place. 0: the latest.
+	// Returns only calls before this index (`place`). If 0, the latest calls are returned.
 	CallsBefore int32 `protobuf:"varint,3,opt,name=calls_before,json=callsBefore,proto3" json:"calls_before,omitempty"`
-	// How many messages to return, 1 to 1000. 0: 100.
+	// The maximum number of messages to return, 1 to 1000. If 0, the default of 100 is used.
 	MaxMessages int32 `protobuf:"varint,4,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
-	// Only messages before this number. 0: the latest.
+	// Returns only messages before this number. If 0, the latest messages are returned.
 	MessagesBefore int64 `protobuf:"varint,5,opt,name=messages_before,json=messagesBefore,proto3" json:"messages_before,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -105,41 +105,42 @@ func (x *FlowServiceGetRequest) GetMessagesBefore() int64 {
 
 type FlowServiceGetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Without args, result and attempts. A flow that waits between two rounds is blocked.
+	// The flow's job, without `args`, `result` and `attempts`. A flow that is waiting between replays has the state
+	// blocked.
 	Job *Job `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// What it waits for between two rounds, as a sentence. Empty: it is not waiting.
+	// A description of what the flow is waiting for between replays. Empty if it is not waiting.
 	Waiting string `protobuf:"bytes,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// The signals that would wake it.
+	// The signals that would wake the flow.
 	Signals []string `protobuf:"bytes,3,rep,name=signals,proto3" json:"signals,omitempty"`
-	// It was cancelled, or its deadline is over, and it has not ended yet.
+	// True if the flow was cancelled or has passed its deadline, but has not finished yet.
 	Stopping bool `protobuf:"varint,4,opt,name=stopping,proto3" json:"stopping,omitempty"`
-	// In their order.
+	// The calls, in history order.
 	Calls      []*FlowCall `protobuf:"bytes,5,rep,name=calls,proto3" json:"calls,omitempty"`
 	TotalCalls int32       `protobuf:"varint,6,opt,name=total_calls,json=totalCalls,proto3" json:"total_calls,omitempty"`
-	// How many of all its calls the last round did not reach.
+	// The total number of stored calls that the last replay did not reach.
 	Unreached int32 `protobuf:"varint,7,opt,name=unreached,proto3" json:"unreached,omitempty"`
 	// Newest first.
 	Messages     []*FlowMessage `protobuf:"bytes,8,rep,name=messages,proto3" json:"messages,omitempty"`
 	MoreMessages bool           `protobuf:"varint,9,opt,name=more_messages,json=moreMessages,proto3" json:"more_messages,omitempty"`
-	// How many of all its messages it has not received.
+	// The total number of unread messages.
 	Unread int32 `protobuf:"varint,10,opt,name=unread,proto3" json:"unread,omitempty"`
-	// False: the flow has not published anything yet.
+	// False if the flow has not published any state yet.
 	Published bool   `protobuf:"varint,11,opt,name=published,proto3" json:"published,omitempty"`
 	State     []byte `protobuf:"bytes,12,opt,name=state,proto3" json:"state,omitempty"`
-	// The state as text, where it is JSON; only in answers that are JSON themselves.
+	// `state` as text, if it is JSON. Set only in JSON responses.
 	StateJson string `protobuf:"bytes,13,opt,name=state_json,json=stateJson,proto3" json:"state_json,omitempty"`
-	// The runs that Again has started one from the other: the first, the one before this, the one
-	// after it, and the last. Empty: that is this run, or there is none, or it is not known.
+	// The IDs of the first, previous, next and last runs of a flow that continued as new (Again). Each is empty if it
+	// would refer to this run, or if the run does not exist or is unknown.
 	FirstRun    string `protobuf:"bytes,14,opt,name=first_run,json=firstRun,proto3" json:"first_run,omitempty"`
 	PreviousRun string `protobuf:"bytes,15,opt,name=previous_run,json=previousRun,proto3" json:"previous_run,omitempty"`
 	NextRun     string `protobuf:"bytes,16,opt,name=next_run,json=nextRun,proto3" json:"next_run,omitempty"`
 	LastRun     string `protobuf:"bytes,17,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`
-	// If the flow has begun anew inside a graph, the arguments that it has now.
+	// The flow's current arguments, if it continued as new inside a graph.
 	Args     []byte `protobuf:"bytes,18,opt,name=args,proto3" json:"args,omitempty"`
 	ArgsJson string `protobuf:"bytes,19,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
-	// Its unread messages by signal, the most first, at most 100.
+	// The unread messages grouped by signal, largest group first, at most 100 groups.
 	UnreadSignals []*UnreadSignal `protobuf:"bytes,20,rep,name=unread_signals,json=unreadSignals,proto3" json:"unread_signals,omitempty"`
-	// The flows inside it, at any depth, that are waiting for a message; at most 100.
+	// The nested flows, at any depth, that are waiting for a message; at most 100.
 	InnerFlows    []*InnerFlow `protobuf:"bytes,21,rep,name=inner_flows,json=innerFlows,proto3" json:"inner_flows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -322,14 +323,14 @@ func (x *FlowServiceGetResponse) GetInnerFlows() []*InnerFlow {
 	return nil
 }
 
-// UnreadSignal sums up the unread messages of one signal in one mailbox.
+// UnreadSignal summarizes a mailbox's unread messages for one signal.
 type UnreadSignal struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Signal   string                 `protobuf:"bytes,1,opt,name=signal,proto3" json:"signal,omitempty"`
 	Messages int32                  `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
 	Bytes    int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Oldest   *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=oldest,proto3" json:"oldest,omitempty"`
-	// They take at least half of the room that a signal has.
+	// True if the messages use at least half of the mailbox's capacity for one signal.
 	Filling       bool `protobuf:"varint,5,opt,name=filling,proto3" json:"filling,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -400,11 +401,11 @@ func (x *UnreadSignal) GetFilling() bool {
 	return false
 }
 
-// InnerFlow is a flow inside another that is waiting for a message.
+// InnerFlow describes a nested flow that is waiting for a message.
 type InnerFlow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	// Empty: it or a batch around it has no name.
+	// The flow's path. Empty if the flow or an enclosing batch has no name.
 	Path          string   `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Kind          string   `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
 	Signals       []string `protobuf:"bytes,4,rep,name=signals,proto3" json:"signals,omitempty"`
@@ -470,7 +471,7 @@ func (x *InnerFlow) GetSignals() []string {
 	return nil
 }
 
-// FlowCall is a call as people see it.
+// FlowCall describes a flow's call for display.
 type FlowCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in Call.
@@ -485,37 +486,39 @@ type FlowCall struct {
 	Events    []string `protobuf:"bytes,7,rep,name=events,proto3" json:"events,omitempty"`
 	Winner    string   `protobuf:"bytes,8,opt,name=winner,proto3" json:"winner,omitempty"`
 	Undo      bool     `protobuf:"varint,9,opt,name=undo,proto3" json:"undo,omitempty"`
-	// A sleep that is not over is scheduled; a receive or first is blocked. If the flow has been
-	// cancelled or has ended, they are cancelled. The call that begins the undoing has the state of the undoing as a whole.
+	// The call's state. A pending SLEEP call is scheduled, and a pending RECEIVE or FIRST call is blocked. These calls
+	// become cancelled if the flow is cancelled or finishes. The UNDO call shows the state of the compensation as a
+	// whole.
 	State  State                  `protobuf:"varint,10,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	MadeAt *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=made_at,json=madeAt,proto3" json:"made_at,omitempty"`
-	// When the time of a sleep, receive or first is over.
+	// When the timer of a SLEEP, RECEIVE or FIRST call fires.
 	DueAt      *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=due_at,json=dueAt,proto3" json:"due_at,omitempty"`
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	// Left out if it has more than 1,000 bytes, unless max_calls is 1.
+	// The result is omitted if it exceeds 1,000 bytes, unless max_calls is 1.
 	Result     []byte `protobuf:"bytes,14,opt,name=result,proto3" json:"result,omitempty"`
 	ResultJson string `protobuf:"bytes,15,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
 	ResultSize int32  `protobuf:"varint,16,opt,name=result_size,json=resultSize,proto3" json:"result_size,omitempty"`
-	// The first 2,000 bytes.
+	// The first 2,000 bytes of the error.
 	Error string `protobuf:"bytes,17,opt,name=error,proto3" json:"error,omitempty"`
 	// Failed attempts of a step.
 	Tries int32 `protobuf:"varint,18,opt,name=tries,proto3" json:"tries,omitempty"`
-	// The last round did not make this call: the code has changed, or the flow was stopped before it.
+	// True if the last replay did not make this call, because the code changed or the flow was stopped before reaching
+	// it.
 	Unreached bool `protobuf:"varint,19,opt,name=unreached,proto3" json:"unreached,omitempty"`
-	// The direct members of a map or batch: the total, and those that have ended.
+	// The total and finished counts for the direct members of a MAP or BATCH call.
 	Members *Counts `protobuf:"bytes,20,opt,name=members,proto3" json:"members,omitempty"`
-	// A release has added the call above the place that the flow had reached.
+	// True if a deploy inserted the call at a point that the flow had already passed.
 	Late bool `protobuf:"varint,21,opt,name=late,proto3" json:"late,omitempty"`
-	// The call has not succeeded, but its work may have been done.
+	// True if the call did not succeed but may have done its work.
 	MayHaveRun bool `protobuf:"varint,22,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
-	// Of a child that is a flow: as in Job.
+	// As in Job. Set only for a child flow.
 	Mark  Mark `protobuf:"varint,23,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
 	Stuck bool `protobuf:"varint,24,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	// Of a call that waits for another run.
+	// The awaited run, if the call waits for another run.
 	Target *Target `protobuf:"bytes,40,opt,name=target,proto3" json:"target,omitempty"`
-	// The codes of its error, which errors.Is finds in the flow.
+	// The call's error codes, which flow code can match with errors.Is.
 	ErrorCodes []string `protobuf:"bytes,45,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
-	// The unique key of the run at address.
+	// The unique key of the run that `address` identifies.
 	AddressUnique string `protobuf:"bytes,52,opt,name=address_unique,json=addressUnique,proto3" json:"address_unique,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -763,16 +766,17 @@ type FlowMessage struct {
 	SentBy string                 `protobuf:"bytes,4,opt,name=sent_by,json=sentBy,proto3" json:"sent_by,omitempty"`
 	SentAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=sent_at,json=sentAt,proto3" json:"sent_at,omitempty"`
 	State  MessageState           `protobuf:"varint,6,opt,name=state,proto3,enum=heddle.v1.MessageState" json:"state,omitempty"`
-	// Value and reply are left out if they have more than 1,000 bytes, unless max_messages is 1.
+	// The value and the reply are each omitted if they exceed 1,000 bytes, unless max_messages is 1.
 	Value     []byte `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"`
 	ValueJson string `protobuf:"bytes,8,opt,name=value_json,json=valueJson,proto3" json:"value_json,omitempty"`
 	ValueSize int32  `protobuf:"varint,9,opt,name=value_size,json=valueSize,proto3" json:"value_size,omitempty"`
 	Reply     []byte `protobuf:"bytes,10,opt,name=reply,proto3" json:"reply,omitempty"`
 	ReplyJson string `protobuf:"bytes,11,opt,name=reply_json,json=replyJson,proto3" json:"reply_json,omitempty"`
 	ReplySize int32  `protobuf:"varint,12,opt,name=reply_size,json=replySize,proto3" json:"reply_size,omitempty"`
-	// Why the flow has rejected it.
+	// The reason, if the flow rejected the message.
 	Error string `protobuf:"bytes,13,opt,name=error,proto3" json:"error,omitempty"`
-	// The flow that has told it. Unset: it was posted, or an earlier release has delivered it, or the caller may not see that flow.
+	// The flow that sent the message with a TELL call. Unset if the message was sent with Post, if an earlier release
+	// delivered it, or if the caller may not see the sending flow.
 	Sender        *RunName `protobuf:"bytes,14,opt,name=sender,proto3" json:"sender,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -908,10 +912,10 @@ func (x *FlowMessage) GetSender() *RunName {
 
 type FlowServiceExportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only flows that have not ended match, also those in graphs and in other flows. The kind may lack its
-	// "flow:". A unique key selects all flows in the latest run of that key.
+	// Selects the flows. Only unfinished flows match, including flows inside graphs and other flows. The kind's "flow:"
+	// prefix is optional. A unique key selects all flows in the latest run with that key.
 	Filter *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize      int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -971,11 +975,11 @@ func (x *FlowServiceExportRequest) GetPageToken() string {
 
 type FlowServiceExportResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Those of the newest run come first. A page may be short or empty and still have a next one.
+	// The flows, newest run first. A page may be short or empty even if more pages follow.
 	Flows []*OpenFlow `protobuf:"bytes,1,rep,name=flows,proto3" json:"flows,omitempty"`
-	// Empty: this is the last page.
+	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The database's clock before the page was read.
+	// The database time just before the page was read.
 	Now           *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1032,19 +1036,19 @@ func (x *FlowServiceExportResponse) GetNow() *timestamppb.Timestamp {
 	return nil
 }
 
-// OpenFlow is a flow as its next round would find it. As JSON, it is also a line of the files that
-// "heddle export --flows" writes. People keep those as tests, so no field in it may ever be renamed.
+// OpenFlow holds everything needed to replay an unfinished flow. "heddle export --flows" writes one OpenFlow per line
+// as JSON. Users keep those files as test fixtures, so no field in this message, at any depth, may ever be renamed.
 type OpenFlow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of the flow's job.
+	// The ID of the flow's job.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The unique key of its run, if that has one.
+	// The unique key of the flow's run, if it has one.
 	Unique string `protobuf:"bytes,2,opt,name=unique,proto3" json:"unique,omitempty"`
-	// Unset: the flow or a batch around it has no name.
+	// The flow's path. Unset if the flow or an enclosing batch has no name.
 	Path *string `protobuf:"bytes,3,opt,name=path,proto3,oneof" json:"path,omitempty"`
-	// What a worker would be handed, without the number of a lease.
+	// The lease that a worker would receive, without a lease number.
 	Job *Lease `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`
-	// With all calls.
+	// The flow's state, including all calls.
 	State         *FlowState `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1117,9 +1121,9 @@ func (x *OpenFlow) GetState() *FlowState {
 
 type FlowServiceRunsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of any run of the chain.
+	// The ID of any of the flow's runs.
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize      int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1232,9 +1236,9 @@ func (x *FlowServiceRunsResponse) GetNextPageToken() string {
 
 type FlowServiceStandingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// With or without its "flow:". Empty: all kinds, without their rows.
+	// The flow kind, with or without the "flow:" prefix. If empty, all kinds are returned, without their `rows`.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Among all kinds, leave out those of locks, unless one of their flows is stuck.
+	// If true, a list of all kinds omits the internal lock kinds, unless one of their flows is stuck.
 	HideInternals bool `protobuf:"varint,2,opt,name=hide_internals,json=hideInternals,proto3" json:"hide_internals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1286,7 +1290,7 @@ func (x *FlowServiceStandingsRequest) GetHideInternals() bool {
 
 type FlowServiceStandingsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By name.
+	// The kinds, sorted by name.
 	Kinds         []*FlowKindStandings `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1329,21 +1333,21 @@ func (x *FlowServiceStandingsResponse) GetKinds() []*FlowKindStandings {
 	return nil
 }
 
-// FlowKindStandings says where the flows of one kind stand.
+// FlowKindStandings summarizes the current positions of the flows of one kind.
 type FlowKindStandings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// With its "flow:".
+	// The kind, including the "flow:" prefix.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Open *Count `protobuf:"bytes,2,opt,name=open,proto3" json:"open,omitempty"`
-	// Of the open ones.
+	// The numbers of unfinished flows that are stuck, and that are running their undo functions.
 	Stuck   *Count `protobuf:"bytes,3,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	Undoing *Count `protobuf:"bytes,4,opt,name=undoing,proto3" json:"undoing,omitempty"`
-	// Flows that have ended with a mark that is a problem.
+	// The number of finished flows whose compensation status needs attention.
 	OpenMarks *Count `protobuf:"bytes,5,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
-	// When the flow that has stood longest came to its call.
+	// When the longest-waiting flow reached its current call.
 	Oldest *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=oldest,proto3" json:"oldest,omitempty"`
-	// The calls in their usual order, also those at which no flow stands, and then the open marks. A call has one row
-	// for each thing that flows wait for there.
+	// Rows for the calls in their usual execution order, including calls that no flow is currently at. A call has one row
+	// for each reason that flows are waiting there. Rows for compensation statuses that need attention come last.
 	Rows          []*StandingRow `protobuf:"bytes,7,rep,name=rows,proto3" json:"rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1428,19 +1432,21 @@ func (x *FlowKindStandings) GetRows() []*StandingRow {
 	return nil
 }
 
-// StandingRow counts the flows that stand at one call for one reason, or that have ended with one mark.
+// StandingRow counts the flows that are waiting at the same call for the same reason, or that finished with the same
+// compensation status (mark).
 type StandingRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As in Standing. since is that of the oldest flow, and error that of one of them. Unset in the row of a mark.
+	// The flows' position. Its `since` comes from the longest-waiting flow, and its `error` from any one of the flows.
+	// Unset in a compensation status row.
 	Standing *Standing `protobuf:"bytes,1,opt,name=standing,proto3" json:"standing,omitempty"`
 	Type     CallType  `protobuf:"varint,2,opt,name=type,proto3,enum=heddle.v1.CallType" json:"type,omitempty"`
-	// The signals that would wake one of them.
+	// The signals that would wake one of these flows.
 	Signals []string `protobuf:"bytes,3,rep,name=signals,proto3" json:"signals,omitempty"`
 	Mark    Mark     `protobuf:"varint,4,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
-	// Only in the row of a mark: when the first of them ended.
+	// When the first of these flows finished. Set only in a compensation status row.
 	EndedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	Flows   *Count                 `protobuf:"bytes,6,opt,name=flows,proto3" json:"flows,omitempty"`
-	// Finds these flows, in a list or an operation.
+	// A filter that selects these flows, for use in a job list or bulk operation.
 	Filter        *JobFilter `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1525,12 +1531,14 @@ func (x *StandingRow) GetFilter() *JobFilter {
 	return nil
 }
 
-// UnreadSelection names unread messages of one flow.
+// UnreadSelection selects unread messages in one flow's mailbox.
 type UnreadSelection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of the flow's job, as in FlowServiceGetRequest. A run of a chain stands for its last one.
+	// The ID of the flow's job, as in FlowServiceGetRequest. If the flow continued as new, the ID of any run selects the
+	// latest run.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Set signal or numbers, not both: all unread messages of a signal, or at most 1,000 by their numbers.
+	// Set `signal` or `numbers`, not both. `signal` selects all unread messages for a signal, and `numbers` selects at
+	// most 1,000 individual messages.
 	Signal        string  `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"`
 	Numbers       []int64 `protobuf:"varint,3,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1591,7 +1599,7 @@ func (x *UnreadSelection) GetNumbers() []int64 {
 type FlowServiceDropMessagesRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages *UnreadSelection       `protobuf:"bytes,1,opt,name=messages,proto3" json:"messages,omitempty"`
-	// Why, for the record. Senders that wait for a reply get it as a rejection.
+	// The reason to record for this action. Senders that are waiting for a reply receive it as a rejection.
 	Note          string `protobuf:"bytes,2,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1688,11 +1696,11 @@ func (x *FlowServiceDropMessagesResponse) GetDropped() int32 {
 type FlowServiceRedirectMessagesRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages *UnreadSelection       `protobuf:"bytes,1,opt,name=messages,proto3" json:"messages,omitempty"`
-	// The id of the job of an open flow that gets them. Empty: the same flow.
+	// The job ID of the destination flow, which must be unfinished. If empty, the messages stay in the same flow.
 	ToId string `protobuf:"bytes,2,opt,name=to_id,json=toId,proto3" json:"to_id,omitempty"`
-	// The signal that they get. Empty: they keep theirs.
+	// The destination signal. If empty, the messages keep their current signals.
 	ToSignal string `protobuf:"bytes,3,opt,name=to_signal,json=toSignal,proto3" json:"to_signal,omitempty"`
-	// Why, for the record.
+	// The reason to record for this action.
 	Note          string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

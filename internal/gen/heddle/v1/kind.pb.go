@@ -23,23 +23,26 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// KindDefaults fill in what a JobSpec leaves unset. What the job sets wins, even the queue "default" or a duration of 0.
-// Uses, tags and headers are combined. Retry policies are merged field by field, without the fields that the job's own backoff does not use.
+// KindDefaults provides values for the fields that a JobSpec leaves unset. Any value that the job sets takes
+// precedence, even the queue "default" or a duration of 0. Resources (`uses`), tags and headers are combined. Retry
+// policies are merged field by field, omitting fields that the job's own backoff type does not use.
 type KindDefaults struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The kind of a job, or "flow:" and the kind of a flow.
+	// The job kind. For a flow, prefix the kind with "flow:".
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// These are as in JobSpec. The priority comes before that of a batch or workflow.
+	// These fields are as in JobSpec. This priority takes precedence over a batch or workflow priority.
 	Queue    string      `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	Priority int32       `protobuf:"varint,3,opt,name=priority,proto3" json:"priority,omitempty"`
 	Key      string      `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	Tenant   string      `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Uses     []string    `protobuf:"bytes,6,rep,name=uses,proto3" json:"uses,omitempty"`
 	Options  *JobOptions `protobuf:"bytes,7,opt,name=options,proto3" json:"options,omitempty"`
-	// As in Submission, for a job or flow that is submitted on its own and has no unique key. Nodes of graphs do not get it.
-	// The key ignores fields that are empty, 0 or false. If such a field tells two jobs apart, give each its own unique.
+	// As in Submission. It applies to standalone jobs and flows without a unique key, but not to graph nodes. The derived
+	// key ignores fields that are empty, 0 or false. If two distinct jobs differ only in such fields, give each its own
+	// `unique` key.
 	UniqueByArgs bool `protobuf:"varint,8,opt,name=unique_by_args,json=uniqueByArgs,proto3" json:"unique_by_args,omitempty"`
-	// As in Submission. They need unique_by_args, and also apply to a job or flow that has a key of its own.
+	// As in Submission. These fields need unique_by_args to be set, but also apply to a job or flow that has an explicit
+	// unique key.
 	UniqueFor     *durationpb.Duration `protobuf:"bytes,9,opt,name=unique_for,json=uniqueFor,proto3" json:"unique_for,omitempty"`
 	OnConflict    OnConflict           `protobuf:"varint,10,opt,name=on_conflict,json=onConflict,proto3,enum=heddle.v1.OnConflict" json:"on_conflict,omitempty"`
 	FreeOnFailure bool                 `protobuf:"varint,11,opt,name=free_on_failure,json=freeOnFailure,proto3" json:"free_on_failure,omitempty"`
@@ -323,7 +326,7 @@ func (x *KindServiceListResponse) GetKinds() []*StoredKind {
 	return nil
 }
 
-// StoredKind has the defaults of a kind, and says who has stored them.
+// StoredKind holds a kind's defaults, and records who stored them.
 type StoredKind struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Defaults      *KindDefaults          `protobuf:"bytes,1,opt,name=defaults,proto3" json:"defaults,omitempty"`

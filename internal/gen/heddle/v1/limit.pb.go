@@ -23,26 +23,26 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Limit is a rule about the resources that match it. If several rules match a
-// resource, the most specific one that sets a field decides about that field.
+// Limit is a rule that applies to matching resources. If several rules match a resource, each field is taken from the
+// most specific rule that sets it.
 type Limit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The name of a resource, such as "smtp/gmail.com", or the beginning of names
-	// and a star, such as "smtp/*". Every job uses "queue/<queue>", "kind/<kind>"
-	// and, if it has them, "key/<key>" and "tenant/<tenant>".
+	// A resource name, such as "smtp/gmail.com", or a prefix followed by an asterisk, such as "smtp/*". Every job
+	// implicitly uses "queue/<queue>" and "kind/<kind>". A job with a key or tenant also uses "key/<key>" or
+	// "tenant/<tenant>".
 	Match string `protobuf:"bytes,1,opt,name=match,proto3" json:"match,omitempty"`
-	// How many jobs that use the resource run at once. -1: any number, whatever a
-	// wider rule says. 0: the rule does not set it.
+	// The concurrency limit: the maximum number of running jobs that use the resource. -1 means unlimited, and overrides
+	// broader rules. If 0, this rule does not set a concurrency limit.
 	Running int32 `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
-	// Share of the slots, 0.01 to 100, of keys or tenants. 0: the rule does not set
-	// it; without any rule it is 1.
+	// The relative share of worker slots for a fairness key or tenant, 0.01 to 100. If 0, this rule does not set a
+	// weight. The default weight is 1.
 	Weight float64 `protobuf:"fixed64,3,opt,name=weight,proto3" json:"weight,omitempty"`
-	// How many jobs that use the resource may start in any time of the length `per`.
-	// -1: any number, whatever a wider rule says. 0: the rule does not set it.
+	// The rate limit: the maximum number of jobs using the resource that may start in any window of length `per`. -1
+	// means unlimited, and overrides broader rules. If 0, this rule does not set a rate limit.
 	Rate int32 `protobuf:"varint,4,opt,name=rate,proto3" json:"rate,omitempty"`
-	// A second to 31 days.
+	// The rate limit's window, from one second to 31 days.
 	Per *durationpb.Duration `protobuf:"bytes,5,opt,name=per,proto3" json:"per,omitempty"`
-	// They start evenly. Otherwise each starts as soon as there is room.
+	// If true, job starts are spread evenly over the window. Otherwise, each job starts as soon as the limit allows.
 	Smooth        bool `protobuf:"varint,6,opt,name=smooth,proto3" json:"smooth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -120,27 +120,27 @@ func (x *Limit) GetSmooth() bool {
 	return false
 }
 
-// Resource is something that jobs use.
+// Resource describes a resource's limits and current usage.
 type Resource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// What the rules say about it together. match is that of the rule that sets
-	// running; empty: none does.
+	// The effective limit, combined from all matching rules. Its `match` identifies the rule that sets `running`, and is
+	// empty if no rule does.
 	Limit *Limit `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Jobs that use it and run.
+	// The number of running jobs that use the resource.
 	Running int64 `protobuf:"varint,3,opt,name=running,proto3" json:"running,omitempty"`
-	// Streams of due jobs that use it. Jobs with the same kind, queue, priority,
-	// key, tenant and resources are one stream.
+	// The number of groups of due jobs that use the resource. Jobs with the same kind, queue, priority, key, tenant and
+	// resources form one group.
 	Waiting int64 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// No further job that uses it may start now.
+	// True if the resource currently allows no more jobs to start.
 	Full bool `protobuf:"varint,5,opt,name=full,proto3" json:"full,omitempty"`
-	// How many have started in the time of its rate that ends now.
+	// The number of jobs that started in the current rate limit window.
 	Started int64 `protobuf:"varint,6,opt,name=started,proto3" json:"started,omitempty"`
-	// When time alone makes room, if it does.
+	// When capacity becomes available again, if that depends only on time passing.
 	OpensAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=opens_at,json=opensAt,proto3" json:"opens_at,omitempty"`
-	// It is closed until then.
+	// When the resource reopens, if it is closed.
 	ClosedUntil *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=closed_until,json=closedUntil,proto3" json:"closed_until,omitempty"`
-	// Due jobs that use it and do not run. If more_waiting is set, there are at least so many.
+	// The number of due jobs that use the resource and are not running. If more_waiting is true, this is a lower bound.
 	WaitingJobs   int64 `protobuf:"varint,9,opt,name=waiting_jobs,json=waitingJobs,proto3" json:"waiting_jobs,omitempty"`
 	MoreWaiting   bool  `protobuf:"varint,10,opt,name=more_waiting,json=moreWaiting,proto3" json:"more_waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -283,15 +283,15 @@ func (*LimitServiceListRequest) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_limit_proto_rawDescGZIP(), []int{2}
 }
 
-// LimitUse is what the jobs under a rule do together. Of each resource, the rule that
-// sets running counts it.
+// LimitUse is the total usage of the resources under one rule. Each resource is counted under the rule that sets its
+// concurrency limit (`running`).
 type LimitUse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Match   string                 `protobuf:"bytes,1,opt,name=match,proto3" json:"match,omitempty"`
 	Running int64                  `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
 	// As in Resource.
 	Waiting int64 `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// How many of its resources are full.
+	// The number of the rule's resources that are at capacity.
 	Full int64 `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`
 	// As in Resource.
 	WaitingJobs   int64 `protobuf:"varint,5,opt,name=waiting_jobs,json=waitingJobs,proto3" json:"waiting_jobs,omitempty"`
@@ -375,7 +375,7 @@ func (x *LimitUse) GetMoreWaiting() bool {
 type LimitServiceListResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Limits []*Limit               `protobuf:"bytes,1,rep,name=limits,proto3" json:"limits,omitempty"`
-	// Of the rules that limit something in use. Empty while there is no leader.
+	// The usage of each rule that limits a resource currently in use. Empty while the cluster has no leader.
 	Use []*LimitUse `protobuf:"bytes,2,rep,name=use,proto3" json:"use,omitempty"`
 	// The resources that are closed.
 	Closed        []*Closed `protobuf:"bytes,3,rep,name=closed,proto3" json:"closed,omitempty"`
@@ -434,12 +434,12 @@ func (x *LimitServiceListResponse) GetClosed() []*Closed {
 	return nil
 }
 
-// Closed is a resource that nobody may use for a while.
+// Closed describes a resource that is temporarily closed to all jobs.
 type Closed struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Resource string                 `protobuf:"bytes,1,opt,name=resource,proto3" json:"resource,omitempty"`
 	Until    *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=until,proto3" json:"until,omitempty"`
-	// Who has closed it, or what it has answered to a job. Empty if that is not known.
+	// Who closed the resource, or the provider's response that caused it to close. Empty if unknown.
 	Cause         string `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -499,7 +499,7 @@ func (x *Closed) GetCause() string {
 type LimitServiceCloseRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Resource string                 `protobuf:"bytes,1,opt,name=resource,proto3" json:"resource,omitempty"`
-	// For how long: up to 31 days.
+	// How long to close the resource, up to 31 days.
 	For           *durationpb.Duration `protobuf:"bytes,2,opt,name=for,proto3" json:"for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -668,9 +668,9 @@ func (*LimitServiceOpenResponse) Descriptor() ([]byte, []int) {
 type LimitServicePutRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Limit *Limit                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`
-	// The rule counts, whatever was put before, and stays until a program puts
-	// something else than it did last. The admin page and the command line set it.
-	// Programs leave it unset, so that a restart keeps what an operator has set.
+	// If true, the rule is a manual override: it always takes effect, and stays until an application sends a rule that
+	// differs from the application's previous one. The admin page and the CLI set this flag. Applications should leave it
+	// unset, so that a restart preserves an operator's changes.
 	Overwrite     bool `protobuf:"varint,2,opt,name=overwrite,proto3" json:"overwrite,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -722,12 +722,11 @@ func (x *LimitServicePutRequest) GetOverwrite() bool {
 
 type LimitServicePutResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The request changed nothing: it is what a program put last, and somebody has
-	// overwritten that since.
+	// True if a manual override was kept, because the request only repeated the rule that an application last sent.
 	Kept bool `protobuf:"varint,1,opt,name=kept,proto3" json:"kept,omitempty"`
-	// The rule that counts now.
+	// The rule that is now in effect.
 	Limit *Limit `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Why the rule may not do what its author expects, in sentences.
+	// Human-readable warnings that the rule may not behave as expected.
 	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -866,9 +865,9 @@ func (*LimitServiceDeleteResponse) Descriptor() ([]byte, []int) {
 
 type LimitServiceResourcesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only names that start with this; empty: all.
+	// If set, only resources whose names start with this prefix are returned.
 	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	Limit         int32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

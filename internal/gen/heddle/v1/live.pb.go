@@ -26,35 +26,37 @@ type ProblemType int32
 
 const (
 	ProblemType_PROBLEM_TYPE_UNSPECIFIED ProblemType = 0
-	// Jobs of a kind fail with one error.
+	// Jobs of one kind are failing with the same error.
 	ProblemType_PROBLEM_TYPE_FAILURES ProblemType = 1
 	// A resource is closed.
 	ProblemType_PROBLEM_TYPE_CLOSED ProblemType = 2
-	// Jobs are due in a queue, and no connected worker takes them.
+	// A queue has due jobs that no connected worker accepts.
 	ProblemType_PROBLEM_TYPE_NO_WORKER ProblemType = 3
-	// The last run of a schedule has failed, or could not start.
+	// A schedule's last run failed or could not start.
 	ProblemType_PROBLEM_TYPE_SCHEDULE_FAILS ProblemType = 4
-	// A schedule has skipped or missed its last times, at least two.
+	// A schedule skipped or missed at least its last two occurrences.
 	ProblemType_PROBLEM_TYPE_SCHEDULE_SKIPS ProblemType = 5
-	// A provider has turned away jobs of a kind, and they use no resource that could be closed. Or workers cannot decode their payloads.
+	// Jobs of one kind are being postponed. Either a provider throttled them and they use no resource that could be
+	// closed, or workers cannot decode their payloads.
 	ProblemType_PROBLEM_TYPE_HELD_BACK ProblemType = 6
-	// Flows of a kind are stuck with one error.
+	// Flows of one kind are stuck with the same error.
 	ProblemType_PROBLEM_TYPE_STUCK ProblemType = 7
-	// Flows of a kind have ended with one mark, and nobody has dismissed it.
+	// Flows of one kind finished with the same incomplete compensation status, which has not been dismissed.
 	ProblemType_PROBLEM_TYPE_MARKED ProblemType = 8
 	// Flows of a kind have mailboxes that are filling up.
 	ProblemType_PROBLEM_TYPE_MAILBOX ProblemType = 9
-	// Jobs of a queue are due, but the handlers that take its workers' slots, or the places of a limit, do not return.
+	// A queue has due jobs, but its worker slots or a concurrency limit are occupied by handlers that do not return.
 	ProblemType_PROBLEM_TYPE_STALLED ProblemType = 10
-	// Runs wait for each other in a circle, without a time limit.
+	// Runs are deadlocked: they wait for each other in a cycle, without a time limit.
 	ProblemType_PROBLEM_TYPE_CIRCLE ProblemType = 11
-	// Flows of a kind have succeeded within the last day, although a call had failed that they never read.
+	// Within the last day, flows of one kind succeeded without reading the result of a failed call.
 	ProblemType_PROBLEM_TYPE_UNREAD_FAILURE ProblemType = 12
 	// A token that is in use, or the leader's certificate, expires soon or has just expired.
 	ProblemType_PROBLEM_TYPE_EXPIRY ProblemType = 13
-	// Within the last day, a failover of Postgres has lost a commit that was acknowledged.
+	// Within the last day, a Postgres failover lost an acknowledged commit.
 	ProblemType_PROBLEM_TYPE_LOST_COMMITS ProblemType = 14
-	// Jobs or flows of a kind wait for newer code, because they have a field or a change that their workers do not know.
+	// Jobs or flows of one kind are waiting for newer code, because their workers do not recognize a field or a Since
+	// change.
 	ProblemType_PROBLEM_TYPE_DECLINED ProblemType = 15
 )
 
@@ -125,17 +127,16 @@ func (ProblemType) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_live_proto_rawDescGZIP(), []int{0}
 }
 
-// View says what someone looks at. Totals and health are always sent.
+// View selects the data to watch. Totals and health are always included.
 type View struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the overview page shows.
+	// If true, the data for the admin page's overview is included.
 	Overview bool `protobuf:"varint,1,opt,name=overview,proto3" json:"overview,omitempty"`
-	// A workflow, with the counts of its cards.
+	// If set, this workflow and the counts for its graph cards are included.
 	WorkflowId string `protobuf:"bytes,2,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// As in GraphRequest; the cards of both answers agree.
+	// As in GraphRequest. Use the same value in both requests to get the same cards.
 	MaxCards int32 `protobuf:"varint,3,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
-	// Cursor of the last answer got: only cards that changed since are sent.
-	// 0: all cards.
+	// The cursor from the previous response. Only cards that have changed since then are sent. If 0, all cards are sent.
 	Since         uint64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -375,10 +376,10 @@ func (x *LiveServiceLookResponse) GetSight() *Sight {
 	return nil
 }
 
-// Sight is what a view shows at one moment.
+// Sight is a snapshot of a view.
 type Sight struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// When it was read, by the database's clock.
+	// When the snapshot was read, on the database's clock.
 	At            *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Cursor        uint64                 `protobuf:"varint,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	Totals        *Totals                `protobuf:"bytes,3,opt,name=totals,proto3" json:"totals,omitempty"`
@@ -461,7 +462,7 @@ func (x *Sight) GetWorkflow() *WorkflowSight {
 	return nil
 }
 
-// Count is exact unless more is set: then there are at least n.
+// Count is an exact count, or a lower bound if `more` is true.
 type Count struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	N             int64                  `protobuf:"varint,1,opt,name=n,proto3" json:"n,omitempty"`
@@ -514,7 +515,7 @@ func (x *Count) GetMore() bool {
 	return false
 }
 
-// Totals stand in the rail of the page and on the tabs of lists.
+// Totals holds the counts that the admin page shows in its sidebar and on list tabs.
 type Totals struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Blocked   *Count                 `protobuf:"bytes,1,opt,name=blocked,proto3" json:"blocked,omitempty"`
@@ -522,22 +523,23 @@ type Totals struct {
 	Available *Count                 `protobuf:"bytes,3,opt,name=available,proto3" json:"available,omitempty"`
 	Running   *Count                 `protobuf:"bytes,4,opt,name=running,proto3" json:"running,omitempty"`
 	Retryable *Count                 `protobuf:"bytes,5,opt,name=retryable,proto3" json:"retryable,omitempty"`
-	// Of the last 24 hours, from the statistics of each minute. The last few
-	// seconds may be missing.
+	// These four counts cover the last 24 hours, and come from the per-minute statistics. The last few seconds may be
+	// missing.
 	Succeeded    *Count `protobuf:"bytes,6,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Failed       *Count `protobuf:"bytes,7,opt,name=failed,proto3" json:"failed,omitempty"`
 	Cancelled    *Count `protobuf:"bytes,8,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	Skipped      *Count `protobuf:"bytes,9,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	Workflows    *Count `protobuf:"bytes,10,opt,name=workflows,proto3" json:"workflows,omitempty"` // running
-	Batches      *Count `protobuf:"bytes,11,opt,name=batches,proto3" json:"batches,omitempty"`     // running, roots not counted
+	Batches      *Count `protobuf:"bytes,11,opt,name=batches,proto3" json:"batches,omitempty"`     // running, excluding root batches
 	Queues       int32  `protobuf:"varint,12,opt,name=queues,proto3" json:"queues,omitempty"`
 	PausedQueues int32  `protobuf:"varint,13,opt,name=paused_queues,json=pausedQueues,proto3" json:"paused_queues,omitempty"`
 	Workers      int32  `protobuf:"varint,14,opt,name=workers,proto3" json:"workers,omitempty"` // open sessions
-	// Failed jobs that no one has dealt with: they stand in the history as failed.
+	// Jobs that are recorded as failed, and that nobody has resolved.
 	Unresolved *Count `protobuf:"bytes,15,opt,name=unresolved,proto3" json:"unresolved,omitempty"`
-	// Questions that wait for somebody's decision.
+	// Pending approvals.
 	Approvals *Count `protobuf:"bytes,16,opt,name=approvals,proto3" json:"approvals,omitempty"`
-	// An engine was started with --paused, so the time limits of flows and waits are held until any queue is resumed.
+	// True if the time limits of flows and waits are suspended because an engine was started with --paused. They apply
+	// again once any queue is resumed.
 	LimitsHeld    bool `protobuf:"varint,17,opt,name=limits_held,json=limitsHeld,proto3" json:"limits_held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -694,19 +696,19 @@ func (x *Totals) GetLimitsHeld() bool {
 
 type Health struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Node that answers, and its version.
+	// The responding node and its version.
 	Node    string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	// Id of the node that leads; empty: none.
+	// The leader's ID. Empty if there is no leader.
 	Leader      string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
 	Dispatching bool   `protobuf:"varint,4,opt,name=dispatching,proto3" json:"dispatching,omitempty"`
 	Members     int32  `protobuf:"varint,5,opt,name=members,proto3" json:"members,omitempty"`
-	// Voters that answer the leader; 0: not known here.
+	// The number of voters that respond to the leader, or 0 if this node does not know.
 	Reachable int32 `protobuf:"varint,6,opt,name=reachable,proto3" json:"reachable,omitempty"`
-	// What is wrong, in a sentence; empty: nothing.
+	// A description of what is wrong. Empty if nothing is.
 	Trouble  string `protobuf:"bytes,7,opt,name=trouble,proto3" json:"trouble,omitempty"`
 	ReadOnly bool   `protobuf:"varint,8,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	// Says that the database was copied or restored within the last day; otherwise empty.
+	// A notice that the database was copied or restored within the last day. Otherwise empty.
 	Moved         string `protobuf:"bytes,9,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -807,21 +809,20 @@ func (x *Health) GetMoved() string {
 
 type Overview struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Jobs ended per second, for the last 600 seconds, oldest first, as the
-	// leader counts them; seconds of which it knows nothing are left out at the
-	// front.
+	// Jobs finished per second over the last 600 seconds, oldest first, as counted by the leader. Leading seconds for
+	// which the leader has no data are omitted.
 	Rates []*Rate `protobuf:"bytes,1,rep,name=rates,proto3" json:"rates,omitempty"`
-	// Per minute, for the last 60 minutes, oldest first: sparklines of tiles.
+	// Per-minute statistics for the last 60 minutes, oldest first. The overview tiles show them as sparklines.
 	Minutes  []*Minute       `protobuf:"bytes,2,rep,name=minutes,proto3" json:"minutes,omitempty"`
 	Failures []*FailureGroup `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"` // at most 10
 	Slowest  []*Queue        `protobuf:"bytes,4,rep,name=slowest,proto3" json:"slowest,omitempty"`   // at most 5, longest wait first
 	Running  []*Workflow     `protobuf:"bytes,5,rep,name=running,proto3" json:"running,omitempty"`   // at most 10, newest first; no batches
-	// The fold of what waits: open jobs by state, oldest first, a sample per minute.
+	// The backlog over time: counts of unfinished jobs by state, sampled once a minute, oldest first.
 	Open []*OpenSample `protobuf:"bytes,6,rep,name=open,proto3" json:"open,omitempty"`
-	// What is wrong: first what goes on, by its beginning, the latest first; then
-	// the failures that have stopped. At most 100.
+	// The problems, at most 100. Ongoing problems come first, starting with the most recent, followed by failures that
+	// have stopped.
 	Problems []*Problem `protobuf:"bytes,7,rep,name=problems,proto3" json:"problems,omitempty"`
-	// How many more there are.
+	// The number of additional problems that were omitted.
 	MoreProblems  int32 `protobuf:"varint,8,opt,name=more_problems,json=moreProblems,proto3" json:"more_problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -913,33 +914,33 @@ func (x *Overview) GetMoreProblems() int32 {
 	return 0
 }
 
-// Problem is one thing that is wrong.
+// Problem is an entry in the overview's problem list.
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Type  ProblemType            `protobuf:"varint,1,opt,name=type,proto3,enum=heddle.v1.ProblemType" json:"type,omitempty"`
-	// The name of the kind, resource, queue, schedule or token, or the id of a run.
+	// The name of the kind, resource, queue, schedule or token, or the ID of a run.
 	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
-	// What is wrong, in a few words.
+	// A short summary of the problem.
 	Title string `protobuf:"bytes,3,opt,name=title,proto3" json:"title,omitempty"`
-	// The error of the group, or what else is known of the cause. It may be empty.
+	// The failure group's error, or other information about the cause. It may be empty.
 	Cause string `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
-	// Of jobs, or of a schedule's times. Unset for a resource.
+	// The number of affected jobs or schedule occurrences. Unset for a resource.
 	Count *Count `protobuf:"bytes,5,opt,name=count,proto3" json:"count,omitempty"`
-	// When it began. Failures begin anew after an hour without one.
+	// When the problem started. For failures, this is reset after an hour without a failure.
 	First *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=first,proto3" json:"first,omitempty"`
-	// When it last happened; unset for a resource and for a queue.
+	// When the problem last occurred. Unset for a resource or a queue.
 	Last *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=last,proto3" json:"last,omitempty"`
-	// Failures go on if a job waits for a retry, if one failed within five minutes,
-	// or if one failed within 36 hours and no job of the kind has succeeded since.
-	// All other problems are only listed while they go on.
+	// Whether the problem is ongoing. Failures are ongoing if a job is waiting for a retry, if a job failed within the
+	// last five minutes, or if a job failed within the last 36 hours and no job of its kind has succeeded since. Other
+	// problems are listed only while they are ongoing.
 	Ongoing bool `protobuf:"varint,8,opt,name=ongoing,proto3" json:"ongoing,omitempty"`
-	// Where the admin page shows it, such as "/limits?prefix=smtp".
+	// The admin page path that shows the problem, such as "/limits?prefix=smtp".
 	Path string `protobuf:"bytes,9,opt,name=path,proto3" json:"path,omitempty"`
 	// Only for failures and stuck flows.
 	Failures *FailureGroup `protobuf:"bytes,10,opt,name=failures,proto3" json:"failures,omitempty"`
-	// When a resource opens again.
+	// When a closed resource reopens.
 	Until *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`
-	// Only for marked flows.
+	// The compensation status. Set only for PROBLEM_TYPE_MARKED.
 	Mark          Mark `protobuf:"varint,12,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1150,7 +1151,7 @@ type Minute struct {
 	Failed    int64                  `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
 	Cancelled int64                  `protobuf:"varint,4,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	Retried   int64                  `protobuf:"varint,5,opt,name=retried,proto3" json:"retried,omitempty"`
-	// Mean run and wait of the jobs that ended, in microseconds.
+	// The mean run time and wait time of the finished jobs, in microseconds.
 	RunUs         int64 `protobuf:"varint,6,opt,name=run_us,json=runUs,proto3" json:"run_us,omitempty"`
 	WaitUs        int64 `protobuf:"varint,7,opt,name=wait_us,json=waitUs,proto3" json:"wait_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1320,31 +1321,31 @@ func (x *OpenSample) GetBlocked() int64 {
 	return 0
 }
 
-// FailureGroup is jobs of one kind whose errors differ only in numbers, ids,
-// email addresses and quoted words. They have failed for good, or their last
-// attempt has failed and they have more. Status codes tell groups apart.
+// FailureGroup describes jobs of one kind whose errors differ only in numbers, IDs, email addresses and quoted strings.
+// Errors with different status codes form separate groups. A group includes both jobs that failed permanently and jobs
+// that are retrying after a failed attempt.
 type FailureGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// The error with what differs replaced by "…".
+	// The error message, with its variable parts replaced by "…".
 	Error string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	Jobs  *Count                 `protobuf:"bytes,3,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	First *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=first,proto3" json:"first,omitempty"`
 	Last  *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last,proto3" json:"last,omitempty"`
-	// One of them, as "<workflow id>/<node>".
+	// The ID of an example job, as "<workflow id>/<node>".
 	Example string `protobuf:"bytes,6,opt,name=example,proto3" json:"example,omitempty"`
 	// How many of the jobs have attempts left.
 	Retrying int64 `protobuf:"varint,7,opt,name=retrying,proto3" json:"retrying,omitempty"`
-	// The resources that all of them use.
+	// The resources that every job in the group uses.
 	Uses []string `protobuf:"bytes,8,rep,name=uses,proto3" json:"uses,omitempty"`
-	// How many of the retrying jobs are due or running, so that running them now changes nothing.
+	// The number of retrying jobs that are already due or running, on which RunNow would have no effect.
 	Due int64 `protobuf:"varint,9,opt,name=due,proto3" json:"due,omitempty"`
-	// Selects the counted jobs that have no attempts left, for an operation such as a retry. It omits resolved jobs.
-	// It is unset if there are none or their error is empty, and in the response of StatsService.Failures.
+	// A filter that selects the group's unresolved jobs with no attempts left, for use in a bulk operation such as a
+	// retry. Unset if there are no such jobs or their error is empty. StatsService.Failures never sets it.
 	Filter *JobFilter `protobuf:"bytes,10,opt,name=filter,proto3" json:"filter,omitempty"`
-	// How many of the jobs are in a batch or workflow that has succeeded in spite of them.
+	// The number of jobs whose batch or workflow succeeded despite their failure.
 	Tolerated int64 `protobuf:"varint,11,opt,name=tolerated,proto3" json:"tolerated,omitempty"`
-	// The first line of the error, if all of the jobs have the same.
+	// The first line of the error, if it is identical for all jobs in the group.
 	CommonError   string `protobuf:"bytes,12,opt,name=common_error,json=commonError,proto3" json:"common_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1469,7 +1470,7 @@ type WorkflowSight struct {
 	Workflow *Workflow              `protobuf:"bytes,1,opt,name=workflow,proto3" json:"workflow,omitempty"`
 	// Counts and states of the cards that changed since the view's cursor.
 	Cards []*CardCounts `protobuf:"bytes,2,rep,name=cards,proto3" json:"cards,omitempty"`
-	// If this value has changed, the graph has grown: fetch it again.
+	// Changes when nodes are added to the graph. Fetch the graph again when it does.
 	GraphVersion  int32 `protobuf:"varint,3,opt,name=graph_version,json=graphVersion,proto3" json:"graph_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -29,17 +29,18 @@ const (
 	Action_ACTION_RETRY       Action = 1
 	Action_ACTION_CANCEL      Action = 2
 	Action_ACTION_DISMISS     Action = 3
-	// Removes lone jobs and whole workflows that have ended.
+	// Deletes finished standalone jobs and entire finished workflows.
 	Action_ACTION_DELETE Action = 4
-	// Makes scheduled and retryable jobs due, as JobService.RunNow does. It takes parked flows too if they are named, if
-	// the filter asks for blocked jobs, or if it is about flows: by their kind, their key or where they stand.
+	// Makes scheduled and retryable jobs due, as JobService.RunNow does. It also wakes waiting flows if they are selected
+	// by ID, if the filter selects blocked jobs, or if the filter selects flows by kind, key or current position.
 	Action_ACTION_RUN_NOW Action = 5
-	// Dismisses the marks of flows, as WorkflowService.DismissMark does.
+	// Dismisses the compensation statuses of flows, as WorkflowService.DismissMark does.
 	Action_ACTION_DISMISS_MARK Action = 6
-	// Posts one message to each open flow. The id of the message is that of the operation, so no flow gets it twice.
+	// Posts one message to each unfinished flow. The operation ID is used as the message ID, so no flow gets the message
+	// twice.
 	Action_ACTION_POST Action = 7
-	// Lets flows forget a call and all later ones, and run again from there, as RetryRequest.from_call does. It takes
-	// open flows and ended ones, also those that have succeeded.
+	// Restarts flows from a given call, discarding that call and all later ones, as RetryRequest.from_call does. It
+	// applies to both unfinished and finished flows, including flows that succeeded.
 	Action_ACTION_RETRY_FROM Action = 8
 )
 
@@ -96,21 +97,23 @@ func (Action) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{0}
 }
 
-// Selection names jobs: a list of ids, a filter, or all.
+// Selection specifies the jobs for an operation: a list of IDs, a filter, or all jobs.
 type Selection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "<workflow id>/<node>", at most 10,000.
+	// Job IDs in the form "<workflow id>/<node>", at most 10,000.
 	Ids []string `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
-	// A filter without any condition is refused; to select every job, set all.
+	// A filter without conditions is rejected. To select every job, set `all`.
 	Filter *JobFilter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Every job to which the action applies.
+	// Selects every job to which the action applies.
 	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
-	// For delete: the last run of a chain takes the earlier ones with it, and the id of any run stands for all of them.
-	// If the filter has only a unique key, tag, key, tenant or text in the arguments, and nothing fails, the engine erases
-	// those words in the end, in this operation and in those before it. After a failure, it passes over all chains.
+	// For ACTION_DELETE. If true, all runs of a flow that continued as new (a chain) are deleted together: selecting the
+	// last run, or the ID of any run, selects the whole chain. After any failure, the operation skips all chains.
+	//
+	// If the filter uses only `unique`, `tag`, `key`, `tenant` or `args`, and the operation finishes without failures,
+	// the engine redacts those search terms from the records of this operation and earlier ones.
 	WholeFlows bool `protobuf:"varint,4,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
-	// For cancel and delete with filter.tag: the jobs of a workflow that has the tag count as having it too. If the filter has
-	// no other condition, such a workflow is cancelled as a whole.
+	// For ACTION_CANCEL and ACTION_DELETE with filter.tag. If true, a job also matches if its workflow has the tag. If
+	// the filter has no other condition, a cancellation applies to the whole tagged workflow.
 	TaggedWorkflows bool `protobuf:"varint,5,opt,name=tagged_workflows,json=taggedWorkflows,proto3" json:"tagged_workflows,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -187,34 +190,35 @@ type Operation struct {
 	Action    Action                 `protobuf:"varint,2,opt,name=action,proto3,enum=heddle.v1.Action" json:"action,omitempty"`
 	Selection *Selection             `protobuf:"bytes,3,opt,name=selection,proto3" json:"selection,omitempty"`
 	Note      string                 `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
-	// Who started it: the token's name, or "anonymous".
+	// Who started the operation: the token's name, or "anonymous".
 	Author     string                 `protobuf:"bytes,5,opt,name=author,proto3" json:"author,omitempty"`
 	CreatedAt  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	// Number of jobs found when it started, for delete with all other jobs of
-	// their workflows. If more is set, there are at least this many.
+	// The number of jobs that matched when the operation started. For ACTION_DELETE, it includes all other jobs in their
+	// workflows. If `more` is true, this is a lower bound.
 	Total int64 `protobuf:"varint,8,opt,name=total,proto3" json:"total,omitempty"`
 	More  bool  `protobuf:"varint,9,opt,name=more,proto3" json:"more,omitempty"`
-	// Jobs processed, jobs changed, jobs to which it no longer applied, and
-	// failures.
+	// The numbers of jobs that were processed (`done`), changed (`changed`) and skipped because the action no longer
+	// applied (`passed_over`), and the number of failures (`failed`).
 	Done       int64 `protobuf:"varint,10,opt,name=done,proto3" json:"done,omitempty"`
 	Changed    int64 `protobuf:"varint,11,opt,name=changed,proto3" json:"changed,omitempty"`
 	PassedOver int64 `protobuf:"varint,12,opt,name=passed_over,json=passedOver,proto3" json:"passed_over,omitempty"`
 	Failed     int64 `protobuf:"varint,13,opt,name=failed,proto3" json:"failed,omitempty"`
-	// The text of the first failure.
+	// The error message of the first failure.
 	Error         string `protobuf:"bytes,14,opt,name=error,proto3" json:"error,omitempty"`
 	StopRequested bool   `protobuf:"varint,15,opt,name=stop_requested,json=stopRequested,proto3" json:"stop_requested,omitempty"`
-	// Who stopped it.
+	// Who stopped the operation.
 	StoppedBy string `protobuf:"bytes,16,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
-	// The jobs that a retry has tried first, and whether it is waiting for them. If one of them does not
-	// succeed, stop_requested is set without stopped_by, and error says why.
+	// The jobs that were retried first as a trial (see try_first), and whether the operation is still waiting for them.
+	// If a trial job does not succeed, stop_requested is set without stopped_by, and `error` explains why.
 	Tried  []string `protobuf:"bytes,17,rep,name=tried,proto3" json:"tried,omitempty"`
 	Trying bool     `protobuf:"varint,18,opt,name=trying,proto3" json:"trying,omitempty"`
 	// As in OperationServiceStartRequest.
 	Force    bool   `protobuf:"varint,19,opt,name=force,proto3" json:"force,omitempty"`
 	Signal   string `protobuf:"bytes,20,opt,name=signal,proto3" json:"signal,omitempty"`
 	FromCall string `protobuf:"bytes,21,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
-	// The remaining jobs are in runs of schedules that must not overlap. They are retried in turn, the earliest time first.
+	// True if the remaining jobs belong to scheduled runs that must not overlap. The runs are retried one at a time,
+	// earliest occurrence first.
 	InTurn        bool `protobuf:"varint,22,opt,name=in_turn,json=inTurn,proto3" json:"in_turn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -408,10 +412,10 @@ type OperationServiceCountRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Action    Action                 `protobuf:"varint,1,opt,name=action,proto3,enum=heddle.v1.Action" json:"action,omitempty"`
 	Selection *Selection             `protobuf:"bytes,2,opt,name=selection,proto3" json:"selection,omitempty"`
-	// For cancel: as in OperationServiceStartRequest.
+	// For ACTION_CANCEL, as in OperationServiceStartRequest.
 	Force bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
-	// For cancel: count as for WorkflowService/Cancel of this node, which spares only the cleanup nodes inside it.
-	// 0: count as for an operation.
+	// For ACTION_CANCEL. If set, jobs are counted as if WorkflowService.Cancel were called on this node, which spares
+	// only the cleanup nodes inside it. If 0, jobs are counted as for a bulk operation.
 	CancelledNode int32 `protobuf:"varint,4,opt,name=cancelled_node,json=cancelledNode,proto3" json:"cancelled_node,omitempty"`
 	// As in OperationServiceStartRequest.
 	Downstream    bool   `protobuf:"varint,5,opt,name=downstream,proto3" json:"downstream,omitempty"`
@@ -502,26 +506,26 @@ func (x *OperationServiceCountRequest) GetSignal() string {
 
 type OperationServiceCountResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Jobs that would change. Delete removes workflows as a whole, so it counts
-	// all of their jobs. If more is set, there are at least this many.
+	// The number of jobs that would change. ACTION_DELETE removes entire workflows, so it counts all of their jobs. If
+	// `more` is true, this is a lower bound.
 	Jobs int64 `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	More bool  `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
-	// Workflows that these jobs are in; lone jobs are in none.
+	// The number of workflows that contain these jobs. Standalone jobs are not counted.
 	Workflows int64 `protobuf:"varint,3,opt,name=workflows,proto3" json:"workflows,omitempty"`
-	// Jobs that a cancel leaves alone, because they clean up and force is not set.
+	// The number of cleanup jobs that would not be cancelled, because `force` is not set.
 	Spared int64 `protobuf:"varint,4,opt,name=spared,proto3" json:"spared,omitempty"`
-	// For delete: how many flows with a mark that is a problem it would remove.
+	// For ACTION_DELETE, the number of affected flows whose compensation status still needs attention.
 	OpenMarks int64 `protobuf:"varint,5,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
-	// What else to know before the operation starts, in sentences: which calls flows would repeat, what force would
-	// skip, and why jobs that match would be left alone.
+	// Human-readable notes to review before starting the operation: which calls flows would repeat, what `force` would
+	// skip, and why matching jobs would be skipped.
 	Notes []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
 	// As in Plan.
 	Repeats int64 `protobuf:"varint,7,opt,name=repeats,proto3" json:"repeats,omitempty"`
-	// Jobs that match, and that it would leave alone. They include the spared ones.
+	// The number of matching jobs that the operation would skip, including those in `spared`.
 	PassedOver int64 `protobuf:"varint,8,opt,name=passed_over,json=passedOver,proto3" json:"passed_over,omitempty"`
-	// How many workflows it takes because of Selection.tagged_workflows. Their jobs are in jobs.
+	// The number of workflows selected through Selection.tagged_workflows. Their jobs are included in `jobs`.
 	TaggedWorkflows int64 `protobuf:"varint,20,opt,name=tagged_workflows,json=taggedWorkflows,proto3" json:"tagged_workflows,omitempty"`
-	// For cancel and delete.
+	// Set for ACTION_CANCEL and ACTION_DELETE.
 	StartedRuns   *StartedRuns `protobuf:"bytes,21,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -627,13 +631,13 @@ func (x *OperationServiceCountResponse) GetStartedRuns() *StartedRuns {
 	return nil
 }
 
-// StartedRuns are runs that a cancel or delete leaves alone, although the runs that it is about have started them, directly
-// or through others. For a cancel, they are only the open ones.
+// StartedRuns lists runs that the selected runs started, directly or indirectly, but that will not be cancelled or
+// deleted with them. For a cancellation, only unfinished runs are listed.
 type StartedRuns struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At most 200.
 	Runs []*StartedRun `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
-	// There may be others.
+	// True if the list may be incomplete.
 	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -685,13 +689,13 @@ func (x *StartedRuns) GetMore() bool {
 
 type StartedRun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// For a flow, the id of its live run.
+	// The run ID. For a flow, this is the ID of its current run.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The kind of its first job.
+	// The kind of the run's first job.
 	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	// Its unique key. If it has one, others may have joined it or sent messages to it.
+	// The run's unique key. If it has one, other callers may have joined the run or sent messages to it.
 	Unique string `protobuf:"bytes,3,opt,name=unique,proto3" json:"unique,omitempty"`
-	// It has not ended.
+	// True if the run is unfinished.
 	Open          bool `protobuf:"varint,4,opt,name=open,proto3" json:"open,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -757,25 +761,28 @@ func (x *StartedRun) GetOpen() bool {
 
 type OperationServiceStartRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// UUIDv7 chosen by the caller. A second call with the same id starts nothing.
+	// A UUIDv7 chosen by the caller. Repeating a request with the same ID does not start another operation.
 	Id        string     `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Action    Action     `protobuf:"varint,2,opt,name=action,proto3,enum=heddle.v1.Action" json:"action,omitempty"`
 	Selection *Selection `protobuf:"bytes,3,opt,name=selection,proto3" json:"selection,omitempty"`
 	Note      string     `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
-	// For retry: also rerun what already ran after the jobs.
+	// For ACTION_RETRY. If true, downstream nodes that have already run are run again too.
 	Downstream bool `protobuf:"varint,5,opt,name=downstream,proto3" json:"downstream,omitempty"`
-	// For cancel: also cancel nodes marked as cleanup, the calls of undo functions, and what is inside them. Flows then end
-	// without their undo functions. Without force, such jobs count as passed over.
+	// For ACTION_CANCEL. If true, the operation also cancels cleanup nodes, calls made by undo functions, and everything
+	// inside them. Flows then finish without running their undo functions. If false, those jobs are skipped, and counted
+	// in Operation.passed_over.
 	Force bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
-	// For retry, without downstream: retry so many jobs first, at most 100, and wait for their ends. The
-	// others follow only if none of them fails or is cancelled. 0: retry all at once.
+	// For ACTION_RETRY without `downstream`. The number of jobs to retry first as a trial, at most 100. The operation
+	// waits for the trial jobs to finish, and retries the rest only if none of them failed or was cancelled. If 0, there
+	// is no trial.
 	TryFirst int32 `protobuf:"varint,7,opt,name=try_first,json=tryFirst,proto3" json:"try_first,omitempty"`
-	// For post: the signal, and the value as JSON text.
+	// For ACTION_POST, the signal name and the value as JSON text.
 	Signal    string `protobuf:"bytes,8,opt,name=signal,proto3" json:"signal,omitempty"`
 	ValueJson string `protobuf:"bytes,9,opt,name=value_json,json=valueJson,proto3" json:"value_json,omitempty"`
-	// For post: as in PostRequest.
+	// For ACTION_POST, as in PostRequest.
 	Headers map[string]string `protobuf:"bytes,60,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// For retry from: the name of the call, without its number. Each flow goes back to its last call of that name.
+	// For ACTION_RETRY_FROM, the call name without its number suffix. Each flow restarts from its last call with this
+	// name.
 	FromCall      string `protobuf:"bytes,10,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1023,7 +1030,7 @@ func (x *OperationServiceGetResponse) GetOperation() *Operation {
 type OperationServiceListRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Running bool                   `protobuf:"varint,1,opt,name=running,proto3" json:"running,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize      int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1215,7 +1222,7 @@ func (*OperationServiceStopResponse) Descriptor() ([]byte, []int) {
 
 type OperationServicePlanRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 10. Each is planned by itself, as if the others were not there.
+	// 1 to 10 commands. Each is planned independently of the others.
 	Commands      []*PlannedCommand `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1258,7 +1265,7 @@ func (x *OperationServicePlanRequest) GetCommands() []*PlannedCommand {
 	return nil
 }
 
-// PlannedCommand is the request of a command that is only to be planned.
+// PlannedCommand is a request to evaluate without executing it.
 type PlannedCommand struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Command:
@@ -1455,7 +1462,7 @@ func (*PlannedCommand_Rerun) isPlannedCommand_Command() {}
 
 type OperationServicePlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One for each command, in their order.
+	// One plan per command, in request order.
 	Plans         []*Plan `protobuf:"bytes,1,rep,name=plans,proto3" json:"plans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1498,26 +1505,28 @@ func (x *OperationServicePlanResponse) GetPlans() []*Plan {
 	return nil
 }
 
-// Plan is what a command would do now.
+// Plan describes what a command would do if it ran now.
 type Plan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Why it would be refused or would change nothing. Empty: it would be carried out.
+	// Why the command would be rejected or have no effect. Empty if it would be executed.
 	Refused string `protobuf:"bytes,1,opt,name=refused,proto3" json:"refused,omitempty"`
-	// How many jobs it would change. If more is set, there are at least this many, and the notes may be incomplete.
+	// The number of jobs that the command would change. If `more` is true, this is a lower bound, and `notes` may be
+	// incomplete.
 	Jobs int64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	More bool  `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
-	// What else to know before the command, in sentences, as in OperationServiceCountResponse.
+	// Human-readable notes to review before running the command, as in OperationServiceCountResponse.
 	Notes []string `protobuf:"bytes,4,rep,name=notes,proto3" json:"notes,omitempty"`
-	// How many jobs, steps and calls that have succeeded would be done again. Ask before a command that repeats any.
+	// The number of succeeded jobs, steps and calls that would run again. If it is not 0, ask the user for confirmation.
 	Repeats int64 `protobuf:"varint,5,opt,name=repeats,proto3" json:"repeats,omitempty"`
-	// For the cancel of a whole run, and for delete.
+	// Set when cancelling a whole run, and when deleting.
 	StartedRuns *StartedRuns `protobuf:"bytes,20,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
-	// How many cancelled jobs and flows would go on after all. Ask before a command that takes back a cancel.
+	// The number of cancelled jobs and flows that would resume. If it is not 0, ask the user for confirmation.
 	CancelsTakenBack int64 `protobuf:"varint,6,opt,name=cancels_taken_back,json=cancelsTakenBack,proto3" json:"cancels_taken_back,omitempty"`
-	// How many of the jobs a person has resolved; see JobFilter.resolved. In a large batch, there may be more.
+	// The number of affected jobs that were manually resolved; see JobFilter.resolved. In a large batch, the actual
+	// number may be higher.
 	Resolved int64 `protobuf:"varint,7,opt,name=resolved,proto3" json:"resolved,omitempty"`
-	// Set if other work, such as a refund, started after the failure being retried. It names that work, and is
-	// also among the notes. Do not recommend such a retry.
+	// Set if other work, such as a refund, started after the failure being retried. The warning names that work, and is
+	// also included in `notes`. Clients should not recommend a retry that has this warning.
 	RetryWarning  string `protobuf:"bytes,8,opt,name=retry_warning,json=retryWarning,proto3" json:"retry_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

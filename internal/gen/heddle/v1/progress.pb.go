@@ -25,15 +25,14 @@ const (
 
 type ProgressServiceGetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// With a read token it may be empty: then it is the token's.
+	// Optional with a read token, in which case it defaults to the token's workflow.
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// A node by its path or number. Neither: the whole workflow.
+	// Selects a node by path or number. If neither is set, the whole workflow is selected.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Node int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// The value of the last answer: the next one comes once something has changed, or
-	// after wait.
+	// The `seen` value from the previous response. The request then blocks until something changes or `wait` expires.
 	Seen string `protobuf:"bytes,4,opt,name=seen,proto3" json:"seen,omitempty"`
-	// At most 60 s. 0: answer at once.
+	// How long to wait for a change, at most 60 s. If 0, the engine responds immediately.
 	Wait          *durationpb.Duration `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -107,8 +106,8 @@ func (x *ProgressServiceGetRequest) GetWait() *durationpb.Duration {
 type ProgressServiceGetResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State State                  `protobuf:"varint,1,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// The sum of all jobs that have told of their progress. Unset: none has. The note is
-	// only there if it is one job.
+	// The total progress of all jobs that have reported progress. Unset if none has. The note is included only for a
+	// single job.
 	Progress *JobProgress `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
 	// The jobs of a workflow, by state. Unset for a node.
 	Jobs          *Counts `protobuf:"bytes,3,opt,name=jobs,proto3" json:"jobs,omitempty"`
@@ -178,13 +177,13 @@ func (x *ProgressServiceGetResponse) GetSeen() string {
 type ProgressServiceLogsRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// A job or batch by its path or number. Neither: all jobs of the workflow.
+	// Selects a job or batch by path or number. If neither is set, all jobs in the workflow are selected.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Node int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// Continue behind the last answer: its "next".
+	// To continue reading, set this to the `next` value of the previous response.
 	After int64 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
-	// How long to wait if there are no lines, at most 60 s. 0: answer at once. The answer
-	// comes earlier if all has ended.
+	// How long to wait if there are no lines, at most 60 s. If 0, the engine responds immediately. The request returns
+	// early if all selected work has finished.
 	Wait          *durationpb.Duration `protobuf:"bytes,5,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -259,9 +258,10 @@ type ProgressServiceLogsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lines []*LogLine             `protobuf:"bytes,1,rep,name=lines,proto3" json:"lines,omitempty"`
 	Next  int64                  `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
-	// There are more lines already.
+	// True if more lines are already available.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
-	// All has ended, and no line has come for two seconds. Only told to who waits.
+	// True if all selected work has finished, and no line has arrived for two seconds. Set only if the request has a
+	// `wait`.
 	Ended         bool `protobuf:"varint,4,opt,name=ended,proto3" json:"ended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -329,12 +329,12 @@ type LogLine struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Node    int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	Attempt int32                  `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// Tells attempts with the same number apart, such as those before and after a snooze.
+	// Distinguishes attempts that have the same number, such as those before and after a snooze.
 	Lease uint64 `protobuf:"varint,3,opt,name=lease,proto3" json:"lease,omitempty"`
-	// Counted from 1 in each attempt. Numbers that are missing were dropped.
+	// The line number, starting at 1 in each attempt. A gap means that lines were dropped.
 	Number int64                  `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
 	At     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=at,proto3" json:"at,omitempty"`
-	// debug, info, warn or error; with a distance, such as info+2, for levels between.
+	// The log level: debug, info, warn or error. Intermediate levels have an offset, as in info+2.
 	Level         string `protobuf:"bytes,6,opt,name=level,proto3" json:"level,omitempty"`
 	Text          string `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -422,9 +422,9 @@ func (x *LogLine) GetText() string {
 
 type ProgressServicePublishedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// With a read token, these two may be empty: then they are the token's.
+	// With a read token, workflow_id and `path` are optional, and default to the token's values.
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Path of the flow in its run. Empty: the run itself.
+	// The path of the flow within its run. If empty, the run itself is the flow.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	// As in ProgressServiceGetRequest.
 	Seen          string               `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
@@ -495,12 +495,12 @@ type ProgressServicePublishedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The run that was read.
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// False: the flow has not published anything yet.
+	// False if the flow has not published any state yet.
 	Published bool   `protobuf:"varint,2,opt,name=published,proto3" json:"published,omitempty"`
 	State     []byte `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
-	// The state as text, where it is JSON; only in answers that are JSON themselves.
+	// `state` as text, if it is JSON. Set only in JSON responses.
 	StateJson string `protobuf:"bytes,4,opt,name=state_json,json=stateJson,proto3" json:"state_json,omitempty"`
-	// Set once the flow has ended. The state is then its last one.
+	// Set once the flow has finished. `state` is then final.
 	Outcome       Outcome `protobuf:"varint,5,opt,name=outcome,proto3,enum=heddle.v1.Outcome" json:"outcome,omitempty"`
 	Seen          string  `protobuf:"bytes,6,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -582,10 +582,9 @@ func (x *ProgressServicePublishedResponse) GetSeen() string {
 type ProgressServiceCreateTokenRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// How long the token works, at most 30 days. 0: until an hour after the workflow has
-	// ended.
+	// How long the token is valid, at most 30 days. If 0, it expires one hour after the workflow finishes.
 	ValidFor *durationpb.Duration `protobuf:"bytes,2,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"`
-	// The token can also call Published, for the flow at published_path. The empty path is the run itself.
+	// If true, the token can also call Published for the flow at published_path. An empty path refers to the run itself.
 	Published     bool   `protobuf:"varint,60,opt,name=published,proto3" json:"published,omitempty"`
 	PublishedPath string `protobuf:"bytes,61,opt,name=published_path,json=publishedPath,proto3" json:"published_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -654,7 +653,7 @@ type ProgressServiceCreateTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// To be sent as "Authorization: Bearer <token>".
 	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// The token can call Published. An engine that does not know that method leaves this false.
+	// True if the token can call Published. Engines that do not support that method leave this false.
 	Published     bool `protobuf:"varint,60,opt,name=published,proto3" json:"published,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

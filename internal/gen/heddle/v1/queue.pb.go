@@ -22,14 +22,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// JobOrder is an order for the jobs of one workflow. Jobs that are equal in it follow their numbers.
+// JobOrder is a sort order for the jobs of one workflow. Ties are broken by node number.
 type JobOrder int32
 
 const (
 	// The newest first.
 	JobOrder_JOB_ORDER_UNSPECIFIED  JobOrder = 0
 	JobOrder_JOB_ORDER_FAILED_FIRST JobOrder = 1
-	// By the duration of the last attempt. Flows and open jobs come last.
+	// Sorts by the duration of the last attempt. Flows and unfinished jobs come last.
 	JobOrder_JOB_ORDER_SLOWEST_FIRST JobOrder = 2
 )
 
@@ -78,15 +78,15 @@ type Queue struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Paused bool                   `protobuf:"varint,2,opt,name=paused,proto3" json:"paused,omitempty"`
-	// Number of jobs that are due and waiting. It is counted up to 10,000, or
-	// less if there are hundreds of queues; `more` says that there are more.
+	// The number of jobs that are due and waiting. The count is capped at 10,000, or lower if there are hundreds of
+	// queues. `more` is true if the actual number is higher.
 	Available int64 `protobuf:"varint,3,opt,name=available,proto3" json:"available,omitempty"`
 	More      bool  `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
-	// Leased jobs.
+	// The number of jobs that are leased to workers.
 	Running int64 `protobuf:"varint,5,opt,name=running,proto3" json:"running,omitempty"`
 	// Due time of the job that has waited longest.
 	Oldest *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=oldest,proto3" json:"oldest,omitempty"`
-	// Jobs ended per second, over the minute before this one and this one so far.
+	// Jobs finished per second, averaged over the previous minute and the current partial minute.
 	Rate          float64 `protobuf:"fixed64,7,opt,name=rate,proto3" json:"rate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -413,14 +413,14 @@ func (*QueueServiceResumeResponse) Descriptor() ([]byte, []int) {
 
 type JobServiceRetryWithRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "<workflow id>/<node>", or the workflow id alone for a lone job.
+	// The job ID, as "<workflow id>/<node>". For a standalone job, the workflow ID is enough.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The new arguments, as bytes or as JSON text. One of them must be set.
 	Args     []byte `protobuf:"bytes,2,opt,name=args,proto3" json:"args,omitempty"`
 	ArgsJson string `protobuf:"bytes,3,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
-	// The job forgets its steps. A flow needs this, and forgets its calls.
+	// If true, the job's stored steps are discarded. Required for a flow, whose call history is then discarded.
 	Fresh bool `protobuf:"varint,4,opt,name=fresh,proto3" json:"fresh,omitempty"`
-	// Why, for the record.
+	// The reason to record for this action.
 	Note          string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -529,7 +529,7 @@ func (*JobServiceRetryWithResponse) Descriptor() ([]byte, []int) {
 
 type JobServiceGetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "<workflow id>/<node>", or the workflow id alone for a lone job.
+	// The job ID, as "<workflow id>/<node>". For a standalone job, the workflow ID is enough.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -618,27 +618,27 @@ func (x *JobServiceGetResponse) GetJob() *Job {
 
 type JobServiceListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: all.
+	// If empty, this filter is not applied.
 	States []State `protobuf:"varint,1,rep,packed,name=states,proto3,enum=heddle.v1.State" json:"states,omitempty"`
 	// As in JobFilter.
 	Kind       *string `protobuf:"bytes,2,opt,name=kind,proto3,oneof" json:"kind,omitempty"`
 	Queue      *string `protobuf:"bytes,3,opt,name=queue,proto3,oneof" json:"queue,omitempty"`
 	WorkflowId *string `protobuf:"bytes,4,opt,name=workflow_id,json=workflowId,proto3,oneof" json:"workflow_id,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize  int32  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// More conditions; those above hold as well.
+	// Additional conditions. Jobs must match both this filter and the fields above.
 	Filter *JobFilter `protobuf:"bytes,7,opt,name=filter,proto3" json:"filter,omitempty"`
-	// Return the whole arguments of the jobs. If they are large, the page is
-	// shorter.
+	// If true, each job's full arguments are returned. Large arguments reduce the number of jobs per page.
 	WithArgs bool `protobuf:"varint,8,opt,name=with_args,json=withArgs,proto3" json:"with_args,omitempty"`
-	// Return scheduled and retryable jobs in the order in which they are due. This holds if only those states and at most
-	// a kind and a queue are asked for, without with_args, and up to 50,000 jobs are waiting for their time.
+	// If true, scheduled and retryable jobs are sorted by due time. This applies only if the request selects just those
+	// states, has no other filters except kind and queue, and does not set with_args. It also does not apply if more than
+	// 50,000 jobs are waiting to become due.
 	ByDue bool `protobuf:"varint,9,opt,name=by_due,json=byDue,proto3" json:"by_due,omitempty"`
-	// Leave out the jobs that Heddle makes for itself, such as those of locks, unless they have failed or are waiting for a worker.
-	// It has no effect if a kind, a name, a unique key or an id is asked for.
+	// If true, Heddle's internal jobs, such as lock jobs, are omitted unless they failed or are waiting for a worker.
+	// Ignored when filtering by kind, name, unique key or ID.
 	HideInternals bool `protobuf:"varint,10,opt,name=hide_internals,json=hideInternals,proto3" json:"hide_internals,omitempty"`
-	// Needs a workflow_id. Each page may read all jobs of that workflow.
+	// The sort order. Needs workflow_id. The engine may scan all of the workflow's jobs for each page.
 	Order         JobOrder `protobuf:"varint,11,opt,name=order,proto3,enum=heddle.v1.JobOrder" json:"order,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -751,73 +751,79 @@ func (x *JobServiceListRequest) GetOrder() JobOrder {
 	return JobOrder_JOB_ORDER_UNSPECIFIED
 }
 
-// JobFilter selects jobs. A job must match every field that is set. A field
-// that is set to an empty text is refused: it would select every job.
+// JobFilter selects jobs. A job must match every field that is set. Setting a field to an empty string is an error,
+// because it would select every job.
 type JobFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: all.
+	// If empty, this filter is not applied.
 	States     []State `protobuf:"varint,1,rep,packed,name=states,proto3,enum=heddle.v1.State" json:"states,omitempty"`
 	Kind       *string `protobuf:"bytes,2,opt,name=kind,proto3,oneof" json:"kind,omitempty"`
 	Queue      *string `protobuf:"bytes,3,opt,name=queue,proto3,oneof" json:"queue,omitempty"`
 	WorkflowId *string `protobuf:"bytes,4,opt,name=workflow_id,json=workflowId,proto3,oneof" json:"workflow_id,omitempty"`
-	// Number of a batch of that workflow: its direct members. Needs workflow_id;
-	// -1 or unset: no condition; 0: the root.
+	// Matches the direct members of the batch with this node number, where 0 is the root. Needs workflow_id. Ignored if
+	// unset or -1.
 	Batch *int32 `protobuf:"varint,5,opt,name=batch,proto3,oneof" json:"batch,omitempty"`
-	// Words in the error with which the job ended, in upper or lower case.
+	// Text to search for in the job's final error, ignoring case.
 	Error *string `protobuf:"bytes,6,opt,name=error,proto3,oneof" json:"error,omitempty"`
 	Tag   *string `protobuf:"bytes,7,opt,name=tag,proto3,oneof" json:"tag,omitempty"`
 	// Name of the job.
 	Name *string `protobuf:"bytes,8,opt,name=name,proto3,oneof" json:"name,omitempty"`
-	// Created since, and before, by the time in the workflow's id.
+	// Filters by creation time, from `from` (inclusive) to `to` (exclusive). The time is taken from the workflow ID.
 	From *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=from,proto3" json:"from,omitempty"`
 	To   *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=to,proto3" json:"to,omitempty"`
-	// An error as in FailureGroup.error.
+	// Matches an error pattern, as returned in FailureGroup.error.
 	ErrorGroup *string `protobuf:"bytes,11,opt,name=error_group,json=errorGroup,proto3,oneof" json:"error_group,omitempty"`
-	// One job: "<workflow id>/<node>". The workflow id alone finds a lone job, or
-	// all jobs of the workflow.
+	// Matches one job, given as "<workflow id>/<node>". A workflow ID on its own matches a standalone job, or all jobs in
+	// the workflow.
 	Id *string `protobuf:"bytes,12,opt,name=id,proto3,oneof" json:"id,omitempty"`
-	// Ended since, and before. Jobs that have not ended do not match.
+	// Filters by completion time, from ended_from (inclusive) to ended_to (exclusive). Unfinished jobs do not match.
 	EndedFrom *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=ended_from,json=endedFrom,proto3" json:"ended_from,omitempty"`
 	EndedTo   *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=ended_to,json=endedTo,proto3" json:"ended_to,omitempty"`
-	// The unique key with which a job or a flow was submitted on its own. It finds every run of a flow, but not its calls.
+	// Matches standalone jobs and flows with this unique key. It matches every run of a flow, but not the flow's calls.
 	Unique *string `protobuf:"bytes,15,opt,name=unique,proto3,oneof" json:"unique,omitempty"`
 	// A resource that the job uses, such as smtp/example.com.
 	Uses   *string `protobuf:"bytes,16,opt,name=uses,proto3,oneof" json:"uses,omitempty"`
 	Key    *string `protobuf:"bytes,17,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	Tenant *string `protobuf:"bytes,18,opt,name=tenant,proto3,oneof" json:"tenant,omitempty"`
-	// A text in the first 64 KiB of the arguments, in upper or lower case. "customer: 33" also finds that field of JSON. Callers
-	// from whom payloads are hidden may not use it.
+	// Text to search for in the first 64 KiB of the arguments, ignoring case. A value such as "customer: 33" also matches
+	// the corresponding JSON field. Not available to callers who cannot view payloads.
 	Args *string `protobuf:"bytes,19,opt,name=args,proto3,oneof" json:"args,omitempty"`
-	// Only flows with this mark.
+	// Matches flows with this compensation status.
 	Mark *Mark `protobuf:"varint,20,opt,name=mark,proto3,enum=heddle.v1.Mark,oneof" json:"mark,omitempty"`
-	// Only flows whose mark is a problem that nobody has dismissed.
+	// Matches flows whose compensation status needs attention and has not been dismissed.
 	MarkOpen bool `protobuf:"varint,21,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
-	// Only flows that are stuck.
+	// Matches stuck flows.
 	Stuck bool `protobuf:"varint,22,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	// Only open flows that stand at the call of this name, as in Standing. Empty: those that stand at no call.
+	// Matches unfinished flows whose current call has this name; see Standing.call. An empty string matches flows without
+	// a current call.
 	At *string `protobuf:"bytes,23,opt,name=at,proto3,oneof" json:"at,omitempty"`
-	// Only open flows that are waiting for this.
+	// Matches unfinished flows by what they are waiting for.
 	WaitingFor *WaitingFor `protobuf:"varint,24,opt,name=waiting_for,json=waitingFor,proto3,enum=heddle.v1.WaitingFor,oneof" json:"waiting_for,omitempty"`
-	// Only open flows that have stood at their call since, and since before.
+	// Matches unfinished flows that reached their current call between standing_from (inclusive) and standing_to
+	// (exclusive).
 	StandingFrom *timestamppb.Timestamp `protobuf:"bytes,25,opt,name=standing_from,json=standingFrom,proto3" json:"standing_from,omitempty"`
 	StandingTo   *timestamppb.Timestamp `protobuf:"bytes,26,opt,name=standing_to,json=standingTo,proto3" json:"standing_to,omitempty"`
-	// Only open flows that are undoing their work, or only those that are not.
+	// If true, matches unfinished flows that are running their undo functions. If false, matches those that are not.
 	Undoing *bool `protobuf:"varint,27,opt,name=undoing,proto3,oneof" json:"undoing,omitempty"`
-	// Only jobs and flows of which an attempt was cut off, so that work may have been done twice.
+	// Matches jobs and flows that had an interrupted attempt, and so may have done some work twice.
 	CutOff bool `protobuf:"varint,28,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
-	// Only jobs and flows whose run had been created at this time, and that had not ended.
+	// Matches jobs and flows that were unfinished at this time, in runs that already existed.
 	OpenAt *timestamppb.Timestamp `protobuf:"bytes,29,opt,name=open_at,json=openAt,proto3" json:"open_at,omitempty"`
-	// Only open flows whose mailbox is filling up.
+	// Matches unfinished flows whose mailbox is filling up.
 	MailboxFilling bool `protobuf:"varint,30,opt,name=mailbox_filling,json=mailboxFilling,proto3" json:"mailbox_filling,omitempty"`
-	// Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
-	// given up or cancelled individually, or whose mark they have dismissed, and those inside such a batch or flow. A retry clears that.
+	// If true, matches failed and cancelled jobs that were manually resolved. If false, matches all other jobs.
+	//
+	// A job is resolved if someone gave up on it, cancelled it individually or dismissed its compensation status. Jobs
+	// inside a resolved batch or flow are also resolved. A retry clears the resolved status.
 	Resolved *bool `protobuf:"varint,31,opt,name=resolved,proto3,oneof" json:"resolved,omitempty"`
-	// Number of a batch: its members and those of its inner batches, without the calls of flows. Needs workflow_id; 0 is the root.
+	// Matches the members of the batch with this node number and of its nested batches, but not flow calls. 0 is the
+	// root. Needs workflow_id.
 	Within *int32 `protobuf:"varint,32,opt,name=within,proto3,oneof" json:"within,omitempty"`
-	// Number of a node: the jobs on the same card of the graph, with a max_cards of 1,000. Needs workflow_id.
+	// Matches the jobs on the same graph card as the node with this number, assuming a max_cards of 1,000. Needs
+	// workflow_id.
 	Card *int32 `protobuf:"varint,33,opt,name=card,proto3,oneof" json:"card,omitempty"`
-	// Only the engine sets this, in a stored operation: the scope of the caller that
-	// has started it. An engine that does not know it refuses the filter.
+	// The scope of the caller that started a bulk operation. Only the engine sets this field, when it stores the
+	// operation. Engines that do not support the field reject the filter.
 	StoredScope   string `protobuf:"bytes,70,opt,name=stored_scope,json=storedScope,proto3" json:"stored_scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1094,9 +1100,10 @@ func (x *JobFilter) GetStoredScope() string {
 type JobServiceGroupsRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Filter *JobFilter             `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// "kind", "queue", "error", "state", or "call", which takes only open flows and groups them by where they stand.
+	// What to group by: "kind", "queue", "error", "state" or "call". "call" includes only unfinished flows, and groups
+	// them by their current call.
 	By string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	Limit         int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1157,9 +1164,9 @@ type JobGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Key   string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Jobs  int64                  `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	// One of them, as "<workflow id>/<node>".
+	// The ID of an example job, as "<workflow id>/<node>".
 	Example string `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
-	// By error or call: the kind.
+	// The job kind, when grouping by error or call.
 	Kind          string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1226,7 +1233,7 @@ func (x *JobGroup) GetKind() string {
 type JobServiceGroupsResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Groups []*JobGroup            `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	// How far back the search got, if it ran out of its budget.
+	// How far back the search reached, if it stopped at its scan limit.
 	SearchedBackTo *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=searched_back_to,json=searchedBackTo,proto3" json:"searched_back_to,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1322,12 +1329,13 @@ func (x *JobServiceRelativesRequest) GetId() string {
 
 type JobServiceRelativesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most 100 each, by number; the totals tell how many there are.
+	// The node's dependencies (`before`) and dependents (`after`), ordered by node number, at most 100 each. before_total
+	// and after_total have the full counts.
 	Before      []*Relative `protobuf:"bytes,1,rep,name=before,proto3" json:"before,omitempty"`
 	After       []*Relative `protobuf:"bytes,2,rep,name=after,proto3" json:"after,omitempty"`
 	BeforeTotal int32       `protobuf:"varint,3,opt,name=before_total,json=beforeTotal,proto3" json:"before_total,omitempty"`
 	AfterTotal  int32       `protobuf:"varint,4,opt,name=after_total,json=afterTotal,proto3" json:"after_total,omitempty"`
-	// The batches around it, from the root inwards; none around a lone job.
+	// The enclosing batches, outermost first. Empty for a standalone job.
 	Around        []*BatchName `protobuf:"bytes,5,rep,name=around,proto3" json:"around,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1403,7 +1411,7 @@ type BatchName struct {
 	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	State State                  `protobuf:"varint,3,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// It is not a batch, but the flow that has called the node.
+	// True if this entry is the flow that called the node, rather than a batch.
 	Flow          bool `protobuf:"varint,4,opt,name=flow,proto3" json:"flow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1477,7 +1485,7 @@ type Relative struct {
 	State State  `protobuf:"varint,4,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	// The outcomes that fire the edge.
 	On uint32 `protobuf:"varint,5,opt,name=on,proto3" json:"on,omitempty"`
-	// Whether the edge has fired or died.
+	// Whether the edge's condition was met (`fired`), or can no longer be met (`died`).
 	Fired         bool `protobuf:"varint,6,opt,name=fired,proto3" json:"fired,omitempty"`
 	Died          bool `protobuf:"varint,7,opt,name=died,proto3" json:"died,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1647,9 +1655,9 @@ type JobServiceListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// How far back the search got, if it ran out of its budget.
+	// How far back the search reached, if it stopped at its scan limit.
 	SearchedBackTo *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=searched_back_to,json=searchedBackTo,proto3" json:"searched_back_to,omitempty"`
-	// The jobs are in the order in which they are due.
+	// True if the jobs are sorted by due time.
 	ByDue         bool `protobuf:"varint,4,opt,name=by_due,json=byDue,proto3" json:"by_due,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1759,20 +1767,24 @@ func (x *JobServiceExplainRequest) GetId() string {
 
 type Reason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "ended", "running", "parents", "batch", "time", "workflow paused",
-	// "queue paused", "no worker for this queue", "no worker for this kind",
-	// "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-	// "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
-	// "run" (it waits for another run), "circle" (runs wait for each other), "declined" (the job waits for newer code),
-	// "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it).
+	// A machine-readable reason. One of "ended", "running", "parents", "batch", "time", "workflow paused", "queue
+	// paused", "no worker for this queue", "no worker for this kind", "limit", "no free slot", "no leader",
+	// "dispatching", "ahead", "overdue", "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits",
+	// "mark", "mailbox", "continued", or one of these:
+	//
+	// - "run": the job is waiting for another run.
+	// - "circle": runs are waiting for each other.
+	// - "declined": the job is waiting for newer code.
+	// - "concurrency": the job's batch is at its concurrency limit.
+	// - "failed fast": the job was stopped because its batch failed fast.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
-	// The same in a sentence.
+	// A human-readable explanation.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// Nodes it waits for ("parents", "batch", "flow"), at most 100.
+	// The nodes that the job is waiting for, at most 100. Set for the codes "parents", "batch" and "flow".
 	Nodes []int32 `protobuf:"varint,3,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
-	// The other runs that the text names, such as the holders of a lock.
+	// Other runs mentioned in `text`, such as the holders of a lock.
 	Runs []*RunName `protobuf:"bytes,4,rep,name=runs,proto3" json:"runs,omitempty"`
-	// With "limit": the name of the resource, if it is closed. Engines before 0.7.0 do not set it.
+	// The resource name, if the code is "limit" and the resource is closed. Engines before 0.7.0 do not set it.
 	ClosedResource string `protobuf:"bytes,5,opt,name=closed_resource,json=closedResource,proto3" json:"closed_resource,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1897,9 +1909,9 @@ func (x *JobServiceExplainResponse) GetReasons() []*Reason {
 
 type JobServiceKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// With cut_off, the answer has only the steps that are in doubt.
+	// If the filter sets cut_off, the response lists only the steps whose outcome is uncertain.
 	Filter *JobFilter `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
-	// 1 to 500 jobs. 0: 50.
+	// The maximum number of jobs per page, 1 to 500. If 0, the default of 50 is used.
 	PageSize      int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1959,7 +1971,7 @@ func (x *JobServiceKeysRequest) GetPageToken() string {
 
 type JobServiceKeysResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A page may be short or empty and still have a next one.
+	// A page may be short or empty even if more pages follow.
 	Work          []*KeyedWork `protobuf:"bytes,1,rep,name=work,proto3" json:"work,omitempty"`
 	NextPageToken string       `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2014,23 +2026,24 @@ func (x *JobServiceKeysResponse) GetNextPageToken() string {
 type KeyedWork struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	IdempotencyKey string                 `protobuf:"bytes,1,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	// The id of the job or flow.
+	// The ID of the job or flow.
 	JobId string `protobuf:"bytes,2,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Kind  string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	// The name of the step. Empty: the job itself.
+	// The step name. Empty if the entry is for the job itself.
 	Step string `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
-	// The unique key of the run, if that has one.
+	// The run's unique key, if it has one.
 	Unique string `protobuf:"bytes,5,opt,name=unique,proto3" json:"unique,omitempty"`
 	State  State  `protobuf:"varint,6,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// An attempt of the job was cut off, or this step may have been running when that happened.
+	// True if an attempt of this job was interrupted, or if this step may have been running during the interruption.
 	CutOff     bool                   `protobuf:"varint,7,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	CreatedAt  *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	// The flow was cut off and has stored no step since. This is the one that other flows of its kind have made next.
-	// If they have made none, step and idempotency_key are empty. With open_at, every open flow has such an entry.
+	// True if the step is a guess, because the flow was interrupted and has not stored a step since. The entry names the
+	// step that other flows of the same kind ran next. If they ran none, `step` and `idempotency_key` are empty. With
+	// open_at, every unfinished flow has a guessed entry.
 	Guessed bool `protobuf:"varint,10,opt,name=guessed,proto3" json:"guessed,omitempty"`
-	// Set if this is a job of a schedule's time that has no run. created_at is that time, and job_id and state are not set.
-	// A flow has no idempotency_key.
+	// The schedule name, if this job belongs to a schedule occurrence that has no run. In that case, created_at is the
+	// time of the occurrence, and `job_id` and `state` are unset. For a flow, idempotency_key is also empty.
 	Schedule      string `protobuf:"bytes,11,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -23,18 +23,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Overlap says what happens at a time at which an earlier run still goes on.
+// Overlap controls what happens when an occurrence is due while an earlier run is still in progress.
 type Overlap int32
 
 const (
-	// The time is skipped.
+	// The occurrence is skipped.
 	Overlap_OVERLAP_UNSPECIFIED Overlap = 0
 	Overlap_OVERLAP_SKIP        Overlap = 1
-	// It starts when the earlier runs have ended.
+	// The new run starts after the earlier runs finish.
 	Overlap_OVERLAP_QUEUE Overlap = 2
-	// It starts beside them.
+	// The new run starts concurrently with the earlier runs.
 	Overlap_OVERLAP_ALLOW Overlap = 3
-	// They are cancelled, and it starts when they have ended.
+	// The earlier runs are cancelled, and the new run starts once they have finished.
 	Overlap_OVERLAP_CANCEL Overlap = 4
 )
 
@@ -83,15 +83,15 @@ func (Overlap) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{0}
 }
 
-// Missed says what happens to times at which no engine ran.
+// Missed controls what happens to occurrences that were due while no engine was running.
 type Missed int32
 
 const (
-	// Only the newest one starts.
+	// Only the most recent missed occurrence runs.
 	Missed_MISSED_UNSPECIFIED Missed = 0
 	Missed_MISSED_ONCE        Missed = 1
 	Missed_MISSED_SKIP        Missed = 2
-	// All of them start, the oldest first, at most 1,000.
+	// All missed occurrences run, oldest first, up to 1,000.
 	Missed_MISSED_ALL Missed = 3
 )
 
@@ -138,19 +138,19 @@ func (Missed) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{1}
 }
 
-// Fate is what became of a time.
+// Fate is the status of a schedule occurrence.
 type Fate int32
 
 const (
 	Fate_FATE_UNSPECIFIED Fate = 0
 	Fate_FATE_STARTED     Fate = 1
-	// It starts when an earlier run ends.
+	// The occurrence is waiting for an earlier run to finish.
 	Fate_FATE_WAITING Fate = 2
-	// An earlier run was still going, or too many times waited.
+	// An earlier run was still in progress, or too many occurrences were waiting.
 	Fate_FATE_SKIPPED Fate = 3
-	// Another run held its unique key.
+	// No new run started, because another run held the unique key.
 	Fate_FATE_JOINED Fate = 4
-	// No engine ran then, it could only start too late, or the schedule was removed.
+	// No engine was running, the run could not start in time, or the schedule was removed.
 	Fate_FATE_MISSED Fate = 5
 	// The run could not be created.
 	Fate_FATE_FAILED Fate = 6
@@ -205,37 +205,38 @@ func (Fate) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_schedule_proto_rawDescGZIP(), []int{2}
 }
 
-// Schedule is what its owner sets.
+// Schedule is the definition of a schedule.
 type Schedule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 200 bytes.
+	// The schedule name, 1 to 200 bytes.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Five fields, or six with seconds first; "@daily" and the like; "@every 90s".
+	// A cron expression with five fields, or six if the first is seconds. Shortcuts such as "@daily" and intervals such
+	// as "@every 90s" are also accepted.
 	Cron string `protobuf:"bytes,2,opt,name=cron,proto3" json:"cron,omitempty"`
-	// Time zone as in "Europe/Berlin". Empty: UTC.
+	// The time zone, such as "Europe/Berlin". If empty, UTC is used.
 	Zone    string  `protobuf:"bytes,3,opt,name=zone,proto3" json:"zone,omitempty"`
 	Overlap Overlap `protobuf:"varint,4,opt,name=overlap,proto3,enum=heddle.v1.Overlap" json:"overlap,omitempty"`
-	// With OVERLAP_QUEUE: how many times may wait, 1 to 1,000. 0: 1, and with
-	// MISSED_ALL all missed times as well.
+	// The maximum number of waiting occurrences for OVERLAP_QUEUE, 1 to 1,000. If 0, one occurrence may wait, plus all
+	// missed occurrences if the schedule uses MISSED_ALL.
 	QueueMax int32  `protobuf:"varint,5,opt,name=queue_max,json=queueMax,proto3" json:"queue_max,omitempty"`
 	Missed   Missed `protobuf:"varint,6,opt,name=missed,proto3,enum=heddle.v1.Missed" json:"missed,omitempty"`
-	// Each time starts up to so much later, always by the same amount, and by less
-	// than half of the time until the next one.
+	// The maximum delay added to each occurrence. The delay is deterministic, and is less than half of the interval to
+	// the next occurrence.
 	Jitter *durationpb.Duration `protobuf:"bytes,7,opt,name=jitter,proto3" json:"jitter,omitempty"`
-	// A time is missed if its first job can only start later than this, counted from
-	// the end of the jitter and of the job's own delay. A run that exists by then is
-	// cancelled. Unset: no limit.
+	// How late an occurrence's first job may start, not counting the jitter and the job's own delay. If the job cannot
+	// start within this time, the occurrence is missed, and any run already created for it is cancelled. If unset, there
+	// is no limit.
 	StartWithin *durationpb.Duration `protobuf:"bytes,8,opt,name=start_within,json=startWithin,proto3" json:"start_within,omitempty"`
-	// No time before start, and none from end on. "@every" counts from start.
-	// Unset: since it was created, and for ever.
+	// The period in which the schedule is active, from `start` (inclusive) to `end` (exclusive). "@every" intervals are
+	// counted from `start`. By default, the period starts when the schedule is created, and never ends.
 	Start *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=start,proto3" json:"start,omitempty"`
 	End   *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=end,proto3" json:"end,omitempty"`
-	// What each run does: a job or a graph of at most 10,000 nodes, without id,
-	// repeat and run_at.
+	// The work to submit for each occurrence: a job, or a graph of at most 10,000 nodes. Leave `id`, `repeat` and
+	// `run_at` unset.
 	Work *Submission `protobuf:"bytes,11,opt,name=work,proto3" json:"work,omitempty"`
-	// The second in which the schedule is created is one of its times, without jitter, unless that is
-	// outside of start and end. It has no effect on a schedule that exists, or that Apply
-	// has deleted and brings back.
+	// If true, the schedule has an additional occurrence, without jitter, in the second when it is created, provided that
+	// this is between `start` and `end`. Ignored for an existing schedule, and for one that Apply deleted and now
+	// restores.
 	RunOnCreate   bool `protobuf:"varint,12,opt,name=run_on_create,json=runOnCreate,proto3" json:"run_on_create,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -355,26 +356,26 @@ func (x *Schedule) GetRunOnCreate() bool {
 	return false
 }
 
-// Fire is a time of a schedule, or several missed ones in a row.
+// Fire records one schedule occurrence, or several consecutive missed occurrences.
 type Fire struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
 	Fate  Fate                   `protobuf:"varint,2,opt,name=fate,proto3,enum=heddle.v1.Fate" json:"fate,omitempty"`
 	// The run that was started, or joined.
 	WorkflowId string `protobuf:"bytes,3,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// When it was decided: a run started so much later than `at`.
+	// When the engine determined the status. For a started run, the difference from `at` is the start delay.
 	DecidedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=decided_at,json=decidedAt,proto3" json:"decided_at,omitempty"`
-	// Why it did not start, or waits.
+	// Why the occurrence did not start, or is waiting.
 	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Number of times, of which `at` is the last and `since` the first.
+	// The number of occurrences that this entry covers. The first was at `since`, and the last at `at`.
 	Times int64                  `protobuf:"varint,6,opt,name=times,proto3" json:"times,omitempty"`
 	Since *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`
-	// Started by Trigger: `at` is no time of the schedule.
+	// True if Trigger started the run. `at` is then not a scheduled time.
 	Triggered bool `protobuf:"varint,8,opt,name=triggered,proto3" json:"triggered,omitempty"`
-	// Started by Backfill.
+	// True if Backfill started the run.
 	Backfilled bool `protobuf:"varint,9,opt,name=backfilled,proto3" json:"backfilled,omitempty"`
-	// Of the run that was started or joined: running, succeeded, failed or cancelled.
-	// Unset: there is none, or it is no longer kept.
+	// The state of the run that was started or joined: running, succeeded, failed or cancelled. Unset if there is no run,
+	// or the run is no longer retained.
 	State         State `protobuf:"varint,10,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -480,12 +481,11 @@ func (x *Fire) GetState() State {
 	return State_STATE_UNSPECIFIED
 }
 
-// NextTime is a time to come.
+// NextTime is an upcoming occurrence.
 type NextTime struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	// A change of clocks moved it: the clock never shows the time that the
-	// expression names.
+	// True if the occurrence was moved because a clock change, such as daylight saving time, skips the scheduled time.
 	Moved         bool `protobuf:"varint,2,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -535,36 +535,34 @@ func (x *NextTime) GetMoved() bool {
 	return false
 }
 
-// ScheduleView is a schedule as people see it.
+// ScheduleView holds a schedule's definition and current status.
 type ScheduleView struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	// The owner that Apply named; empty: none.
+	// The owner that was passed to Apply, if any.
 	Owner string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// The expression in words, as in "every weekday at 02:30".
+	// A description of the cron expression, such as "every weekday at 02:30".
 	Words     string                 `protobuf:"bytes,3,opt,name=words,proto3" json:"words,omitempty"`
 	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	ChangedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=changed_at,json=changedAt,proto3" json:"changed_at,omitempty"`
-	// Unset: not paused.
+	// Unset if the schedule is not paused.
 	PausedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=paused_at,json=pausedAt,proto3" json:"paused_at,omitempty"`
 	Next     []*NextTime            `protobuf:"bytes,7,rep,name=next,proto3" json:"next,omitempty"`
-	// The latest ones, newest first, at most 20.
+	// The most recent occurrences, newest first, at most 20.
 	Fires []*Fire `protobuf:"bytes,8,rep,name=fires,proto3" json:"fires,omitempty"`
-	// Runs that go on, and times that wait.
+	// The IDs of the runs in progress, and the number of waiting occurrences.
 	Running []string `protobuf:"bytes,9,rep,name=running,proto3" json:"running,omitempty"`
 	Waiting int32    `protobuf:"varint,10,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Who paused it, and the note that they left.
+	// Who paused the schedule, and their note.
 	PausedBy  string `protobuf:"bytes,11,opt,name=paused_by,json=pausedBy,proto3" json:"paused_by,omitempty"`
 	PauseNote string `protobuf:"bytes,12,opt,name=pause_note,json=pauseNote,proto3" json:"pause_note,omitempty"`
-	// Every change of the schedule gives it another version. A pause does not.
+	// A version that changes whenever the schedule is modified. Pausing does not change it.
 	Version string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
-	// Where it does something else than it seems to say, as "field: problem; way out".
-	// List leaves them out.
+	// Warnings about settings that may not behave as expected, in the form "field: problem; remedy". Omitted by List.
 	Warnings []string `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// Why no run can start although none is at work: an earlier one waits for the next
-	// attempt of a job. Empty: that is not so.
+	// An explanation, if no new run can start because an earlier run is idle, waiting to retry a job. Otherwise empty.
 	Blocked string `protobuf:"bytes,15,opt,name=blocked,proto3" json:"blocked,omitempty"`
-	// How many of the waiting times belong to a backfill, and the first and the last of those.
+	// The number of waiting occurrences that belong to a backfill, and the times of the first and the last of them.
 	BackfillLeft  int32                  `protobuf:"varint,16,opt,name=backfill_left,json=backfillLeft,proto3" json:"backfill_left,omitempty"`
 	BackfillNext  *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=backfill_next,json=backfillNext,proto3" json:"backfill_next,omitempty"`
 	BackfillLast  *timestamppb.Timestamp `protobuf:"bytes,18,opt,name=backfill_last,json=backfillLast,proto3" json:"backfill_last,omitempty"`
@@ -731,12 +729,12 @@ func (x *ScheduleView) GetBackfillLast() *timestamppb.Timestamp {
 type ScheduleServicePutRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	// What the caller put last does not count: its schedule replaces edits that
-	// others made since. Programs leave it unset, so that a restart keeps edits.
+	// If true, the schedule is replaced even if it is unchanged since the caller's last Put, which discards edits that
+	// others made in the meantime. Applications should leave this unset, so that a restart preserves those edits.
 	Overwrite bool `protobuf:"varint,2,opt,name=overwrite,proto3" json:"overwrite,omitempty"`
-	// The version that the change was made from. If the schedule has another one by
-	// now, the call is refused with aborted. "new": there was no schedule of this
-	// name; if there is one, already_exists. Empty: whatever there is.
+	// The expected version, for optimistic concurrency control. If the schedule has a different version, the request
+	// fails with the code aborted. Pass "new" to fail with already_exists if the schedule exists. If empty, the version
+	// is not checked.
 	Version       string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -795,7 +793,7 @@ func (x *ScheduleServicePutRequest) GetVersion() string {
 
 type ScheduleServicePutResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// False: nothing had changed since the caller's last Put.
+	// False if nothing changed since the caller's last Put.
 	Changed       bool          `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
 	Schedule      *ScheduleView `protobuf:"bytes,2,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -848,11 +846,11 @@ func (x *ScheduleServicePutResponse) GetSchedule() *ScheduleView {
 
 type ScheduleServiceApplyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 200 bytes.
+	// The name of the schedules' owner, 1 to 200 bytes.
 	Owner string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
-	// At most 10,000.
+	// All of the owner's schedules, at most 10,000.
 	Schedules []*Schedule `protobuf:"bytes,2,rep,name=schedules,proto3" json:"schedules,omitempty"`
-	// Only say what would change.
+	// If true, the changes are reported but not applied.
 	DryRun        bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -914,7 +912,7 @@ type ScheduleServiceApplyResponse struct {
 	Created []string               `protobuf:"bytes,1,rep,name=created,proto3" json:"created,omitempty"`
 	Changed []string               `protobuf:"bytes,2,rep,name=changed,proto3" json:"changed,omitempty"`
 	Deleted []string               `protobuf:"bytes,3,rep,name=deleted,proto3" json:"deleted,omitempty"`
-	// About the schedules of the request, in their order.
+	// Warnings about the schedules, in request order.
 	Warnings      []*ScheduleWarning `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1121,10 +1119,10 @@ func (x *ScheduleServiceGetResponse) GetSchedule() *ScheduleView {
 
 type ScheduleServiceListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Words in the name, in upper or lower case. Empty: all.
+	// Text to search for in schedule names, ignoring case. If empty, all names match.
 	Search string `protobuf:"bytes,1,opt,name=search,proto3" json:"search,omitempty"`
 	Owner  string `protobuf:"bytes,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize      int32  `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1191,7 +1189,7 @@ func (x *ScheduleServiceListRequest) GetPageToken() string {
 
 type ScheduleServiceListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Their work is left out.
+	// The schedules, without their `work` field.
 	Schedules     []*ScheduleView `protobuf:"bytes,1,rep,name=schedules,proto3" json:"schedules,omitempty"`
 	NextPageToken string          `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1245,11 +1243,11 @@ func (x *ScheduleServiceListResponse) GetNextPageToken() string {
 type ScheduleServiceRunsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Empty: all.
+	// If empty, this filter is not applied.
 	Fates []Fate                 `protobuf:"varint,2,rep,packed,name=fates,proto3,enum=heddle.v1.Fate" json:"fates,omitempty"`
 	From  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	To    *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize      int32  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1382,9 +1380,9 @@ func (x *ScheduleServiceRunsResponse) GetNextPageToken() string {
 
 type ScheduleServicePreviewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only cron, zone, start and end must be right. The rest counts for the warnings.
+	// Only `cron`, `zone`, `start` and `end` must be valid. The other fields affect only the warnings.
 	Schedule *Schedule `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	// 1 to 100. 0: 10.
+	// The maximum number of results to return, 1 to 100. If 0, the default of 10 is used.
 	Times         int32 `protobuf:"varint,2,opt,name=times,proto3" json:"times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1497,7 +1495,7 @@ func (x *ScheduleServicePreviewResponse) GetWarnings() []string {
 
 type ScheduleServiceCalendarRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Unset: now, and a week later. At most 31 days.
+	// The time range, at most 31 days. `from` defaults to now, and `to` defaults to one week later.
 	From          *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	To            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1551,7 +1549,7 @@ func (x *ScheduleServiceCalendarRequest) GetTo() *timestamppb.Timestamp {
 type CalendarEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Times in a row of the same hour are one entry: the first, and how many.
+	// Consecutive occurrences in the same hour share one entry. `at` is the first occurrence, and `times` is their count.
 	At            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
 	Times         int32                  `protobuf:"varint,3,opt,name=times,proto3" json:"times,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1611,9 +1609,9 @@ func (x *CalendarEntry) GetTimes() int32 {
 
 type ScheduleServiceCalendarResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By time, at most 5,000.
+	// The entries in chronological order, at most 5,000.
 	Entries []*CalendarEntry `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
-	// There are more entries than those given.
+	// True if `entries` was truncated.
 	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1666,8 +1664,8 @@ func (x *ScheduleServiceCalendarResponse) GetMore() bool {
 type ScheduleServiceTriggerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// UUIDv7 of the run, chosen by the caller, which makes the call safe to
-	// repeat. Empty: the engine chooses.
+	// A UUIDv7 for the run, chosen by the caller, which makes the request idempotent. If empty, the engine generates an
+	// ID.
 	WorkflowId    string `protobuf:"bytes,2,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1720,7 +1718,7 @@ func (x *ScheduleServiceTriggerRequest) GetWorkflowId() string {
 type ScheduleServiceTriggerResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Another run held the unique key: this is that run.
+	// True if another run held the unique key. workflow_id then identifies that run.
 	Joined        bool `protobuf:"varint,2,opt,name=joined,proto3" json:"joined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1773,7 +1771,7 @@ func (x *ScheduleServiceTriggerResponse) GetJoined() bool {
 type ScheduleServicePauseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Why, for the record.
+	// The reason to record for this action.
 	Note          string `protobuf:"bytes,2,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1862,7 +1860,7 @@ func (*ScheduleServicePauseResponse) Descriptor() ([]byte, []int) {
 type ScheduleServiceResumeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Also start the newest time that passed in the pause.
+	// If true, the most recent occurrence during the pause is also started.
 	CatchUp       bool `protobuf:"varint,2,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2031,13 +2029,13 @@ func (*ScheduleServiceDeleteResponse) Descriptor() ([]byte, []int) {
 type ScheduleServiceBackfillRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Times from then on, and before then. Unset: until now.
+	// The time range to backfill, from `from` (inclusive) to `to` (exclusive). `to` defaults to now.
 	From *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
 	To   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
-	// How the runs go beside each other and beside others. Unset: one at a time,
-	// whatever the schedule says.
+	// Controls how the backfilled runs overlap with each other and with the schedule's other runs. If unset, they run one
+	// at a time, regardless of the schedule's own setting.
 	Overlap Overlap `protobuf:"varint,4,opt,name=overlap,proto3,enum=heddle.v1.Overlap" json:"overlap,omitempty"`
-	// Only count.
+	// If true, the occurrences are counted but not started.
 	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2110,7 +2108,7 @@ func (x *ScheduleServiceBackfillRequest) GetDryRun() bool {
 
 type ScheduleServiceBackfillResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many times will start.
+	// The number of occurrences that will start.
 	Times         int32 `protobuf:"varint,1,opt,name=times,proto3" json:"times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2199,7 +2197,7 @@ func (x *ScheduleServiceStopBackfillRequest) GetName() string {
 
 type ScheduleServiceStopBackfillResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many times were removed.
+	// The number of occurrences that were removed.
 	Times         int32 `protobuf:"varint,1,opt,name=times,proto3" json:"times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -29,20 +29,20 @@ type Session struct {
 	Worker string                 `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
 	// The worker's process, as reported by the worker.
 	Process string `protobuf:"bytes,3,opt,name=process,proto3" json:"process,omitempty"`
-	// Lost: its jobs are being handed to others.
+	// True if the session was lost, and its jobs are being reassigned to other workers.
 	Closing  bool `protobuf:"varint,4,opt,name=closing,proto3" json:"closing,omitempty"`
 	Draining bool `protobuf:"varint,5,opt,name=draining,proto3" json:"draining,omitempty"`
-	// Jobs it runs now.
+	// The number of jobs that the worker is running.
 	Running int32 `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`
-	// Jobs it takes at once; 0: not known.
+	// The number of jobs that the worker can run concurrently, or 0 if unknown.
 	Slots  int32    `protobuf:"varint,7,opt,name=slots,proto3" json:"slots,omitempty"`
 	Queues []string `protobuf:"bytes,8,rep,name=queues,proto3" json:"queues,omitempty"`
 	Kinds  []string `protobuf:"bytes,9,rep,name=kinds,proto3" json:"kinds,omitempty"`
-	// Unset if this node is not the leader, or has heard none.
+	// The time since the last heartbeat. Unset if this node is not the leader, or has not received a heartbeat.
 	HeartbeatAge *durationpb.Duration   `protobuf:"bytes,10,opt,name=heartbeat_age,json=heartbeatAge,proto3" json:"heartbeat_age,omitempty"`
 	OpenedAt     *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=opened_at,json=openedAt,proto3" json:"opened_at,omitempty"`
 	Version      string                 `protobuf:"bytes,12,opt,name=version,proto3" json:"version,omitempty"`
-	// Jobs it runs, oldest first, at most 20.
+	// The worker's running jobs, oldest first, at most 20.
 	Jobs          []*Job `protobuf:"bytes,13,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -171,7 +171,7 @@ func (x *Session) GetJobs() []*Job {
 
 type SessionServiceListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only this session, with all the jobs it runs (at most 1,000).
+	// If set, only this session is returned, with up to 1,000 of its running jobs.
 	Session       uint64 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -25,13 +25,13 @@ const (
 
 type StatsServiceKindsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Length of the periods, 1 to 60. 0: 5. The present minute is added.
+	// The length of each period in minutes, 1 to 60. If 0, the default of 5 is used. The current partial minute is added.
 	Minutes int32 `protobuf:"varint,1,opt,name=minutes,proto3" json:"minutes,omitempty"`
-	// Only the jobs of this queue. Empty: all.
+	// If set, only jobs in this queue are counted.
 	Queue string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// Only the kinds whose names contain this, in any case.
+	// Filters kinds by a case-insensitive substring of their name.
 	Search string `protobuf:"bytes,3,opt,name=search,proto3" json:"search,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	Limit         int32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -97,9 +97,9 @@ func (x *StatsServiceKindsRequest) GetLimit() int32 {
 
 type StatsServiceKindsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Those that got slower first, then by their failed attempts, then by all.
+	// Kinds that have slowed down come first. The list is then sorted by failed attempts, and then by total attempts.
 	Kinds []*KindStats `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"`
-	// How many more there are.
+	// The number of additional kinds that were omitted.
 	More          int32 `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -149,18 +149,18 @@ func (x *StatsServiceKindsResponse) GetMore() int32 {
 	return 0
 }
 
-// KindStats has no period in which no attempt of the kind ended.
+// KindStats holds the statistics for one job kind. A period is unset if no attempt finished in it.
 type KindStats struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Now   *KindPeriod            `protobuf:"bytes,2,opt,name=now,proto3" json:"now,omitempty"`
-	// An hour earlier. If no attempt ended then, it begins with the first one
-	// that has ended since, and may be shorter.
+	// The period one hour earlier. If no attempt finished then, the period instead starts at the next finished attempt,
+	// and may be shorter.
 	HourEarlier *KindPeriod `protobuf:"bytes,3,opt,name=hour_earlier,json=hourEarlier,proto3" json:"hour_earlier,omitempty"`
 	DayEarlier  *KindPeriod `protobuf:"bytes,4,opt,name=day_earlier,json=dayEarlier,proto3" json:"day_earlier,omitempty"`
-	// How many times as long the attempts run as in an earlier period, if that is
-	// at least twice as long and 10 ms more. Otherwise 0. Medians count from 3
-	// attempts in both periods, the 95th percentiles from 20.
+	// The factor by which attempts have slowed down compared with an earlier period. It is 0 unless they take at least
+	// twice as long and at least 10 ms longer. Medians are compared if both periods have at least 3 attempts, and 95th
+	// percentiles if both have at least 20.
 	Slower        float64 `protobuf:"fixed64,5,opt,name=slower,proto3" json:"slower,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -233,15 +233,15 @@ func (x *KindStats) GetSlower() float64 {
 
 type KindPeriod struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The first minute in which an attempt ended.
+	// The first minute in which an attempt finished.
 	From *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	// Attempts. A failed one was its job's last; a retried one failed, and was not.
+	// Attempt counts. A failure counts as `failed` if it was the job's last attempt, and otherwise as `retried`.
 	Succeeded int64 `protobuf:"varint,2,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Failed    int64 `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
 	Retried   int64 `protobuf:"varint,4,opt,name=retried,proto3" json:"retried,omitempty"`
 	Cancelled int64 `protobuf:"varint,5,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	// The median and the 95th percentile of how long attempts waited once they
-	// were due, and of how long they ran. They may be 6% off. Unset: not known.
+	// The median and 95th percentile of the attempts' queue wait time (measured from when they were due) and run time.
+	// The values are accurate to within 6%, and are unset if unknown.
 	WaitP50       *durationpb.Duration `protobuf:"bytes,6,opt,name=wait_p50,json=waitP50,proto3" json:"wait_p50,omitempty"`
 	WaitP95       *durationpb.Duration `protobuf:"bytes,7,opt,name=wait_p95,json=waitP95,proto3" json:"wait_p95,omitempty"`
 	RunP50        *durationpb.Duration `protobuf:"bytes,8,opt,name=run_p50,json=runP50,proto3" json:"run_p50,omitempty"`
@@ -345,10 +345,10 @@ func (x *KindPeriod) GetRunP95() *durationpb.Duration {
 
 type StatsServiceHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Both unset: the last 24 hours. At most 366 days.
+	// The time range, at most 366 days. If both fields are unset, it is the last 24 hours.
 	From *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	To   *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// Largest number of points to return, 1 to 2000. 0: 300.
+	// The maximum number of points to return, 1 to 2000. If 0, the default of 300 is used.
 	Points        int32  `protobuf:"varint,3,opt,name=points,proto3" json:"points,omitempty"`
 	Queue         string `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
 	Kind          string `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -426,8 +426,7 @@ type StatsServiceHistoryResponse struct {
 	// Points of equal width, oldest first. Points without jobs are included, with
 	// zeros.
 	Points []*Minute `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
-	// Width of a point in minutes. Points that begin more than two days ago are
-	// of whole hours.
+	// The width of each point in minutes. Points that start more than two days ago cover whole hours.
 	WidthMinutes  int32 `protobuf:"varint,2,opt,name=width_minutes,json=widthMinutes,proto3" json:"width_minutes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -481,7 +480,7 @@ type StatsServiceFailuresRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Queue string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	Limit         int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -541,7 +540,7 @@ func (x *StatsServiceFailuresRequest) GetLimit() int32 {
 type StatsServiceFailuresResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Groups []*FailureGroup        `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	// How far back the search got, if it ran out of its budget.
+	// How far back the search reached, if it stopped at its scan limit.
 	SearchedBackTo *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=searched_back_to,json=searchedBackTo,proto3" json:"searched_back_to,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -630,9 +629,9 @@ func (*StatsServiceDatabaseRequest) Descriptor() ([]byte, []int) {
 type DatabaseTable struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// With its indexes, of all days.
+	// The table's size, including its indexes and all daily partitions.
 	Bytes int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Estimated.
+	// The estimated row count.
 	Rows          int64 `protobuf:"varint,3,opt,name=rows,proto3" json:"rows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -695,9 +694,8 @@ type StatsServiceDatabaseResponse struct {
 	Connections    int32                  `protobuf:"varint,2,opt,name=connections,proto3" json:"connections,omitempty"`
 	MaxConnections int32                  `protobuf:"varint,3,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
 	Bytes          int64                  `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// Age of the oldest open transaction of this database, and what it runs or ran
-	// last; unset: there is none. It keeps dead rows from being cleared away.
-	// Prepared transactions count too.
+	// The age of the oldest open transaction in this database, and its current or last statement. Unset if there is none.
+	// Prepared transactions are included. An open transaction prevents Postgres from vacuuming dead rows.
 	OldestTransaction     *durationpb.Duration `protobuf:"bytes,5,opt,name=oldest_transaction,json=oldestTransaction,proto3" json:"oldest_transaction,omitempty"`
 	OldestTransactionWhat string               `protobuf:"bytes,6,opt,name=oldest_transaction_what,json=oldestTransactionWhat,proto3" json:"oldest_transaction_what,omitempty"`
 	// Largest first.

@@ -25,11 +25,11 @@ const (
 type PollFor int32
 
 const (
-	// All kinds of the poll.
+	// All kinds listed in the poll.
 	PollFor_POLL_FOR_UNSPECIFIED PollFor = 0
-	// The kinds that do not begin with "flow:".
+	// Only job kinds, which do not start with "flow:".
 	PollFor_POLL_FOR_JOBS PollFor = 1
-	// The kinds that do.
+	// Only flow kinds, which start with "flow:".
 	PollFor_POLL_FOR_ROUNDS PollFor = 2
 )
 
@@ -79,21 +79,22 @@ type Ending int32
 const (
 	Ending_ENDING_UNSPECIFIED Ending = 0
 	Ending_ENDING_SUCCEEDED   Ending = 1
-	// Failed; the policy decides on another attempt.
+	// The attempt failed. The retry policy determines whether the job is retried.
 	Ending_ENDING_FAILED Ending = 2
-	// Failed for good.
+	// The job failed permanently.
 	Ending_ENDING_FAILED_NO_RETRY Ending = 3
-	// Run again after `after`, uncounted.
+	// The job runs again after the delay in `after`. The attempt is not counted.
 	Ending_ENDING_SNOOZED Ending = 4
 	// The handler cancelled its own job.
 	Ending_ENDING_CANCELLED Ending = 5
-	// Given back at a graceful stop, uncounted, front of its queue. With cut_off, a job whose policy has one attempt fails instead.
+	// The worker returned the job during a graceful shutdown. The job goes to the front of its queue, and the attempt is
+	// not counted. If cut_off is set and the retry policy allows only one attempt, the job fails instead.
 	Ending_ENDING_RELEASED Ending = 6
-	// The attempt ran into its timeout; counted like a failure.
+	// The attempt timed out. It counts as a failed attempt.
 	Ending_ENDING_TIMEOUT Ending = 7
-	// The round of a flow is over, and the flow waits. Not counted.
+	// The replay finished, and the flow is suspended while it waits. The attempt is not counted.
 	Ending_ENDING_PARKED Ending = 8
-	// The handler has skipped its job, and error has the reason. Not for a flow. Needs PollResponse.revision 2.
+	// The handler skipped its job, and `error` has the reason. Not allowed for flows. Needs PollResponse.revision 2.
 	Ending_ENDING_SKIPPED Ending = 9
 )
 
@@ -156,14 +157,14 @@ type ReportStatus int32
 
 const (
 	ReportStatus_REPORT_STATUS_UNSPECIFIED ReportStatus = 0
-	// Durable.
+	// The report is stored durably.
 	ReportStatus_REPORT_STATUS_DONE ReportStatus = 1
-	// The lease is gone: drop the result.
+	// The lease is no longer valid. Discard the result.
 	ReportStatus_REPORT_STATUS_STALE ReportStatus = 2
-	// Not stored, or not known to be stored yet: send the report again.
+	// The report was not stored, or its storage is not confirmed yet. Resend it.
 	ReportStatus_REPORT_STATUS_RETRY ReportStatus = 3
-	// The report itself is at fault (result too large, graph refused): the
-	// message says why; send another one.
+	// The report is invalid, for example because its result is too large or its graph was rejected. The response has the
+	// reason. Send a corrected report.
 	ReportStatus_REPORT_STATUS_INVALID ReportStatus = 4
 )
 
@@ -217,12 +218,11 @@ type OpenSessionRequest struct {
 	// Name of the worker, 1 to 200 bytes; need not be unique.
 	Worker  string `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	// Jobs it takes at once, at least 1.
+	// The number of jobs that the worker runs concurrently, at least 1.
 	Slots int32 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`
-	// Random id of the worker process, by which the engine recognizes a process
-	// that opens another session.
+	// A random ID for the worker process, which lets the engine recognize the process if it opens another session.
 	Process string `protobuf:"bytes,4,opt,name=process,proto3" json:"process,omitempty"`
-	// Asks for a longer ttl than the engine's, of at most an hour. The answer says which one counts.
+	// Requests a session TTL longer than the engine's default, up to one hour. The response has the effective TTL.
 	Ttl           *durationpb.Duration `protobuf:"bytes,75,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -296,10 +296,10 @@ func (x *OpenSessionRequest) GetTtl() *durationpb.Duration {
 type OpenSessionResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	// A session whose last answered heartbeat is older is closed.
+	// The session's time to live. The session is closed if its last acknowledged heartbeat is older than this.
 	Ttl   *durationpb.Duration `protobuf:"bytes,2,opt,name=ttl,proto3" json:"ttl,omitempty"`
 	Epoch uint64               `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// API address of the leader; empty: this one.
+	// The leader's API address. Empty if the responding engine is the leader.
 	Leader        string `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -366,7 +366,8 @@ func (x *OpenSessionResponse) GetLeader() string {
 type QueueWeight struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	// 0 on all: strictly in order. Else at least 1.
+	// The queue's relative weight. If all weights are 0, the queues are polled in strict order. Otherwise, each weight
+	// must be at least 1.
 	Weight        int32 `protobuf:"varint,2,opt,name=weight,proto3" json:"weight,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -425,10 +426,10 @@ type PollRequest struct {
 	Queues  []*QueueWeight `protobuf:"bytes,4,rep,name=queues,proto3" json:"queues,omitempty"`
 	// Kinds this worker has handlers for.
 	Kinds []string `protobuf:"bytes,5,rep,name=kinds,proto3" json:"kinds,omitempty"`
-	// How long to wait for the first job. 0: 30 s; at most 60 s.
+	// How long to wait for the first job, at most 60 s. If 0, the poll waits for 30 s.
 	Wait *durationpb.Duration `protobuf:"bytes,6,opt,name=wait,proto3" json:"wait,omitempty"`
-	// Narrows the poll to some of its kinds. Polls for rounds and for jobs can be open side by side.
-	// An older engine refuses this field in JSON, and ignores it in binary protobuf.
+	// Restricts the poll to jobs or to flow replays. A worker can have polls of both types open concurrently. Older
+	// engines reject this field in JSON, and ignore it in binary protobuf.
 	Only          PollFor `protobuf:"varint,7,opt,name=only,proto3,enum=heddle.v1.PollFor" json:"only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -517,17 +518,19 @@ type PollResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Epoch  uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Leases []*Lease               `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
-	// For flows that need not call ReadCalls: as in FlowState.
+	// The same values as in FlowState, for replays that can skip ReadCalls.
 	NowUs      int64 `protobuf:"varint,3,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"`
 	MaxBody    int32 `protobuf:"varint,4,opt,name=max_body,json=maxBody,proto3" json:"max_body,omitempty"`
 	KeepsNotes bool  `protobuf:"varint,5,opt,name=keeps_notes,json=keepsNotes,proto3" json:"keeps_notes,omitempty"`
 	Together   bool  `protobuf:"varint,7,opt,name=together,proto3" json:"together,omitempty"`
-	// The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload.
+	// True if the engine hides payloads from viewers. Viewers can still see errors, so job errors should not include
+	// payload data.
 	HidesPayloads bool `protobuf:"varint,6,opt,name=hides_payloads,json=hidesPayloads,proto3" json:"hides_payloads,omitempty"`
-	// The revision of this protocol that all engines which may lead know. Some fields say which revision they need.
-	// An older engine refuses such a field in JSON, and ignores it in binary protobuf.
+	// The protocol revision supported by every engine that can become the leader. Some fields document a minimum
+	// revision. Older engines reject those fields in JSON, and ignore them in binary protobuf.
 	Revision int32 `protobuf:"varint,75,opt,name=revision,proto3" json:"revision,omitempty"`
-	// For some of the flows whose last reports in this session had next_read, in the order of their leases.
+	// Prefetched flow states, in lease order. The engine may include a flow's state if the flow's last report in this
+	// session set next_read.
 	States        []*LeasedState `protobuf:"bytes,8,rep,name=states,proto3" json:"states,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -626,7 +629,8 @@ func (x *PollResponse) GetStates() []*LeasedState {
 	return nil
 }
 
-// LeasedState saves a round its first ReadCalls, if that would have asked for the same calls.
+// LeasedState is a prefetched flow state. A replay can skip its first ReadCalls request if that request would match
+// `read`.
 type LeasedState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The index in PollResponse.leases.
@@ -688,7 +692,7 @@ func (x *LeasedState) GetState() *FlowState {
 	return nil
 }
 
-// Lease is a granted job.
+// Lease is a job that the engine has assigned to a worker.
 type Lease struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId []byte                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -705,19 +709,19 @@ type Lease struct {
 	Batch       int32       `protobuf:"varint,11,opt,name=batch,proto3" json:"batch,omitempty"`
 	// Microseconds since the Unix epoch.
 	CreatedUs int64 `protobuf:"varint,17,opt,name=created_us,json=createdUs,proto3" json:"created_us,omitempty"`
-	// Whether the job is alone in its workflow.
+	// Whether the job is the only node in its workflow.
 	Lone     bool  `protobuf:"varint,13,opt,name=lone,proto3" json:"lone,omitempty"`
 	Priority int32 `protobuf:"varint,14,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Time left until the deadline over all attempts. Unset: none.
+	// The time remaining until the job's deadline, which covers all attempts. Unset if there is no deadline.
 	DeadlineIn *durationpb.Duration `protobuf:"bytes,15,opt,name=deadline_in,json=deadlineIn,proto3" json:"deadline_in,omitempty"`
 	// Microseconds since the Unix epoch.
 	RunAtUs int64 `protobuf:"varint,18,opt,name=run_at_us,json=runAtUs,proto3" json:"run_at_us,omitempty"`
-	// What the job names that it uses.
+	// The resources that the job declares; see JobSpec.uses.
 	Uses []string `protobuf:"bytes,19,rep,name=uses,proto3" json:"uses,omitempty"`
-	// The job is a flow. Its timeouts apply to each step, and the engine watches its deadline.
+	// True if the job is a flow. A flow's timeouts apply to each step, and the engine enforces its deadline.
 	Flow bool `protobuf:"varint,20,opt,name=flow,proto3" json:"flow,omitempty"`
-	// The job has never run, so ReadSteps and ReadCalls would find no steps and no calls. A flow may have mail.
-	// If unset, nothing is known.
+	// True if the job has never run, so it has no steps or calls to load with ReadSteps or ReadCalls. A flow may already
+	// have messages. If false, the job may or may not have run.
 	First         bool `protobuf:"varint,21,opt,name=first,proto3" json:"first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -894,51 +898,57 @@ type AttemptReport struct {
 	Ending     Ending                 `protobuf:"varint,4,opt,name=ending,proto3,enum=heddle.v1.Ending" json:"ending,omitempty"`
 	Result     []byte                 `protobuf:"bytes,5,opt,name=result,proto3" json:"result,omitempty"`
 	Error      string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
-	// What programs recognize the error by: up to 16 codes, each of 1 to 200 bytes without control characters.
-	// The engine adds "heddle.timeout" if a time limit has ended the work. Needs PollResponse.together.
+	// Machine-readable codes that identify the error: up to 16 codes, each of 1 to 200 bytes without control characters.
+	// The engine adds "heddle.timeout" if the work exceeded a time limit. Needs PollResponse.together.
 	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
-	// Delay before the next attempt (failed: overrides the policy; snoozed).
+	// The delay before the next attempt of a snoozed or failed job. For a failed job, it overrides the retry policy's
+	// backoff.
 	After *durationpb.Duration `protobuf:"bytes,7,opt,name=after,proto3" json:"after,omitempty"`
-	// How long the handler ran, and how long ago it ended, by the worker's
-	// monotonic clock.
+	// How long the handler ran, and how long ago it returned, in microseconds on the worker's monotonic clock.
 	RanUs      int64 `protobuf:"varint,8,opt,name=ran_us,json=ranUs,proto3" json:"ran_us,omitempty"`
 	EndedUsAgo int64 `protobuf:"varint,9,opt,name=ended_us_ago,json=endedUsAgo,proto3" json:"ended_us_ago,omitempty"`
-	// Graph that continues the workflow, committed with the success. Its nodes may wait
-	// for nodes of the workflow, by their path from the root.
+	// A graph to append to the workflow, committed atomically with the job's success. Its nodes can depend on existing
+	// nodes, identified by their paths from the root.
 	Then *Graph `protobuf:"bytes,10,opt,name=then,proto3" json:"then,omitempty"`
-	// With ENDING_SNOOZED: a resource that turned the job away. If the job uses it, it is
-	// closed to all jobs for as long as `after` says, and this job goes behind the others.
+	// The resource that throttled the job, for ENDING_SNOOZED. If the job uses this resource, the engine closes the
+	// resource to all jobs for the duration in `after`, and requeues this job behind the others.
 	Throttled string `protobuf:"bytes,11,opt,name=throttled,proto3" json:"throttled,omitempty"`
-	// The attempt has read or stored steps.
+	// True if the attempt read or stored steps.
 	Steps bool `protobuf:"varint,12,opt,name=steps,proto3" json:"steps,omitempty"`
-	// The attempt has tried to finish the job in a transaction of its own. If that has
-	// committed, the job ends with the result from there, whatever this report says.
+	// True if the handler tried to complete the job in its own database transaction. If that transaction committed, the
+	// job finishes with the committed result, regardless of this report.
 	Done bool `protobuf:"varint,13,opt,name=done,proto3" json:"done,omitempty"`
-	// What the round of a flow stores with its end. Without it, a failure never ends a flow.
+	// The changes to store at the end of a flow's replay. A failure that is reported without `round` never makes the flow
+	// fail.
 	Round *Round `protobuf:"bytes,14,opt,name=round,proto3" json:"round,omitempty"`
-	// Work was under way, and nobody knows how it ended: the stop of its worker has interrupted
-	// the handler, or the answer of a flow's step was not stored.
+	// True if work was interrupted and its outcome is unknown: either a worker shutdown interrupted the handler, or a
+	// flow step's result was not stored.
 	CutOff bool `protobuf:"varint,15,opt,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
-	// With a failure of a flow that has no round: how many undo functions the function had registered.
+	// The number of undo functions that the flow function had registered. Set it when reporting a flow failure without
+	// `round`.
 	Undos *int32 `protobuf:"varint,16,opt,name=undos,proto3,oneof" json:"undos,omitempty"`
-	// The result as JSON text, instead of result. This and the next three need PollResponse.revision 1.
+	// The result as JSON text, as an alternative to `result`. This field and the next three need PollResponse.revision 1.
 	ResultJson string `protobuf:"bytes,75,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
-	// If the result is too large, the engine stores {"heddle_no_result": "<why>"} instead of refusing the report.
+	// If true and the result is too large, the engine stores {"heddle_no_result": "<why>"} instead of rejecting the
+	// report.
 	ReplaceLargeResult bool `protobuf:"varint,76,opt,name=replace_large_result,json=replaceLargeResult,proto3" json:"replace_large_result,omitempty"`
-	// With ENDING_SUCCEEDED, instead of a result: why the worker cannot send it. The engine stores that in the same form.
+	// The reason why the worker cannot send the result. Use it with ENDING_SUCCEEDED, instead of a result. The engine
+	// stores it as {"heddle_no_result": "<why>"}.
 	NoResult string `protobuf:"bytes,77,opt,name=no_result,json=noResult,proto3" json:"no_result,omitempty"`
-	// With ENDING_FAILED and a round: Call.tries of the step that has failed. Unless after is set, the flow
-	// waits as long as its retry policy says for that many failures.
+	// The failed step's Call.tries, for ENDING_FAILED with `round`. Unless `after` is set, the engine computes the
+	// backoff from this count and the flow's retry policy.
 	StepTries int32 `protobuf:"varint,78,opt,name=step_tries,json=stepTries,proto3" json:"step_tries,omitempty"`
-	// With ENDING_PARKED: the calls that this worker will read if it gets the next round; the lease stays unset. The engine
-	// may then send the state with that lease. It implies knows_since and knows_error_codes. An older engine refuses this
-	// field in JSON, and ignores it in binary protobuf.
+	// The calls that this worker will need if it runs the flow's next replay, for ENDING_PARKED. The engine may then send
+	// the flow's state along with the next lease. Leave FlowRead.lease unset. This field implies knows_since and
+	// knows_error_codes. Older engines reject this field in JSON, and ignore it in binary protobuf.
 	NextRead *FlowRead `protobuf:"bytes,79,opt,name=next_read,json=nextRead,proto3" json:"next_read,omitempty"`
-	// With ENDING_SUCCEEDED and a round: a call has failed, and the function has never read its answer. The engine lists
-	// that as a problem. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+	// True if a call failed and the flow function never read its result. Use it with ENDING_SUCCEEDED and `round`. The
+	// engine lists the unread failure as a problem. Older engines reject this field in JSON, and ignore it in binary
+	// protobuf.
 	HasUnreadFailure bool `protobuf:"varint,80,opt,name=has_unread_failure,json=hasUnreadFailure,proto3" json:"has_unread_failure,omitempty"`
-	// error_codes has every "heddle." code that applies (see docs/protocol.md). If false, the engine infers them from the
-	// phrases that workers before 0.7.0 put in the error. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+	// True if error_codes includes every applicable "heddle." code; see docs/protocol.md. If false, the engine infers
+	// these codes from the phrases that workers before 0.7.0 put in the error message. Older engines reject this field in
+	// JSON, and ignore it in binary protobuf.
 	ErrorCodesComplete bool `protobuf:"varint,81,opt,name=error_codes_complete,json=errorCodesComplete,proto3" json:"error_codes_complete,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -1196,10 +1206,10 @@ func (x *ReportRequest) GetReports() []*AttemptReport {
 
 type ReportResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One for each report, in their order.
+	// One status per report, in request order.
 	Statuses []ReportStatus `protobuf:"varint,3,rep,packed,name=statuses,proto3,enum=heddle.v1.ReportStatus" json:"statuses,omitempty"`
 	Epoch    uint64         `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Why, for reports that are not done.
+	// The reasons for statuses other than REPORT_STATUS_DONE.
 	Reasons       []*ReportReason `protobuf:"bytes,4,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1258,7 +1268,7 @@ func (x *ReportResponse) GetReasons() []*ReportReason {
 
 type ReportReason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The place of the report in the request, from 0.
+	// The zero-based index of the report in the request.
 	Report        int32  `protobuf:"varint,1,opt,name=report,proto3" json:"report,omitempty"`
 	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1372,13 +1382,13 @@ func (x *HeldLease) GetLease() uint64 {
 type HeartbeatRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	// All polls up to this number are closed on the worker's side.
+	// The worker has closed all polls up to this number, and will accept no more jobs from them.
 	PollsClosed uint64 `protobuf:"varint,2,opt,name=polls_closed,json=pollsClosed,proto3" json:"polls_closed,omitempty"`
-	// Leases held: running, or with a report not yet acknowledged.
+	// The leases that the worker holds, for jobs that are running or whose reports are not yet acknowledged.
 	Held []*HeldLease `protobuf:"bytes,3,rep,name=held,proto3" json:"held,omitempty"`
-	// How long to wait for commands. 0: answer at once.
+	// How long to wait for commands. If 0, the engine responds immediately.
 	Wait *durationpb.Duration `protobuf:"bytes,4,opt,name=wait,proto3" json:"wait,omitempty"`
-	// Number of the newest command batch the worker has carried out.
+	// The sequence number of the latest commands that the worker has applied; see HeartbeatResponse.commands.
 	CommandsSeen  uint64 `protobuf:"varint,5,opt,name=commands_seen,json=commandsSeen,proto3" json:"commands_seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1454,16 +1464,18 @@ type HeartbeatResponse struct {
 	Epoch uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Running jobs to cancel.
 	Cancel []*HeldLease `protobuf:"bytes,2,rep,name=cancel,proto3" json:"cancel,omitempty"`
-	// Leases that the engine no longer knows: cancel with ErrLeaseLost.
+	// Leases that the engine no longer recognizes. Cancel their handlers with ErrLeaseLost.
 	Lost []*HeldLease `protobuf:"bytes,3,rep,name=lost,proto3" json:"lost,omitempty"`
-	// Take no more jobs; stop when the running ones have ended.
+	// If true, the worker must stop polling, and shut down once its running jobs finish.
 	Drain bool `protobuf:"varint,4,opt,name=drain,proto3" json:"drain,omitempty"`
-	// The session is gone: open a new one. A heartbeat that waits during CloseSession gets this too.
+	// If true, the session no longer exists, and the worker must open a new one. Also set for a heartbeat that is pending
+	// when CloseSession is called.
 	Reopen bool `protobuf:"varint,5,opt,name=reopen,proto3" json:"reopen,omitempty"`
-	// Number of this answer's commands, for commands_seen.
+	// The sequence number of the commands in this response. Acknowledge it in commands_seen.
 	Commands uint64               `protobuf:"varint,6,opt,name=commands,proto3" json:"commands,omitempty"`
 	Ttl      *durationpb.Duration `protobuf:"bytes,7,opt,name=ttl,proto3" json:"ttl,omitempty"`
-	// What is wrong with entries of held. Such a heartbeat keeps the session alive, but closes no polls.
+	// Errors for invalid entries in `held`. A heartbeat with invalid entries keeps the session alive, but does not close
+	// any polls.
 	Reasons       []*ReportReason `protobuf:"bytes,75,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1647,7 +1659,7 @@ type ReadStepsRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Lease   *HeldLease             `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
-	// Continue behind the step of this name.
+	// For pagination, the name of the last step on the previous page.
 	After         string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1706,12 +1718,12 @@ func (x *ReadStepsRequest) GetAfter() string {
 
 type ReadStepsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In the order of their names.
+	// The steps, sorted by name.
 	Steps []*StoredStep `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
-	// There are more: ask again, after the last name.
+	// True if there are more steps. To get them, repeat the request with `after` set to the last step's name.
 	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
-	// How often the job has begun anew. It is part of the key under which a handler
-	// finishes the job in its own transaction.
+	// The number of times that the job has been restarted. It is part of the key that a handler uses to complete the job
+	// in its own transaction.
 	Life          int32 `protobuf:"varint,3,opt,name=life,proto3" json:"life,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1770,8 +1782,8 @@ func (x *ReadStepsResponse) GetLife() int32 {
 
 type StoredStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 200 bytes, unique in the job. U+0015 before the name marks a step that has
-	// failed for good. A retry by hand forgets it, unless a later step has succeeded.
+	// The step name, 1 to 200 bytes and unique within the job. The prefix U+0015 marks a step that failed permanently. A
+	// manual retry discards a failed step, unless a later step succeeded.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Result        []byte `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1825,7 +1837,7 @@ func (x *StoredStep) GetResult() []byte {
 type StoreStepsRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	// At most 10,000 in one job, with 16 MiB in all.
+	// The steps to store. A job can have at most 10,000 steps, totaling 16 MiB.
 	Steps         []*StepResult `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1881,7 +1893,7 @@ type StepResult struct {
 	Step  *StoredStep            `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
 	// How long the step ran.
 	RanUs int64 `protobuf:"varint,3,opt,name=ran_us,json=ranUs,proto3" json:"ran_us,omitempty"`
-	// As in AttemptReport. The answer then has the replacement in earlier.
+	// As in AttemptReport. The replacement value is returned in StoreStepsResponse.earlier.
 	ReplaceLargeResult bool `protobuf:"varint,75,opt,name=replace_large_result,json=replaceLargeResult,proto3" json:"replace_large_result,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -1947,12 +1959,12 @@ func (x *StepResult) GetReplaceLargeResult() bool {
 
 type StoreStepsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One for each step, in their order.
+	// One status per step, in request order.
 	Statuses []ReportStatus `protobuf:"varint,1,rep,packed,name=statuses,proto3,enum=heddle.v1.ReportStatus" json:"statuses,omitempty"`
-	// Why, for steps that are not done. The place in "report" is that of the step.
+	// The reasons for statuses other than REPORT_STATUS_DONE. ReportReason.report is the step's index.
 	Reasons []*ReportReason `protobuf:"bytes,2,rep,name=reasons,proto3" json:"reasons,omitempty"`
-	// Steps that another attempt has stored with another result, which counts. It was
-	// given up before it learned that.
+	// Steps for which another attempt already stored a different result. The stored result takes precedence. This happens
+	// if the other attempt was abandoned before it learned that its write succeeded.
 	Earlier       []*EarlierStep `protobuf:"bytes,3,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2011,7 +2023,7 @@ func (x *StoreStepsResponse) GetEarlier() []*EarlierStep {
 
 type EarlierStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The place of the step in the request, from 0.
+	// The zero-based index of the step in the request.
 	Step          int32  `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
 	Result        []byte `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2066,19 +2078,21 @@ type ReadCallsRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Lease   *HeldLease             `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
-	// The place of the first call to return.
+	// The index (Call.place) of the first call to return.
 	From int32 `protobuf:"varint,3,opt,name=from,proto3" json:"from,omitempty"`
 	// Return only the path of the flow.
 	Path bool `protobuf:"varint,4,opt,name=path,proto3" json:"path,omitempty"`
-	// The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one.
+	// True if the worker supports CALL_TYPE_SINCE. If false, the worker cannot read a history that contains such a call.
 	KnowsSince bool `protobuf:"varint,5,opt,name=knows_since,json=knowsSince,proto3" json:"knows_since,omitempty"`
-	// The worker knows the codes of errors. Otherwise it does not get the calls of a flow that has CallNotes.found_timeout.
+	// True if the worker supports error codes. If false, the worker cannot read a history that contains
+	// CallNotes.found_timeout.
 	KnowsErrorCodes bool `protobuf:"varint,55,opt,name=knows_error_codes,json=knowsErrorCodes,proto3" json:"knows_error_codes,omitempty"`
-	// Places before from, in rising order, whose calls are returned too. They come first. If this is set, even without
-	// places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
+	// The indexes of additional calls to return, in ascending order and less than `from`. These calls come first in the
+	// response. If this field is set, even to an empty list, FlowState.rejected and FlowState.unbound cover only the
+	// requested calls. Older engines ignore this field.
 	Earlier *Places `protobuf:"bytes,70,opt,name=earlier,proto3" json:"earlier,omitempty"`
-	// More flows of this session to read in the same call, at most 1,000. They need knows_since and knows_error_codes.
-	// An older engine ignores them.
+	// Additional flows leased by this session to read in the same request, at most 1,000. Needs knows_since and
+	// knows_error_codes. Older engines ignore this field.
 	Others        []*FlowRead `protobuf:"bytes,75,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2287,9 +2301,10 @@ func (x *OtherFlowState) GetState() *FlowState {
 type ReadCallsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	State *FlowState             `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	// Unset: the flow or a batch around it has no name.
+	// The flow's path. Unset if the flow or an enclosing batch has no name.
 	Path *string `protobuf:"bytes,2,opt,name=path,proto3,oneof" json:"path,omitempty"`
-	// Of several flows, the engine may leave out any, even the first. The worker then reads that one alone.
+	// The states of the additional flows. When a request reads several flows, the engine may omit any of them, including
+	// the first. Read each omitted flow in a separate request.
 	Others        []*OtherFlowState `protobuf:"bytes,75,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2452,7 +2467,7 @@ func (x *LeasedRound) GetRound() *Round {
 
 type StoreCallsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One for each round, in their order.
+	// One entry per round, in request order.
 	Rounds        []*StoredRound `protobuf:"bytes,1,rep,name=rounds,proto3" json:"rounds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2498,13 +2513,13 @@ func (x *StoreCallsResponse) GetRounds() []*StoredRound {
 type StoredRound struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Status ReportStatus           `protobuf:"varint,1,opt,name=status,proto3,enum=heddle.v1.ReportStatus" json:"status,omitempty"`
-	// Why, if it is not done.
+	// The reason, if the status is not REPORT_STATUS_DONE.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Nothing was stored, because the flow has had other writes than the round knows of.
-	// The round has to start again. This is also set after a cancel with force. It is not set if the
-	// round repeats the last write, and that has a step or a new child.
+	// True if nothing was stored because the flow's history changed since the replay read it, or the flow was
+	// force-cancelled. The replay must restart. Resending the last write does not set this flag, provided that the write
+	// contains a step or a new child.
 	Outdated bool `protobuf:"varint,3,opt,name=outdated,proto3" json:"outdated,omitempty"`
-	// The numbers of the nodes that the calls have got, by their places.
+	// The node numbers assigned to the calls, keyed by call index (Call.place).
 	Nodes         map[int32]int32 `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	Stopping      bool            `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	Paused        bool            `protobuf:"varint,6,opt,name=paused,proto3" json:"paused,omitempty"`
@@ -2726,9 +2741,10 @@ func (x *TellRequest) GetNews() []*JobNews {
 
 type TellResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All workflows that somebody follows: send what is new of them soon.
+	// The IDs of all workflows that a client is watching. Send their progress and logs promptly.
 	Followed [][]byte `protobuf:"bytes,1,rep,name=followed,proto3" json:"followed,omitempty"`
-	// Why news were refused. The others are stored. If all are refused, the call fails instead.
+	// The reasons for any rejected `news` entries. The other entries are stored. If all entries are rejected, the request
+	// fails instead.
 	Reasons       []*ReportReason `protobuf:"bytes,75,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2778,19 +2794,19 @@ func (x *TellResponse) GetReasons() []*ReportReason {
 	return nil
 }
 
-// JobNews is what one attempt has told since the last time.
+// JobNews holds an attempt's progress and log lines since its previous update.
 type JobNews struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lease *HeldLease             `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
 	// The batch that holds the job.
 	Batch   int32 `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
 	Attempt int32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// Unset: as before.
+	// If unset, the previous value is kept.
 	Progress *JobProgress `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
-	// The handler has returned: there is no more progress.
+	// True if the handler has returned, so no more progress updates will follow.
 	Ended  bool        `protobuf:"varint,5,opt,name=ended,proto3" json:"ended,omitempty"`
 	Chunks []*LogChunk `protobuf:"bytes,6,rep,name=chunks,proto3" json:"chunks,omitempty"`
-	// The job may have had attempts before this one.
+	// True if the job may have had earlier attempts.
 	Again         bool `protobuf:"varint,7,opt,name=again,proto3" json:"again,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2875,7 +2891,7 @@ func (x *JobNews) GetAgain() bool {
 	return false
 }
 
-// JobProgress is how far a handler is: done out of total, which is 0 if unknown.
+// JobProgress reports a handler's progress as `done` out of `total`. `total` is 0 if unknown.
 type JobProgress struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          int64                  `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
@@ -2936,17 +2952,17 @@ func (x *JobProgress) GetNote() string {
 	return ""
 }
 
-// LogChunk is lines that an attempt has logged one after the other. An engine keeps the
-// first 100 and the last 900 lines of an attempt.
+// LogChunk holds consecutive log lines from one attempt. The engine keeps the first 100 and the last 900 lines of each
+// attempt.
 type LogChunk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Numbers of the first and the last line, counted from 1 in each attempt.
 	First int64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
 	Last  int64 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
-	// A LogLines message. Engines store it as it is.
+	// An encoded LogLines message, which the engine stores unchanged.
 	Lines []byte `protobuf:"bytes,3,opt,name=lines,proto3" json:"lines,omitempty"`
-	// The lines as messages, instead of lines. They are numbered from first, and last may be left out.
-	// Needs PollResponse.revision 1.
+	// The log lines as structured messages, as an alternative to `lines`. They are numbered starting at `first`, and
+	// `last` may be omitted. Needs PollResponse.revision 1.
 	Entries       []*LogEntry `protobuf:"bytes,75,rep,name=entries,proto3" json:"entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3013,11 +3029,11 @@ func (x *LogChunk) GetEntries() []*LogEntry {
 // LogEntry is a line of a LogChunk.
 type LogEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The engine cuts it to 4 KiB.
+	// The log text, which the engine truncates to 4 KiB.
 	Text string `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
 	// As in StoredLine.
 	Level int32 `protobuf:"varint,2,opt,name=level,proto3" json:"level,omitempty"`
-	// As in StoredLine. 0: when the line arrives.
+	// As in StoredLine. If 0, the line's arrival time is used.
 	AtUs          int64 `protobuf:"varint,3,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3121,7 +3137,7 @@ func (x *LogLines) GetLines() []*StoredLine {
 type StoredLine struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number int64                  `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// When, in microseconds since the Unix epoch, by the worker's clock.
+	// When the line was logged, in microseconds since the Unix epoch on the worker's clock.
 	AtUs int64 `protobuf:"varint,2,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
 	// As in log/slog: -4 debug, 0 info, 4 warning, 8 error.
 	Level         int32  `protobuf:"varint,3,opt,name=level,proto3" json:"level,omitempty"`
@@ -3192,9 +3208,9 @@ type LastResultRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Lease   *HeldLease             `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
-	// The kind of the job whose result is wanted. That of a flow begins with "flow:".
+	// The kind of the job whose result to return. Flow kinds start with "flow:".
 	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	// The name of that job. Empty: any.
+	// The name of the job whose result to return. If empty, any name matches.
 	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3260,12 +3276,12 @@ func (x *LastResultRequest) GetName() string {
 
 type LastResultResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// False: no schedule has started the run, or the schedule was deleted.
+	// False if the run was not started by a schedule, or the schedule was deleted.
 	Scheduled bool `protobuf:"varint,1,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
-	// The run that has the result. Empty: there is none yet.
+	// The ID of the run that produced the result. Empty if there is no such run yet.
 	WorkflowId string `protobuf:"bytes,2,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Result     []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
-	// Several jobs of that run fit the request, so there is no result.
+	// True if no result is returned because several jobs in the run match the request.
 	Ambiguous     bool `protobuf:"varint,4,opt,name=ambiguous,proto3" json:"ambiguous,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -23,22 +23,24 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// OnConflict says what a submission does whose unique key is taken.
+// OnConflict controls what happens when another run already holds a submission's unique key.
 //
-// A holder that is being cancelled is not joined, unless unique_for keeps its key: the
-// submission starts after it. So does, with every value, a submission whose header
-// "heddle-submitted-by" has the id of the holder. Jobs submit their successors that way.
+// If the existing run is being cancelled, the submission starts after that run instead of joining it, unless unique_for
+// keeps the key held.
+//
+// If the submission's "heddle-submitted-by" header is the ID of the existing run, the submission always starts after
+// that run, regardless of this setting. This lets a job enqueue its own successor.
 type OnConflict int32
 
 const (
-	// Nothing is created; the answer names the run that holds the key.
+	// The submission joins the existing run: nothing is created, and the response has the existing run's ID.
 	OnConflict_ON_CONFLICT_UNSPECIFIED OnConflict = 0
 	OnConflict_ON_CONFLICT_JOIN        OnConflict = 1
-	// It is refused with already_exists, which names the holder.
+	// The submission is rejected with an already_exists error that identifies the existing run.
 	OnConflict_ON_CONFLICT_REFUSE OnConflict = 2
-	// A holder that has not started is cancelled and replaced; any other is joined.
+	// If the existing run has not started, it is cancelled and replaced. Otherwise, the submission joins it.
 	OnConflict_ON_CONFLICT_REPLACE OnConflict = 3
-	// When the holder has ended, one more run starts, with the newest submission.
+	// After the existing run finishes, one more run starts, using the newest submission.
 	OnConflict_ON_CONFLICT_RUN_AGAIN OnConflict = 4
 )
 
@@ -91,15 +93,15 @@ type MessageState int32
 
 const (
 	MessageState_MESSAGE_STATE_UNSPECIFIED MessageState = 0
-	// In the mailbox of a flow that has not ended.
+	// The message is in the mailbox of an unfinished flow.
 	MessageState_MESSAGE_STATE_WAITING MessageState = 1
-	// Received; a reply may still come.
+	// The flow received the message, and may still reply.
 	MessageState_MESSAGE_STATE_RECEIVED MessageState = 2
 	MessageState_MESSAGE_STATE_REPLIED  MessageState = 3
 	MessageState_MESSAGE_STATE_REJECTED MessageState = 4
-	// Received, and the flow has gone on to another message or has ended.
+	// The flow received the message, but moved on to another message or finished without replying.
 	MessageState_MESSAGE_STATE_NO_REPLY MessageState = 5
-	// The flow has ended without receiving it.
+	// The flow finished without receiving the message.
 	MessageState_MESSAGE_STATE_UNREAD MessageState = 6
 )
 
@@ -152,11 +154,11 @@ func (MessageState) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{1}
 }
 
-// Submission is one workflow: either a lone job or a graph.
+// Submission describes one run to create: a standalone job, a graph or a flow.
 type Submission struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// UUIDv7 chosen by the caller, which makes Submit safe to repeat. If empty,
-	// the engine creates an id, and a repeated Submit creates another workflow.
+	// A UUIDv7 chosen by the caller, which makes Submit idempotent. If empty, the engine generates an ID, and repeating
+	// the request creates another workflow.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Name of the workflow (graphs only), at most 200 bytes.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
@@ -166,30 +168,34 @@ type Submission struct {
 	//	*Submission_Graph
 	//	*Submission_Flow
 	Work isSubmission_Work `protobuf_oneof:"work"`
-	// Options of the root batch: tolerance, open, priority.
+	// The options of the root batch: its tolerance, `open` and `priority`.
 	Root *BatchSpec `protobuf:"bytes,5,opt,name=root,proto3" json:"root,omitempty"`
 	// Default headers of all jobs.
 	Headers map[string]string `protobuf:"bytes,6,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The sender has sent this submission before.
+	// True if the client is resending this submission.
 	Repeat bool `protobuf:"varint,7,opt,name=repeat,proto3" json:"repeat,omitempty"`
-	// Earliest start of every job in it; a job's own run_at may be later. Unset:
-	// at once.
+	// The earliest start time for all jobs in the submission. A job's own run_at may be later. If unset, jobs can start
+	// immediately.
 	RunAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
-	// While a run holds this key, no second one of it starts: at most 200 bytes.
-	// Empty: none. Only work of the same name or kind joins the holder.
+	// An optional deduplication key of at most 200 bytes. While one run holds the key, no other run with that key starts.
+	// A submission can join the existing run only if it has the same name or kind.
 	Unique string `protobuf:"bytes,9,opt,name=unique,proto3" json:"unique,omitempty"`
-	// How long the key is held at least, from the run's creation. Unset: until its
-	// last job has stopped. From 100 years on: until the run is deleted by hand.
+	// The minimum time for which the run holds its unique key, measured from the run's creation. If unset, the key is
+	// held until the run's last job stops. A duration of 100 years or more holds the key until the run is deleted
+	// manually.
 	UniqueFor  *durationpb.Duration `protobuf:"bytes,10,opt,name=unique_for,json=uniqueFor,proto3" json:"unique_for,omitempty"`
 	OnConflict OnConflict           `protobuf:"varint,11,opt,name=on_conflict,json=onConflict,proto3,enum=heddle.v1.OnConflict" json:"on_conflict,omitempty"`
-	// If the run fails or is cancelled, its key is free at once, in spite of unique_for.
+	// If true, the unique key is released as soon as the run fails or is cancelled, regardless of unique_for.
 	FreeOnFailure bool `protobuf:"varint,12,opt,name=free_on_failure,json=freeOnFailure,proto3" json:"free_on_failure,omitempty"`
-	// Labels by which people find the workflow: at most 50, of at most 200 bytes.
-	// The jobs of a graph do not get them. A single job or flow gets them as its own.
+	// Searchable labels for the workflow: at most 50, each of at most 200 bytes. Jobs in a graph do not inherit these
+	// tags, but a standalone job or flow does.
 	Tags []string `protobuf:"bytes,14,rep,name=tags,proto3" json:"tags,omitempty"`
-	// The engine makes the unique key from the kind and the values of the arguments, which must be plain JSON. The key is the
-	// same from any language: see docs/kinds.md. Only for a job or a flow. Set unique or unique_by_args, not both.
-	// A field that is empty, 0 or false counts as left out, so {"apples": 0} joins {"pears": 0}. If those are different jobs, set unique.
+	// If true, the engine derives the unique key from the job kind and the argument values, which must be plain JSON.
+	// Clients in every language get the same key; see docs/kinds.md. Allowed only for a job or flow. Set `unique` or
+	// `unique_by_args`, not both.
+	//
+	// Fields that are empty, 0 or false are ignored, so {"apples": 0} is a duplicate of {"pears": 0}. To keep such jobs
+	// distinct, set `unique` instead.
 	UniqueByArgs  bool `protobuf:"varint,70,opt,name=unique_by_args,json=uniqueByArgs,proto3" json:"unique_by_args,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -412,18 +418,19 @@ func (x *SubmitRequest) GetSubmissions() []*Submission {
 
 type SubmitResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of the run that does the work: with a unique key, it may be an earlier one.
+	// The ID of the run that does the work. If the submission has a unique key, this may be an existing run.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Whether this call created it; false for a repeat.
+	// True if this request created the run. False for a duplicate request.
 	Created bool `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"`
-	// Connect code name ("already_exists") and message; empty: submitted.
+	// The Connect error code, such as "already_exists", and the error message. Both are empty on success.
 	Code    string `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`
 	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	// With a unique key: "created", "joined", "replaced" or "waits" (for the end of
-	// the run that holds the key), and the key.
+	// Set if the submission has a unique key. `submitted` is "created", "joined", "replaced" or "waits" (the run starts
+	// after the key's current holder finishes). `unique` is the key.
 	Submitted string `protobuf:"bytes,5,opt,name=submitted,proto3" json:"submitted,omitempty"`
 	Unique    string `protobuf:"bytes,6,opt,name=unique,proto3" json:"unique,omitempty"`
-	// This call has created the run, and it has not ended at once: WaitMany can wait for it.
+	// True if this request created the run, and the run did not finish immediately. The run can then be passed to
+	// WaitMany.
 	Open          bool `protobuf:"varint,7,opt,name=open,proto3" json:"open,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -559,8 +566,8 @@ type SubmitStreamRequest struct {
 	//	*SubmitStreamRequest_Header
 	//	*SubmitStreamRequest_Chunk
 	Part isSubmitStreamRequest_Part `protobuf_oneof:"part"`
-	// Set on the last chunk. If a stream ends without it, it was cut off, and
-	// nothing is stored.
+	// Must be set on the last chunk. If the stream closes without it, the engine treats the stream as truncated and
+	// stores nothing.
 	Last          bool `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -633,12 +640,12 @@ type isSubmitStreamRequest_Part interface {
 }
 
 type SubmitStreamRequest_Header struct {
-	// First message: everything but the graph.
+	// The first message, which holds everything except the graph.
 	Header *Submission `protobuf:"bytes,1,opt,name=header,proto3,oneof"`
 }
 
 type SubmitStreamRequest_Chunk struct {
-	// Then all nodes, depth first, then all edges.
+	// The remaining messages, which hold all nodes in depth-first order, followed by all edges.
 	Chunk *Graph `protobuf:"bytes,2,opt,name=chunk,proto3,oneof"`
 }
 
@@ -726,16 +733,15 @@ func (x *SubmitStreamResponse) GetUnique() string {
 type AppendRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Path of the batch that gets the nodes; empty: the root or, under a lease,
-	// the batch of the leased job.
+	// The path of the batch to add the nodes to. If empty, they are added to the root batch or, if `lease` is set, to the
+	// leased job's batch.
 	Batch string `protobuf:"bytes,2,opt,name=batch,proto3" json:"batch,omitempty"`
-	// The new nodes are -1, -2, ... in order; container 0 is the batch that
-	// grows.
+	// The nodes to add, numbered -1, -2, ... in order. A `container` of 0 refers to the target batch.
 	Graph *Graph `protobuf:"bytes,3,opt,name=graph,proto3" json:"graph,omitempty"`
-	// If two calls have the same key, the second one changes nothing and returns
-	// the nodes of the first. Under a lease, it belongs to that job.
+	// An idempotency key. A second request with the same key changes nothing, and returns the nodes that the first
+	// request added. If `lease` is set, the key is scoped to the leased job.
 	Key string `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
-	// AddNow of a running handler: its lease, checked by the leader.
+	// The job's lease, if a running handler is adding the nodes (AddNow). The leader validates the lease.
 	Lease         *LeaseRef `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -809,12 +815,13 @@ func (x *AppendRequest) GetLease() *LeaseRef {
 type AppendPartRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// A new UUID for each graph, which the caller chooses.
+	// Identifies the upload. The caller chooses a new UUID for each graph.
 	UploadId string `protobuf:"bytes,2,opt,name=upload_id,json=uploadId,proto3" json:"upload_id,omitempty"`
 	// The number of this part, from 0. A part that is sent again replaces the earlier one.
 	Part int32 `protobuf:"varint,3,opt,name=part,proto3" json:"part,omitempty"`
-	// 1 to 10,000 jobs or flows without edges. Each may set name and container, and nothing else of NodeSpec. container
-	// is 0 for the batch that grows, or the number (-1, -2, ...) of a batch in the graph that will name this upload.
+	// 1 to 10,000 jobs or flows, without edges. The only other NodeSpec fields allowed are `name` and `container`.
+	// `container` is 0 for the target batch, or the number (-1, -2, ...) of a batch in the graph that will refer to this
+	// upload.
 	Nodes []*NodeSpec `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// As in AppendRequest.
 	Lease         *LeaseRef `protobuf:"bytes,5,opt,name=lease,proto3" json:"lease,omitempty"`
@@ -923,12 +930,12 @@ func (*AppendPartResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{8}
 }
 
-// LeaseRef names a lease: a job, a session's grant of it.
+// LeaseRef identifies a lease, which is the assignment of a job to a worker session.
 type LeaseRef struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId []byte                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Node       int32                  `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
-	// Raft index of the grant.
+	// The Raft index at which the lease was granted.
 	Lease         uint64 `protobuf:"varint,3,opt,name=lease,proto3" json:"lease,omitempty"`
 	Session       uint64 `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -995,7 +1002,8 @@ func (x *LeaseRef) GetSession() uint64 {
 
 type AppendResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Number of the first new node; the others follow in order. Neither field covers the jobs of Graph.parts.
+	// The node number of the first new node, and the count of new nodes, which are numbered consecutively. Neither field
+	// includes the jobs in Graph.parts.
 	FirstNode     int32 `protobuf:"varint,1,opt,name=first_node,json=firstNode,proto3" json:"first_node,omitempty"`
 	Nodes         int32 `protobuf:"varint,2,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	Created       bool  `protobuf:"varint,3,opt,name=created,proto3" json:"created,omitempty"`
@@ -1054,7 +1062,7 @@ func (x *AppendResponse) GetCreated() bool {
 	return false
 }
 
-// Workflow as people see it.
+// Workflow describes a run and its current state.
 type Workflow struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1063,50 +1071,53 @@ type Workflow struct {
 	Paused     bool                   `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
 	CreatedAt  *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	// Jobs and batches in all.
+	// The total number of jobs and batches.
 	Nodes int32 `protobuf:"varint,7,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	// Jobs of the workflow by state. A flow is one job, whatever it has called.
+	// The workflow's job counts by state. A flow counts as one job, regardless of its calls.
 	Jobs *Counts `protobuf:"bytes,8,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	// Direct members of the root by state.
+	// The root batch's direct members, counted by state.
 	Members *Counts `protobuf:"bytes,9,opt,name=members,proto3" json:"members,omitempty"`
-	// Batches, depth first, at most 1,000.
+	// The workflow's batches in depth-first order, at most 1,000.
 	Batches []*Batch `protobuf:"bytes,10,rep,name=batches,proto3" json:"batches,omitempty"`
-	// Does not end until it is sealed.
+	// If true, the workflow does not finish until it is sealed.
 	Open bool `protobuf:"varint,11,opt,name=open,proto3" json:"open,omitempty"`
-	// The unique key with which it was submitted.
+	// The unique key that the run was submitted with.
 	Unique string `protobuf:"bytes,12,opt,name=unique,proto3" json:"unique,omitempty"`
-	// It is a flow that was submitted alone. Node 1 is its job.
+	// True if the run is a standalone flow. The flow's job is node 1.
 	Flow bool `protobuf:"varint,13,opt,name=flow,proto3" json:"flow,omitempty"`
-	// Of a workflow that somebody has cancelled: who, and their note. Lists leave these out.
+	// Who cancelled the workflow, and their note. Omitted in lists.
 	CancelledBy string   `protobuf:"bytes,20,opt,name=cancelled_by,json=cancelledBy,proto3" json:"cancelled_by,omitempty"`
 	CancelNote  string   `protobuf:"bytes,21,opt,name=cancel_note,json=cancelNote,proto3" json:"cancel_note,omitempty"`
 	Tags        []string `protobuf:"bytes,14,rep,name=tags,proto3" json:"tags,omitempty"`
-	// Of a flow that was submitted alone: as in Job.
+	// As in Job. Set only for a standalone flow.
 	Mark       Mark   `protobuf:"varint,22,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
 	MarkReason string `protobuf:"bytes,23,opt,name=mark_reason,json=markReason,proto3" json:"mark_reason,omitempty"`
 	MarkOpen   bool   `protobuf:"varint,24,opt,name=mark_open,json=markOpen,proto3" json:"mark_open,omitempty"`
 	Stuck      *Stuck `protobuf:"bytes,25,opt,name=stuck,proto3" json:"stuck,omitempty"`
-	// How many of its flows are stuck, and how many have a mark that is a problem. Each is counted up to 1,000.
+	// The number of stuck flows in the workflow, and the number of flows whose compensation status needs attention. Each
+	// count is capped at 1,000.
 	StuckFlows int32 `protobuf:"varint,26,opt,name=stuck_flows,json=stuckFlows,proto3" json:"stuck_flows,omitempty"`
 	OpenMarks  int32 `protobuf:"varint,27,opt,name=open_marks,json=openMarks,proto3" json:"open_marks,omitempty"`
-	// Of a flow that was submitted alone and has not ended.
+	// The current position of an unfinished standalone flow.
 	Standing *Standing `protobuf:"bytes,28,opt,name=standing,proto3" json:"standing,omitempty"`
-	// Of a run in a chain: its first run, and the run in which the flow goes on. Empty: that is this run.
+	// The IDs of the first run and the current run of a flow that continued as new. Each is empty if it would refer to
+	// this run.
 	FirstRun string `protobuf:"bytes,29,opt,name=first_run,json=firstRun,proto3" json:"first_run,omitempty"`
 	LiveRun  string `protobuf:"bytes,30,opt,name=live_run,json=liveRun,proto3" json:"live_run,omitempty"`
-	// The cancel was forced, so it has skipped cleanup jobs and undo functions. Lists leave it out.
+	// True if the run was force-cancelled, which skips cleanup jobs and undo functions. Omitted in lists.
 	Forced bool `protobuf:"varint,31,opt,name=forced,proto3" json:"forced,omitempty"`
-	// Of a run that has failed: the first 2,000 bytes of the error at its cause, and the id of the job that had it.
-	// Lists leave these out, except for flows.
+	// The first 2,000 bytes of the error that caused the run to fail, and the ID of the job that had the error. Omitted
+	// in lists, except for flows.
 	Error    string `protobuf:"bytes,32,opt,name=error,proto3" json:"error,omitempty"`
 	ErrorJob string `protobuf:"bytes,33,opt,name=error_job,json=errorJob,proto3" json:"error_job,omitempty"`
-	// How many jobs of large additions have yet to join the root batch.
+	// The number of jobs from large appends that are still being added to the root batch.
 	Incoming int32 `protobuf:"varint,34,opt,name=incoming,proto3" json:"incoming,omitempty"`
-	// The numbers of the continuations that are out of date, at most 100; see Job.out_of_date. Lists leave it out.
+	// The node numbers of out-of-date continuations, at most 100; see Job.out_of_date. Omitted in lists.
 	OutOfDate []int32 `protobuf:"varint,35,rep,packed,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
-	// About how many members of large batches a cancel, a retry or the like has yet to reach. Lists leave it out.
+	// The approximate number of members of large batches that an action, such as a cancellation or retry, has not yet
+	// been applied to. Omitted in lists.
 	MembersToUpdate int32 `protobuf:"varint,36,opt,name=members_to_update,json=membersToUpdate,proto3" json:"members_to_update,omitempty"`
-	// The schedule that has started the run, and the time for which it did.
+	// The schedule that started the run, and the time of the scheduled occurrence.
 	Schedule      string                 `protobuf:"bytes,37,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	FireTime      *timestamppb.Timestamp `protobuf:"bytes,38,opt,name=fire_time,json=fireTime,proto3" json:"fire_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1391,20 +1402,22 @@ type Batch struct {
 	// As in BatchSpec.
 	FailFast    bool  `protobuf:"varint,13,opt,name=fail_fast,json=failFast,proto3" json:"fail_fast,omitempty"`
 	Concurrency int32 `protobuf:"varint,14,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
-	// The batch has failed fast. It fails when its running members have ended, unless a repair lets it continue.
+	// True if fail_fast stopped the batch. The batch fails once its running members finish, unless a repair lets it
+	// continue.
 	FailedFast bool `protobuf:"varint,15,opt,name=failed_fast,json=failedFast,proto3" json:"failed_fast,omitempty"`
-	// How many direct members it has stopped for that reason.
+	// The number of direct members that were stopped because the batch failed fast.
 	Stopped int32 `protobuf:"varint,16,opt,name=stopped,proto3" json:"stopped,omitempty"`
-	// How many direct members are ready, and are waiting for a place under the concurrency.
+	// The number of direct members that are ready, but are waiting because of the batch's concurrency limit.
 	WaitingForPlace int32 `protobuf:"varint,17,opt,name=waiting_for_place,json=waitingForPlace,proto3" json:"waiting_for_place,omitempty"`
-	// How many jobs of large additions have yet to join it.
+	// The number of jobs from large appends that are still being added to the batch.
 	Incoming int32 `protobuf:"varint,18,opt,name=incoming,proto3" json:"incoming,omitempty"`
-	// How many of the members are producers, and how many of those have failed or were cancelled.
+	// The number of producer jobs among the members, and the number of producers that failed or were cancelled.
 	Producers       int32 `protobuf:"varint,19,opt,name=producers,proto3" json:"producers,omitempty"`
 	FailedProducers int32 `protobuf:"varint,20,opt,name=failed_producers,json=failedProducers,proto3" json:"failed_producers,omitempty"`
-	// How many of the members were replaced, because the job that added them has run again. They count in no tolerance.
+	// The number of members that were replaced because the job that added them ran again. They do not count toward the
+	// tolerance.
 	Replaced int32 `protobuf:"varint,21,opt,name=replaced,proto3" json:"replaced,omitempty"`
-	// How many direct members may fail, given the tolerance and the present number of members.
+	// The number of direct members that may fail, given the tolerance and the current member count.
 	AllowedFailures int32 `protobuf:"varint,22,opt,name=allowed_failures,json=allowedFailures,proto3" json:"allowed_failures,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1597,7 +1610,7 @@ func (x *Batch) GetAllowedFailures() int32 {
 type GetRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Also list the open waits for this run and its nodes.
+	// If true, the response also lists the unfinished waits that target this run or its nodes.
 	WithWaiters   bool `protobuf:"varint,40,opt,name=with_waiters,json=withWaiters,proto3" json:"with_waiters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1650,7 +1663,7 @@ func (x *GetRequest) GetWithWaiters() bool {
 type GetResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Workflow *Workflow              `protobuf:"bytes,1,opt,name=workflow,proto3" json:"workflow,omitempty"`
-	// At most 100. A restricted caller gets only those in its reach.
+	// The waits that target this run, at most 100. A restricted caller sees only the waits that it has access to.
 	Waiters       []*Waiter `protobuf:"bytes,40,rep,name=waiters,proto3" json:"waiters,omitempty"`
 	MoreWaiters   bool      `protobuf:"varint,41,opt,name=more_waiters,json=moreWaiters,proto3" json:"more_waiters,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1708,19 +1721,19 @@ func (x *GetResponse) GetMoreWaiters() bool {
 	return false
 }
 
-// Waiter is an open wait for a run, or for one of its nodes.
+// Waiter describes an unfinished wait that targets a run or one of its nodes.
 type Waiter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The run that has the wait, and its name.
+	// The ID and name of the waiting run.
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Workflow   string `protobuf:"bytes,2,opt,name=workflow,proto3" json:"workflow,omitempty"`
-	// The wait, and its name.
+	// The node number and name of the wait.
 	Node int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// The wait has not been reached yet.
+	// True if the waiting run has not reached the wait yet.
 	Blocked bool    `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	Target  *Target `protobuf:"bytes,6,opt,name=target,proto3" json:"target,omitempty"`
-	// The unique key of the run that has the wait.
+	// The unique key of the waiting run.
 	Unique        string `protobuf:"bytes,7,opt,name=unique,proto3" json:"unique,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1852,7 +1865,7 @@ func (x *FindRequest) GetUnique() string {
 type FindResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// It holds the key still.
+	// True if the run still holds the key.
 	Holds         bool `protobuf:"varint,2,opt,name=holds,proto3" json:"holds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1906,9 +1919,9 @@ type FindRowsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the series.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The hashes of rows, of 24 hexadecimal digits each. At most 20,000.
+	// The row hashes, at most 20,000. Each has 24 hexadecimal digits.
 	Rows []string `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
-	// Also say what the series has done so far. That reads all its keys.
+	// If true, the response also describes the series' past activity. This reads all of the series' keys.
 	WithHistory   bool `protobuf:"varint,3,opt,name=with_history,json=withHistory,proto3" json:"with_history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1967,13 +1980,13 @@ func (x *FindRowsRequest) GetWithHistory() bool {
 
 type FindRowsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Those of the rows that the series does not remember, in the order of the request.
+	// The requested rows that the series has no record of, in request order.
 	NewRows []string `protobuf:"bytes,1,rep,name=new_rows,json=newRows,proto3" json:"new_rows,omitempty"`
-	// The series remembers a row, or has done so.
+	// True if the series has ever recorded a row.
 	HasBegun bool `protobuf:"varint,2,opt,name=has_begun,json=hasBegun,proto3" json:"has_begun,omitempty"`
-	// With with_history: the most runs that it has started on one of the last 35 days.
+	// The largest number of runs that the series started on any one of the last 35 days. Needs with_history.
 	BusiestDay int32 `protobuf:"varint,3,opt,name=busiest_day,json=busiestDay,proto3" json:"busiest_day,omitempty"`
-	// The first four digits of each row that was freed.
+	// The first four digits of the hash of each row that was freed with HoldRows.
 	FreedGroups   []string `protobuf:"bytes,4,rep,name=freed_groups,json=freedGroups,proto3" json:"freed_groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2042,7 +2055,7 @@ type HoldRowsRequest struct {
 	// As in FindRowsRequest.
 	Name string   `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Rows []string `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
-	// Make the rows new again, apart from those whose runs are open. It needs the role operator without a scope.
+	// If true, the rows count as new again, except those with unfinished runs. Needs the operator role without a scope.
 	Free          bool `protobuf:"varint,3,opt,name=free,proto3" json:"free,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2101,7 +2114,7 @@ func (x *HoldRowsRequest) GetFree() bool {
 
 type HoldRowsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many of the rows this call has changed.
+	// The number of rows that this request changed.
 	Changed       int32 `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2146,12 +2159,14 @@ func (x *HoldRowsResponse) GetChanged() int32 {
 
 type FindIdsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// At least 4 hexadecimal digits, with or without the hyphens of an id. They may
-	// be followed by a slash and the number or the path of a node, as in
-	// "01a28863-1f0e/emails/letter". If no id begins with 8 digits without a hyphen, they are taken as the end of an id,
-	// as the admin page shows it. That finds the newest 100,000 workflows, open flows, open jobs, failed jobs and ended jobs.
+	// The start of an ID: at least 4 hexadecimal digits, with or without hyphens. It may be followed by a slash and a
+	// node number or path, as in "01a28863-1f0e/emails/welcome".
+	//
+	// If the value is 8 digits without a hyphen and no ID starts with it, it is matched as an ID suffix, which is how the
+	// admin page abbreviates IDs. The suffix search covers the newest 100,000 workflows, unfinished flows, unfinished
+	// jobs, failed jobs and finished jobs.
 	Prefix string `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
-	// 1 to 100. 0: 10.
+	// The maximum number of results to return, 1 to 100. If 0, the default of 10 is used.
 	Limit         int32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2203,8 +2218,8 @@ func (x *FindIdsRequest) GetLimit() int32 {
 
 type FindIdsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Newest first. If there is only one workflow, the id of the node follows, as in
-	// "<workflow id>/<node>"; the path of a batch leads to its number, too.
+	// The matching IDs, newest first. If the prefix includes a node and only one workflow matches, the ID has the form
+	// "<workflow id>/<node>". Batch paths are also resolved to node numbers.
 	Ids           []string `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2249,24 +2264,25 @@ func (x *FindIdsResponse) GetIds() []string {
 
 type ListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: all.
+	// If empty, this filter is not applied.
 	States []State `protobuf:"varint,1,rep,packed,name=states,proto3,enum=heddle.v1.State" json:"states,omitempty"`
 	Name   string  `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize  int32  `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Created from then on, and before then, by the time in the workflow's id.
+	// Filters by creation time, from `from` (inclusive) to `to` (exclusive). The time is taken from the workflow ID.
 	From *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
 	To   *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=to,proto3" json:"to,omitempty"`
-	// The unique key with which they were submitted. Empty: any or none.
+	// If set, only runs that were submitted with this unique key are listed.
 	Unique string `protobuf:"bytes,7,opt,name=unique,proto3" json:"unique,omitempty"`
-	// One of their tags. Empty: any or none.
+	// If set, only runs with this tag are listed.
 	Tag string `protobuf:"bytes,8,opt,name=tag,proto3" json:"tag,omitempty"`
-	// What their name begins with, in upper or lower case.
+	// Filters by a case-insensitive name prefix.
 	NameStart string `protobuf:"bytes,9,opt,name=name_start,json=nameStart,proto3" json:"name_start,omitempty"`
-	// List each flow once, from its start: also one that has no child, and of a chain only the last run.
+	// If true, each flow is listed exactly once, even if it has not started a child. For a flow that continued as new,
+	// only the last run is listed.
 	WholeFlows bool `protobuf:"varint,10,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
-	// Leave out the flows that keep locks. It has no effect if a name or a unique key is asked for.
+	// If true, the internal flows that manage locks are omitted. Ignored when filtering by name or unique key.
 	HideInternals bool `protobuf:"varint,30,opt,name=hide_internals,json=hideInternals,proto3" json:"hide_internals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2383,7 +2399,7 @@ type ListResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Workflows     []*Workflow            `protobuf:"bytes,1,rep,name=workflows,proto3" json:"workflows,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// How far back the search went, if its budget ended it.
+	// How far back the search reached, if it stopped at its scan limit.
 	SearchedBackTo *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=searched_back_to,json=searchedBackTo,proto3" json:"searched_back_to,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2443,7 +2459,7 @@ func (x *ListResponse) GetSearchedBackTo() *timestamppb.Timestamp {
 type NodesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Only direct members of this batch; empty: all nodes.
+	// If set, only the direct members of this batch are listed. If empty, all nodes are listed.
 	Batch         string  `protobuf:"bytes,2,opt,name=batch,proto3" json:"batch,omitempty"`
 	States        []State `protobuf:"varint,3,rep,packed,name=states,proto3,enum=heddle.v1.State" json:"states,omitempty"`
 	PageSize      int32   `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
@@ -2519,7 +2535,7 @@ func (x *NodesRequest) GetPageToken() string {
 
 type NodesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Jobs and batches, merged by number by the reader.
+	// Jobs and batches are returned separately. To get a single list, merge them by node number.
 	Jobs          []*Job   `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	Batches       []*Batch `protobuf:"bytes,2,rep,name=batches,proto3" json:"batches,omitempty"`
 	Edges         []*Edge  `protobuf:"bytes,3,rep,name=edges,proto3" json:"edges,omitempty"`
@@ -2677,12 +2693,12 @@ func (x *WatchResponse) GetWorkflow() *Workflow {
 type WaitRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Path of a node; empty: the workflow.
+	// The path of the node to wait for. If empty, the request waits for the whole workflow.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// 0: 30 s; at most 10 minutes.
+	// How long to wait, at most 10 minutes. If 0, the timeout is 30 s.
 	Timeout *durationpb.Duration `protobuf:"bytes,3,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	// The lease of the handler that waits, if one does: waiting for its own
-	// workflow or batch is refused.
+	// The job's lease, if the caller is a running handler. The engine rejects a handler's attempt to wait for its own
+	// workflow or batch.
 	Lease         *LeaseRef `protobuf:"bytes,4,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2750,20 +2766,20 @@ type WaitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ended bool                   `protobuf:"varint,1,opt,name=ended,proto3" json:"ended,omitempty"`
 	State State                  `protobuf:"varint,2,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// Result and error of a job, also of a single one to which nodes were added.
+	// The job's result and error. They are also set for a standalone job that later had nodes appended to its run.
 	Result []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
 	Error  string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// As in AttemptReport.
 	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
-	// The result as text, where it is JSON; only in answers that are JSON
-	// themselves.
+	// `result` as text, if it is JSON. Set only in JSON responses.
 	ResultJson string `protobuf:"bytes,5,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
-	// The workflow was written in the user's own transaction, and the engine has
-	// refused it after the commit: error says why.
+	// True if the workflow was enqueued in the application's own transaction, and the engine rejected it after the
+	// commit. `error` has the reason.
 	Refused bool `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
-	// The run is a flow that has begun anew with Again, and the answer is that of this later run.
+	// If the flow continued as new (Again), this is the ID of the later run that the response describes.
 	ContinuedBy string `protobuf:"bytes,7,opt,name=continued_by,json=continuedBy,proto3" json:"continued_by,omitempty"`
-	// The job has not succeeded, but its work may have been done: an attempt was lost, has timed out or was interrupted by its worker's stop.
+	// True if the job did not succeed but may have done its work, because an attempt was lost, timed out or was
+	// interrupted by a worker shutdown.
 	MayHaveRun    bool `protobuf:"varint,8,opt,name=may_have_run,json=mayHaveRun,proto3" json:"may_have_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2864,9 +2880,9 @@ func (x *WaitResponse) GetMayHaveRun() bool {
 
 type WaitManyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 10,000.
+	// The runs to wait for, 1 to 10,000.
 	Runs []*AwaitedRun `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
-	// 0: 30 s; at most 60 s.
+	// How long to wait, at most 60 s. If 0, the timeout is 30 s.
 	Timeout       *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2918,9 +2934,9 @@ func (x *WaitManyRequest) GetTimeout() *durationpb.Duration {
 
 type AwaitedRun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The 16 bytes of the id of a run whose SubmitResult says open.
+	// The 16-byte ID of a run for which SubmitResult.open was true.
 	WorkflowId []byte `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Microseconds since the caller began to submit it.
+	// The time since the caller started submitting the run, in microseconds.
 	AgeUs         int64 `protobuf:"varint,2,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2972,7 +2988,8 @@ func (x *AwaitedRun) GetAgeUs() int64 {
 
 type WaitManyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty after the timeout. Runs that are not listed have not ended, unless the answer lists one that Wait would refuse.
+	// Empty if the timeout expired. Unlisted runs are still unfinished, except that the list may be incomplete if it
+	// includes a run that Wait would reject.
 	Ends          []*RunEnd `protobuf:"bytes,1,rep,name=ends,proto3" json:"ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3017,11 +3034,11 @@ func (x *WaitManyResponse) GetEnds() []*RunEnd {
 
 type RunEnd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The place of the run in the request, from 0.
+	// The zero-based index of the run in the request.
 	Place int32 `protobuf:"varint,1,opt,name=place,proto3" json:"place,omitempty"`
-	// If unset, the run has ended in another way, or the engine does not know: call Wait.
+	// If false, the run either finished unsuccessfully or its outcome is unknown. Call Wait to find out.
 	Succeeded bool `protobuf:"varint,2,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
-	// The run is a single job or flow, and this is its result. If unset, Wait has the result.
+	// True if the run is a standalone job or flow, and `result` holds its result. If false, call Wait to get the result.
 	HasResult     bool   `protobuf:"varint,3,opt,name=has_result,json=hasResult,proto3" json:"has_result,omitempty"`
 	Result        []byte `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3089,14 +3106,16 @@ func (x *RunEnd) GetResult() []byte {
 type ResultsRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// The node whose scope resolves the path: its batch first, then outwards.
-	// 0: the root.
+	// The node from which `path` is resolved. The engine searches this node's batch first, and then the enclosing
+	// batches. If 0, the path is resolved from the root.
 	FromNode int32 `protobuf:"varint,2,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
-	// "/" is the job of a run that was submitted as a single job, also after nodes were added.
+	// The path of the job or batch. In a run that was submitted as a standalone job, "/" refers to that job, even if
+	// nodes were appended later.
 	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	// If set, and the path names a batch, the results are those of all jobs of this kind in it, also in inner batches,
-	// but not in flows. The kind of a flow begins with "flow:". An older engine refuses this field in JSON. In binary
-	// protobuf it ignores the field, and its responses lack ResultsResponse.kind.
+	// If set and `path` names a batch, the results cover all jobs of this kind in the batch and its nested batches,
+	// except jobs inside flows. Flow kinds start with "flow:".
+	//
+	// Older engines reject this field in JSON. In binary protobuf, they ignore it and leave ResultsResponse.kind empty.
 	Kind          string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3170,7 +3189,7 @@ type Result struct {
 	// As in AttemptReport.
 	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
 	Args       []byte   `protobuf:"bytes,6,opt,name=args,proto3" json:"args,omitempty"`
-	// The same as text, where they are JSON; only in answers of ListResults that are JSON themselves.
+	// `result` and `args` as text, if they are JSON. Set only in JSON responses from ListResults.
 	ResultJson string `protobuf:"bytes,75,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
 	ArgsJson   string `protobuf:"bytes,76,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
 	// The kind of the job. Set only for the members of a batch.
@@ -3291,11 +3310,11 @@ func (x *Result) GetPath() string {
 type ResultsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Results []*Result              `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	// The path names a batch.
+	// True if the requested path names a batch.
 	Batch bool `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
-	// The kind of the request.
+	// Echoes the request's `kind`.
 	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	// The request has no kind, and the batch has inner batches, whose jobs are omitted.
+	// True if the batch has nested batches whose jobs were omitted because the request did not set `kind`.
 	HasInnerBatches bool `protobuf:"varint,4,opt,name=has_inner_batches,json=hasInnerBatches,proto3" json:"has_inner_batches,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -3365,7 +3384,7 @@ type ListResultsRequest struct {
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	FromNode   int32  `protobuf:"varint,2,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	Path       string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	// To get the following page, pass the next of the previous answer.
+	// To get the next page, set this to the `next` value of the previous response.
 	After int32 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
 	// As in ResultsRequest.
 	Kind          string `protobuf:"bytes,5,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -3440,11 +3459,11 @@ func (x *ListResultsRequest) GetKind() string {
 
 type ListResultsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The jobs that have ended, in node order, and at most 1,000.
+	// The results of finished jobs in node order, at most 1,000.
 	Results []*Result `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	// The path names a batch.
+	// True if the requested path names a batch.
 	Batch bool `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
-	// If not 0, there are more results: ask again, with this as after.
+	// If not 0, there are more results. Pass this value as `after` to get the next page.
 	Next int32 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
 	// As in ResultsResponse.
 	Kind            string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
@@ -3521,14 +3540,14 @@ func (x *ListResultsResponse) GetHasInnerBatches() bool {
 type CancelRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Path of a node; empty: the workflow.
+	// The path of the node to cancel. If empty, the whole workflow is cancelled.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// Also cancel cleanup nodes, and end flows without their undo functions, also those inside a workflow: their work is
-	// not taken back. The audit records it as "force cancel".
+	// If true, cleanup nodes are also cancelled, and flows stop without running their undo functions, so their work is
+	// not reverted. This includes flows inside a workflow. The audit log records the action as "force cancel".
 	Force bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
-	// Number of the node, instead of the path.
+	// The node number, as an alternative to `path`.
 	Node int32 `protobuf:"varint,4,opt,name=node,proto3" json:"node,omitempty"`
-	// Why, for the record.
+	// The reason to record for this action.
 	Note          string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3601,10 +3620,10 @@ func (x *CancelRequest) GetNote() string {
 
 type CancelResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many of the cancelled flows have not ended, because they have yet to undo their work. It is counted up to 100.
+	// The number of cancelled flows that still have to complete their compensation, capped at 100.
 	StoppingFlows int32 `protobuf:"varint,1,opt,name=stopping_flows,json=stoppingFlows,proto3" json:"stopping_flows,omitempty"`
-	// If the cancel is waiting for a stuck flow: why, and what force would skip. A flow can also become stuck after the
-	// cancel; JobService.Explain then says so.
+	// Set if a stuck flow is blocking the cancellation. It explains why, and what `force` would skip. If a flow becomes
+	// stuck after this request, JobService.Explain reports it.
 	Waiting       string `protobuf:"bytes,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3660,20 +3679,22 @@ type RetryRequest struct {
 	// Path of the job or batch to retry. If empty, everything that failed or was
 	// cancelled is retried.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// Also rerun what already ran after it.
+	// If true, downstream nodes that have already run are run again too.
 	Downstream bool `protobuf:"varint,3,opt,name=downstream,proto3" json:"downstream,omitempty"`
-	// Number of the node, instead of the path.
+	// The node number, as an alternative to `path`.
 	Node int32 `protobuf:"varint,4,opt,name=node,proto3" json:"node,omitempty"`
-	// Why, for the record.
+	// The reason to record for this action.
 	Note string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
-	// The jobs forget their steps, flows forget their calls, and they repeat all of their work.
+	// If true, stored job steps and flow calls are discarded, so that all work is repeated.
 	Fresh bool `protobuf:"varint,6,opt,name=fresh,proto3" json:"fresh,omitempty"`
-	// The name of a call of the flow at path or node. The flow forgets that call and all later ones, and runs again
-	// from there; nothing is undone. If it is open, its open calls among those are cancelled, and must be able to end at once.
-	// The path of a call with downstream does the same for a flow that has ended.
+	// The name of a call from which to restart the flow at `path` or `node`. That call and all later calls are discarded,
+	// and the flow runs again from there. No undo functions run.
+	//
+	// If the flow is unfinished, the discarded calls that are still in progress are cancelled, and must be able to finish
+	// immediately. For a finished flow, passing the call's path with `downstream` has the same effect as this field.
 	FromCall string `protobuf:"bytes,7,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
-	// Numbers of failed or cancelled jobs inside the batch or workflow that must not run again, at most 10,000.
-	// They end as cancelled. Not with downstream, fresh or from_call.
+	// The node numbers of failed or cancelled jobs to exclude from the batch or workflow retry, at most 10,000. These
+	// jobs finish as cancelled. Cannot be combined with `downstream`, `fresh` or `from_call`.
 	Except        []int32 `protobuf:"varint,8,rep,packed,name=except,proto3" json:"except,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3770,14 +3791,15 @@ type RerunRequest struct {
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	// Path of the job or batch. If empty, the whole run is repeated.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// Number of the node, instead of the path.
+	// The node number, as an alternative to `path`.
 	Node int32 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// Why, for the record.
+	// The reason to record for this action.
 	Note string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
 	// New arguments for the job, as bytes or as JSON text. If both are empty, it keeps its arguments.
 	Args     []byte `protobuf:"bytes,5,opt,name=args,proto3" json:"args,omitempty"`
 	ArgsJson string `protobuf:"bytes,6,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
-	// Numbers of further nodes of the run, at most 10,000. They are reset in the same transaction, so what follows them runs once.
+	// The numbers of additional nodes to rerun, at most 10,000. All nodes are reset in one transaction, so shared
+	// downstream nodes run only once.
 	OtherNodes    []int32 `protobuf:"varint,7,rep,packed,name=other_nodes,json=otherNodes,proto3" json:"other_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3864,7 +3886,7 @@ func (x *RerunRequest) GetOtherNodes() []int32 {
 
 type RerunResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Jobs that will run again, without those that they will add.
+	// The number of jobs that will run again, not counting any jobs that they will add.
 	Jobs int32 `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// As in RetryResponse.
 	Notes         []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
@@ -3918,9 +3940,10 @@ func (x *RerunResponse) GetNotes() []string {
 
 type RetryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Jobs that will run again.
+	// The number of jobs that will run again.
 	Jobs int32 `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	// What may come as a surprise, in sentences: that the retry takes back a cancel, or repeats no call of a flow.
+	// Human-readable warnings, for example that the retry reverts a cancellation, or does not repeat any of a flow's
+	// calls.
 	Notes         []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3973,15 +3996,15 @@ func (x *RetryResponse) GetNotes() []string {
 type DismissRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// It may also lead to a step of a flow, as in "order/invoice", or to a job of a Map by its number from 1, as in
-	// "order/resize/3". Empty, with node 0: a flow that was submitted alone.
+	// The path of the job. It can also name a flow step, as in "order/invoice", or a job in a Map by its 1-based index,
+	// as in "order/resize/3". For a standalone flow, leave `path` empty and `node` 0.
 	Path   string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Result []byte `protobuf:"bytes,3,opt,name=result,proto3" json:"result,omitempty"`
 	Note   string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
 	Node   int32  `protobuf:"varint,5,opt,name=node,proto3" json:"node,omitempty"`
-	// The result as JSON text. Exclusive with result.
+	// The result as JSON text. Set `result` or `result_json`, not both.
 	ResultJson string `protobuf:"bytes,6,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"`
-	// The name of a step of the flow at path or node. It reaches the steps of a flow that has no path.
+	// The name of a step in the flow at `path` or `node`. Use it to select a step in a flow that has no path.
 	Step          string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4105,11 +4128,11 @@ func (*DismissResponse) Descriptor() ([]byte, []int) {
 type DismissMarkRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Path of the flow. Empty: a flow that was submitted alone.
+	// The path of the flow. Leave it empty for a standalone flow.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// Number of the flow's node, instead of the path.
+	// The flow's node number, as an alternative to `path`.
 	Node int32 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// Why, for the record.
+	// The reason to record for this action.
 	Note          string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4215,13 +4238,14 @@ type SignalRequest struct {
 	// Path of the node that waits.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Node int32  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// The signal, such as "order.paid". Set: a node that waits for another one refuses it.
+	// The signal name, such as "order.paid". If set, the request is rejected if the node is waiting for a different
+	// signal.
 	Signal string `protobuf:"bytes,4,opt,name=signal,proto3" json:"signal,omitempty"`
-	// What is sent: the result of the node.
+	// The signal's value, which becomes the node's result.
 	Value []byte `protobuf:"bytes,5,opt,name=value,proto3" json:"value,omitempty"`
-	// The same as JSON text. Exclusive with value.
+	// The value as JSON text. Set `value` or `value_json`, not both.
 	ValueJson string `protobuf:"bytes,6,opt,name=value_json,json=valueJson,proto3" json:"value_json,omitempty"`
-	// Makes the node fail instead, with this reason. Exclusive with value.
+	// If set, the node fails with this reason instead of succeeding. Cannot be combined with a value.
 	Reject        string `protobuf:"bytes,7,opt,name=reject,proto3" json:"reject,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4308,15 +4332,15 @@ func (x *SignalRequest) GetReject() string {
 
 type SignalResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What has become of the node: succeeded, or failed after a rejection. Blocked: it has
-	// not been reached yet and will take the signal then. A node takes the first signal
-	// that is sent to it; a later one gets the outcome of the first.
+	// The node's resulting state: succeeded, failed after a rejection, or blocked if the signal is buffered until the
+	// node is reached. A node accepts only its first signal. Later requests return the outcome of that first signal.
 	State State `protobuf:"varint,1,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	// Why the node failed, or was withdrawn.
 	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
-	// This signal does not count: the node has taken or keeps another one, or has ended
-	// without one. A repeat of the signal that counts is not marked. Once the workflow has
-	// ended, another value for a node that has succeeded is refused with failed_precondition.
+	// True if this signal was ignored, because the node already accepted or buffered a different signal, or finished
+	// without one. False for a duplicate of the accepted signal.
+	//
+	// After the workflow has finished, sending a different value to a succeeded node fails with failed_precondition.
 	NotTaken      bool `protobuf:"varint,3,opt,name=not_taken,json=notTaken,proto3" json:"not_taken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4375,27 +4399,28 @@ func (x *SignalResponse) GetNotTaken() bool {
 
 type PostRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set one of workflow_id, unique and start.
+	// Set one of `workflow_id`, `unique` and `start`.
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// The run that holds this unique key.
+	// Sends the message to the run that holds this unique key.
 	Unique string `protobuf:"bytes,2,opt,name=unique,proto3" json:"unique,omitempty"`
-	// A flow with a unique key. It is started unless a run holds the key.
+	// A flow to start before sending the message. It must have a unique key. If a run already holds the key, that run
+	// gets the message instead.
 	Start *Submission `protobuf:"bytes,3,opt,name=start,proto3" json:"start,omitempty"`
-	// Path of the flow in its run. Empty: the run itself.
+	// The path of the flow within its run. If empty, the run itself is the flow.
 	Path string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
-	// The number of the flow's node, instead of the path.
+	// The flow's node number, as an alternative to `path`.
 	Node int32 `protobuf:"varint,10,opt,name=node,proto3" json:"node,omitempty"`
 	// The signal, such as "order.paid": 1 to 200 bytes.
 	Signal string `protobuf:"bytes,5,opt,name=signal,proto3" json:"signal,omitempty"`
 	Value  []byte `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
-	// The same as JSON text. Exclusive with value.
+	// The value as JSON text. Set `value` or `value_json`, not both.
 	ValueJson string `protobuf:"bytes,7,opt,name=value_json,json=valueJson,proto3" json:"value_json,omitempty"`
-	// At most 200 bytes. A message with the same id and signal counts once, in all runs of a unique
-	// key that the engine still has. If empty, a repeated call posts another message.
+	// A deduplication ID of at most 200 bytes. Messages with the same ID and signal are delivered only once, across all
+	// retained runs that share a unique key. If empty, repeating the request posts another message.
 	Id string `protobuf:"bytes,8,opt,name=id,proto3" json:"id,omitempty"`
-	// Text that travels with the message, such as a trace context: at most 64 headers, with 32 KiB in all.
+	// Message metadata, such as a trace context. The limit is 64 headers and 32 KiB in total.
 	Headers map[string]string `protobuf:"bytes,60,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same id.
+	// How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same ID.
 	Wait          *durationpb.Duration `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4510,24 +4535,25 @@ func (x *PostRequest) GetWait() *durationpb.Duration {
 
 type PostResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The run that has the message.
+	// The ID of the run that the message was posted to.
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// This call has stored the message; false for a repeat.
+	// True if this request stored the message. False for a duplicate.
 	Posted bool `protobuf:"varint,2,opt,name=posted,proto3" json:"posted,omitempty"`
-	// This call has started the run.
+	// True if this request started the run.
 	Started bool `protobuf:"varint,3,opt,name=started,proto3" json:"started,omitempty"`
-	// What has become of the message, if the call has waited.
+	// The message's state, if the request set `wait`.
 	State MessageState `protobuf:"varint,4,opt,name=state,proto3,enum=heddle.v1.MessageState" json:"state,omitempty"`
 	Reply []byte       `protobuf:"bytes,5,opt,name=reply,proto3" json:"reply,omitempty"`
-	// The reply as text, where it is JSON; only in answers that are JSON themselves.
+	// `reply` as text, if it is JSON. Set only in JSON responses.
 	ReplyJson string `protobuf:"bytes,6,opt,name=reply_json,json=replyJson,proto3" json:"reply_json,omitempty"`
-	// Why the flow has rejected the message.
+	// The reason, if the flow rejected the message.
 	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	// As in AttemptReport.
 	ErrorCodes []string `protobuf:"bytes,55,rep,name=error_codes,json=errorCodes,proto3" json:"error_codes,omitempty"`
-	// The flow is not waiting for this signal, but a flow inside it is: the path of that one.
+	// The path of a nested flow that is waiting for this signal. Set only if the addressed flow is not waiting for the
+	// signal itself.
 	AwaitedAt string `protobuf:"bytes,8,opt,name=awaited_at,json=awaitedAt,proto3" json:"awaited_at,omitempty"`
-	// The number of that flow's node. It is also set if the flow has no path.
+	// The node number of the nested flow described under awaited_at. It is set even if that flow has no path.
 	AwaitedNode   int32 `protobuf:"varint,9,opt,name=awaited_node,json=awaitedNode,proto3" json:"awaited_node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4635,11 +4661,11 @@ func (x *PostResponse) GetAwaitedNode() int32 {
 
 type PublishedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set one of workflow_id and unique.
+	// Set either `workflow_id` or `unique`.
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// The run that holds this unique key, else the newest one that had it.
+	// Selects the run that holds this unique key or, if no run holds it, the newest run that had it.
 	Unique string `protobuf:"bytes,2,opt,name=unique,proto3" json:"unique,omitempty"`
-	// Path of the flow in its run. Empty: the run itself.
+	// The path of the flow within its run. If empty, the run itself is the flow.
 	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4700,10 +4726,10 @@ type PublishedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The run that was read.
 	WorkflowId string `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// False: the flow has not published anything yet.
+	// False if the flow has not published any state yet.
 	Published bool   `protobuf:"varint,2,opt,name=published,proto3" json:"published,omitempty"`
 	State     []byte `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
-	// The state as text, where it is JSON; only in answers that are JSON themselves.
+	// `state` as text, if it is JSON. Set only in JSON responses.
 	StateJson     string `protobuf:"bytes,4,opt,name=state_json,json=stateJson,proto3" json:"state_json,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4772,7 +4798,7 @@ type GiveUpRequest struct {
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	Path       string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	Node       int32                  `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
-	// Why, for the record.
+	// The reason to record for this action.
 	Note          string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4875,16 +4901,17 @@ func (*GiveUpResponse) Descriptor() ([]byte, []int) {
 type LeaveOutRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// Numbers of jobs, at most 2,000. Not batches, waits, flows or calls of flows.
+	// The node numbers of the jobs to exclude, at most 2,000. Batches, waits, flows and flow calls cannot be excluded.
 	Nodes []int32 `protobuf:"varint,2,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
-	// The workflow remembers these keys, and leaves out each job that is added later with one of them in its header
-	// heddle-leave-out-keys, where spaces separate them. At most 10,000, of at most 64 bytes each.
+	// Keys that exclude jobs added later. The workflow stores the keys, and excludes any new job that lists one of them
+	// in its space-separated heddle-leave-out-keys header. The limit is 10,000 keys of at most 64 bytes each.
 	Keys []string `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
-	// A few words, which the jobs get as their header heddle-left-out.
+	// A short reason, which is stored in each excluded job's heddle-left-out header.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Why, for the record.
+	// The reason to record for this action.
 	Note string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
-	// Change nothing, and say what the workflow remembers. Not with nodes.
+	// If true, the request changes nothing, and only reports which keys the workflow has stored. Cannot be combined with
+	// `nodes`.
 	OnlyAsk       bool `protobuf:"varint,6,opt,name=only_ask,json=onlyAsk,proto3" json:"only_ask,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4964,10 +4991,11 @@ func (x *LeaveOutRequest) GetOnlyAsk() bool {
 
 type LeaveOutResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Those of the jobs that have succeeded, and those that are running. The others will not do their work.
+	// The requested jobs that already succeeded, and those that are currently running. The remaining jobs will not run.
 	Succeeded []int32 `protobuf:"varint,1,rep,packed,name=succeeded,proto3" json:"succeeded,omitempty"`
 	Running   []int32 `protobuf:"varint,2,rep,packed,name=running,proto3" json:"running,omitempty"`
-	// With only_ask: those of the keys that the workflow remembers or, if none were given, any one that it does.
+	// The requested keys that the workflow has stored. If the request had no keys, this is one arbitrary stored key, if
+	// any exists. Set only with only_ask.
 	Remembered    []string `protobuf:"bytes,3,rep,name=remembered,proto3" json:"remembered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5283,7 +5311,8 @@ func (*ResumeResponse) Descriptor() ([]byte, []int) {
 type DeleteRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// If the run is part of a chain, remove all runs of that, with their messages. The last one must have ended.
+	// If true and the flow continued as new, all of its runs and their messages are deleted. The last run must have
+	// finished.
 	WholeFlow     bool `protobuf:"varint,2,opt,name=whole_flow,json=wholeFlow,proto3" json:"whole_flow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5384,7 +5413,7 @@ type MembersRequest struct {
 	MaxCards   int32                  `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
 	Group      int32                  `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
 	States     []State                `protobuf:"varint,4,rep,packed,name=states,proto3,enum=heddle.v1.State" json:"states,omitempty"`
-	// 1 to 500. 0: 50.
+	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
 	PageSize      int32  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5465,7 +5494,7 @@ func (x *MembersRequest) GetPageToken() string {
 
 type MembersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Without args, results and attempts.
+	// The jobs, without `args`, `result` and `attempts`.
 	Jobs          []*Job   `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	Batches       []*Batch `protobuf:"bytes,2,rep,name=batches,proto3" json:"batches,omitempty"`
 	NextPageToken string   `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`

@@ -16,24 +16,24 @@ export interface AccessServiceWhoAmIRequest {
 
 export interface AccessServiceWhoAmIResponse {
   /**
-   * Name of the caller's token, or "anonymous" without one. After single sign-on,
-   * the name of the person, followed by " (sso)".
+   * The name of the caller's token, or "anonymous" if there is no token. With single sign-on, it is the user's name
+   * followed by " (sso)".
    */
   name?: string;
   role?: Role;
-  /** The caller has to log in: it sent no token, and the engine requires one. */
+  /** True if the engine requires a token, and the caller did not send one. */
   loginRequired?: boolean;
-  /** No one may change anything. */
+  /** True if the engine rejects changes from all callers. */
   readOnly?: boolean;
-  /** Arguments, headers and results are not shown to this caller. */
+  /** True if arguments, headers and results are hidden from this caller. */
   payloadsHidden?: boolean;
-  /** The engine runs for development on one machine: it offers a demo workflow. */
+  /** True if the engine is running in local development mode, which offers a demo workflow. */
   dev?: boolean;
-  /** Path under which the API is mounted, without a slash at the end. */
+  /** The path under which the API is mounted, without a trailing slash. */
   base?: string;
-  /** Where a browser begins single sign-on. Empty if the engine has none. */
+  /** The URL at which a browser starts single sign-on. Empty if single sign-on is not configured. */
   ssoUrl?: string;
-  /** The engine has single sign-on, and no token file. */
+  /** True if the engine uses single sign-on and has no token file. */
   ssoOnly?: boolean;
   /**
    * The queues and the tenant to which the caller is limited, such as
@@ -44,18 +44,18 @@ export interface AccessServiceWhoAmIResponse {
 
 export interface AccessServiceLoginRequest {
   token?: string;
-  /** Instead of a token: the code that a person has got at sso_url + "?challenge=...". */
+  /** An alternative to `token`: the code that the user obtained at sso_url + "?challenge=...". */
   code?: string;
-  /** With a code: the secret from which the challenge was made, by S256 of RFC 7636. */
+  /** The secret from which the challenge was derived, using the S256 method of RFC 7636 (PKCE). Send it with `code`. */
   verifier?: string;
 }
 
 export interface AccessServiceLoginResponse {
   name?: string;
   role?: Role;
-  /** Only for a code: the login, to be sent like a token. */
+  /** The login credential, to be sent like a token. Set only if the request had a `code`. */
   token?: string;
-  /** Only for a code: when the login expires. */
+  /** When the login expires. Set only if the request had a `code`. */
   expiresAt?: Timestamp;
 }
 
@@ -66,94 +66,97 @@ export interface AccessServiceLogoutResponse {
 }
 
 /**
- * Outcome of a node that has ended. The values are bits, so that an edge's
- * condition is the sum of the outcomes it fires on (1 to 15).
+ * Outcome is the final state of a node. The values are bit flags: an edge's condition is the sum of the outcomes that
+ * fire the edge (1 to 15).
  */
 export type Outcome = "OUTCOME_UNSPECIFIED" | "OUTCOME_SUCCEEDED" | "OUTCOME_FAILED" | "OUTCOME_CANCELLED" | "OUTCOME_SKIPPED";
 
-/** State of a node as people see it. Workflows are never blocked or skipped. */
+/** State is the user-visible state of a node. Workflows are never blocked or skipped. */
 export type State = "STATE_UNSPECIFIED" | "STATE_BLOCKED" | "STATE_SCHEDULED" | "STATE_AVAILABLE" | "STATE_RUNNING" | "STATE_RETRYABLE" | "STATE_SUCCEEDED" | "STATE_FAILED" | "STATE_CANCELLED" | "STATE_SKIPPED";
 
 export type Backoff = "BACKOFF_UNSPECIFIED" | "BACKOFF_EXPONENTIAL" | "BACKOFF_FIXED" | "BACKOFF_POLYNOMIAL" | "BACKOFF_LIST";
 
 export type FieldType = "FIELD_TYPE_UNSPECIFIED" | "FIELD_TYPE_LINES" | "FIELD_TYPE_NUMBER" | "FIELD_TYPE_YES_NO";
 
-/** WaitingFor is why a flow stands where it does. */
+/** WaitingFor identifies what a flow is waiting for. */
 export type WaitingFor = "WAITING_FOR_UNSPECIFIED" | "WAITING_FOR_MESSAGE" | "WAITING_FOR_TIME" | "WAITING_FOR_JOB" | "WAITING_FOR_FAILING_JOB" | "WAITING_FOR_APPROVAL" | "WAITING_FOR_FIRST" | "WAITING_FOR_WORKER" | "WAITING_FOR_FIX" | "WAITING_FOR_RUN";
 
-/** Mark says what became of the work of a flow that has ended without success. */
+/** Mark is the compensation status of a flow that finished unsuccessfully. It shows whether the flow's work was undone. */
 export type Mark = "MARK_UNSPECIFIED" | "MARK_UNDONE" | "MARK_UNDO_FAILED" | "MARK_UNDO_SKIPPED" | "MARK_UNSURE";
 
 /**
- * RetryPolicy says how often and when a failed job runs again. Unset fields
- * inherit: job, then kind, then the default (10 attempts, attempt^4 + 15 s).
+ * RetryPolicy controls how often and when a failed job is retried. A field that the job leaves unset is inherited from
+ * the job kind, and then from the default policy (10 attempts, with a backoff of attempt^4 + 15 s).
  */
 export interface RetryPolicy {
-  /** Total number of attempts, 1 to 1000. 0: the default, 10. */
+  /** The total number of attempts, 1 to 1000. If 0, the default of 10 is used. */
   attempts?: number;
   backoff?: Backoff;
-  /** First delay (exponential) or the delay (fixed). Unset: 1 s. */
+  /** The first delay of an exponential backoff, or every delay of a fixed backoff. If unset, 1 s is used. */
   initial?: Duration;
-  /** Factor between delays (exponential), at least 1. 0: 2. */
+  /** The multiplier of an exponential backoff, at least 1. If 0, the default of 2 is used. */
   factor?: number;
-  /** Upper bound of a delay. 0: one day. */
+  /** The maximum delay. If 0, the maximum is one day. */
   max?: Duration;
-  /** Explicit delays (list); the last one repeats. */
+  /** The delays for BACKOFF_LIST. The last delay repeats for any further attempts. */
   delays?: Duration[];
-  /** Jitter as a fraction of the delay, 0 to 1. Unset: 0.2. */
+  /** The jitter as a fraction of the delay, 0 to 1. If unset, 0.2 is used. */
   jitter?: number;
 }
 
 /**
- * JobOptions are the rarely used settings of a job; they are stored with it
- * as one message, absent when all are zero.
+ * JobOptions holds a job's less common settings. They are stored with the job as one message, which is omitted if all
+ * fields are zero.
  */
 export interface JobOptions {
   retry?: RetryPolicy;
-  /** Longest time that one attempt may take. 0: no limit. */
+  /** The maximum duration of one attempt. If 0, there is no limit. */
   timeout?: Duration;
-  /**
-   * Longest time that a running handler may go without reporting progress. 0:
-   * no limit.
-   */
+  /** The maximum time that a handler may run without reporting progress. If 0, there is no limit. */
   heartbeatTimeout?: Duration;
-  /**
-   * Longest time that the job may wait in its queue once it is due. 0: no
-   * limit.
-   */
+  /** The maximum time that the job may wait in its queue once it is due. If 0, there is no limit. */
   waitTimeout?: Duration;
-  /** Deadline over all attempts, counted from max(release, run_at). 0: none. */
+  /**
+   * The time limit for all attempts together. It starts when the job is unblocked or at run_at, whichever is later. If
+   * 0, there is no deadline.
+   */
   deadline?: Duration;
-  /** Carried to the handler's context (trace context, tenant, locale). */
+  /** Metadata that is passed to the handler's context, such as a trace context, tenant or locale. */
   headers?: Record<string, string>;
   tags?: string[];
-  /** Delay counted from the release of the job. 0: none. */
+  /** How long to delay the job after it is unblocked. If 0, there is no delay. */
   delay?: Duration;
   /**
-   * Only in a lease: what the idempotency key of a job that was not submitted is made from. See
-   * docs/protocol.md. The engine sets it, and ignores what a client sends.
+   * An input to the idempotency key of a job that was not directly submitted; see docs/protocol.md. The engine sets
+   * this field only in a lease, and ignores any value that a client sends.
    */
   keyStamp?: Bytes;
-  /** Only in a lease: the 16 bytes of Job.started_by. The engine sets it, and ignores what a client sends. */
+  /**
+   * Job.started_by as a 16-byte UUID. The engine sets this field only in a lease, and ignores any value that a client
+   * sends.
+   */
   startedBy?: Bytes;
 }
 
-/** JobSpec describes a job to submit. What it leaves unset comes from the stored defaults of its kind, if there are any (KindService). */
+/**
+ * JobSpec describes a job to submit (enqueue). Unset fields are filled in from the job kind's stored defaults, if any;
+ * see KindService.
+ */
 export interface JobSpec {
-  /** The name that selects the handler: 1 to 200 bytes. */
+  /** The job kind, which selects the handler. It must be 1 to 200 bytes long. */
   kind?: string;
-  /** Queue: 1 to 200 bytes. Empty: "default". */
+  /** The queue name, 1 to 200 bytes. If empty, "default" is used. */
   queue?: string;
   /**
-   * Priority 1 (first) to 4. 0: the nearest batch that has one, else the
-   * workflow, else 2.
+   * The priority, from 1 (dispatched first) to 4. If 0, the job inherits the priority of the nearest enclosing batch
+   * that has one, or else of the workflow. The default is 2.
    */
   priority?: number;
-  /** Earliest start. Unset: at once. */
+  /** The earliest start time. If unset, the job can start immediately. */
   runAt?: Timestamp;
   /**
-   * Arguments, opaque to the engine (the Go SDK writes JSON): at most 1 MiB
-   * unless configured otherwise.
+   * The job's arguments, which are opaque to the engine. The Go SDK encodes them as JSON. The size limit is 1 MiB by
+   * default.
    */
   args?: Bytes;
   /**
@@ -161,181 +164,189 @@ export interface JobSpec {
    * args_json, not both.
    */
   argsJson?: string;
-  /** Concurrency or fairness key; empty: none. */
+  /** An optional key that groups jobs for concurrency limits and fair scheduling. */
   key?: string;
   options?: JobOptions;
-  /** The tenant whose job it is, above the key; empty: none. */
+  /** The tenant that owns the job, if any. A tenant is a group of fairness keys. */
   tenant?: string;
   /**
-   * Names of what the job uses, such as "smtp/gmail.com", beside its queue, kind,
-   * key and tenant: at most 4. With key and tenant, they have at most 400 bytes.
+   * The resources that the job uses in addition to its queue, kind, key and tenant, such as "smtp/gmail.com". A job can
+   * name at most 4. The resource names, `key` and `tenant` may total at most 400 bytes.
    */
   uses?: string[];
 }
 
-/** BatchSpec describes a batch to submit; its members name it as container. */
+/** BatchSpec describes a batch to submit. Its members refer to it in NodeSpec.container. */
 export interface BatchSpec {
   /** How many members may fail or be cancelled without making the batch fail. */
   toleranceCount?: number;
-  /**
-   * The same in percent of the direct members, 0 to 100. Set only one of the
-   * two.
-   */
+  /** The tolerance as a percentage of the direct members, 0 to 100. Set tolerance_count or tolerance_percent, not both. */
   tolerancePercent?: number;
-  /** An open batch does not end until sealed. */
+  /** If true, the batch accepts new members, and does not finish until it is sealed. */
   open?: boolean;
-  /** Default priority of the members, 1 to 4. 0: inherit. */
+  /** The default priority of the members, 1 to 4. If 0, the priority is inherited. */
   priority?: number;
   /**
-   * The batch stops once its failures exceed the tolerance, or a producer fails. Waiting members are cancelled, and
-   * continue when a repair brings the failures back within the tolerance. Not for the root.
+   * If true, the batch stops as soon as its failures exceed the tolerance or a producer job fails. Waiting members are
+   * cancelled, and resume when a repair brings the failures back within the tolerance. Not allowed on the root batch.
    */
   failFast?: boolean;
-  /** How many direct members may be under way at once, not counting producers and waits. 0: no limit. Not for the root. */
+  /**
+   * The maximum number of direct members in progress at once, not counting producers and waits. If 0, there is no
+   * limit. Not allowed on the root batch.
+   */
   concurrency?: number;
 }
 
-/** WaitSpec is a node that no worker runs: it waits for a signal, a decision, another run or a time. */
+/** WaitSpec describes a node that waits for a signal, an approval, another run or a timer. It does not use a worker. */
 export interface WaitSpec {
   /**
-   * The signal that ends it, such as "order.paid": at most 200 bytes. The node's result
-   * is what was sent with it. Empty: the node sleeps.
+   * The name of the signal to wait for, such as "order.paid", at most 200 bytes. The signal's value becomes the node's
+   * result. A wait without a signal, question or target run is a sleep.
    */
   signal?: string;
   /**
-   * How long it waits, counted from when everything before it is done. After that a sleep
-   * has succeeded, and a wait for a signal has failed. Unset, for a signal: no limit.
+   * How long to wait, starting when the node's dependencies have finished. When this time expires, a sleep succeeds and
+   * a wait for a signal fails. If unset, a wait for a signal has no time limit.
    */
   for?: Duration;
-  /** The same as a time. If `for` is set, too, the later one counts. */
+  /** Like `for`, but as an absolute time. If both are set, the later time applies. */
   until?: Timestamp;
-  /** People decide whether the workflow goes on. Exclusive with signal. */
+  /**
+   * Makes the node an approval, in which a person decides whether the workflow continues. Set `question` or `signal`,
+   * not both.
+   */
   question?: Question;
   /**
-   * The node ends when this has ended, with the same outcome, result and error. It fails if its time is over first.
-   * Exclusive with signal and question. Needs engines that support waits for other runs.
+   * Makes the node wait for another run or node, and finish with that target's outcome, result and error. The wait
+   * fails if its time limit expires first. Cannot be combined with `signal` or `question`. Needs engines that support
+   * waits for other runs.
    */
   ended?: Target;
 }
 
-/** Target is the run, or the node of a run, for whose end a wait is waiting. */
+/** Target identifies the run, or the node in a run, whose completion a wait depends on. */
 export interface Target {
   /**
-   * The id of a run, or of one of its nodes, as in "<workflow id>/<node>". Set either id or unique.
-   * In answers, it is the id of the run that the engine has found, also for a key; after Again, that of the live run.
+   * A run ID, or a node ID in the form "<workflow id>/<node>". Set either `id` or `unique`.
+   * 
+   * In responses, this is the ID of the run that the engine resolved, even if the target was given as a unique key. If
+   * the flow continued as new (Again), it is the ID of the current run.
    */
   id?: string;
   /**
-   * A unique key. It is resolved once, as by WorkflowService.Find, when the wait is reached.
-   * In answers, a run that was named by its id has its key too.
+   * The target run's unique key. The engine resolves the key once, when the wait is reached, in the same way as
+   * WorkflowService.Find. Responses include the key even if the target was given as an ID.
    */
   unique?: string;
-  /** The path of a node in that run. Empty: the run itself. */
+  /** The path of a node in the target run. If empty, the target is the run itself. */
   path?: string;
   /** The engine sets this for a restricted caller, and never returns it. */
   reach?: TargetReach;
 }
 
-/** TargetReach says which runs the caller who has made a wait may read. */
+/** TargetReach records which runs the caller that created a wait is allowed to read. */
 export interface TargetReach {
   caller?: string;
   queues?: string[];
   tenant?: string;
-  /** It may read all runs in its scope. */
+  /** True if the caller may read all runs in its scope. */
   seesScope?: boolean;
-  /** It may take the jobs of its queues. */
+  /** True if the caller may run jobs from its queues. */
   runsJobs?: boolean;
 }
 
-/** Question is what people are asked. */
+/** Question is the request that an approval shows to the approver. */
 export interface Question {
-  /** Such as "Send to 50,000 people?": at most 200 bytes. */
+  /** The title, such as "Send to 50,000 people?", at most 200 bytes. */
   title?: string;
-  /** What they should know, as plain text of at most 8,000 bytes. */
+  /** Details for the approver, as plain text of at most 8,000 bytes. */
   text?: string;
-  /** What they fill in when they say yes: at most 50. */
+  /** The form fields to fill in when approving, at most 50. */
   fields?: Field[];
 }
 
-/** Field is a place in a form. */
+/** Field is an input field in an approval form. */
 export interface Field {
-  /** Key of the value. */
+  /** The key under which the field's value is stored. */
   name?: string;
-  /** What people read. Empty: the name. */
+  /** The label shown to the approver. If empty, `name` is shown. */
   label?: string;
   type?: FieldType;
-  /** Set: the value is one of these texts. */
+  /** If set, the value must be one of these strings. */
   choices?: string[];
-  /** The field must be filled in; of a yes or no, the answer must be yes. */
+  /** If true, the field must be filled in. A required yes/no field must be answered with yes. */
   required?: boolean;
-  /** What is filled in at first. */
+  /** The field's initial value. */
   value?: string;
 }
 
-/** ParentRef names a parent of a node in a graph written by hand. */
+/** ParentRef declares a dependency by path, which is convenient in hand-written graphs. */
 export interface ParentRef {
   /** Path of the parent from the root, as in "emails/render". */
   path?: string;
-  /** Outcomes that fire the edge. Empty: succeeded. */
+  /** The parent's outcomes that satisfy the dependency (fire the edge). If empty, the parent must succeed. */
   on?: Outcome[];
 }
 
 /**
- * NodeSpec is one node of a graph.
+ * NodeSpec describes one node of a graph.
  * 
- * The nodes of a graph are numbered 1, 2, ... in the order given, which must
- * be depth first: the members of a batch follow it directly, nested ones
- * inside. The root batch (the workflow) is 0. In a unary request whose nodes
- * use `in` and `after`, the engine puts them into that order itself.
+ * Nodes are numbered 1, 2, ... in the order given, and the root batch (the workflow itself) is node 0. The order must
+ * be depth-first: each batch is immediately followed by its members, including the members of nested batches. If the
+ * nodes of a unary request use `in` and `after`, the engine sorts them into this order.
  */
 export interface NodeSpec {
-  /** Name, unique in its batch, at most 200 bytes, without "/". Empty: none. */
+  /** An optional name of at most 200 bytes. It must be unique within the node's batch, and must not contain "/". */
   name?: string;
-  /** Number of the containing batch; 0 is the root. */
+  /** The node number of the containing batch, or 0 for the root batch. */
   container?: number;
-  /** Path of the containing batch, instead of container. */
+  /** The path of the containing batch, as an alternative to `container`. */
   in?: string;
   job?: JobSpec;
   batch?: BatchSpec;
   /** Needs engines that support waits. */
   wait?: WaitSpec;
   /**
-   * A workflow that is written as a function. Its job has the kind "flow:" and this kind.
-   * Needs engines that support flows.
+   * A flow, which is a workflow written as a function. It runs as a job whose kind is prefixed with "flow:". Needs
+   * engines that support flows.
    */
   flow?: JobSpec;
-  /** How many edges must fire: 0 = all. */
+  /** The number of incoming edges that must fire before the node starts. If 0, all of them must fire. */
   join?: number;
   /**
-   * Number of edges into and out of this node that the request's edges hold.
-   * Required in a stream, where nodes come first; the engine checks them.
-   * Ignored in a unary request.
+   * The number of edges in the request that lead into (`parents`) and out of (`children`) this node. In a stream, where
+   * nodes are sent before edges, both are required and validated. In a unary request, they are ignored.
    */
   parents?: number;
   children?: number;
   after?: ParentRef[];
   /**
-   * If the node fails, edges that would die stay open until someone retries the
-   * node, cancels what waits for it, or gives it up.
+   * If true and the node fails, its dependents keep waiting instead of being skipped. They wait until someone retries
+   * the node, cancels the dependents or calls GiveUp.
    */
   hold?: boolean;
-  /** The node runs when its edges fire, even if its batch was cancelled. */
+  /** If true, the node runs when its dependencies are satisfied, even if its batch was cancelled. */
   cleanup?: boolean;
   /**
-   * The job fills its batch, and is not one of the items. Its failure or cancel is never tolerated, and it counts in
-   * no percentage or list of results. It must be a plain job without parents.
+   * Marks the job as a producer, which adds the other jobs to its batch. The batch never tolerates a producer's failure
+   * or cancellation, and omits producers from percentages and result lists. A producer must be a plain job without
+   * parents.
    */
   producer?: boolean;
 }
 
 /**
- * Edge ties a child to a parent by their numbers. In an appended graph the
- * new nodes are -1, -2, ... in order and numbers >= 0 are existing nodes.
+ * Edge makes a child node depend on a parent node, both identified by node number. In an appended graph, the new nodes
+ * are numbered -1, -2, ... in order, and numbers >= 0 refer to existing nodes.
  */
 export interface Edge {
   parent?: number;
   child?: number;
-  /** Sum of the Outcome bits that fire it, 1 to 15. 0: succeeded. */
+  /**
+   * The parent's outcomes that satisfy the dependency (fire the edge), as a sum of Outcome bits from 1 to 15. If 0, the
+   * parent must succeed.
+   */
   on?: number;
 }
 
@@ -344,15 +355,15 @@ export interface Graph {
   nodes?: NodeSpec[];
   edges?: Edge[];
   /**
-   * Further jobs, which WorkflowService.AppendPart has stored. Only in AppendRequest.graph and AttemptReport.then,
-   * and only beside at least one node. The nodes must then be in depth-first order.
+   * Additional jobs that were uploaded with WorkflowService.AppendPart. Allowed only in AppendRequest.graph and
+   * AttemptReport.then. If set, `nodes` must contain at least one node, and must be in depth-first order.
    */
   parts?: GraphParts;
 }
 
 /**
- * GraphParts names the parts of an upload. Their jobs are added together with the graph, or not at all. They join
- * their batches in the background, after the graph's nodes and in the order of the parts.
+ * GraphParts refers to the parts of an upload. The uploaded jobs are committed atomically with the graph. The engine
+ * then adds them to their batches in the background, after the graph's own nodes and in part order.
  */
 export interface GraphParts {
   /** As in AppendPartRequest. */
@@ -361,7 +372,7 @@ export interface GraphParts {
   count?: number;
 }
 
-/** Counts of the members of a batch, or of the jobs of a workflow, by state. */
+/** Counts holds the number of batch members, or of workflow jobs, in each state. */
 export interface Counts {
   total?: Int64;
   blocked?: Int64;
@@ -375,9 +386,9 @@ export interface Counts {
   skipped?: Int64;
 }
 
-/** Job is a job as shown to people. */
+/** Job describes a stored job and its current state. */
 export interface Job {
-  /** "<workflow id>/<node>". */
+  /** The job ID, in the form "<workflow id>/<node>". */
   id?: string;
   workflowId?: string;
   node?: number;
@@ -387,7 +398,7 @@ export interface Job {
   priority?: number;
   key?: string;
   state?: State;
-  /** Attempts counted so far, including those before a retry by hand. */
+  /** The number of attempts counted so far, including those before a manual retry. */
   attempt?: number;
   maxAttempts?: number;
   createdAt?: Timestamp;
@@ -396,184 +407,207 @@ export interface Job {
   finishedAt?: Timestamp;
   worker?: string;
   /**
-   * Of a retryable job in a list of jobs: the error of its latest attempt. Of another waiting job
-   * there: why it is held back, if a provider has turned its latest attempt away.
+   * The job's error. In job lists, a retryable job has the error of its latest attempt. Any other waiting job in a list
+   * has the reason why it is held back, if a provider throttled its latest attempt.
    */
   error?: string;
-  /** The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field. */
+  /** The error codes, as in AttemptReport. Engines before 0.7.0 set neither field. */
   errorCodes?: string[];
   errorCodesComplete?: boolean;
   args?: Bytes;
   result?: Bytes;
   options?: JobOptions;
-  /** Number of the containing batch; 0 is the root. */
+  /** The node number of the containing batch, or 0 for the root batch. */
   batch?: number;
-  /** Number of the parent whose end released the job; 0: none. */
+  /** The node number of the parent whose completion unblocked the job, or 0 if there is none. */
   releasedBy?: number;
   cancelRequested?: boolean;
   attempts?: Attempt[];
-  /**
-   * args and result as text, if they are JSON. Only set in answers that are
-   * JSON themselves.
-   */
+  /** `args` and `result` as text, if they are JSON. Set only in JSON responses. */
   argsJson?: string;
   resultJson?: string;
-  /** Name of the workflow, in a list of jobs. */
+  /** The workflow name. Set in job lists. */
   workflow?: string;
   /**
-   * What people did to the job, newest first, with what they did to the batches
-   * and the workflow around it until it ended. Like attempts, only set in the
-   * answer of JobService.Get; at most 1,000.
+   * Manual actions on the job, newest first, at most 1,000. Includes actions on the enclosing batches and workflow
+   * until the job finished. Like `attempts`, this is set only by JobService.Get.
    */
   actions?: Event[];
   /**
-   * Succeeded because somebody dismissed it. Nobody ran it to this end, so it
-   * has neither started_at nor a worker.
+   * True if someone manually marked the job as succeeded (dismissed it). No attempt produced this outcome, so
+   * `started_at` and `worker` are unset.
    */
   dismissed?: boolean;
-  /** Of a job or a flow that was submitted on its own: its unique key. */
+  /** The unique key, if this is a standalone job or flow. */
   unique?: string;
   tenant?: string;
   uses?: string[];
   /**
-   * What the handler has stored of its work, newest first. Like attempts, only set in
-   * the answer of JobService.Get; at most 1,000.
+   * The steps that the handler has stored, newest first, at most 1,000. Like `attempts`, this is set only by
+   * JobService.Get.
    */
   steps?: Step[];
-  /** In a list of jobs: the first 200 bytes of the arguments, if they are text. */
+  /** The first 200 bytes of the arguments, if they are text. Set in job lists. */
   argsStart?: string;
-  /** In a list of jobs: the unique key of the workflow. */
+  /** The workflow's unique key. Set in job lists. */
   workflowUnique?: string;
-  /** Arguments that somebody has replaced, the latest first; at most 10. Only JobService/Get has them. */
+  /** Earlier arguments that were manually replaced, newest first, at most 10. Set only by JobService.Get. */
   formerArgs?: FormerArgs[];
   /**
-   * In a list of jobs: a retry or a dismissal by hand has undone one of its ends. That may have been an
-   * attempt which did not count, so attempt does not tell.
+   * True if a manual retry or dismissal reverted an earlier outcome of the job. `attempt` does not always show this,
+   * because the reverted attempt may not have been counted. Set in job lists.
    */
   undone?: boolean;
-  /** Of a flow: what became of its work when it ended without success, and why. "Undo failed" stays during a retry. */
+  /**
+   * The compensation status of a flow that finished unsuccessfully, and the reason for it. The status "undo failed" is
+   * kept during a retry.
+   */
   mark?: Mark;
   markReason?: string;
-  /** The mark is a problem, and nobody has dismissed it. */
+  /** True if the compensation status (`mark`) needs attention and has not been dismissed. */
   markOpen?: boolean;
-  /** Set while the rounds of a flow fail through its code. */
+  /** Set while the flow is stuck, meaning that its code fails during replay. */
   stuck?: Stuck;
-  /** Of a flow that has not ended. */
+  /** The current position of an unfinished flow. */
   standing?: Standing;
-  /** Of a flow that has begun anew with Again: the run in which it goes on. */
+  /** The ID of the flow's current run, if the flow continued as new (Again). */
   liveRun?: string;
-  /** Of a call that has not succeeded: its flow has gone on after it, so it is not a problem and cannot be retried alone. */
+  /**
+   * True if this job is an unsuccessful flow call, and the flow continued past it. The job is then not listed as a
+   * problem, and cannot be retried individually.
+   */
   handled?: boolean;
-  /** WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that. */
+  /**
+   * True if the job was excluded with WorkflowService.LeaveOut, and will never start again. It may have succeeded
+   * before it was excluded.
+   */
   leftOut?: boolean;
   /** See NodeSpec.producer. */
   producer?: boolean;
-  /** Its batch has failed fast, and has cancelled it or allows it no further attempt. It continues after a repair. */
+  /**
+   * True if the job was cancelled or denied further attempts because its batch failed fast. The job resumes after the
+   * batch's failures are repaired.
+   */
   stopped?: boolean;
-  /** The job that added it has run again since, so it no longer counts. */
+  /** True if this job no longer counts, because the job that added it has since run again. */
   replaced?: boolean;
   /**
-   * It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. A wait for another run is
-   * out of date if that run was retried or rerun after the wait had ended. Only JobService.Get sets it.
+   * True if the job succeeded, but one of its parents was retried, rerun or dismissed after the job started. A wait for
+   * another run is out of date if that run was retried or rerun after the wait finished. Set only by JobService.Get.
    */
   outOfDate?: boolean;
-  /** A person has resolved its failure or its cancel; see JobFilter.resolved. */
+  /** True if the job's failure or cancellation was manually resolved; see JobFilter.resolved. */
   resolved?: boolean;
-  /** Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it. */
+  /** The awaited run, if this node is a wait for another run (kind "heddle.ended"). Set only by JobService.Get. */
   target?: Target;
-  /** Of the first job of a run that another run has started: the id of that one, which may be gone by now. */
+  /**
+   * The ID of the run that started this job's run, if any. The starting run may have been deleted since. Set only on a
+   * run's first job.
+   */
   startedBy?: string;
-  /** The unique key of that run, if it has one. Only JobService.Get sets it. */
+  /** The unique key of the `started_by` run, if it has one. Set only by JobService.Get. */
   startedByUnique?: string;
 }
 
-/** Standing says where an open flow stands, and what it is waiting for. */
+/**
+ * Standing describes the current position of an unfinished flow: the call that it has reached, and what it is waiting
+ * for.
+ */
 export interface Standing {
-  /** The name of the call, without its number. Empty: the flow has made no call, or the engine has yet to work it out. */
+  /**
+   * The name of the current call, without its number suffix. Empty if the flow has made no calls, or the engine has not
+   * yet determined the current call.
+   */
   call?: string;
-  /** The flow is undoing its work. */
+  /** True if the flow is running its undo functions (compensation). */
   undoing?: boolean;
-  /** The flow was cancelled, or its deadline is over. */
+  /** True if the flow was cancelled or has passed its deadline. */
   stopping?: boolean;
   waitingFor?: WaitingFor;
   /** When the call was made. */
   since?: Timestamp;
-  /** The first line of the error of a call that is failing, or of a flow that is stuck. */
+  /** The first line of the error, if the call is failing or the flow is stuck. */
   error?: string;
-  /** The lock that the flow is waiting for, such as "accounts/42". If its key is not known, only its name. */
+  /**
+   * The lock that the flow is waiting for, such as "accounts/42". If the lock's key is unknown, this is just the lock
+   * name.
+   */
   lock?: string;
 }
 
-/** RunName is what people call a run, or a job in it. */
+/** RunName holds the ID and display name of a run, or of a job in a run. */
 export interface RunName {
-  /** The id of the run, or of the job. */
+  /** The ID of the run, or of the job. */
   id?: string;
-  /** The unique key of the run. Without one, "run" and its id. */
+  /** The run's unique key. If the run has no key, this is "run" followed by the run ID. */
   name?: string;
 }
 
-/** Stuck describes a flow whose rounds fail through its code. It is tried again without a limit. */
+/** Stuck describes a flow whose code fails during replay. The engine retries a stuck flow indefinitely. */
 export interface Stuck {
   since?: Timestamp;
-  /** The first line of the error of its last failed round. */
+  /** The first line of the error from the last failed replay. */
   error?: string;
-  /** How many undo functions it owes, and how many that round had registered. Unset: its worker did not say. */
+  /**
+   * The number of undo functions that the flow is expected to run, and the number that the failed replay registered.
+   * `undos_registered` is unset if the worker did not report it.
+   */
   undosOwed?: number;
   undosRegistered?: number;
-  /** WorkflowService.Dismiss lets it go on with the undo functions that it has. */
+  /** True if WorkflowService.Dismiss can let the flow continue with only the undo functions that it still registers. */
   waivable?: boolean;
-  /** If a cancel or a deadline is waiting for the flow: why, and what force would skip, in a sentence. */
+  /**
+   * Set if the stuck flow is blocking a cancellation or an expired deadline. It explains why, and what a forced
+   * cancellation would skip.
+   */
   cancelWaits?: string;
-  /** What somebody can do about it, in a sentence. */
+  /** A human-readable description of the possible remedies. */
   waysOut?: string;
-  /** Its code has not failed: the worker has declined the round with the error code "heddle.declined", so the flow waits for newer code. */
+  /**
+   * True if the flow is waiting for newer code rather than failing: the worker declined the replay with the error code
+   * "heddle.declined".
+   */
   declined?: boolean;
-  /** The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field. */
+  /** The error codes, as in AttemptReport. Engines before 0.7.0 set neither field. */
   errorCodes?: string[];
   errorCodesComplete?: boolean;
 }
 
-/** Step is a part of a handler's work that later attempts do not repeat. */
+/** Step is a checkpointed part of a handler's work, which later attempts do not repeat. */
 export interface Step {
   name?: string;
   storedAt?: Timestamp;
   ran?: Duration;
-  /** The first 1,000 bytes. Once the job has succeeded, results are dropped. */
+  /** The first 1,000 bytes of the result. Step results are deleted once the job succeeds. */
   result?: Bytes;
-  /**
-   * The same as text, if all of it is there and is JSON. Only set in answers that are
-   * JSON themselves.
-   */
+  /** `result` as text, if it is JSON and was not truncated. Set only in JSON responses. */
   resultJson?: string;
-  /** Bytes of the whole result. */
+  /** The size of the full result, in bytes. */
   size?: number;
-  /** The step has failed for good, and the result says why. */
+  /** True if the step failed permanently. `result` then holds the reason. */
   failed?: boolean;
 }
 
 /**
- * Attempt is one counted or uncounted try that did not finish its job, or an
- * end of the job that somebody has undone since.
+ * Attempt is an entry in a job's history. It records either an attempt that did not finish the job, whether or not it
+ * counted toward the attempt limit, or an outcome that was later reverted manually.
  */
 export interface Attempt {
   attempt?: number;
   /**
-   * "failed", "lost", "snoozed", "released" or "timeout"; of an end that was
-   * undone, "succeeded", "failed" or "cancelled".
+   * How the attempt finished: "failed", "lost", "snoozed", "released" or "timeout". For a reverted outcome, it is
+   * "succeeded", "failed" or "cancelled".
    */
   how?: string;
-  /** Empty: the job failed before a worker got it. */
+  /** Empty if the job failed before it was dispatched to a worker. */
   worker?: string;
   error?: string;
-  /** Unset: not known, or it never started. */
+  /** Unset if the start time is unknown, or the attempt never started. */
   startedAt?: Timestamp;
   finishedAt?: Timestamp;
-  /**
-   * When a retry or a dismissal by hand undid this end. Unset: the engine went
-   * on by itself.
-   */
+  /** When a manual retry or dismissal reverted this outcome. Unset if the engine continued the job automatically. */
   undoneAt?: Timestamp;
-  /** The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field. */
+  /** The error codes, as in AttemptReport. Engines before 0.7.0 set neither field. */
   errorCodes?: string[];
   errorCodesComplete?: boolean;
 }
@@ -581,11 +615,14 @@ export interface Attempt {
 export interface Event {
   at?: Timestamp;
   /**
-   * "submitted", "attempt", "ended", "batch ended", "workflow ended", or what
-   * an operator did: "retry", "cancel", "force cancel", "dismiss", "give up", "pause",
-   * "resume", "run now", "append", "seal". Of waits: "signal", "reject", "signal not
-   * taken" (another came first), "signal dropped" (it was kept, and a retry came). Of flows: "marked" (by
-   * the engine), "dismiss mark", "waive undo", "replace answer".
+   * The event type:
+   * 
+   * - Lifecycle events: "submitted", "attempt", "ended", "batch ended", "workflow ended".
+   * - Operator actions: "retry", "cancel", "force cancel", "dismiss", "give up", "pause", "resume", "run now",
+   * "append", "seal".
+   * - Wait events: "signal", "reject", "signal not taken" (another signal arrived first), "signal dropped" (a retry
+   * discarded a buffered signal).
+   * - Flow events: "marked" (the engine set a compensation status), "dismiss mark", "waive undo", "replace answer".
    */
   what?: string;
   node?: number;
@@ -597,41 +634,44 @@ export interface Event {
   worker?: string;
   error?: string;
   note?: string;
-  /** Who did it. */
+  /** Who performed the action. */
   author?: string;
 }
 
-/** FormerArgs are the arguments that a job had until somebody retried it with others. */
+/** FormerArgs records the arguments that a job had before someone retried it with different arguments. */
 export interface FormerArgs {
   changedAt?: Timestamp;
   changedBy?: string;
   note?: string;
   args?: Bytes;
-  /** The same as text, if it is JSON; only in JSON answers. */
+  /** `args` as text, if it is JSON. Set only in JSON responses. */
   argsJson?: string;
 }
 
-/** Approval is a node that waits for a decision, or did. */
+/** Approval describes a node that is waiting, or was waiting, for a person's decision. */
 export interface Approval {
   workflowId?: string;
   node?: number;
-  /** Name of the node, and of its workflow. */
+  /** The node name and the workflow name. */
   name?: string;
   workflow?: string;
   question?: Question;
-  /** When the node fails if nobody decides. Unset: no limit. */
+  /** The deadline after which the node fails if nobody has answered. Unset if there is no deadline. */
   until?: Timestamp;
 }
 
 /** Decision is an answer to a question. */
 export interface Decision {
-  /** Why not: the node fails with it. Empty: the answer is yes. */
+  /** The reason for a rejection, which becomes the node's error. If empty, the request is approved. */
   reject?: string;
-  /** What the person adds to a yes. */
+  /** The approver's comment when approving. */
   note?: string;
-  /** What the person has filled in, as a JSON object with the names of the fields. */
+  /** The form values, as a JSON object keyed by field name. */
   valuesJson?: string;
-  /** Who decided, if a program passes it on for somebody. The record then has both. */
+  /**
+   * The person who decided, if a program submits the decision on their behalf. Both the person and the caller are
+   * recorded.
+   */
   by?: string;
 }
 
@@ -654,7 +694,7 @@ export interface ApprovalServiceDecideRequest {
 }
 
 export interface ApprovalServiceDecideResponse {
-  /** What has become of the node: see SignalResponse. */
+  /** The node's resulting state; see SignalResponse. */
   state?: State;
   error?: string;
   notTaken?: boolean;
@@ -665,8 +705,8 @@ export interface ApprovalServiceLinkRequest {
   path?: string;
   node?: number;
   /**
-   * For whom the link is: the record names them, and the caller, as in
-   * "grace, through mailer".
+   * The person that the link is for. The decision is recorded with both this name and the caller's, as in "grace,
+   * through mailer".
    */
   by?: string;
 }
@@ -676,23 +716,23 @@ export interface ApprovalServiceLinkResponse {
 }
 
 export interface ApprovalServiceOpenRequest {
-  /** What stands behind the last slash of the link. */
+  /** The part of the link's URL after the last slash. */
   link?: string;
 }
 
 export interface ApprovalServiceOpenResponse {
   question?: Question;
   until?: Timestamp;
-  /** For whom the link is. */
+  /** The person that the link is for. */
   by?: string;
-  /** Set once nobody is asked any more: what has become of the node. */
+  /** The node's resulting state. Set once the approval is no longer pending. */
   state?: State;
   error?: string;
 }
 
 export interface ApprovalServiceAnswerRequest {
   link?: string;
-  /** Without by. */
+  /** The decision. Leave Decision.by unset. */
   decision?: Decision;
 }
 
@@ -703,47 +743,50 @@ export interface ApprovalServiceAnswerResponse {
   notTaken?: boolean;
 }
 
-/** Deed is something that somebody did, to one thing or to many jobs at once. */
+/** Deed is an audit log entry. It records one action, which may affect a single object or many jobs. */
 export interface Deed {
   id?: string;
   at?: Timestamp;
   /** Such as "retry", "cancel", "force cancel", "pause queue", "close resource" or "delete schedule". */
   action?: string;
-  /** The name of the caller; "anonymous" if the engine asks for no login. */
+  /** The caller's name, or "anonymous" if the engine does not require a login. */
   author?: string;
-  /** What the author has noted. Without a workflow: what it was done to. */
+  /** The author's note. If the entry has no workflow, this describes the target of the action. */
   note?: string;
-  /** The workflow, unless there is none or there are several; its name; and the node, if there is only one. */
+  /**
+   * The workflow's ID and name, if the action affected exactly one workflow, and the node number, if it affected
+   * exactly one node.
+   */
   workflowId?: string;
   workflow?: string;
   node?: number;
-  /** To how many nodes or whole runs it was done. A change of very many comes in several parts. */
+  /** The number of nodes or whole runs affected. A very large change is split across several entries. */
   nodes?: number;
-  /** The unique key of the run, if that has one. */
+  /** The run's unique key, if it has one. */
   unique?: string;
   /** "change", "submission", "read", "refusal" or "login". */
   type?: string;
-  /** The IP address of the caller, if it is known. Behind a proxy: "PROXY for CLIENT". */
+  /** The caller's IP address, if known. Behind a proxy, it has the form "PROXY for CLIENT". */
   address?: string;
-  /** How many refusals the entry stands for. It is 1 for the other types. */
+  /** The number of rejected requests that a "refusal" entry represents. It is 1 for other entry types. */
   times?: Int64;
-  /** The ids of the runs that it was done to, at most 100. */
+  /** The IDs of the affected runs, at most 100. */
   runs?: string[];
 }
 
 export interface AuditServiceListRequest {
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
-  /** Some of the types of a Deed. If empty: "change". */
+  /** The entry types to return; see Deed.type. If empty, only "change" entries are returned. */
   types?: string[];
-  /** The whole name of a caller. */
+  /** Filters by the caller's exact name. */
   author?: string;
-  /** A part of an action, such as "cancel". */
+  /** Filters by a substring of the action, such as "cancel". */
   action?: string;
-  /** The id of a run, which may have been deleted. */
+  /** The ID of a run, which may have been deleted. */
   workflowId?: string;
-  /** The entries from this time on, and before that one. */
+  /** The time range, from `since` (inclusive) to `until` (exclusive). */
   since?: Timestamp;
   until?: Timestamp;
 }
@@ -751,29 +794,29 @@ export interface AuditServiceListRequest {
 export interface AuditServiceListResponse {
   deeds?: Deed[];
   nextPageToken?: string;
-  /** Set if the search has ended at this time before the page was full. The next page continues it. */
+  /** How far back the search reached, if it stopped before the page was full. The next page continues from there. */
   searchedBackTo?: Timestamp;
-  /** The types that were searched. An engine of an earlier release leaves it empty, and ignores all conditions. */
+  /** The entry types that were searched. Older engines leave this empty, and ignore all conditions in the request. */
   types?: string[];
 }
 
-/** JobOrder is an order for the jobs of one workflow. Jobs that are equal in it follow their numbers. */
+/** JobOrder is a sort order for the jobs of one workflow. Ties are broken by node number. */
 export type JobOrder = "JOB_ORDER_UNSPECIFIED" | "JOB_ORDER_FAILED_FIRST" | "JOB_ORDER_SLOWEST_FIRST";
 
 export interface Queue {
   name?: string;
   paused?: boolean;
   /**
-   * Number of jobs that are due and waiting. It is counted up to 10,000, or
-   * less if there are hundreds of queues; `more` says that there are more.
+   * The number of jobs that are due and waiting. The count is capped at 10,000, or lower if there are hundreds of
+   * queues. `more` is true if the actual number is higher.
    */
   available?: Int64;
   more?: boolean;
-  /** Leased jobs. */
+  /** The number of jobs that are leased to workers. */
   running?: Int64;
   /** Due time of the job that has waited longest. */
   oldest?: Timestamp;
-  /** Jobs ended per second, over the minute before this one and this one so far. */
+  /** Jobs finished per second, averaged over the previous minute and the current partial minute. */
   rate?: number;
 }
 
@@ -799,14 +842,14 @@ export interface QueueServiceResumeResponse {
 }
 
 export interface JobServiceRetryWithRequest {
-  /** "<workflow id>/<node>", or the workflow id alone for a lone job. */
+  /** The job ID, as "<workflow id>/<node>". For a standalone job, the workflow ID is enough. */
   id?: string;
   /** The new arguments, as bytes or as JSON text. One of them must be set. */
   args?: Bytes;
   argsJson?: string;
-  /** The job forgets its steps. A flow needs this, and forgets its calls. */
+  /** If true, the job's stored steps are discarded. Required for a flow, whose call history is then discarded. */
   fresh?: boolean;
-  /** Why, for the record. */
+  /** The reason to record for this action. */
   note?: string;
 }
 
@@ -814,7 +857,7 @@ export interface JobServiceRetryWithResponse {
 }
 
 export interface JobServiceGetRequest {
-  /** "<workflow id>/<node>", or the workflow id alone for a lone job. */
+  /** The job ID, as "<workflow id>/<node>". For a standalone job, the workflow ID is enough. */
   id?: string;
 }
 
@@ -823,137 +866,152 @@ export interface JobServiceGetResponse {
 }
 
 export interface JobServiceListRequest {
-  /** Empty: all. */
+  /** If empty, this filter is not applied. */
   states?: State[];
   /** As in JobFilter. */
   kind?: string;
   queue?: string;
   workflowId?: string;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
-  /** More conditions; those above hold as well. */
+  /** Additional conditions. Jobs must match both this filter and the fields above. */
   filter?: JobFilter;
-  /**
-   * Return the whole arguments of the jobs. If they are large, the page is
-   * shorter.
-   */
+  /** If true, each job's full arguments are returned. Large arguments reduce the number of jobs per page. */
   withArgs?: boolean;
   /**
-   * Return scheduled and retryable jobs in the order in which they are due. This holds if only those states and at most
-   * a kind and a queue are asked for, without with_args, and up to 50,000 jobs are waiting for their time.
+   * If true, scheduled and retryable jobs are sorted by due time. This applies only if the request selects just those
+   * states, has no other filters except kind and queue, and does not set with_args. It also does not apply if more than
+   * 50,000 jobs are waiting to become due.
    */
   byDue?: boolean;
   /**
-   * Leave out the jobs that Heddle makes for itself, such as those of locks, unless they have failed or are waiting for a worker.
-   * It has no effect if a kind, a name, a unique key or an id is asked for.
+   * If true, Heddle's internal jobs, such as lock jobs, are omitted unless they failed or are waiting for a worker.
+   * Ignored when filtering by kind, name, unique key or ID.
    */
   hideInternals?: boolean;
-  /** Needs a workflow_id. Each page may read all jobs of that workflow. */
+  /** The sort order. Needs workflow_id. The engine may scan all of the workflow's jobs for each page. */
   order?: JobOrder;
 }
 
 /**
- * JobFilter selects jobs. A job must match every field that is set. A field
- * that is set to an empty text is refused: it would select every job.
+ * JobFilter selects jobs. A job must match every field that is set. Setting a field to an empty string is an error,
+ * because it would select every job.
  */
 export interface JobFilter {
-  /** Empty: all. */
+  /** If empty, this filter is not applied. */
   states?: State[];
   kind?: string;
   queue?: string;
   workflowId?: string;
   /**
-   * Number of a batch of that workflow: its direct members. Needs workflow_id;
-   * -1 or unset: no condition; 0: the root.
+   * Matches the direct members of the batch with this node number, where 0 is the root. Needs workflow_id. Ignored if
+   * unset or -1.
    */
   batch?: number;
-  /** Words in the error with which the job ended, in upper or lower case. */
+  /** Text to search for in the job's final error, ignoring case. */
   error?: string;
   tag?: string;
   /** Name of the job. */
   name?: string;
-  /** Created since, and before, by the time in the workflow's id. */
+  /** Filters by creation time, from `from` (inclusive) to `to` (exclusive). The time is taken from the workflow ID. */
   from?: Timestamp;
   to?: Timestamp;
-  /** An error as in FailureGroup.error. */
+  /** Matches an error pattern, as returned in FailureGroup.error. */
   errorGroup?: string;
   /**
-   * One job: "<workflow id>/<node>". The workflow id alone finds a lone job, or
-   * all jobs of the workflow.
+   * Matches one job, given as "<workflow id>/<node>". A workflow ID on its own matches a standalone job, or all jobs in
+   * the workflow.
    */
   id?: string;
-  /** Ended since, and before. Jobs that have not ended do not match. */
+  /** Filters by completion time, from ended_from (inclusive) to ended_to (exclusive). Unfinished jobs do not match. */
   endedFrom?: Timestamp;
   endedTo?: Timestamp;
-  /** The unique key with which a job or a flow was submitted on its own. It finds every run of a flow, but not its calls. */
+  /** Matches standalone jobs and flows with this unique key. It matches every run of a flow, but not the flow's calls. */
   unique?: string;
   /** A resource that the job uses, such as smtp/example.com. */
   uses?: string;
   key?: string;
   tenant?: string;
   /**
-   * A text in the first 64 KiB of the arguments, in upper or lower case. "customer: 33" also finds that field of JSON. Callers
-   * from whom payloads are hidden may not use it.
+   * Text to search for in the first 64 KiB of the arguments, ignoring case. A value such as "customer: 33" also matches
+   * the corresponding JSON field. Not available to callers who cannot view payloads.
    */
   args?: string;
-  /** Only flows with this mark. */
+  /** Matches flows with this compensation status. */
   mark?: Mark;
-  /** Only flows whose mark is a problem that nobody has dismissed. */
+  /** Matches flows whose compensation status needs attention and has not been dismissed. */
   markOpen?: boolean;
-  /** Only flows that are stuck. */
+  /** Matches stuck flows. */
   stuck?: boolean;
-  /** Only open flows that stand at the call of this name, as in Standing. Empty: those that stand at no call. */
+  /**
+   * Matches unfinished flows whose current call has this name; see Standing.call. An empty string matches flows without
+   * a current call.
+   */
   at?: string;
-  /** Only open flows that are waiting for this. */
+  /** Matches unfinished flows by what they are waiting for. */
   waitingFor?: WaitingFor;
-  /** Only open flows that have stood at their call since, and since before. */
+  /**
+   * Matches unfinished flows that reached their current call between standing_from (inclusive) and standing_to
+   * (exclusive).
+   */
   standingFrom?: Timestamp;
   standingTo?: Timestamp;
-  /** Only open flows that are undoing their work, or only those that are not. */
+  /** If true, matches unfinished flows that are running their undo functions. If false, matches those that are not. */
   undoing?: boolean;
-  /** Only jobs and flows of which an attempt was cut off, so that work may have been done twice. */
+  /** Matches jobs and flows that had an interrupted attempt, and so may have done some work twice. */
   cutOff?: boolean;
-  /** Only jobs and flows whose run had been created at this time, and that had not ended. */
+  /** Matches jobs and flows that were unfinished at this time, in runs that already existed. */
   openAt?: Timestamp;
-  /** Only open flows whose mailbox is filling up. */
+  /** Matches unfinished flows whose mailbox is filling up. */
   mailboxFilling?: boolean;
   /**
-   * Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
-   * given up or cancelled individually, or whose mark they have dismissed, and those inside such a batch or flow. A retry clears that.
+   * If true, matches failed and cancelled jobs that were manually resolved. If false, matches all other jobs.
+   * 
+   * A job is resolved if someone gave up on it, cancelled it individually or dismissed its compensation status. Jobs
+   * inside a resolved batch or flow are also resolved. A retry clears the resolved status.
    */
   resolved?: boolean;
-  /** Number of a batch: its members and those of its inner batches, without the calls of flows. Needs workflow_id; 0 is the root. */
+  /**
+   * Matches the members of the batch with this node number and of its nested batches, but not flow calls. 0 is the
+   * root. Needs workflow_id.
+   */
   within?: number;
-  /** Number of a node: the jobs on the same card of the graph, with a max_cards of 1,000. Needs workflow_id. */
+  /**
+   * Matches the jobs on the same graph card as the node with this number, assuming a max_cards of 1,000. Needs
+   * workflow_id.
+   */
   card?: number;
   /**
-   * Only the engine sets this, in a stored operation: the scope of the caller that
-   * has started it. An engine that does not know it refuses the filter.
+   * The scope of the caller that started a bulk operation. Only the engine sets this field, when it stores the
+   * operation. Engines that do not support the field reject the filter.
    */
   storedScope?: string;
 }
 
 export interface JobServiceGroupsRequest {
   filter?: JobFilter;
-  /** "kind", "queue", "error", "state", or "call", which takes only open flows and groups them by where they stand. */
+  /**
+   * What to group by: "kind", "queue", "error", "state" or "call". "call" includes only unfinished flows, and groups
+   * them by their current call.
+   */
   by?: string;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   limit?: number;
 }
 
 export interface JobGroup {
   key?: string;
   jobs?: Int64;
-  /** One of them, as "<workflow id>/<node>". */
+  /** The ID of an example job, as "<workflow id>/<node>". */
   example?: string;
-  /** By error or call: the kind. */
+  /** The job kind, when grouping by error or call. */
   kind?: string;
 }
 
 export interface JobServiceGroupsResponse {
   groups?: JobGroup[];
-  /** How far back the search got, if it ran out of its budget. */
+  /** How far back the search reached, if it stopped at its scan limit. */
   searchedBackTo?: Timestamp;
 }
 
@@ -962,12 +1020,15 @@ export interface JobServiceRelativesRequest {
 }
 
 export interface JobServiceRelativesResponse {
-  /** At most 100 each, by number; the totals tell how many there are. */
+  /**
+   * The node's dependencies (`before`) and dependents (`after`), ordered by node number, at most 100 each. before_total
+   * and after_total have the full counts.
+   */
   before?: Relative[];
   after?: Relative[];
   beforeTotal?: number;
   afterTotal?: number;
-  /** The batches around it, from the root inwards; none around a lone job. */
+  /** The enclosing batches, outermost first. Empty for a standalone job. */
   around?: BatchName[];
 }
 
@@ -975,7 +1036,7 @@ export interface BatchName {
   node?: number;
   name?: string;
   state?: State;
-  /** It is not a batch, but the flow that has called the node. */
+  /** True if this entry is the flow that called the node, rather than a batch. */
   flow?: boolean;
 }
 
@@ -988,7 +1049,7 @@ export interface Relative {
   state?: State;
   /** The outcomes that fire the edge. */
   on?: number;
-  /** Whether the edge has fired or died. */
+  /** Whether the edge's condition was met (`fired`), or can no longer be met (`died`). */
   fired?: boolean;
   died?: boolean;
 }
@@ -1003,9 +1064,9 @@ export interface JobServiceRunNowResponse {
 export interface JobServiceListResponse {
   jobs?: Job[];
   nextPageToken?: string;
-  /** How far back the search got, if it ran out of its budget. */
+  /** How far back the search reached, if it stopped at its scan limit. */
   searchedBackTo?: Timestamp;
-  /** The jobs are in the order in which they are due. */
+  /** True if the jobs are sorted by due time. */
   byDue?: boolean;
 }
 
@@ -1015,21 +1076,25 @@ export interface JobServiceExplainRequest {
 
 export interface Reason {
   /**
-   * "ended", "running", "parents", "batch", "time", "workflow paused",
-   * "queue paused", "no worker for this queue", "no worker for this kind",
-   * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-   * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
-   * "run" (it waits for another run), "circle" (runs wait for each other), "declined" (the job waits for newer code),
-   * "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it).
+   * A machine-readable reason. One of "ended", "running", "parents", "batch", "time", "workflow paused", "queue
+   * paused", "no worker for this queue", "no worker for this kind", "limit", "no free slot", "no leader",
+   * "dispatching", "ahead", "overdue", "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits",
+   * "mark", "mailbox", "continued", or one of these:
+   * 
+   * - "run": the job is waiting for another run.
+   * - "circle": runs are waiting for each other.
+   * - "declined": the job is waiting for newer code.
+   * - "concurrency": the job's batch is at its concurrency limit.
+   * - "failed fast": the job was stopped because its batch failed fast.
    */
   code?: string;
-  /** The same in a sentence. */
+  /** A human-readable explanation. */
   text?: string;
-  /** Nodes it waits for ("parents", "batch", "flow"), at most 100. */
+  /** The nodes that the job is waiting for, at most 100. Set for the codes "parents", "batch" and "flow". */
   nodes?: number[];
-  /** The other runs that the text names, such as the holders of a lock. */
+  /** Other runs mentioned in `text`, such as the holders of a lock. */
   runs?: RunName[];
-  /** With "limit": the name of the resource, if it is closed. Engines before 0.7.0 do not set it. */
+  /** The resource name, if the code is "limit" and the resource is closed. Engines before 0.7.0 do not set it. */
   closedResource?: string;
 }
 
@@ -1039,15 +1104,15 @@ export interface JobServiceExplainResponse {
 }
 
 export interface JobServiceKeysRequest {
-  /** With cut_off, the answer has only the steps that are in doubt. */
+  /** If the filter sets cut_off, the response lists only the steps whose outcome is uncertain. */
   filter?: JobFilter;
-  /** 1 to 500 jobs. 0: 50. */
+  /** The maximum number of jobs per page, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
 }
 
 export interface JobServiceKeysResponse {
-  /** A page may be short or empty and still have a next one. */
+  /** A page may be short or empty even if more pages follow. */
   work?: KeyedWork[];
   nextPageToken?: string;
 }
@@ -1055,33 +1120,34 @@ export interface JobServiceKeysResponse {
 /** KeyedWork is a job or a step with its idempotency key. */
 export interface KeyedWork {
   idempotencyKey?: string;
-  /** The id of the job or flow. */
+  /** The ID of the job or flow. */
   jobId?: string;
   kind?: string;
-  /** The name of the step. Empty: the job itself. */
+  /** The step name. Empty if the entry is for the job itself. */
   step?: string;
-  /** The unique key of the run, if that has one. */
+  /** The run's unique key, if it has one. */
   unique?: string;
   state?: State;
-  /** An attempt of the job was cut off, or this step may have been running when that happened. */
+  /** True if an attempt of this job was interrupted, or if this step may have been running during the interruption. */
   cutOff?: boolean;
   createdAt?: Timestamp;
   finishedAt?: Timestamp;
   /**
-   * The flow was cut off and has stored no step since. This is the one that other flows of its kind have made next.
-   * If they have made none, step and idempotency_key are empty. With open_at, every open flow has such an entry.
+   * True if the step is a guess, because the flow was interrupted and has not stored a step since. The entry names the
+   * step that other flows of the same kind ran next. If they ran none, `step` and `idempotency_key` are empty. With
+   * open_at, every unfinished flow has a guessed entry.
    */
   guessed?: boolean;
   /**
-   * Set if this is a job of a schedule's time that has no run. created_at is that time, and job_id and state are not set.
-   * A flow has no idempotency_key.
+   * The schedule name, if this job belongs to a schedule occurrence that has no run. In that case, created_at is the
+   * time of the occurrence, and `job_id` and `state` are unset. For a flow, idempotency_key is also empty.
    */
   schedule?: string;
 }
 
 export interface GraphRequest {
   workflowId?: string;
-  /** Largest number of cards to return, 1 to 2000. 0: 400. */
+  /** The maximum number of cards to return, 1 to 2000. If 0, the default of 400 is used. */
   maxCards?: number;
 }
 
@@ -1102,18 +1168,18 @@ export interface Card {
   firstNode?: number;
   lastNode?: number;
   state?: State;
-  /** Extent, in columns and rows; x and y are the middle. */
+  /** The card's size in columns and rows. `x` and `y` give its center. */
   width?: number;
   height?: number;
-  /** The group of the batch card that contains this card, or -1 if there is none. */
+  /** The `group` of the batch card that contains this card, or -1 if there is none. */
   box?: number;
   /**
-   * When the first of its nodes started, and when the last one finished so far. Of a job, only the latest attempt
-   * counts. Unset: none has.
+   * The earliest start time and the latest finish time among the card's nodes, using only each job's latest attempt.
+   * Each is unset until a node has started or finished, respectively.
    */
   startedAt?: Timestamp;
   finishedAt?: Timestamp;
-  /** Of a card that shows a single wait for another run. */
+  /** The awaited run, if the card shows a single wait for another run. */
   target?: Target;
 }
 
@@ -1127,38 +1193,41 @@ export interface CardEdge {
 export interface GraphResponse {
   cards?: Card[];
   edges?: CardEdge[];
-  /** How far groups were merged to fit: "", "rank and kind" or "rank". */
+  /** How groups were merged to fit within max_cards: "" (not merged), "rank and kind" or "rank". */
   merged?: string;
-  /** Groups before merging. */
+  /** The number of groups before merging. */
   groups?: number;
-  /** The calls of flows are on no card. If there are any, this is the last node that is on one. */
+  /**
+   * The number of the last node that appears on a card. Set only if the workflow has flow calls, which do not appear on
+   * cards.
+   */
   lastNode?: number;
 }
 
 export interface MosaicRequest {
   workflowId?: string;
-  /** As in the GraphRequest that named the card. */
+  /** The same value as in the GraphRequest that returned the card. */
   maxCards?: number;
   group?: number;
 }
 
 export interface MosaicResponse {
-  /** The State of each member, by number; at most 200,000. */
+  /** The State of each member as one byte, ordered by node number, for at most 200,000 members. */
   states?: Bytes;
   /**
-   * Numbers of the members: the first, then the gap to the next one each,
-   * empty where all gaps are 1.
+   * The members' node numbers, delta-encoded. `first` is the first number, and `gaps` holds the differences between
+   * consecutive numbers. `gaps` is empty if all differences are 1.
    */
   first?: number;
   gaps?: number[];
-  /** Members beyond those given. */
+  /** The number of additional members that were omitted. */
   leftOut?: number;
 }
 
 export interface LineageRequest {
   workflowId?: string;
   node?: number;
-  /** Largest number of nodes to return, nearest first, 1 to 1000. 0: 200. */
+  /** The maximum number of nodes to return, nearest first, 1 to 1000. If 0, the default of 200 is used. */
   limit?: number;
 }
 
@@ -1168,7 +1237,7 @@ export interface LineageNode {
   kind?: string;
   isBatch?: boolean;
   state?: State;
-  /** Negative for edges before the node asked for, positive for edges after it. */
+  /** The distance from the requested node, in edges. It is negative for ancestors and positive for descendants. */
   distance?: number;
   x?: number;
   y?: number;
@@ -1180,17 +1249,17 @@ export interface LineageNode {
 export interface LineageResponse {
   nodes?: LineageNode[];
   /**
-   * An edge whose on is 0 ties a batch and a member: the batch comes first where
-   * the member starts after it, the member where something waits for the batch.
+   * An edge whose `on` is 0 represents batch membership. It leads from the batch to the member if the member starts
+   * after the batch, and from the member to the batch if another node waits for the batch.
    */
   edges?: Edge[];
-  /** Nodes that did not fit, or were not searched for. */
+  /** True if nodes were omitted because of the limit, or because the search was incomplete. */
   more?: boolean;
 }
 
 export interface CriticalPathRequest {
   workflowId?: string;
-  /** As in GraphRequest, for the groups of the steps. */
+  /** As in GraphRequest. It determines the values of PathStep.group. */
   maxCards?: number;
 }
 
@@ -1202,8 +1271,8 @@ export interface PathStep {
   isBatch?: boolean;
   state?: State;
   /**
-   * Released (its parents had ended), started, ended; unset: not yet, or not
-   * known.
+   * When the node was unblocked (its parents had finished), started and finished. Each is unset if it has not happened
+   * yet or is unknown.
    */
   releasedAt?: Timestamp;
   startedAt?: Timestamp;
@@ -1211,25 +1280,25 @@ export interface PathStep {
 }
 
 export interface CriticalPathResponse {
-  /** From the first to the last. */
+  /** The nodes on the path, from first to last. */
   steps?: PathStep[];
-  /** The path is longer than 1,000 steps: the latest are given. */
+  /** True if the path has more than 1,000 steps. Only the latest steps are then returned. */
   more?: boolean;
 }
 
 export interface TimelineRequest {
   workflowId?: string;
   maxCards?: number;
-  /** Only this card, a row per job: at most page_size of them. */
+  /** If set, the response covers only this card, with one row per job and at most page_size rows. */
   group?: number;
-  /** Buckets of a strip, 10 to 800. 0: 120. */
+  /** The number of time buckets per row, 10 to 800. If 0, the default of 120 is used. */
   buckets?: number;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
   /**
-   * The part of the time that the strips show, at least a millisecond of it.
-   * Unset: from the submission, and until now or the end.
+   * The time range to show, at least one millisecond. `from` defaults to the submission time. `to` defaults to the
+   * workflow's completion time, or to now if it is unfinished.
    */
   from?: Timestamp;
   to?: Timestamp;
@@ -1241,29 +1310,29 @@ export interface TimelineRow {
   group?: number;
   firstStart?: Timestamp;
   lastEnd?: Timestamp;
-  /** How many jobs ran during each bucket, and how many ended failed in it. */
+  /** The number of jobs that were running, and the number that failed, in each time bucket. */
   running?: number[];
   failed?: number[];
   jobs?: number;
-  /** How many earlier attempts have failed, including those before a retry by hand. */
+  /** The number of earlier attempts that failed, including those before a manual retry. */
   failedAttempts?: number;
-  /** For how long the last attempt of at least one of the ended jobs was running. Flows and waits do not count. */
+  /**
+   * The total time during which at least one of the row's finished jobs was running its last attempt. Flows and waits
+   * are not counted.
+   */
   runTime?: Duration;
 }
 
 export interface Span {
   from?: Timestamp;
-  /** Unset: not over. */
+  /** Unset if the span is still in progress. */
   to?: Timestamp;
   /**
-   * "waiting" (due, no attempt runs), "delayed" (until run_at), "attempt", or
-   * "dismissed": the moment at which somebody dismissed the job.
+   * The span type: "waiting" (due but not running), "delayed" (until run_at), "attempt", or "dismissed" (the moment at
+   * which someone dismissed the job).
    */
   what?: string;
-  /**
-   * How an attempt ended, as in Attempt.how, or "succeeded", "failed",
-   * "cancelled", "running".
-   */
+  /** The attempt's status: a value of Attempt.how, or "succeeded", "failed", "cancelled" or "running". */
   how?: string;
   worker?: string;
 }
@@ -1282,15 +1351,15 @@ export interface TimelineResponse {
   rows?: TimelineRow[];
   jobs?: TimelineJob[];
   nextPageToken?: string;
-  /** Number of jobs that the strips leave out, because the read has a budget. */
+  /** The number of jobs omitted from the rows because the request reached its scan limit. */
   leftOut?: Int64;
 }
 
 export interface EventsRequest {
   workflowId?: string;
-  /** Only those of one node; -1 or unset: all. */
+  /** Returns only the events of this node. If unset or -1, all events are returned. */
   node?: number;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
 }
@@ -1301,21 +1370,23 @@ export interface EventsResponse {
 }
 
 /**
- * OnConflict says what a submission does whose unique key is taken.
+ * OnConflict controls what happens when another run already holds a submission's unique key.
  * 
- * A holder that is being cancelled is not joined, unless unique_for keeps its key: the
- * submission starts after it. So does, with every value, a submission whose header
- * "heddle-submitted-by" has the id of the holder. Jobs submit their successors that way.
+ * If the existing run is being cancelled, the submission starts after that run instead of joining it, unless unique_for
+ * keeps the key held.
+ * 
+ * If the submission's "heddle-submitted-by" header is the ID of the existing run, the submission always starts after
+ * that run, regardless of this setting. This lets a job enqueue its own successor.
  */
 export type OnConflict = "ON_CONFLICT_UNSPECIFIED" | "ON_CONFLICT_JOIN" | "ON_CONFLICT_REFUSE" | "ON_CONFLICT_REPLACE" | "ON_CONFLICT_RUN_AGAIN";
 
 export type MessageState = "MESSAGE_STATE_UNSPECIFIED" | "MESSAGE_STATE_WAITING" | "MESSAGE_STATE_RECEIVED" | "MESSAGE_STATE_REPLIED" | "MESSAGE_STATE_REJECTED" | "MESSAGE_STATE_NO_REPLY" | "MESSAGE_STATE_UNREAD";
 
-/** Submission is one workflow: either a lone job or a graph. */
+/** Submission describes one run to create: a standalone job, a graph or a flow. */
 export interface Submission {
   /**
-   * UUIDv7 chosen by the caller, which makes Submit safe to repeat. If empty,
-   * the engine creates an id, and a repeated Submit creates another workflow.
+   * A UUIDv7 chosen by the caller, which makes Submit idempotent. If empty, the engine generates an ID, and repeating
+   * the request creates another workflow.
    */
   id?: string;
   /** Name of the workflow (graphs only), at most 200 bytes. */
@@ -1324,39 +1395,43 @@ export interface Submission {
   graph?: Graph;
   /** As in NodeSpec. */
   flow?: JobSpec;
-  /** Options of the root batch: tolerance, open, priority. */
+  /** The options of the root batch: its tolerance, `open` and `priority`. */
   root?: BatchSpec;
   /** Default headers of all jobs. */
   headers?: Record<string, string>;
-  /** The sender has sent this submission before. */
+  /** True if the client is resending this submission. */
   repeat?: boolean;
   /**
-   * Earliest start of every job in it; a job's own run_at may be later. Unset:
-   * at once.
+   * The earliest start time for all jobs in the submission. A job's own run_at may be later. If unset, jobs can start
+   * immediately.
    */
   runAt?: Timestamp;
   /**
-   * While a run holds this key, no second one of it starts: at most 200 bytes.
-   * Empty: none. Only work of the same name or kind joins the holder.
+   * An optional deduplication key of at most 200 bytes. While one run holds the key, no other run with that key starts.
+   * A submission can join the existing run only if it has the same name or kind.
    */
   unique?: string;
   /**
-   * How long the key is held at least, from the run's creation. Unset: until its
-   * last job has stopped. From 100 years on: until the run is deleted by hand.
+   * The minimum time for which the run holds its unique key, measured from the run's creation. If unset, the key is
+   * held until the run's last job stops. A duration of 100 years or more holds the key until the run is deleted
+   * manually.
    */
   uniqueFor?: Duration;
   onConflict?: OnConflict;
-  /** If the run fails or is cancelled, its key is free at once, in spite of unique_for. */
+  /** If true, the unique key is released as soon as the run fails or is cancelled, regardless of unique_for. */
   freeOnFailure?: boolean;
   /**
-   * Labels by which people find the workflow: at most 50, of at most 200 bytes.
-   * The jobs of a graph do not get them. A single job or flow gets them as its own.
+   * Searchable labels for the workflow: at most 50, each of at most 200 bytes. Jobs in a graph do not inherit these
+   * tags, but a standalone job or flow does.
    */
   tags?: string[];
   /**
-   * The engine makes the unique key from the kind and the values of the arguments, which must be plain JSON. The key is the
-   * same from any language: see docs/kinds.md. Only for a job or a flow. Set unique or unique_by_args, not both.
-   * A field that is empty, 0 or false counts as left out, so {"apples": 0} joins {"pears": 0}. If those are different jobs, set unique.
+   * If true, the engine derives the unique key from the job kind and the argument values, which must be plain JSON.
+   * Clients in every language get the same key; see docs/kinds.md. Allowed only for a job or flow. Set `unique` or
+   * `unique_by_args`, not both.
+   * 
+   * Fields that are empty, 0 or false are ignored, so {"apples": 0} is a duplicate of {"pears": 0}. To keep such jobs
+   * distinct, set `unique` instead.
    */
   uniqueByArgs?: boolean;
 }
@@ -1366,20 +1441,23 @@ export interface SubmitRequest {
 }
 
 export interface SubmitResult {
-  /** Of the run that does the work: with a unique key, it may be an earlier one. */
+  /** The ID of the run that does the work. If the submission has a unique key, this may be an existing run. */
   id?: string;
-  /** Whether this call created it; false for a repeat. */
+  /** True if this request created the run. False for a duplicate request. */
   created?: boolean;
-  /** Connect code name ("already_exists") and message; empty: submitted. */
+  /** The Connect error code, such as "already_exists", and the error message. Both are empty on success. */
   code?: string;
   message?: string;
   /**
-   * With a unique key: "created", "joined", "replaced" or "waits" (for the end of
-   * the run that holds the key), and the key.
+   * Set if the submission has a unique key. `submitted` is "created", "joined", "replaced" or "waits" (the run starts
+   * after the key's current holder finishes). `unique` is the key.
    */
   submitted?: string;
   unique?: string;
-  /** This call has created the run, and it has not ended at once: WaitMany can wait for it. */
+  /**
+   * True if this request created the run, and the run did not finish immediately. The run can then be passed to
+   * WaitMany.
+   */
   open?: boolean;
 }
 
@@ -1388,13 +1466,13 @@ export interface SubmitResponse {
 }
 
 export interface SubmitStreamRequest {
-  /** First message: everything but the graph. */
+  /** The first message, which holds everything except the graph. */
   header?: Submission;
-  /** Then all nodes, depth first, then all edges. */
+  /** The remaining messages, which hold all nodes in depth-first order, followed by all edges. */
   chunk?: Graph;
   /**
-   * Set on the last chunk. If a stream ends without it, it was cut off, and
-   * nothing is stored.
+   * Must be set on the last chunk. If the stream closes without it, the engine treats the stream as truncated and
+   * stores nothing.
    */
   last?: boolean;
 }
@@ -1411,33 +1489,31 @@ export interface SubmitStreamResponse {
 export interface AppendRequest {
   workflowId?: string;
   /**
-   * Path of the batch that gets the nodes; empty: the root or, under a lease,
-   * the batch of the leased job.
+   * The path of the batch to add the nodes to. If empty, they are added to the root batch or, if `lease` is set, to the
+   * leased job's batch.
    */
   batch?: string;
-  /**
-   * The new nodes are -1, -2, ... in order; container 0 is the batch that
-   * grows.
-   */
+  /** The nodes to add, numbered -1, -2, ... in order. A `container` of 0 refers to the target batch. */
   graph?: Graph;
   /**
-   * If two calls have the same key, the second one changes nothing and returns
-   * the nodes of the first. Under a lease, it belongs to that job.
+   * An idempotency key. A second request with the same key changes nothing, and returns the nodes that the first
+   * request added. If `lease` is set, the key is scoped to the leased job.
    */
   key?: string;
-  /** AddNow of a running handler: its lease, checked by the leader. */
+  /** The job's lease, if a running handler is adding the nodes (AddNow). The leader validates the lease. */
   lease?: LeaseRef;
 }
 
 export interface AppendPartRequest {
   workflowId?: string;
-  /** A new UUID for each graph, which the caller chooses. */
+  /** Identifies the upload. The caller chooses a new UUID for each graph. */
   uploadId?: string;
   /** The number of this part, from 0. A part that is sent again replaces the earlier one. */
   part?: number;
   /**
-   * 1 to 10,000 jobs or flows without edges. Each may set name and container, and nothing else of NodeSpec. container
-   * is 0 for the batch that grows, or the number (-1, -2, ...) of a batch in the graph that will name this upload.
+   * 1 to 10,000 jobs or flows, without edges. The only other NodeSpec fields allowed are `name` and `container`.
+   * `container` is 0 for the target batch, or the number (-1, -2, ...) of a batch in the graph that will refer to this
+   * upload.
    */
   nodes?: NodeSpec[];
   /** As in AppendRequest. */
@@ -1447,23 +1523,26 @@ export interface AppendPartRequest {
 export interface AppendPartResponse {
 }
 
-/** LeaseRef names a lease: a job, a session's grant of it. */
+/** LeaseRef identifies a lease, which is the assignment of a job to a worker session. */
 export interface LeaseRef {
   workflowId?: Bytes;
   node?: number;
-  /** Raft index of the grant. */
+  /** The Raft index at which the lease was granted. */
   lease?: Int64;
   session?: Int64;
 }
 
 export interface AppendResponse {
-  /** Number of the first new node; the others follow in order. Neither field covers the jobs of Graph.parts. */
+  /**
+   * The node number of the first new node, and the count of new nodes, which are numbered consecutively. Neither field
+   * includes the jobs in Graph.parts.
+   */
   firstNode?: number;
   nodes?: number;
   created?: boolean;
 }
 
-/** Workflow as people see it. */
+/** Workflow describes a run and its current state. */
 export interface Workflow {
   id?: string;
   name?: string;
@@ -1471,52 +1550,61 @@ export interface Workflow {
   paused?: boolean;
   createdAt?: Timestamp;
   finishedAt?: Timestamp;
-  /** Jobs and batches in all. */
+  /** The total number of jobs and batches. */
   nodes?: number;
-  /** Jobs of the workflow by state. A flow is one job, whatever it has called. */
+  /** The workflow's job counts by state. A flow counts as one job, regardless of its calls. */
   jobs?: Counts;
-  /** Direct members of the root by state. */
+  /** The root batch's direct members, counted by state. */
   members?: Counts;
-  /** Batches, depth first, at most 1,000. */
+  /** The workflow's batches in depth-first order, at most 1,000. */
   batches?: Batch[];
-  /** Does not end until it is sealed. */
+  /** If true, the workflow does not finish until it is sealed. */
   open?: boolean;
-  /** The unique key with which it was submitted. */
+  /** The unique key that the run was submitted with. */
   unique?: string;
-  /** It is a flow that was submitted alone. Node 1 is its job. */
+  /** True if the run is a standalone flow. The flow's job is node 1. */
   flow?: boolean;
-  /** Of a workflow that somebody has cancelled: who, and their note. Lists leave these out. */
+  /** Who cancelled the workflow, and their note. Omitted in lists. */
   cancelledBy?: string;
   cancelNote?: string;
   tags?: string[];
-  /** Of a flow that was submitted alone: as in Job. */
+  /** As in Job. Set only for a standalone flow. */
   mark?: Mark;
   markReason?: string;
   markOpen?: boolean;
   stuck?: Stuck;
-  /** How many of its flows are stuck, and how many have a mark that is a problem. Each is counted up to 1,000. */
+  /**
+   * The number of stuck flows in the workflow, and the number of flows whose compensation status needs attention. Each
+   * count is capped at 1,000.
+   */
   stuckFlows?: number;
   openMarks?: number;
-  /** Of a flow that was submitted alone and has not ended. */
+  /** The current position of an unfinished standalone flow. */
   standing?: Standing;
-  /** Of a run in a chain: its first run, and the run in which the flow goes on. Empty: that is this run. */
+  /**
+   * The IDs of the first run and the current run of a flow that continued as new. Each is empty if it would refer to
+   * this run.
+   */
   firstRun?: string;
   liveRun?: string;
-  /** The cancel was forced, so it has skipped cleanup jobs and undo functions. Lists leave it out. */
+  /** True if the run was force-cancelled, which skips cleanup jobs and undo functions. Omitted in lists. */
   forced?: boolean;
   /**
-   * Of a run that has failed: the first 2,000 bytes of the error at its cause, and the id of the job that had it.
-   * Lists leave these out, except for flows.
+   * The first 2,000 bytes of the error that caused the run to fail, and the ID of the job that had the error. Omitted
+   * in lists, except for flows.
    */
   error?: string;
   errorJob?: string;
-  /** How many jobs of large additions have yet to join the root batch. */
+  /** The number of jobs from large appends that are still being added to the root batch. */
   incoming?: number;
-  /** The numbers of the continuations that are out of date, at most 100; see Job.out_of_date. Lists leave it out. */
+  /** The node numbers of out-of-date continuations, at most 100; see Job.out_of_date. Omitted in lists. */
   outOfDate?: number[];
-  /** About how many members of large batches a cancel, a retry or the like has yet to reach. Lists leave it out. */
+  /**
+   * The approximate number of members of large batches that an action, such as a cancellation or retry, has not yet
+   * been applied to. Omitted in lists.
+   */
   membersToUpdate?: number;
-  /** The schedule that has started the run, and the time for which it did. */
+  /** The schedule that started the run, and the time of the scheduled occurrence. */
   schedule?: string;
   fireTime?: Timestamp;
 }
@@ -1537,48 +1625,54 @@ export interface Batch {
   /** As in BatchSpec. */
   failFast?: boolean;
   concurrency?: number;
-  /** The batch has failed fast. It fails when its running members have ended, unless a repair lets it continue. */
+  /**
+   * True if fail_fast stopped the batch. The batch fails once its running members finish, unless a repair lets it
+   * continue.
+   */
   failedFast?: boolean;
-  /** How many direct members it has stopped for that reason. */
+  /** The number of direct members that were stopped because the batch failed fast. */
   stopped?: number;
-  /** How many direct members are ready, and are waiting for a place under the concurrency. */
+  /** The number of direct members that are ready, but are waiting because of the batch's concurrency limit. */
   waitingForPlace?: number;
-  /** How many jobs of large additions have yet to join it. */
+  /** The number of jobs from large appends that are still being added to the batch. */
   incoming?: number;
-  /** How many of the members are producers, and how many of those have failed or were cancelled. */
+  /** The number of producer jobs among the members, and the number of producers that failed or were cancelled. */
   producers?: number;
   failedProducers?: number;
-  /** How many of the members were replaced, because the job that added them has run again. They count in no tolerance. */
+  /**
+   * The number of members that were replaced because the job that added them ran again. They do not count toward the
+   * tolerance.
+   */
   replaced?: number;
-  /** How many direct members may fail, given the tolerance and the present number of members. */
+  /** The number of direct members that may fail, given the tolerance and the current member count. */
   allowedFailures?: number;
 }
 
 export interface GetRequest {
   workflowId?: string;
-  /** Also list the open waits for this run and its nodes. */
+  /** If true, the response also lists the unfinished waits that target this run or its nodes. */
   withWaiters?: boolean;
 }
 
 export interface GetResponse {
   workflow?: Workflow;
-  /** At most 100. A restricted caller gets only those in its reach. */
+  /** The waits that target this run, at most 100. A restricted caller sees only the waits that it has access to. */
   waiters?: Waiter[];
   moreWaiters?: boolean;
 }
 
-/** Waiter is an open wait for a run, or for one of its nodes. */
+/** Waiter describes an unfinished wait that targets a run or one of its nodes. */
 export interface Waiter {
-  /** The run that has the wait, and its name. */
+  /** The ID and name of the waiting run. */
   workflowId?: string;
   workflow?: string;
-  /** The wait, and its name. */
+  /** The node number and name of the wait. */
   node?: number;
   name?: string;
-  /** The wait has not been reached yet. */
+  /** True if the waiting run has not reached the wait yet. */
   blocked?: boolean;
   target?: Target;
-  /** The unique key of the run that has the wait. */
+  /** The unique key of the waiting run. */
   unique?: string;
 }
 
@@ -1588,27 +1682,27 @@ export interface FindRequest {
 
 export interface FindResponse {
   workflowId?: string;
-  /** It holds the key still. */
+  /** True if the run still holds the key. */
   holds?: boolean;
 }
 
 export interface FindRowsRequest {
   /** The name of the series. */
   name?: string;
-  /** The hashes of rows, of 24 hexadecimal digits each. At most 20,000. */
+  /** The row hashes, at most 20,000. Each has 24 hexadecimal digits. */
   rows?: string[];
-  /** Also say what the series has done so far. That reads all its keys. */
+  /** If true, the response also describes the series' past activity. This reads all of the series' keys. */
   withHistory?: boolean;
 }
 
 export interface FindRowsResponse {
-  /** Those of the rows that the series does not remember, in the order of the request. */
+  /** The requested rows that the series has no record of, in request order. */
   newRows?: string[];
-  /** The series remembers a row, or has done so. */
+  /** True if the series has ever recorded a row. */
   hasBegun?: boolean;
-  /** With with_history: the most runs that it has started on one of the last 35 days. */
+  /** The largest number of runs that the series started on any one of the last 35 days. Needs with_history. */
   busiestDay?: number;
-  /** The first four digits of each row that was freed. */
+  /** The first four digits of the hash of each row that was freed with HoldRows. */
   freedGroups?: string[];
 }
 
@@ -1616,67 +1710,72 @@ export interface HoldRowsRequest {
   /** As in FindRowsRequest. */
   name?: string;
   rows?: string[];
-  /** Make the rows new again, apart from those whose runs are open. It needs the role operator without a scope. */
+  /** If true, the rows count as new again, except those with unfinished runs. Needs the operator role without a scope. */
   free?: boolean;
 }
 
 export interface HoldRowsResponse {
-  /** How many of the rows this call has changed. */
+  /** The number of rows that this request changed. */
   changed?: number;
 }
 
 export interface FindIdsRequest {
   /**
-   * At least 4 hexadecimal digits, with or without the hyphens of an id. They may
-   * be followed by a slash and the number or the path of a node, as in
-   * "01a28863-1f0e/emails/letter". If no id begins with 8 digits without a hyphen, they are taken as the end of an id,
-   * as the admin page shows it. That finds the newest 100,000 workflows, open flows, open jobs, failed jobs and ended jobs.
+   * The start of an ID: at least 4 hexadecimal digits, with or without hyphens. It may be followed by a slash and a
+   * node number or path, as in "01a28863-1f0e/emails/welcome".
+   * 
+   * If the value is 8 digits without a hyphen and no ID starts with it, it is matched as an ID suffix, which is how the
+   * admin page abbreviates IDs. The suffix search covers the newest 100,000 workflows, unfinished flows, unfinished
+   * jobs, failed jobs and finished jobs.
    */
   prefix?: string;
-  /** 1 to 100. 0: 10. */
+  /** The maximum number of results to return, 1 to 100. If 0, the default of 10 is used. */
   limit?: number;
 }
 
 export interface FindIdsResponse {
   /**
-   * Newest first. If there is only one workflow, the id of the node follows, as in
-   * "<workflow id>/<node>"; the path of a batch leads to its number, too.
+   * The matching IDs, newest first. If the prefix includes a node and only one workflow matches, the ID has the form
+   * "<workflow id>/<node>". Batch paths are also resolved to node numbers.
    */
   ids?: string[];
 }
 
 export interface ListRequest {
-  /** Empty: all. */
+  /** If empty, this filter is not applied. */
   states?: State[];
   name?: string;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
-  /** Created from then on, and before then, by the time in the workflow's id. */
+  /** Filters by creation time, from `from` (inclusive) to `to` (exclusive). The time is taken from the workflow ID. */
   from?: Timestamp;
   to?: Timestamp;
-  /** The unique key with which they were submitted. Empty: any or none. */
+  /** If set, only runs that were submitted with this unique key are listed. */
   unique?: string;
-  /** One of their tags. Empty: any or none. */
+  /** If set, only runs with this tag are listed. */
   tag?: string;
-  /** What their name begins with, in upper or lower case. */
+  /** Filters by a case-insensitive name prefix. */
   nameStart?: string;
-  /** List each flow once, from its start: also one that has no child, and of a chain only the last run. */
+  /**
+   * If true, each flow is listed exactly once, even if it has not started a child. For a flow that continued as new,
+   * only the last run is listed.
+   */
   wholeFlows?: boolean;
-  /** Leave out the flows that keep locks. It has no effect if a name or a unique key is asked for. */
+  /** If true, the internal flows that manage locks are omitted. Ignored when filtering by name or unique key. */
   hideInternals?: boolean;
 }
 
 export interface ListResponse {
   workflows?: Workflow[];
   nextPageToken?: string;
-  /** How far back the search went, if its budget ended it. */
+  /** How far back the search reached, if it stopped at its scan limit. */
   searchedBackTo?: Timestamp;
 }
 
 export interface NodesRequest {
   workflowId?: string;
-  /** Only direct members of this batch; empty: all nodes. */
+  /** If set, only the direct members of this batch are listed. If empty, all nodes are listed. */
   batch?: string;
   states?: State[];
   pageSize?: number;
@@ -1684,7 +1783,7 @@ export interface NodesRequest {
 }
 
 export interface NodesResponse {
-  /** Jobs and batches, merged by number by the reader. */
+  /** Jobs and batches are returned separately. To get a single list, merge them by node number. */
   jobs?: Job[];
   batches?: Batch[];
   edges?: Edge[];
@@ -1701,13 +1800,13 @@ export interface WatchResponse {
 
 export interface WaitRequest {
   workflowId?: string;
-  /** Path of a node; empty: the workflow. */
+  /** The path of the node to wait for. If empty, the request waits for the whole workflow. */
   path?: string;
-  /** 0: 30 s; at most 10 minutes. */
+  /** How long to wait, at most 10 minutes. If 0, the timeout is 30 s. */
   timeout?: Duration;
   /**
-   * The lease of the handler that waits, if one does: waiting for its own
-   * workflow or batch is refused.
+   * The job's lease, if the caller is a running handler. The engine rejects a handler's attempt to wait for its own
+   * workflow or batch.
    */
   lease?: LeaseRef;
 }
@@ -1715,52 +1814,55 @@ export interface WaitRequest {
 export interface WaitResponse {
   ended?: boolean;
   state?: State;
-  /** Result and error of a job, also of a single one to which nodes were added. */
+  /** The job's result and error. They are also set for a standalone job that later had nodes appended to its run. */
   result?: Bytes;
   error?: string;
   /** As in AttemptReport. */
   errorCodes?: string[];
-  /**
-   * The result as text, where it is JSON; only in answers that are JSON
-   * themselves.
-   */
+  /** `result` as text, if it is JSON. Set only in JSON responses. */
   resultJson?: string;
   /**
-   * The workflow was written in the user's own transaction, and the engine has
-   * refused it after the commit: error says why.
+   * True if the workflow was enqueued in the application's own transaction, and the engine rejected it after the
+   * commit. `error` has the reason.
    */
   refused?: boolean;
-  /** The run is a flow that has begun anew with Again, and the answer is that of this later run. */
+  /** If the flow continued as new (Again), this is the ID of the later run that the response describes. */
   continuedBy?: string;
-  /** The job has not succeeded, but its work may have been done: an attempt was lost, has timed out or was interrupted by its worker's stop. */
+  /**
+   * True if the job did not succeed but may have done its work, because an attempt was lost, timed out or was
+   * interrupted by a worker shutdown.
+   */
   mayHaveRun?: boolean;
 }
 
 export interface WaitManyRequest {
-  /** 1 to 10,000. */
+  /** The runs to wait for, 1 to 10,000. */
   runs?: AwaitedRun[];
-  /** 0: 30 s; at most 60 s. */
+  /** How long to wait, at most 60 s. If 0, the timeout is 30 s. */
   timeout?: Duration;
 }
 
 export interface AwaitedRun {
-  /** The 16 bytes of the id of a run whose SubmitResult says open. */
+  /** The 16-byte ID of a run for which SubmitResult.open was true. */
   workflowId?: Bytes;
-  /** Microseconds since the caller began to submit it. */
+  /** The time since the caller started submitting the run, in microseconds. */
   ageUs?: Int64;
 }
 
 export interface WaitManyResponse {
-  /** Empty after the timeout. Runs that are not listed have not ended, unless the answer lists one that Wait would refuse. */
+  /**
+   * Empty if the timeout expired. Unlisted runs are still unfinished, except that the list may be incomplete if it
+   * includes a run that Wait would reject.
+   */
   ends?: RunEnd[];
 }
 
 export interface RunEnd {
-  /** The place of the run in the request, from 0. */
+  /** The zero-based index of the run in the request. */
   place?: number;
-  /** If unset, the run has ended in another way, or the engine does not know: call Wait. */
+  /** If false, the run either finished unsuccessfully or its outcome is unknown. Call Wait to find out. */
   succeeded?: boolean;
-  /** The run is a single job or flow, and this is its result. If unset, Wait has the result. */
+  /** True if the run is a standalone job or flow, and `result` holds its result. If false, call Wait to get the result. */
   hasResult?: boolean;
   result?: Bytes;
 }
@@ -1768,16 +1870,20 @@ export interface RunEnd {
 export interface ResultsRequest {
   workflowId?: string;
   /**
-   * The node whose scope resolves the path: its batch first, then outwards.
-   * 0: the root.
+   * The node from which `path` is resolved. The engine searches this node's batch first, and then the enclosing
+   * batches. If 0, the path is resolved from the root.
    */
   fromNode?: number;
-  /** "/" is the job of a run that was submitted as a single job, also after nodes were added. */
+  /**
+   * The path of the job or batch. In a run that was submitted as a standalone job, "/" refers to that job, even if
+   * nodes were appended later.
+   */
   path?: string;
   /**
-   * If set, and the path names a batch, the results are those of all jobs of this kind in it, also in inner batches,
-   * but not in flows. The kind of a flow begins with "flow:". An older engine refuses this field in JSON. In binary
-   * protobuf it ignores the field, and its responses lack ResultsResponse.kind.
+   * If set and `path` names a batch, the results cover all jobs of this kind in the batch and its nested batches,
+   * except jobs inside flows. Flow kinds start with "flow:".
+   * 
+   * Older engines reject this field in JSON. In binary protobuf, they ignore it and leave ResultsResponse.kind empty.
    */
   kind?: string;
 }
@@ -1791,7 +1897,7 @@ export interface Result {
   /** As in AttemptReport. */
   errorCodes?: string[];
   args?: Bytes;
-  /** The same as text, where they are JSON; only in answers of ListResults that are JSON themselves. */
+  /** `result` and `args` as text, if they are JSON. Set only in JSON responses from ListResults. */
   resultJson?: string;
   argsJson?: string;
   /** The kind of the job. Set only for the members of a batch. */
@@ -1802,11 +1908,11 @@ export interface Result {
 
 export interface ResultsResponse {
   results?: Result[];
-  /** The path names a batch. */
+  /** True if the requested path names a batch. */
   batch?: boolean;
-  /** The kind of the request. */
+  /** Echoes the request's `kind`. */
   kind?: string;
-  /** The request has no kind, and the batch has inner batches, whose jobs are omitted. */
+  /** True if the batch has nested batches whose jobs were omitted because the request did not set `kind`. */
   hasInnerBatches?: boolean;
 }
 
@@ -1815,18 +1921,18 @@ export interface ListResultsRequest {
   workflowId?: string;
   fromNode?: number;
   path?: string;
-  /** To get the following page, pass the next of the previous answer. */
+  /** To get the next page, set this to the `next` value of the previous response. */
   after?: number;
   /** As in ResultsRequest. */
   kind?: string;
 }
 
 export interface ListResultsResponse {
-  /** The jobs that have ended, in node order, and at most 1,000. */
+  /** The results of finished jobs in node order, at most 1,000. */
   results?: Result[];
-  /** The path names a batch. */
+  /** True if the requested path names a batch. */
   batch?: boolean;
-  /** If not 0, there are more results: ask again, with this as after. */
+  /** If not 0, there are more results. Pass this value as `after` to get the next page. */
   next?: number;
   /** As in ResultsResponse. */
   kind?: string;
@@ -1835,25 +1941,25 @@ export interface ListResultsResponse {
 
 export interface CancelRequest {
   workflowId?: string;
-  /** Path of a node; empty: the workflow. */
+  /** The path of the node to cancel. If empty, the whole workflow is cancelled. */
   path?: string;
   /**
-   * Also cancel cleanup nodes, and end flows without their undo functions, also those inside a workflow: their work is
-   * not taken back. The audit records it as "force cancel".
+   * If true, cleanup nodes are also cancelled, and flows stop without running their undo functions, so their work is
+   * not reverted. This includes flows inside a workflow. The audit log records the action as "force cancel".
    */
   force?: boolean;
-  /** Number of the node, instead of the path. */
+  /** The node number, as an alternative to `path`. */
   node?: number;
-  /** Why, for the record. */
+  /** The reason to record for this action. */
   note?: string;
 }
 
 export interface CancelResponse {
-  /** How many of the cancelled flows have not ended, because they have yet to undo their work. It is counted up to 100. */
+  /** The number of cancelled flows that still have to complete their compensation, capped at 100. */
   stoppingFlows?: number;
   /**
-   * If the cancel is waiting for a stuck flow: why, and what force would skip. A flow can also become stuck after the
-   * cancel; JobService.Explain then says so.
+   * Set if a stuck flow is blocking the cancellation. It explains why, and what `force` would skip. If a flow becomes
+   * stuck after this request, JobService.Explain reports it.
    */
   waiting?: string;
 }
@@ -1865,23 +1971,25 @@ export interface RetryRequest {
    * cancelled is retried.
    */
   path?: string;
-  /** Also rerun what already ran after it. */
+  /** If true, downstream nodes that have already run are run again too. */
   downstream?: boolean;
-  /** Number of the node, instead of the path. */
+  /** The node number, as an alternative to `path`. */
   node?: number;
-  /** Why, for the record. */
+  /** The reason to record for this action. */
   note?: string;
-  /** The jobs forget their steps, flows forget their calls, and they repeat all of their work. */
+  /** If true, stored job steps and flow calls are discarded, so that all work is repeated. */
   fresh?: boolean;
   /**
-   * The name of a call of the flow at path or node. The flow forgets that call and all later ones, and runs again
-   * from there; nothing is undone. If it is open, its open calls among those are cancelled, and must be able to end at once.
-   * The path of a call with downstream does the same for a flow that has ended.
+   * The name of a call from which to restart the flow at `path` or `node`. That call and all later calls are discarded,
+   * and the flow runs again from there. No undo functions run.
+   * 
+   * If the flow is unfinished, the discarded calls that are still in progress are cancelled, and must be able to finish
+   * immediately. For a finished flow, passing the call's path with `downstream` has the same effect as this field.
    */
   fromCall?: string;
   /**
-   * Numbers of failed or cancelled jobs inside the batch or workflow that must not run again, at most 10,000.
-   * They end as cancelled. Not with downstream, fresh or from_call.
+   * The node numbers of failed or cancelled jobs to exclude from the batch or workflow retry, at most 10,000. These
+   * jobs finish as cancelled. Cannot be combined with `downstream`, `fresh` or `from_call`.
    */
   except?: number[];
 }
@@ -1890,44 +1998,50 @@ export interface RerunRequest {
   workflowId?: string;
   /** Path of the job or batch. If empty, the whole run is repeated. */
   path?: string;
-  /** Number of the node, instead of the path. */
+  /** The node number, as an alternative to `path`. */
   node?: number;
-  /** Why, for the record. */
+  /** The reason to record for this action. */
   note?: string;
   /** New arguments for the job, as bytes or as JSON text. If both are empty, it keeps its arguments. */
   args?: Bytes;
   argsJson?: string;
-  /** Numbers of further nodes of the run, at most 10,000. They are reset in the same transaction, so what follows them runs once. */
+  /**
+   * The numbers of additional nodes to rerun, at most 10,000. All nodes are reset in one transaction, so shared
+   * downstream nodes run only once.
+   */
   otherNodes?: number[];
 }
 
 export interface RerunResponse {
-  /** Jobs that will run again, without those that they will add. */
+  /** The number of jobs that will run again, not counting any jobs that they will add. */
   jobs?: number;
   /** As in RetryResponse. */
   notes?: string[];
 }
 
 export interface RetryResponse {
-  /** Jobs that will run again. */
+  /** The number of jobs that will run again. */
   jobs?: number;
-  /** What may come as a surprise, in sentences: that the retry takes back a cancel, or repeats no call of a flow. */
+  /**
+   * Human-readable warnings, for example that the retry reverts a cancellation, or does not repeat any of a flow's
+   * calls.
+   */
   notes?: string[];
 }
 
 export interface DismissRequest {
   workflowId?: string;
   /**
-   * It may also lead to a step of a flow, as in "order/invoice", or to a job of a Map by its number from 1, as in
-   * "order/resize/3". Empty, with node 0: a flow that was submitted alone.
+   * The path of the job. It can also name a flow step, as in "order/invoice", or a job in a Map by its 1-based index,
+   * as in "order/resize/3". For a standalone flow, leave `path` empty and `node` 0.
    */
   path?: string;
   result?: Bytes;
   note?: string;
   node?: number;
-  /** The result as JSON text. Exclusive with result. */
+  /** The result as JSON text. Set `result` or `result_json`, not both. */
   resultJson?: string;
-  /** The name of a step of the flow at path or node. It reaches the steps of a flow that has no path. */
+  /** The name of a step in the flow at `path` or `node`. Use it to select a step in a flow that has no path. */
   step?: string;
 }
 
@@ -1936,11 +2050,11 @@ export interface DismissResponse {
 
 export interface DismissMarkRequest {
   workflowId?: string;
-  /** Path of the flow. Empty: a flow that was submitted alone. */
+  /** The path of the flow. Leave it empty for a standalone flow. */
   path?: string;
-  /** Number of the flow's node, instead of the path. */
+  /** The flow's node number, as an alternative to `path`. */
   node?: number;
-  /** Why, for the record. */
+  /** The reason to record for this action. */
   note?: string;
 }
 
@@ -1952,98 +2066,107 @@ export interface SignalRequest {
   /** Path of the node that waits. */
   path?: string;
   node?: number;
-  /** The signal, such as "order.paid". Set: a node that waits for another one refuses it. */
+  /**
+   * The signal name, such as "order.paid". If set, the request is rejected if the node is waiting for a different
+   * signal.
+   */
   signal?: string;
-  /** What is sent: the result of the node. */
+  /** The signal's value, which becomes the node's result. */
   value?: Bytes;
-  /** The same as JSON text. Exclusive with value. */
+  /** The value as JSON text. Set `value` or `value_json`, not both. */
   valueJson?: string;
-  /** Makes the node fail instead, with this reason. Exclusive with value. */
+  /** If set, the node fails with this reason instead of succeeding. Cannot be combined with a value. */
   reject?: string;
 }
 
 export interface SignalResponse {
   /**
-   * What has become of the node: succeeded, or failed after a rejection. Blocked: it has
-   * not been reached yet and will take the signal then. A node takes the first signal
-   * that is sent to it; a later one gets the outcome of the first.
+   * The node's resulting state: succeeded, failed after a rejection, or blocked if the signal is buffered until the
+   * node is reached. A node accepts only its first signal. Later requests return the outcome of that first signal.
    */
   state?: State;
   /** Why the node failed, or was withdrawn. */
   error?: string;
   /**
-   * This signal does not count: the node has taken or keeps another one, or has ended
-   * without one. A repeat of the signal that counts is not marked. Once the workflow has
-   * ended, another value for a node that has succeeded is refused with failed_precondition.
+   * True if this signal was ignored, because the node already accepted or buffered a different signal, or finished
+   * without one. False for a duplicate of the accepted signal.
+   * 
+   * After the workflow has finished, sending a different value to a succeeded node fails with failed_precondition.
    */
   notTaken?: boolean;
 }
 
 export interface PostRequest {
-  /** Set one of workflow_id, unique and start. */
+  /** Set one of `workflow_id`, `unique` and `start`. */
   workflowId?: string;
-  /** The run that holds this unique key. */
+  /** Sends the message to the run that holds this unique key. */
   unique?: string;
-  /** A flow with a unique key. It is started unless a run holds the key. */
+  /**
+   * A flow to start before sending the message. It must have a unique key. If a run already holds the key, that run
+   * gets the message instead.
+   */
   start?: Submission;
-  /** Path of the flow in its run. Empty: the run itself. */
+  /** The path of the flow within its run. If empty, the run itself is the flow. */
   path?: string;
-  /** The number of the flow's node, instead of the path. */
+  /** The flow's node number, as an alternative to `path`. */
   node?: number;
   /** The signal, such as "order.paid": 1 to 200 bytes. */
   signal?: string;
   value?: Bytes;
-  /** The same as JSON text. Exclusive with value. */
+  /** The value as JSON text. Set `value` or `value_json`, not both. */
   valueJson?: string;
   /**
-   * At most 200 bytes. A message with the same id and signal counts once, in all runs of a unique
-   * key that the engine still has. If empty, a repeated call posts another message.
+   * A deduplication ID of at most 200 bytes. Messages with the same ID and signal are delivered only once, across all
+   * retained runs that share a unique key. If empty, repeating the request posts another message.
    */
   id?: string;
-  /** Text that travels with the message, such as a trace context: at most 64 headers, with 32 KiB in all. */
+  /** Message metadata, such as a trace context. The limit is 64 headers and 32 KiB in total. */
   headers?: Record<string, string>;
-  /** How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same id. */
+  /** How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same ID. */
   wait?: Duration;
 }
 
 export interface PostResponse {
-  /** The run that has the message. */
+  /** The ID of the run that the message was posted to. */
   workflowId?: string;
-  /** This call has stored the message; false for a repeat. */
+  /** True if this request stored the message. False for a duplicate. */
   posted?: boolean;
-  /** This call has started the run. */
+  /** True if this request started the run. */
   started?: boolean;
-  /** What has become of the message, if the call has waited. */
+  /** The message's state, if the request set `wait`. */
   state?: MessageState;
   reply?: Bytes;
-  /** The reply as text, where it is JSON; only in answers that are JSON themselves. */
+  /** `reply` as text, if it is JSON. Set only in JSON responses. */
   replyJson?: string;
-  /** Why the flow has rejected the message. */
+  /** The reason, if the flow rejected the message. */
   error?: string;
   /** As in AttemptReport. */
   errorCodes?: string[];
-  /** The flow is not waiting for this signal, but a flow inside it is: the path of that one. */
+  /**
+   * The path of a nested flow that is waiting for this signal. Set only if the addressed flow is not waiting for the
+   * signal itself.
+   */
   awaitedAt?: string;
-  /** The number of that flow's node. It is also set if the flow has no path. */
+  /** The node number of the nested flow described under awaited_at. It is set even if that flow has no path. */
   awaitedNode?: number;
 }
 
 export interface PublishedRequest {
-  /** Set one of workflow_id and unique. */
+  /** Set either `workflow_id` or `unique`. */
   workflowId?: string;
-  /** The run that holds this unique key, else the newest one that had it. */
+  /** Selects the run that holds this unique key or, if no run holds it, the newest run that had it. */
   unique?: string;
-  /** Path of the flow in its run. Empty: the run itself. */
+  /** The path of the flow within its run. If empty, the run itself is the flow. */
   path?: string;
 }
 
 export interface PublishedResponse {
   /** The run that was read. */
   workflowId?: string;
-  /** False: the flow has not published anything yet. */
+  /** False if the flow has not published any state yet. */
   published?: boolean;
   state?: Bytes;
-  /** The state as text, where it is JSON; only in answers that are JSON themselves. */
+  /** `state` as text, if it is JSON. Set only in JSON responses. */
   stateJson?: string;
 }
 
@@ -2051,7 +2174,7 @@ export interface GiveUpRequest {
   workflowId?: string;
   path?: string;
   node?: number;
-  /** Why, for the record. */
+  /** The reason to record for this action. */
   note?: string;
 }
 
@@ -2060,26 +2183,32 @@ export interface GiveUpResponse {
 
 export interface LeaveOutRequest {
   workflowId?: string;
-  /** Numbers of jobs, at most 2,000. Not batches, waits, flows or calls of flows. */
+  /** The node numbers of the jobs to exclude, at most 2,000. Batches, waits, flows and flow calls cannot be excluded. */
   nodes?: number[];
   /**
-   * The workflow remembers these keys, and leaves out each job that is added later with one of them in its header
-   * heddle-leave-out-keys, where spaces separate them. At most 10,000, of at most 64 bytes each.
+   * Keys that exclude jobs added later. The workflow stores the keys, and excludes any new job that lists one of them
+   * in its space-separated heddle-leave-out-keys header. The limit is 10,000 keys of at most 64 bytes each.
    */
   keys?: string[];
-  /** A few words, which the jobs get as their header heddle-left-out. */
+  /** A short reason, which is stored in each excluded job's heddle-left-out header. */
   reason?: string;
-  /** Why, for the record. */
+  /** The reason to record for this action. */
   note?: string;
-  /** Change nothing, and say what the workflow remembers. Not with nodes. */
+  /**
+   * If true, the request changes nothing, and only reports which keys the workflow has stored. Cannot be combined with
+   * `nodes`.
+   */
   onlyAsk?: boolean;
 }
 
 export interface LeaveOutResponse {
-  /** Those of the jobs that have succeeded, and those that are running. The others will not do their work. */
+  /** The requested jobs that already succeeded, and those that are currently running. The remaining jobs will not run. */
   succeeded?: number[];
   running?: number[];
-  /** With only_ask: those of the keys that the workflow remembers or, if none were given, any one that it does. */
+  /**
+   * The requested keys that the workflow has stored. If the request had no keys, this is one arbitrary stored key, if
+   * any exists. Set only with only_ask.
+   */
   remembered?: string[];
 }
 
@@ -2108,7 +2237,10 @@ export interface ResumeResponse {
 
 export interface DeleteRequest {
   workflowId?: string;
-  /** If the run is part of a chain, remove all runs of that, with their messages. The last one must have ended. */
+  /**
+   * If true and the flow continued as new, all of its runs and their messages are deleted. The last run must have
+   * finished.
+   */
   wholeFlow?: boolean;
 }
 
@@ -2122,13 +2254,13 @@ export interface MembersRequest {
   maxCards?: number;
   group?: number;
   states?: State[];
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
 }
 
 export interface MembersResponse {
-  /** Without args, results and attempts. */
+  /** The jobs, without `args`, `result` and `attempts`. */
   jobs?: Job[];
   batches?: Batch[];
   nextPageToken?: string;
@@ -2136,18 +2268,15 @@ export interface MembersResponse {
 
 export type ProblemType = "PROBLEM_TYPE_UNSPECIFIED" | "PROBLEM_TYPE_FAILURES" | "PROBLEM_TYPE_CLOSED" | "PROBLEM_TYPE_NO_WORKER" | "PROBLEM_TYPE_SCHEDULE_FAILS" | "PROBLEM_TYPE_SCHEDULE_SKIPS" | "PROBLEM_TYPE_HELD_BACK" | "PROBLEM_TYPE_STUCK" | "PROBLEM_TYPE_MARKED" | "PROBLEM_TYPE_MAILBOX" | "PROBLEM_TYPE_STALLED" | "PROBLEM_TYPE_CIRCLE" | "PROBLEM_TYPE_UNREAD_FAILURE" | "PROBLEM_TYPE_EXPIRY" | "PROBLEM_TYPE_LOST_COMMITS" | "PROBLEM_TYPE_DECLINED";
 
-/** View says what someone looks at. Totals and health are always sent. */
+/** View selects the data to watch. Totals and health are always included. */
 export interface View {
-  /** What the overview page shows. */
+  /** If true, the data for the admin page's overview is included. */
   overview?: boolean;
-  /** A workflow, with the counts of its cards. */
+  /** If set, this workflow and the counts for its graph cards are included. */
   workflowId?: string;
-  /** As in GraphRequest; the cards of both answers agree. */
+  /** As in GraphRequest. Use the same value in both requests to get the same cards. */
   maxCards?: number;
-  /**
-   * Cursor of the last answer got: only cards that changed since are sent.
-   * 0: all cards.
-   */
+  /** The cursor from the previous response. Only cards that have changed since then are sent. If 0, all cards are sent. */
   since?: Int64;
 }
 
@@ -2167,9 +2296,9 @@ export interface LiveServiceLookResponse {
   sight?: Sight;
 }
 
-/** Sight is what a view shows at one moment. */
+/** Sight is a snapshot of a view. */
 export interface Sight {
-  /** When it was read, by the database's clock. */
+  /** When the snapshot was read, on the database's clock. */
   at?: Timestamp;
   cursor?: Int64;
   totals?: Totals;
@@ -2178,13 +2307,13 @@ export interface Sight {
   workflow?: WorkflowSight;
 }
 
-/** Count is exact unless more is set: then there are at least n. */
+/** Count is an exact count, or a lower bound if `more` is true. */
 export interface Count {
   n?: Int64;
   more?: boolean;
 }
 
-/** Totals stand in the rail of the page and on the tabs of lists. */
+/** Totals holds the counts that the admin page shows in its sidebar and on list tabs. */
 export interface Totals {
   blocked?: Count;
   scheduled?: Count;
@@ -2192,8 +2321,8 @@ export interface Totals {
   running?: Count;
   retryable?: Count;
   /**
-   * Of the last 24 hours, from the statistics of each minute. The last few
-   * seconds may be missing.
+   * These four counts cover the last 24 hours, and come from the per-minute statistics. The last few seconds may be
+   * missing.
    */
   succeeded?: Count;
   failed?: Count;
@@ -2204,82 +2333,84 @@ export interface Totals {
   queues?: number;
   pausedQueues?: number;
   workers?: number;
-  /** Failed jobs that no one has dealt with: they stand in the history as failed. */
+  /** Jobs that are recorded as failed, and that nobody has resolved. */
   unresolved?: Count;
-  /** Questions that wait for somebody's decision. */
+  /** Pending approvals. */
   approvals?: Count;
-  /** An engine was started with --paused, so the time limits of flows and waits are held until any queue is resumed. */
+  /**
+   * True if the time limits of flows and waits are suspended because an engine was started with --paused. They apply
+   * again once any queue is resumed.
+   */
   limitsHeld?: boolean;
 }
 
 export interface Health {
-  /** Node that answers, and its version. */
+  /** The responding node and its version. */
   node?: string;
   version?: string;
-  /** Id of the node that leads; empty: none. */
+  /** The leader's ID. Empty if there is no leader. */
   leader?: string;
   dispatching?: boolean;
   members?: number;
-  /** Voters that answer the leader; 0: not known here. */
+  /** The number of voters that respond to the leader, or 0 if this node does not know. */
   reachable?: number;
-  /** What is wrong, in a sentence; empty: nothing. */
+  /** A description of what is wrong. Empty if nothing is. */
   trouble?: string;
   readOnly?: boolean;
-  /** Says that the database was copied or restored within the last day; otherwise empty. */
+  /** A notice that the database was copied or restored within the last day. Otherwise empty. */
   moved?: string;
 }
 
 export interface Overview {
   /**
-   * Jobs ended per second, for the last 600 seconds, oldest first, as the
-   * leader counts them; seconds of which it knows nothing are left out at the
-   * front.
+   * Jobs finished per second over the last 600 seconds, oldest first, as counted by the leader. Leading seconds for
+   * which the leader has no data are omitted.
    */
   rates?: Rate[];
-  /** Per minute, for the last 60 minutes, oldest first: sparklines of tiles. */
+  /** Per-minute statistics for the last 60 minutes, oldest first. The overview tiles show them as sparklines. */
   minutes?: Minute[];
   failures?: FailureGroup[];
   slowest?: Queue[];
   running?: Workflow[];
-  /** The fold of what waits: open jobs by state, oldest first, a sample per minute. */
+  /** The backlog over time: counts of unfinished jobs by state, sampled once a minute, oldest first. */
   open?: OpenSample[];
   /**
-   * What is wrong: first what goes on, by its beginning, the latest first; then
-   * the failures that have stopped. At most 100.
+   * The problems, at most 100. Ongoing problems come first, starting with the most recent, followed by failures that
+   * have stopped.
    */
   problems?: Problem[];
-  /** How many more there are. */
+  /** The number of additional problems that were omitted. */
   moreProblems?: number;
 }
 
-/** Problem is one thing that is wrong. */
+/** Problem is an entry in the overview's problem list. */
 export interface Problem {
   type?: ProblemType;
-  /** The name of the kind, resource, queue, schedule or token, or the id of a run. */
+  /** The name of the kind, resource, queue, schedule or token, or the ID of a run. */
   subject?: string;
-  /** What is wrong, in a few words. */
+  /** A short summary of the problem. */
   title?: string;
-  /** The error of the group, or what else is known of the cause. It may be empty. */
+  /** The failure group's error, or other information about the cause. It may be empty. */
   cause?: string;
-  /** Of jobs, or of a schedule's times. Unset for a resource. */
+  /** The number of affected jobs or schedule occurrences. Unset for a resource. */
   count?: Count;
-  /** When it began. Failures begin anew after an hour without one. */
+  /** When the problem started. For failures, this is reset after an hour without a failure. */
   first?: Timestamp;
-  /** When it last happened; unset for a resource and for a queue. */
+  /** When the problem last occurred. Unset for a resource or a queue. */
   last?: Timestamp;
   /**
-   * Failures go on if a job waits for a retry, if one failed within five minutes,
-   * or if one failed within 36 hours and no job of the kind has succeeded since.
-   * All other problems are only listed while they go on.
+   * Whether the problem is ongoing. Failures are ongoing if a job is waiting for a retry, if a job failed within the
+   * last five minutes, or if a job failed within the last 36 hours and no job of its kind has succeeded since. Other
+   * problems are listed only while they are ongoing.
    */
   ongoing?: boolean;
-  /** Where the admin page shows it, such as "/limits?prefix=smtp". */
+  /** The admin page path that shows the problem, such as "/limits?prefix=smtp". */
   path?: string;
   /** Only for failures and stuck flows. */
   failures?: FailureGroup;
-  /** When a resource opens again. */
+  /** When a closed resource reopens. */
   until?: Timestamp;
-  /** Only for marked flows. */
+  /** The compensation status. Set only for PROBLEM_TYPE_MARKED. */
   mark?: Mark;
 }
 
@@ -2298,7 +2429,7 @@ export interface Minute {
   failed?: Int64;
   cancelled?: Int64;
   retried?: Int64;
-  /** Mean run and wait of the jobs that ended, in microseconds. */
+  /** The mean run time and wait time of the finished jobs, in microseconds. */
   runUs?: Int64;
   waitUs?: Int64;
 }
@@ -2313,33 +2444,33 @@ export interface OpenSample {
 }
 
 /**
- * FailureGroup is jobs of one kind whose errors differ only in numbers, ids,
- * email addresses and quoted words. They have failed for good, or their last
- * attempt has failed and they have more. Status codes tell groups apart.
+ * FailureGroup describes jobs of one kind whose errors differ only in numbers, IDs, email addresses and quoted strings.
+ * Errors with different status codes form separate groups. A group includes both jobs that failed permanently and jobs
+ * that are retrying after a failed attempt.
  */
 export interface FailureGroup {
   kind?: string;
-  /** The error with what differs replaced by "…". */
+  /** The error message, with its variable parts replaced by "…". */
   error?: string;
   jobs?: Count;
   first?: Timestamp;
   last?: Timestamp;
-  /** One of them, as "<workflow id>/<node>". */
+  /** The ID of an example job, as "<workflow id>/<node>". */
   example?: string;
   /** How many of the jobs have attempts left. */
   retrying?: Int64;
-  /** The resources that all of them use. */
+  /** The resources that every job in the group uses. */
   uses?: string[];
-  /** How many of the retrying jobs are due or running, so that running them now changes nothing. */
+  /** The number of retrying jobs that are already due or running, on which RunNow would have no effect. */
   due?: Int64;
   /**
-   * Selects the counted jobs that have no attempts left, for an operation such as a retry. It omits resolved jobs.
-   * It is unset if there are none or their error is empty, and in the response of StatsService.Failures.
+   * A filter that selects the group's unresolved jobs with no attempts left, for use in a bulk operation such as a
+   * retry. Unset if there are no such jobs or their error is empty. StatsService.Failures never sets it.
    */
   filter?: JobFilter;
-  /** How many of the jobs are in a batch or workflow that has succeeded in spite of them. */
+  /** The number of jobs whose batch or workflow succeeded despite their failure. */
   tolerated?: Int64;
-  /** The first line of the error, if all of the jobs have the same. */
+  /** The first line of the error, if it is identical for all jobs in the group. */
   commonError?: string;
 }
 
@@ -2347,7 +2478,7 @@ export interface WorkflowSight {
   workflow?: Workflow;
   /** Counts and states of the cards that changed since the view's cursor. */
   cards?: CardCounts[];
-  /** If this value has changed, the graph has grown: fetch it again. */
+  /** Changes when nodes are added to the graph. Fetch the graph again when it does. */
   graphVersion?: number;
 }
 
@@ -2365,7 +2496,7 @@ export interface BatchOf {
   workflow?: string;
   createdAt?: Timestamp;
   batch?: Batch;
-  /** The workflow is paused: nothing new starts in the batch. */
+  /** True if the workflow is paused, so nothing new starts in the batch. */
   workflowPaused?: boolean;
 }
 
@@ -2373,7 +2504,7 @@ export interface BatchServiceListRequest {
   states?: State[];
   name?: string;
   workflowId?: string;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
 }
@@ -2381,21 +2512,21 @@ export interface BatchServiceListRequest {
 export interface BatchServiceListResponse {
   batches?: BatchOf[];
   nextPageToken?: string;
-  /** How far back the search got, if it ran out of its budget. */
+  /** How far back the search reached, if it stopped at its scan limit. */
   searchedBackTo?: Timestamp;
 }
 
 export interface BatchServiceGetRequest {
   workflowId?: string;
-  /** 0 is the root. */
+  /** The batch's node number, or 0 for the root batch. */
   node?: number;
 }
 
 export interface BatchServiceGetResponse {
   batch?: BatchOf;
   /**
-   * Members that ended per second over the last minute, and the time left at
-   * that rate. Unset if none has ended. Forecast also knows limits and closed resources.
+   * The number of members that finished per second over the last minute, and the time remaining at that rate. Unset if
+   * no member finished. For an estimate that accounts for limits and closed resources, use Forecast.
    */
   rate?: number;
   left?: Duration;
@@ -2405,51 +2536,57 @@ export interface BatchServiceGetResponse {
   beforeTotal?: number;
   afterTotal?: number;
   /**
-   * Members that hold it up: failed ones first, then those that have waited
-   * longest; at most 20.
+   * The members that are blocking the batch, at most 20. Failed members come first, followed by those that have waited
+   * longest.
    */
   blockers?: Job[];
 }
 
 export interface BatchServiceForecastRequest {
   workflowId?: string;
-  /** 0 is the root. */
+  /** The batch's node number, or 0 for the root batch. */
   node?: number;
 }
 
-/** Empty if it has ended. */
+/** The response is empty if the batch or workflow has finished. */
 export interface BatchServiceForecastResponse {
-  /** The time left is between these. If there is no upper end, unknown says why. */
+  /** The lower and upper bounds of the time remaining. If there is no upper bound, `unknown` explains why. */
   least?: Duration;
   most?: Duration;
   unknown?: string;
-  /** The longest first; at most 100. */
+  /** The resources that are delaying jobs, longest delay first, at most 100. */
   holds?: Hold[];
   holdsTotal?: number;
-  /** Why jobs are not running; at most 5. Those that wait for a person come first, and then the largest groups. */
+  /**
+   * Groups of waiting jobs, with the reasons why they are not running, at most 5. Groups that are waiting for a person
+   * come first, followed by the largest groups.
+   */
   waiting?: WaitingJobs[];
 }
 
-/** Hold is a resource that holds back jobs of a batch. */
+/** Hold describes a resource that is delaying a batch's jobs. */
 export interface Hold {
   resource?: string;
-  /** The jobs that still have to start, and how many of them are due. */
+  /** The number of jobs that have not started yet, and how many of them are due. */
   jobs?: Int64;
   due?: Int64;
-  /** About how long it takes until the last of them can start; unset if that is not known. */
+  /** The estimated time until the last of the jobs can start. Unset if unknown. */
   least?: Duration;
-  /** Why, in a sentence. */
+  /** A human-readable explanation. */
   text?: string;
-  /** No further job may start now. */
+  /** True if the resource currently allows no more jobs to start. */
   full?: boolean;
   closedUntil?: Timestamp;
 }
 
-/** WaitingJobs are jobs of one queue and kind that do not wait for other jobs, and are not running. */
+/**
+ * WaitingJobs describes jobs with the same queue and kind that are not running, even though they are not waiting for
+ * other jobs.
+ */
 export interface WaitingJobs {
   kind?: string;
   jobs?: Int64;
-  /** One of them, with its state and what JobService.Explain says about it. */
+  /** An example job, with its state and the reasons from JobService.Explain. */
   node?: number;
   state?: State;
   reasons?: Reason[];
@@ -2457,7 +2594,7 @@ export interface WaitingJobs {
 
 export interface BatchServiceFailuresRequest {
   workflowId?: string;
-  /** The batch; 0 is the workflow. Its inner batches are included, and the calls of its flows are not. */
+  /** The batch's node number, or 0 for the whole workflow. Nested batches are included, but flow calls are not. */
   node?: number;
   /** As in JobFilter. */
   card?: number;
@@ -2465,14 +2602,14 @@ export interface BatchServiceFailuresRequest {
 
 export interface BatchServiceFailuresResponse {
   /**
-   * The causes of the failed jobs, without the resolved ones; at most 50. The cause with the most failures
-   * that were not tolerated comes first.
+   * The unresolved failures grouped by cause, at most 50 groups. The cause with the most untolerated failures comes
+   * first.
    */
   groups?: FailureGroup[];
   groupsTotal?: number;
-  /** How many of those jobs a person has resolved. */
+  /** The number of failed jobs that were manually resolved. */
   resolved?: Int64;
-  /** Not all failed jobs outside the inner batches that have succeeded were read. */
+  /** True if the search did not cover all failed jobs. Jobs in nested batches that succeeded do not affect this flag. */
   more?: boolean;
 }
 
@@ -2480,25 +2617,25 @@ export type Suffrage = "SUFFRAGE_UNSPECIFIED" | "SUFFRAGE_VOTER" | "SUFFRAGE_NON
 
 /** Member is a node of the cluster. */
 export interface Member {
-  /** 1 to 100 bytes. */
+  /** The node ID, 1 to 100 bytes. */
   id?: string;
-  /** host:port of its one port. */
+  /** The node's address as host:port. Each node uses a single port. */
   address?: string;
-  /** URL of its API, as workers and other nodes call it. */
+  /** The URL at which workers and other nodes reach this node's API. */
   api?: string;
   version?: string;
   suffrage?: Suffrage;
   leader?: boolean;
   /**
-   * Time since this member last answered the leader. Unset if this node is not
-   * the leader, or if the member has never answered it.
+   * The time since this member last responded to the leader. Unset if it never has, or if the node that reports the
+   * status is not the leader.
    */
   lastContact?: Duration;
-  /** Highest log index that the leader knows to be stored there; 0 if unknown. */
+  /** The highest log index that the leader knows to be stored on this member, or 0 if unknown. */
   matchIndex?: Int64;
   /**
-   * The rest is what the member says of itself. Its state as in
-   * ClusterServiceStatusResponse; empty: it did not answer, and trouble says why.
+   * The remaining fields are reported by the member itself. `state` is as in ClusterServiceStatusResponse. If the
+   * member did not respond, `state` is empty and `trouble` explains why.
    */
   state?: string;
   appliedIndex?: Int64;
@@ -2507,25 +2644,25 @@ export interface Member {
   trouble?: string;
   /** The feature levels that this member supports. */
   features?: Record<string, Int64>;
-  /** When it started. Only known of engines that find each other. */
+  /** When the member started. Set only in discovery mode. */
   startedAt?: Timestamp;
-  /** It does not reach the leader. Only engines that find each other say so. */
+  /** True if the member cannot reach the leader. Set only in discovery mode. */
   lonely?: boolean;
 }
 
 export interface ClusterServiceStatusRequest {
-  /** Return only what the node that answers knows, without asking the others. */
+  /** If true, the responding node returns only its local view, without contacting the other members. */
   here?: boolean;
 }
 
 export interface ClusterServiceStatusResponse {
-  /** Id of the cluster; empty before its first leader. */
+  /** The cluster ID. Empty until the first leader is elected. */
   clusterId?: string;
-  /** The node that answers. */
+  /** The responding node. */
   node?: string;
-  /** "leader", "follower", "candidate", "waiting" (for a cluster), "stopped". */
+  /** The node's state: "leader", "follower", "candidate", "waiting" (for a cluster) or "stopped". */
   state?: string;
-  /** Id of the leader, empty if none is known here. */
+  /** The leader's ID. Empty if this node knows of no leader. */
   leader?: string;
   /** URL of the leader's API. */
   leaderApi?: string;
@@ -2541,32 +2678,26 @@ export interface ClusterServiceStatusResponse {
   sessions?: Int64;
   /** Elections this node has seen since it started. */
   elections?: Int64;
-  /** The leader reaches a quorum and dispatches. */
+  /** True if the leader can reach a quorum and is dispatching jobs. */
   dispatching?: boolean;
-  /** The replicated state as of an index that all nodes note; equal everywhere. */
+  /** A log index at which all nodes hash their replicated state, and that hash. It should be the same on every node. */
   checkedIndex?: Int64;
   stateHash?: string;
-  /**
-   * What this node is waiting for or what is wrong with it, in a sentence;
-   * otherwise empty.
-   */
+  /** A description of what this node is waiting for, or what is wrong with it. Otherwise empty. */
   trouble?: string;
   /** Smallest number of voters that can commit. */
   quorum?: number;
   /** The feature levels that all members use. */
   features?: Record<string, Int64>;
-  /** Terms this node has seen begin since it started. */
+  /** The number of new terms that this node has seen since it started. */
   terms?: Int64;
-  /** The engines find each other in the database. One of them leads; nobody votes. */
+  /** True in discovery mode, in which the engines coordinate through the database. There is one leader, but no voting. */
   discover?: boolean;
-  /**
-   * Why no job can start although the leader dispatches, such as an outage of
-   * Postgres; otherwise empty.
-   */
+  /** The reason, such as a Postgres outage, if no job can start even though `dispatching` is true. Otherwise empty. */
   stalled?: string;
   /**
-   * Says that the database was copied or restored, and when the leader found
-   * that; empty if it never was.
+   * A notice that the database was copied or restored, with the time at which the leader detected it. Empty if this has
+   * never happened.
    */
   moved?: string;
 }
@@ -2579,7 +2710,7 @@ export interface ClusterServiceRemoveResponse {
 }
 
 export interface ClusterServiceTransferRequest {
-  /** Id of the voter that should lead. If empty, the most up-to-date one. */
+  /** The ID of the voter that should become the leader. If empty, the most up-to-date voter is chosen. */
   to?: string;
 }
 
@@ -2589,8 +2720,8 @@ export interface ClusterServiceTransferResponse {
 
 export interface ClusterServiceAdoptRequest {
   /**
-   * Id of the cluster that owned the database, as given in the error message.
-   * It proves that the caller knows whose jobs will run again.
+   * The ID of the cluster that previously owned the database, as given in the error message. It confirms that the
+   * caller knows which cluster's jobs will run again.
    */
   owner?: string;
 }
@@ -2599,11 +2730,11 @@ export interface ClusterServiceAdoptResponse {
 }
 
 export interface PeerServiceMeetRequest {
-  /** The node that asks, as it would answer the same call. */
+  /** The calling node's own identity. */
   from?: PeerServiceMeetResponse;
   /**
-   * Ids of the nodes with which it would begin a cluster; the one asked
-   * promises itself to that set, if it is fresh and free.
+   * The IDs of the nodes with which the caller proposes to bootstrap a cluster. The receiving node commits to this set
+   * if it has no cluster and has not committed to another set.
    */
   founding?: string[];
 }
@@ -2611,25 +2742,22 @@ export interface PeerServiceMeetRequest {
 export interface PeerServiceMeetResponse {
   id?: string;
   address?: string;
-  /** The node belongs to no cluster yet. */
+  /** True if the node does not belong to a cluster yet. */
   fresh?: boolean;
-  /**
-   * The cluster it belongs to; of a fresh node, the one it has promised itself
-   * to, if any.
-   */
+  /** The node's cluster. For a node without a cluster, this is the cluster that it has committed to join, if any. */
   clusterId?: string;
-  /** Address of the leader, if it knows one. */
+  /** The leader's address, if known. */
   leader?: string;
-  /** The promise of the request's founding set is given. */
+  /** True if the node has committed to the request's `founding` set. */
   promised?: boolean;
 }
 
 export interface PeerServiceJoinRequest {
   /** The node, with its addresses, version and features. */
   member?: Member;
-  /** The cluster it belonged to; empty: none yet. */
+  /** The cluster that the node previously belonged to. Empty for a new node. */
   clusterId?: string;
-  /** Id of the member that passes the request on, which it does once at most. */
+  /** The ID of the member that forwarded the request. A request is forwarded at most once. */
   passedOnBy?: string;
 }
 
@@ -2637,7 +2765,7 @@ export interface PeerServiceJoinResponse {
   clusterId?: string;
 }
 
-/** Lane is a place in the ready order. */
+/** Lane identifies a group of ready jobs in the dispatch order. */
 export interface Lane {
   route?: number;
   key?: string;
@@ -2646,12 +2774,9 @@ export interface Lane {
 
 export interface PeerServiceHintRequest {
   lanes?: Lane[];
-  /** Batches wait for their members to be moved. */
+  /** True if batches have pending state changes to apply to their members. */
   cascades?: boolean;
-  /**
-   * The earliest time at which one of the rows expires, in microseconds since
-   * the Unix epoch; 0: none does.
-   */
+  /** The earliest expiry time of the committed rows, in microseconds since the Unix epoch. It is 0 if no row expires. */
   expiresUs?: Int64;
 }
 
@@ -2659,12 +2784,15 @@ export interface PeerServiceHintResponse {
 }
 
 export interface PeerServiceReachRequest {
-  /** The node must also log in anew. Otherwise it is enough that its open connections are served. */
+  /**
+   * If true, the node must also open a new database connection. Otherwise, it is enough that its existing connections
+   * work.
+   */
   logIn?: boolean;
 }
 
 export interface PeerServiceReachResponse {
-  /** The node has logged in anew. Earlier releases ignore log_in, and never set this. */
+  /** True if the node opened a new database connection. Earlier releases ignore log_in, and never set this field. */
   loggedIn?: boolean;
 }
 
@@ -2673,19 +2801,22 @@ export interface PeerServiceReplaceRequest {
   holder?: string;
   /** An encoded heddle.v1.Submission. */
   submission?: Bytes;
-  /** Who submitted it, for the record. */
+  /** The caller to record as the author of the submission. */
   author?: string;
-  /** The author is a submitter or has a scope, so it comes to own the new run. The holder is in its reach. */
+  /**
+   * True if the author is a submitter or has a scope, and therefore becomes the owner of the new run. The author has
+   * access to the `holder` run.
+   */
   restricted?: boolean;
 }
 
 export interface PeerServiceReplaceResponse {
-  /** The run that does the work; the holder, if that had started. */
+  /** The run that does the work. This is `holder` if that run had already started. */
   run?: string;
 }
 
 export interface PeerServiceDescribeRequest {
-  /** Ask Postgres first whether it works. */
+  /** If true, the node first checks that Postgres is working. */
   examine?: boolean;
 }
 
@@ -2701,22 +2832,25 @@ export interface PeerServiceReloadKindsResponse {
 
 export type CallType = "CALL_TYPE_UNSPECIFIED" | "CALL_TYPE_CHILD" | "CALL_TYPE_MAP" | "CALL_TYPE_BATCH" | "CALL_TYPE_APPROVAL" | "CALL_TYPE_STEP" | "CALL_TYPE_SLEEP" | "CALL_TYPE_RECEIVE" | "CALL_TYPE_FIRST" | "CALL_TYPE_UNDO" | "CALL_TYPE_SINCE" | "CALL_TYPE_AWAIT" | "CALL_TYPE_TELL" | "CALL_TYPE_DETACH";
 
-/** Call is one thing that a flow has asked for. */
+/** Call is an entry in a flow's history, such as a step, a child or a sleep. */
 export interface Call {
-  /** Calls are numbered from 0, in the order in which they were first made. */
+  /** The call's index in the history. Calls are numbered from 0, in the order in which they were first made. */
   place?: number;
-  /** Unique in the flow, at most 200 bytes. Its node, if it has one, has the same name. */
+  /**
+   * The call name, which is unique within the flow and at most 200 bytes. If the call has a node, the node has the same
+   * name.
+   */
   name?: string;
   type?: CallType;
-  /** The kind of a child or of the jobs of a map; the signal of a receive. */
+  /** The job kind for a CHILD or MAP call, or the signal name for a RECEIVE call. */
   kind?: string;
-  /** When it was made. */
+  /** When the call was made. */
   atUs?: Int64;
-  /** When the time of a sleep, receive or first is over. 0: never. */
+  /** When the timer of a SLEEP, RECEIVE or FIRST call fires. If 0, there is no timer. */
   dueUs?: Int64;
   /**
-   * The answer. For a call with a node, the engine takes these four from the node when it
-   * reads the call. The error of a step that has not ended is that of its last attempt.
+   * These four fields hold the call's result. If the call has a node, the engine fills them in from that node when the
+   * call is read. For an unfinished step, `error` is the error of the last attempt.
    */
   endedUs?: Int64;
   outcome?: Outcome;
@@ -2724,139 +2858,169 @@ export interface Call {
   error?: string;
   /** As in AttemptReport. Needs FlowState.together. */
   errorCodes?: string[];
-  /** The number of its node. The engine sets it. */
+  /** The call's node number, set by the engine. */
   node?: number;
-  /** The flow has cancelled the call, or has gone on after its failure. A retry leaves it alone. */
+  /** True if the flow cancelled the call, or handled its failure and continued. A manual retry does not repeat the call. */
   used?: boolean;
-  /** An undo function has made it. A cancel of the flow leaves it alone. */
+  /** True if an undo function made the call. Cancelling the flow does not cancel the call. */
   undo?: boolean;
-  /** The flow has replied to the message of this receive. */
+  /** True if the flow replied to the message that this RECEIVE call consumed. */
   replied?: boolean;
-  /** More jobs of the batch are to come. None of them starts until this is cleared. */
+  /** True while jobs are still being added to the call's batch. No job in the batch starts until this flag is cleared. */
   filling?: boolean;
-  /** Failed attempts of a step, and the life of the flow in which they count. */
+  /** The step's number of failed attempts, and the FlowState.life value to which that count applies. */
   tries?: number;
   life?: number;
-  /** The number of the message that a receive has taken. 0: none. */
+  /** The number of the message that a RECEIVE call consumed, or 0 if there is none. */
   message?: Int64;
-  /** When the flow began. Only set in the first call. */
+  /** When the flow started. Set only on the flow's first call. */
   flowBeganUs?: Int64;
-  /** What a first waits for: "call:" or "signal:" and a name, or "time:" and a number. */
+  /** The events that a FIRST call waits for, each in the form "call:NAME", "signal:NAME" or "time:NUMBER". */
   events?: string[];
-  /** The event that has ended a first. */
+  /** The event that completed a FIRST call. */
   winner?: string;
   /**
-   * The places of the calls whose answers the flow has read since the call before this one.
-   * If empty, this call runs beside that one.
+   * The indexes of the calls whose results the flow read since its previous call. If empty, this call runs concurrently
+   * with the previous call.
    */
   after?: number[];
-  /** A round has waited for the end of its node. */
+  /** True if a replay has waited for the call's node to finish. */
   awaited?: boolean;
-  /** The jobs of the batch could not be made. The call has its own answer, not that of its node. */
+  /**
+   * True if the batch's jobs could not be created. The call then stores its own result instead of using the node's
+   * result.
+   */
   unfilled?: boolean;
-  /** Whom a tell is for, as text for people, of at most 256 bytes. A detach stores its args instead. */
+  /** A human-readable description of a TELL call's recipient, at most 256 bytes. A DETACH call stores `args` instead. */
   recipient?: string;
-  /** The answer of a tell or a detach: the id of the job that has got the message, or of the child's run. */
+  /** The result of a TELL or DETACH call: the ID of the job that got the message, or the ID of the child run. */
   address?: string;
-  /** Why one has failed, as a code of the API such as "not_found". */
+  /** The API error code, such as "not_found", if a TELL or DETACH call failed. */
   refusal?: string;
-  /** Unset in a Round: as before. Needs FlowState.keeps_notes. */
+  /** If unset in a Round, the stored notes are kept. Needs FlowState.keeps_notes. */
   notes?: CallNotes;
-  /** The engine fills in the rest when it reads a call with a node. */
+  /** The engine fills in the remaining fields when it reads a call that has a node. */
   args?: Bytes;
   cancelRequested?: boolean;
-  /** The members of a batch that has ended. */
+  /** The member counts of a finished batch. */
   counts?: Counts;
-  /** The jobs of a map that has ended. */
+  /** The jobs of a finished MAP call. */
   members?: CallMember[];
   /**
-   * The call has not succeeded, but its work may have been done: an attempt was lost, timed out or
-   * was interrupted, or the child is a flow that may have left work behind.
+   * True if the call did not succeed but may have done its work. Either an attempt was lost, timed out or was
+   * interrupted, or the child is a flow whose work may not have been fully undone.
    */
   mayHaveRun?: boolean;
 }
 
 /**
- * CallNotes is what a call says about the round that made it. The engine stores it apart from the
- * call, because workers that do not know these fields erase them when they write the call.
+ * CallNotes holds metadata about the replay that made a call. The engine stores the notes separately, because workers
+ * that do not support these fields would erase them when updating the call.
  */
 export interface CallNotes {
-  /** The call was made while stored calls lay ahead, so a release has added it above the flow's place. */
+  /**
+   * True if the call was made before the replay caught up with the stored history. This means that a deploy inserted
+   * the call at a point that the flow had already passed.
+   */
   late?: boolean;
-  /** The step has not succeeded, and one of its attempts was lost or has timed out. */
+  /** True if the step has not succeeded, and one of its attempts was lost or timed out. */
   cutOff?: boolean;
   /**
-   * The round that has set Call.used knew the codes of errors. Otherwise later rounds must not see them either.
-   * This and the next four need FlowState.together.
+   * True if the replay that set Call.used supported error codes. If false, later replays must also hide the call's
+   * error codes from the function. This field and the next four need FlowState.together.
    */
   knowsErrorCodes?: boolean;
-  /** The function has asked whether the error is a timeout, and it is. A worker that knows no codes would take another path. */
+  /**
+   * True if the function checked whether the call's error was a timeout, and it was. A worker without error code
+   * support would take a different branch.
+   */
   foundTimeout?: boolean;
-  /** The flow may still reply to the message of this receive after it has received others. */
+  /** True if the flow may still reply to this RECEIVE call's message after receiving other messages. */
   staysOpen?: boolean;
-  /** Of such a message: when it was sent, and how many calls the flow had when it replied. */
+  /** When the message was sent, and the flow's call count when it replied. Set only with stays_open. */
   sentUs?: Int64;
   callsAtReply?: number;
-  /** Only in the first call: how the flow's arguments differed from their type when they were first read. */
+  /**
+   * How the flow's arguments differed from their declared type when they were first decoded. Set only on the flow's
+   * first call.
+   */
   argsGaps?: FieldGaps;
-  /** The same for the message of a receive. */
+  /** Like args_gaps, but for the message of a RECEIVE call. */
   messageGaps?: FieldGaps;
-  /** The headers of that message. Needs FlowState.together. */
+  /** The headers of the received message. Needs FlowState.together. */
   messageHeaders?: Record<string, string>;
-  /** Only in the call that begins the undoing. */
+  /** Set only on the UNDO call, which starts compensation. */
   undoing?: Undoing;
-  /** Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated. */
+  /**
+   * True if the attempt before compensation was lost, and its work was not repeated. Set by the engine, and only on the
+   * UNDO call.
+   */
   afterLostAttempt?: boolean;
-  /** The flow first waited for the call's node while stored calls lay ahead, so that wait does not show how far it has come. */
+  /**
+   * True if the flow first waited for the call's node before the replay caught up with the history. In that case,
+   * Call.awaited does not show how far the flow had run.
+   */
   awaitedLate?: boolean;
   /**
-   * The order in which the function has got its answers: from 1, and higher for each later one. Later rounds have to
-   * keep that order. A round sets it if the function was also waiting for other calls, as in a race.
-   * 0 in a Round clears it, unless the call is used, or has no node and has succeeded.
+   * The order in which the function received this call's result, increasing from 1. Later replays must deliver results
+   * in the same order. Set it if the function was also waiting for other calls, as in a race.
+   * 
+   * Sending 0 in a Round clears the stored value, unless the call is marked `used`, or is a succeeded call without a
+   * node.
    */
   readOrder?: number;
-  /** Only in the marker of a Since: code that skips the marker must not pass over the calls that were made with it. */
+  /**
+   * Set only on a SINCE marker. If true, code that skips the marker must not also skip the calls that were made on the
+   * marker's new branch.
+   */
   guardsBranch?: boolean;
-  /** The places of such markers that the function had skipped when it made the call. Only the last marker of each name counts. */
+  /**
+   * The indexes of the guards_branch markers that the function had skipped when it made this call. If several markers
+   * have the same name, only the last one is considered.
+   */
   skippedMarkers?: number[];
 }
 
-/** FieldGaps lists the fields in which a JSON value and the type that reads it differ, by their paths. */
+/** FieldGaps lists the paths of the fields that differ between a JSON value and the type that it is decoded into. */
 export interface FieldGaps {
-  /** Values that the type has no field for. */
+  /** Fields that are in the JSON value but not in the type. */
   extra?: string[];
-  /** Fields that get no value. */
+  /** Fields that are in the type but not in the JSON value. */
   missing?: string[];
-  /** There are too many to list, so later reads are not checked. */
+  /** True if there are too many differences to list. Later replays then skip the comparison. */
   tooMany?: boolean;
 }
 
-/** Undos describes the undo functions that the rounds of a flow have registered. */
+/** Undos describes the undo functions that a flow has registered across all replays. */
 export interface Undos {
-  /** The most that any round has registered. */
+  /** The highest number of undo functions that any replay registered. */
   count?: number;
   /**
-   * Where rounds have registered them: for each, 1 plus the place of the last call before it that is not
-   * late, or 0 if there is none. In rising order.
+   * The positions in the history at which undo functions were registered, in ascending order. A position is 1 plus the
+   * index of the preceding call, or 0 if there is none. Calls with CallNotes.late are ignored.
    */
   positions?: number[];
 }
 
-/** Undoing is what a round knows about the undo functions of a flow that does not succeed. */
+/** Undoing is a replay's report on the compensation of a failed or cancelled flow. */
 export interface Undoing {
-  /** How many there are to run. */
+  /** The number of undo functions to run. */
   functions?: number;
-  /** The function was stopped where its code fails. */
+  /** True if the flow function was stopped at a point where its code fails. */
   codeFailed?: boolean;
-  /** An earlier round has registered an undo function that this one may have left out, although it has enough. */
+  /**
+   * True if this replay may have missed an undo function that an earlier replay registered, even though it registered
+   * enough of them in total.
+   */
   moved?: boolean;
-  /** Some that the flow owes do not run, because somebody has waived them. */
+  /** True if some expected undo functions do not run, because an operator waived them. */
   waived?: boolean;
-  /** One has returned an error. */
+  /** True if an undo function returned an error. */
   failed?: boolean;
   /**
-   * The children and batches without success that the function has cancelled, or whose outcome an undo function has read.
-   * Any other one that was interrupted makes the flow unsure. If unset, the calls that are used count instead.
+   * The unsuccessful children and batches that the flow function cancelled, or whose outcome an undo function read. If
+   * an interrupted child or batch is not listed, the compensation status becomes MARK_UNSURE. If this field is unset,
+   * the engine uses the calls marked `used` instead.
    */
   accountedFor?: Places;
 }
@@ -2872,133 +3036,160 @@ export interface CallMember {
   mayHaveRun?: boolean;
 }
 
-/** Mail is a message in the mailbox of a flow that the flow has not received. */
+/** Mail is an unread message in a flow's mailbox. */
 export interface Mail {
-  /** Rises with each message of a flow. */
+  /** A sequence number that increases with each message to the flow. */
   number?: Int64;
   signal?: string;
   value?: Bytes;
   sentUs?: Int64;
   headers?: Record<string, string>;
-  /** The mailbox has more messages of this signal than the answer. */
+  /** True if the mailbox has more messages for this signal than the response includes. */
   more?: boolean;
 }
 
-/** FlowState is what a round reads. */
+/** FlowState is the stored state that a worker loads to replay a flow. */
 export interface FlowState {
-  /** How often rounds have stored something. The next write has to name this number. */
+  /** The number of writes that replays have made so far. The next write must pass this value in Round.writes. */
   writes?: number;
   nowUs?: Int64;
-  /** Rises when somebody retries the flow or changes one of its answers. */
+  /** A counter that increases when someone retries the flow or replaces one of its call results. */
   life?: number;
-  /** Rises when the flow forgets calls. It is part of the keys of steps. */
+  /** A counter that increases when calls are removed from the history. It is an input to step idempotency keys. */
   era?: number;
-  /** The flow was cancelled, or its deadline is over. It has to undo its work and end. */
+  /**
+   * `stopping` is true if the flow was cancelled or has passed its deadline (`overdue`). The flow must then run its
+   * undo functions and finish.
+   */
   stopping?: boolean;
   overdue?: boolean;
-  /** The calls from the place that was asked for. */
+  /** The calls, starting at the requested index. */
   calls?: Call[];
-  /** There are more calls: ask again. Mail comes with the last of them. */
+  /** True if there are more calls to request. `mail` is returned with the last page. */
   more?: boolean;
-  /** The oldest messages of each signal, in their order. */
+  /** The oldest unread messages for each signal, in order. */
   mail?: Mail[];
-  /** SHA-256 of the published state. Empty: there is none. */
+  /** The SHA-256 hash of the published state. Empty if the flow has not published any. */
   publishedSum?: Bytes;
-  /** As a round has last stored them. */
+  /** The tags that a replay last stored. */
   tags?: FlowTags;
-  /** The places of stored calls that the last round did not make. */
+  /** The indexes of the stored calls that the last replay did not make. */
   unreached?: number[];
-  /** The most bytes of arguments, a result, a reply or the published state. */
+  /** The size limit, in bytes, for arguments, a result, a reply or the published state. */
   maxBody?: number;
-  /** If set, these count in place of the job's arguments: the flow has begun anew in its place. */
+  /** If set, the flow continued as new within the same job, and these arguments replace the job's arguments. */
   again?: Bytes;
-  /** All engines that may lead know the fields that say so. Until then, an engine refuses a round that has one. */
+  /**
+   * A capability flag. True if every engine that can become the leader supports the fields marked "Needs
+   * FlowState.keeps_notes". While it is false, the engine rejects a Round that sets any of those fields.
+   */
   keepsNotes?: boolean;
   undos?: Undos;
-  /** Somebody has allowed the flow to end without the undo functions that its code no longer registers. */
+  /** True if an operator allowed the flow to finish without the undo functions that its code no longer registers. */
   waived?: boolean;
-  /** The places of the receives whose messages the flow has rejected, in rising order. It has to reject them again. */
+  /**
+   * The indexes of the RECEIVE calls whose messages the flow rejected, in ascending order. Each replay must reject
+   * those messages again.
+   */
   rejected?: number[];
-  /** The same for the receives whose replies no longer bind the flow, because it was retried from a call before the reply. */
+  /**
+   * The indexes of the RECEIVE calls whose messages the flow may now accept or reject differently, because it was
+   * retried from a call before the reply. They are in ascending order.
+   */
   unbound?: number[];
-  /** The flow's arguments come from Again. */
+  /** True if the flow got its arguments by continuing as new (Again). */
   continued?: boolean;
-  /** An attempt was lost, and the flow has not got further since. The next step may be the one that was running. */
+  /**
+   * True if an attempt was lost, and the flow has made no progress since. The next step may be the one that was
+   * interrupted.
+   */
   cutOff?: boolean;
   /**
-   * For the idempotency keys of steps: how often retries have made the flow forget each call, by name, and
-   * how many of its eras began with such a retry. See docs/protocol.md.
+   * Inputs to step idempotency keys; see docs/protocol.md. `forgotten` maps each call name to the number of times that
+   * a retry discarded the call. `counted_eras` is the number of times that those retries increased `era`.
    */
   forgotten?: Record<string, number>;
   countedEras?: number;
-  /** Like keeps_notes, for the fields and types of calls that say that they need it. */
+  /** A capability flag like keeps_notes, for the fields and call types marked "Needs FlowState.together". */
   together?: boolean;
-  /** The clock is that of "heddle sim". It stands still during a round, so the worker adds no elapsed time to now_us, and no jitter to delays. */
+  /**
+   * True if the engine uses the simulated clock of "heddle sim". That clock does not advance during a replay, so the
+   * worker must not add elapsed time to now_us, or jitter to delays.
+   */
   simulated?: boolean;
 }
 
 /**
- * Round is what a round stores: before or after a step, or with its report. It is stored
- * completely or not at all.
+ * Round holds the changes that a replay stores in one atomic write. It is sent before or after a step, or with the
+ * replay's report.
  */
 export interface Round {
   /**
-   * As in FlowState, plus 1 for each write of this round. If the engine counts otherwise,
-   * it stores nothing, and the round has to start again.
+   * FlowState.writes, plus 1 for each earlier write in this replay. If the value does not match the engine's count,
+   * nothing is stored, and the replay must restart.
    */
   writes?: number;
   /** New and changed calls. */
   calls?: Call[];
   nodes?: CallNodes[];
-  /** Batches that were never filled, and that a new one of the same name replaces. */
+  /** The node numbers of incompletely filled batches, each of which is replaced by a new batch with the same name. */
   abandoned?: number[];
   replies?: Reply[];
   /** Needs FlowState.together. */
   deliveries?: Delivery[];
-  /** Unset: as before. */
+  /** The new published state. If unset, the stored state is kept. */
   published?: Bytes;
-  /** Unset: as before. A round with again has to repeat them. Needs FlowState.together. */
+  /**
+   * The flow's tags. If unset, the stored tags are kept, except that a Round with `again` must resend them. Needs
+   * FlowState.together.
+   */
   tags?: FlowTags;
-  /** Unset: as before. */
+  /** The new value of FlowState.unreached. If unset, the stored list is kept. */
   unreached?: Places;
-  /** The round knows that the flow is stopping. */
+  /** True if this replay has seen FlowState.stopping. */
   stopping?: boolean;
-  /** With ENDING_PARKED: what wakes the flow. If unset, the next round starts at once. */
+  /** The events that wake the flow, for ENDING_PARKED. If unset, the next replay starts immediately. */
   awaited?: Awaited;
-  /** With ENDING_SUCCEEDED: the flow begins anew, with these arguments. */
+  /** If set with ENDING_SUCCEEDED, the flow continues as new with these arguments. */
   again?: Bytes;
-  /** Unset: as before. Needs FlowState.keeps_notes. */
+  /** The registered undo functions. If unset, the stored value is kept. Needs FlowState.keeps_notes. */
   undos?: Undos;
-  /** With a report that ends the flow without success. Needs FlowState.keeps_notes. */
+  /** Set in a report that finishes the flow unsuccessfully. Needs FlowState.keeps_notes. */
   undoing?: Undoing;
   /**
-   * With again: the kind of the flow, and options that replace its own. Those that are not set stay, and so do its times.
-   * An engine that does not know this field refuses the round.
+   * The flow's kind, and the options to override when it continues as new (`again`). Unset options and the flow's time
+   * settings keep their current values. Engines that do not support this field reject the Round.
    */
   againWith?: JobSpec;
 }
 
-/** Delivery is what a tell or a detach sends. It comes with the write that opens its call. */
+/**
+ * Delivery is the message of a TELL call, or the child of a DETACH call. Send it in the same write that starts the
+ * call.
+ */
 export interface Delivery {
-  /** The place of a call in Round.calls. */
+  /** The `place` of a call in Round.calls. */
   place?: number;
-  /** It has no wait. In a round, it has no path either. */
+  /** The message to send. It must not set `wait`. In a Round, it must not set `path` either. */
   message?: PostRequest;
-  /** A job or a flow. It gets another id if its own is in use, or more than an hour off. */
+  /**
+   * The job or flow to start. The engine assigns a new ID if the given ID is in use, or if its timestamp is off by
+   * more than an hour.
+   */
   child?: Submission;
-  /** The message names no flow, and is for the nearest one around the sender. */
+  /** If true, the message names no recipient, and is sent to the sender's nearest enclosing flow. */
   toParent?: boolean;
 }
 
-/** CallNodes adds the node of a call, or more jobs to its batch. */
+/** CallNodes creates a call's node, or adds jobs to the call's batch. */
 export interface CallNodes {
-  /** The place of a call in Round.calls. */
+  /** The `place` of a call in Round.calls. */
   place?: number;
-  /** The new nodes are -1, -2, ..., and edges connect only those. */
+  /** The new nodes, numbered -1, -2, and so on. Edges can connect only these nodes. */
   graph?: Graph;
   /**
-   * If unset, the first node is that of the call, and holds the others. Otherwise they go into
-   * the batch that comes so many nodes after that of the call.
+   * The batch to add the nodes to, as an offset from the call's node number. If unset, the first new node becomes the
+   * call's node, and contains the others.
    */
   into?: number;
 }
@@ -3007,29 +3198,36 @@ export interface Reply {
   /** The number of the message. */
   message?: Int64;
   value?: Bytes;
-  /** If set, the flow rejects the message with this reason. If no call has received it, it leaves the mailbox. */
+  /**
+   * If set, the flow rejects the message with this reason. A rejected message that no call has received is removed from
+   * the mailbox.
+   */
   error?: string;
   /** As in AttemptReport. Needs FlowState.together. */
   errorCodes?: string[];
-  /** How many calls the flow had when it replied. 0: not known. Needs FlowState.keeps_notes. */
+  /** The flow's call count when it replied, or 0 if unknown. Needs FlowState.keeps_notes. */
   calls?: number;
 }
 
-/** FlowTags are all tags that the function of a flow has set. */
+/** FlowTags holds all tags that a flow function has set. */
 export interface FlowTags {
   tags?: FlowTag[];
-  /** The run, era and life in which the counts and positions hold, in at most 200 bytes. Only rounds read it. */
+  /**
+   * Identifies the run, era and life for which the tags' `count` and `position` are valid, in at most 200 bytes. Only
+   * workers read this value.
+   */
   history?: string;
 }
 
-/** FlowTag gives the flow's job the tag "name=value", in place of those that begin with "name=". */
+/** FlowTag sets the tag "name=value" on the flow's job, replacing any tags that start with "name=". */
 export interface FlowTag {
   name?: string;
-  /** Empty: the job has no tag of this name. */
+  /** If empty, the tag is removed. */
   value?: string;
   /**
-   * How far the function had come, so that no later round stores an earlier value: how often it had changed this tag,
-   * 1 plus the place of the last call before it that is not late, and whether it was undoing its work.
+   * These three fields record when the tag was set, so that a later replay does not restore an older value. `count` is
+   * the number of times that the function had changed the tag. `position` is 1 plus the index of the preceding call,
+   * ignoring calls with CallNotes.late. `undo` is true if the tag was set during compensation.
    */
   count?: number;
   position?: number;
@@ -3041,23 +3239,23 @@ export interface Places {
 }
 
 /**
- * Awaited lists events. The first of them wakes the flow; so does a cancel.
- * It may list 100 events, or with any_call 100 signals and all calls of the flow.
+ * Awaited lists the events that a suspended flow is waiting for. The flow wakes when any of them occurs, or when it is
+ * cancelled. The limit is 100 events or, with any_call, 100 signals plus all of the flow's calls.
  */
 export interface Awaited {
-  /** The end of one of these nodes. */
+  /** Wakes the flow when any of these nodes finishes. */
   nodes?: number[];
-  /** The same for calls whose nodes come with this round, by their places. */
+  /** Like `nodes`, but lists the indexes of calls whose nodes are created in this write. */
   places?: number[];
-  /** A message of one of these signals. */
+  /** Wakes the flow when a message arrives for any of these signals. */
   signals?: string[];
-  /** 0: no time. */
+  /** Wakes the flow at this time. If 0, there is no timer. */
   untilUs?: Int64;
-  /** The answer of one of these tells or detaches, by their places. Needs FlowState.together. */
+  /** Wakes the flow when any of the TELL or DETACH calls at these indexes gets its result. Needs FlowState.together. */
   deliveries?: number[];
   /**
-   * The end of any call wakes the flow. The lists must still name the calls that the round waits for, because
-   * one of them may have ended since the round read it. An older engine refuses more than 100 events.
+   * If true, the flow wakes when any of its calls finishes. The lists above must still include every awaited call,
+   * because a call may have finished since the replay read it. Older engines reject more than 100 events.
    */
   anyCall?: boolean;
 }
@@ -3072,29 +3270,29 @@ export interface OpenSessionRequest {
   /** Name of the worker, 1 to 200 bytes; need not be unique. */
   worker?: string;
   version?: string;
-  /** Jobs it takes at once, at least 1. */
+  /** The number of jobs that the worker runs concurrently, at least 1. */
   slots?: number;
-  /**
-   * Random id of the worker process, by which the engine recognizes a process
-   * that opens another session.
-   */
+  /** A random ID for the worker process, which lets the engine recognize the process if it opens another session. */
   process?: string;
-  /** Asks for a longer ttl than the engine's, of at most an hour. The answer says which one counts. */
+  /** Requests a session TTL longer than the engine's default, up to one hour. The response has the effective TTL. */
   ttl?: Duration;
 }
 
 export interface OpenSessionResponse {
   session?: Int64;
-  /** A session whose last answered heartbeat is older is closed. */
+  /** The session's time to live. The session is closed if its last acknowledged heartbeat is older than this. */
   ttl?: Duration;
   epoch?: Int64;
-  /** API address of the leader; empty: this one. */
+  /** The leader's API address. Empty if the responding engine is the leader. */
   leader?: string;
 }
 
 export interface QueueWeight {
   queue?: string;
-  /** 0 on all: strictly in order. Else at least 1. */
+  /**
+   * The queue's relative weight. If all weights are 0, the queues are polled in strict order. Otherwise, each weight
+   * must be at least 1.
+   */
   weight?: number;
 }
 
@@ -3106,11 +3304,11 @@ export interface PollRequest {
   queues?: QueueWeight[];
   /** Kinds this worker has handlers for. */
   kinds?: string[];
-  /** How long to wait for the first job. 0: 30 s; at most 60 s. */
+  /** How long to wait for the first job, at most 60 s. If 0, the poll waits for 30 s. */
   wait?: Duration;
   /**
-   * Narrows the poll to some of its kinds. Polls for rounds and for jobs can be open side by side.
-   * An older engine refuses this field in JSON, and ignores it in binary protobuf.
+   * Restricts the poll to jobs or to flow replays. A worker can have polls of both types open concurrently. Older
+   * engines reject this field in JSON, and ignore it in binary protobuf.
    */
   only?: PollFor;
 }
@@ -3118,23 +3316,32 @@ export interface PollRequest {
 export interface PollResponse {
   epoch?: Int64;
   leases?: Lease[];
-  /** For flows that need not call ReadCalls: as in FlowState. */
+  /** The same values as in FlowState, for replays that can skip ReadCalls. */
   nowUs?: Int64;
   maxBody?: number;
   keepsNotes?: boolean;
   together?: boolean;
-  /** The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload. */
+  /**
+   * True if the engine hides payloads from viewers. Viewers can still see errors, so job errors should not include
+   * payload data.
+   */
   hidesPayloads?: boolean;
   /**
-   * The revision of this protocol that all engines which may lead know. Some fields say which revision they need.
-   * An older engine refuses such a field in JSON, and ignores it in binary protobuf.
+   * The protocol revision supported by every engine that can become the leader. Some fields document a minimum
+   * revision. Older engines reject those fields in JSON, and ignore them in binary protobuf.
    */
   revision?: number;
-  /** For some of the flows whose last reports in this session had next_read, in the order of their leases. */
+  /**
+   * Prefetched flow states, in lease order. The engine may include a flow's state if the flow's last report in this
+   * session set next_read.
+   */
   states?: LeasedState[];
 }
 
-/** LeasedState saves a round its first ReadCalls, if that would have asked for the same calls. */
+/**
+ * LeasedState is a prefetched flow state. A replay can skip its first ReadCalls request if that request would match
+ * `read`.
+ */
 export interface LeasedState {
   /** The index in PollResponse.leases. */
   lease?: number;
@@ -3142,7 +3349,7 @@ export interface LeasedState {
   state?: FlowState;
 }
 
-/** Lease is a granted job. */
+/** Lease is a job that the engine has assigned to a worker. */
 export interface Lease {
   workflowId?: Bytes;
   node?: number;
@@ -3158,20 +3365,20 @@ export interface Lease {
   batch?: number;
   /** Microseconds since the Unix epoch. */
   createdUs?: Int64;
-  /** Whether the job is alone in its workflow. */
+  /** Whether the job is the only node in its workflow. */
   lone?: boolean;
   priority?: number;
-  /** Time left until the deadline over all attempts. Unset: none. */
+  /** The time remaining until the job's deadline, which covers all attempts. Unset if there is no deadline. */
   deadlineIn?: Duration;
   /** Microseconds since the Unix epoch. */
   runAtUs?: Int64;
-  /** What the job names that it uses. */
+  /** The resources that the job declares; see JobSpec.uses. */
   uses?: string[];
-  /** The job is a flow. Its timeouts apply to each step, and the engine watches its deadline. */
+  /** True if the job is a flow. A flow's timeouts apply to each step, and the engine enforces its deadline. */
   flow?: boolean;
   /**
-   * The job has never run, so ReadSteps and ReadCalls would find no steps and no calls. A flow may have mail.
-   * If unset, nothing is known.
+   * True if the job has never run, so it has no steps or calls to load with ReadSteps or ReadCalls. A flow may already
+   * have messages. If false, the job may or may not have run.
    */
   first?: boolean;
 }
@@ -3184,69 +3391,83 @@ export interface AttemptReport {
   result?: Bytes;
   error?: string;
   /**
-   * What programs recognize the error by: up to 16 codes, each of 1 to 200 bytes without control characters.
-   * The engine adds "heddle.timeout" if a time limit has ended the work. Needs PollResponse.together.
+   * Machine-readable codes that identify the error: up to 16 codes, each of 1 to 200 bytes without control characters.
+   * The engine adds "heddle.timeout" if the work exceeded a time limit. Needs PollResponse.together.
    */
   errorCodes?: string[];
-  /** Delay before the next attempt (failed: overrides the policy; snoozed). */
-  after?: Duration;
   /**
-   * How long the handler ran, and how long ago it ended, by the worker's
-   * monotonic clock.
+   * The delay before the next attempt of a snoozed or failed job. For a failed job, it overrides the retry policy's
+   * backoff.
    */
+  after?: Duration;
+  /** How long the handler ran, and how long ago it returned, in microseconds on the worker's monotonic clock. */
   ranUs?: Int64;
   endedUsAgo?: Int64;
   /**
-   * Graph that continues the workflow, committed with the success. Its nodes may wait
-   * for nodes of the workflow, by their path from the root.
+   * A graph to append to the workflow, committed atomically with the job's success. Its nodes can depend on existing
+   * nodes, identified by their paths from the root.
    */
   then?: Graph;
   /**
-   * With ENDING_SNOOZED: a resource that turned the job away. If the job uses it, it is
-   * closed to all jobs for as long as `after` says, and this job goes behind the others.
+   * The resource that throttled the job, for ENDING_SNOOZED. If the job uses this resource, the engine closes the
+   * resource to all jobs for the duration in `after`, and requeues this job behind the others.
    */
   throttled?: string;
-  /** The attempt has read or stored steps. */
+  /** True if the attempt read or stored steps. */
   steps?: boolean;
   /**
-   * The attempt has tried to finish the job in a transaction of its own. If that has
-   * committed, the job ends with the result from there, whatever this report says.
+   * True if the handler tried to complete the job in its own database transaction. If that transaction committed, the
+   * job finishes with the committed result, regardless of this report.
    */
   done?: boolean;
-  /** What the round of a flow stores with its end. Without it, a failure never ends a flow. */
+  /**
+   * The changes to store at the end of a flow's replay. A failure that is reported without `round` never makes the flow
+   * fail.
+   */
   round?: Round;
   /**
-   * Work was under way, and nobody knows how it ended: the stop of its worker has interrupted
-   * the handler, or the answer of a flow's step was not stored.
+   * True if work was interrupted and its outcome is unknown: either a worker shutdown interrupted the handler, or a
+   * flow step's result was not stored.
    */
   cutOff?: boolean;
-  /** With a failure of a flow that has no round: how many undo functions the function had registered. */
+  /**
+   * The number of undo functions that the flow function had registered. Set it when reporting a flow failure without
+   * `round`.
+   */
   undos?: number;
-  /** The result as JSON text, instead of result. This and the next three need PollResponse.revision 1. */
+  /** The result as JSON text, as an alternative to `result`. This field and the next three need PollResponse.revision 1. */
   resultJson?: string;
-  /** If the result is too large, the engine stores {"heddle_no_result": "<why>"} instead of refusing the report. */
+  /**
+   * If true and the result is too large, the engine stores {"heddle_no_result": "<why>"} instead of rejecting the
+   * report.
+   */
   replaceLargeResult?: boolean;
-  /** With ENDING_SUCCEEDED, instead of a result: why the worker cannot send it. The engine stores that in the same form. */
+  /**
+   * The reason why the worker cannot send the result. Use it with ENDING_SUCCEEDED, instead of a result. The engine
+   * stores it as {"heddle_no_result": "<why>"}.
+   */
   noResult?: string;
   /**
-   * With ENDING_FAILED and a round: Call.tries of the step that has failed. Unless after is set, the flow
-   * waits as long as its retry policy says for that many failures.
+   * The failed step's Call.tries, for ENDING_FAILED with `round`. Unless `after` is set, the engine computes the
+   * backoff from this count and the flow's retry policy.
    */
   stepTries?: number;
   /**
-   * With ENDING_PARKED: the calls that this worker will read if it gets the next round; the lease stays unset. The engine
-   * may then send the state with that lease. It implies knows_since and knows_error_codes. An older engine refuses this
-   * field in JSON, and ignores it in binary protobuf.
+   * The calls that this worker will need if it runs the flow's next replay, for ENDING_PARKED. The engine may then send
+   * the flow's state along with the next lease. Leave FlowRead.lease unset. This field implies knows_since and
+   * knows_error_codes. Older engines reject this field in JSON, and ignore it in binary protobuf.
    */
   nextRead?: FlowRead;
   /**
-   * With ENDING_SUCCEEDED and a round: a call has failed, and the function has never read its answer. The engine lists
-   * that as a problem. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+   * True if a call failed and the flow function never read its result. Use it with ENDING_SUCCEEDED and `round`. The
+   * engine lists the unread failure as a problem. Older engines reject this field in JSON, and ignore it in binary
+   * protobuf.
    */
   hasUnreadFailure?: boolean;
   /**
-   * error_codes has every "heddle." code that applies (see docs/protocol.md). If false, the engine infers them from the
-   * phrases that workers before 0.7.0 put in the error. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+   * True if error_codes includes every applicable "heddle." code; see docs/protocol.md. If false, the engine infers
+   * these codes from the phrases that workers before 0.7.0 put in the error message. Older engines reject this field in
+   * JSON, and ignore it in binary protobuf.
    */
   errorCodesComplete?: boolean;
 }
@@ -3257,15 +3478,15 @@ export interface ReportRequest {
 }
 
 export interface ReportResponse {
-  /** One for each report, in their order. */
+  /** One status per report, in request order. */
   statuses?: ReportStatus[];
   epoch?: Int64;
-  /** Why, for reports that are not done. */
+  /** The reasons for statuses other than REPORT_STATUS_DONE. */
   reasons?: ReportReason[];
 }
 
 export interface ReportReason {
-  /** The place of the report in the request, from 0. */
+  /** The zero-based index of the report in the request. */
   report?: number;
   text?: string;
 }
@@ -3278,13 +3499,13 @@ export interface HeldLease {
 
 export interface HeartbeatRequest {
   session?: Int64;
-  /** All polls up to this number are closed on the worker's side. */
+  /** The worker has closed all polls up to this number, and will accept no more jobs from them. */
   pollsClosed?: Int64;
-  /** Leases held: running, or with a report not yet acknowledged. */
+  /** The leases that the worker holds, for jobs that are running or whose reports are not yet acknowledged. */
   held?: HeldLease[];
-  /** How long to wait for commands. 0: answer at once. */
+  /** How long to wait for commands. If 0, the engine responds immediately. */
   wait?: Duration;
-  /** Number of the newest command batch the worker has carried out. */
+  /** The sequence number of the latest commands that the worker has applied; see HeartbeatResponse.commands. */
   commandsSeen?: Int64;
 }
 
@@ -3292,16 +3513,22 @@ export interface HeartbeatResponse {
   epoch?: Int64;
   /** Running jobs to cancel. */
   cancel?: HeldLease[];
-  /** Leases that the engine no longer knows: cancel with ErrLeaseLost. */
+  /** Leases that the engine no longer recognizes. Cancel their handlers with ErrLeaseLost. */
   lost?: HeldLease[];
-  /** Take no more jobs; stop when the running ones have ended. */
+  /** If true, the worker must stop polling, and shut down once its running jobs finish. */
   drain?: boolean;
-  /** The session is gone: open a new one. A heartbeat that waits during CloseSession gets this too. */
+  /**
+   * If true, the session no longer exists, and the worker must open a new one. Also set for a heartbeat that is pending
+   * when CloseSession is called.
+   */
   reopen?: boolean;
-  /** Number of this answer's commands, for commands_seen. */
+  /** The sequence number of the commands in this response. Acknowledge it in commands_seen. */
   commands?: Int64;
   ttl?: Duration;
-  /** What is wrong with entries of held. Such a heartbeat keeps the session alive, but closes no polls. */
+  /**
+   * Errors for invalid entries in `held`. A heartbeat with invalid entries keeps the session alive, but does not close
+   * any polls.
+   */
   reasons?: ReportReason[];
 }
 
@@ -3316,26 +3543,26 @@ export interface CloseSessionResponse {
 export interface ReadStepsRequest {
   session?: Int64;
   lease?: HeldLease;
-  /** Continue behind the step of this name. */
+  /** For pagination, the name of the last step on the previous page. */
   after?: string;
 }
 
 export interface ReadStepsResponse {
-  /** In the order of their names. */
+  /** The steps, sorted by name. */
   steps?: StoredStep[];
-  /** There are more: ask again, after the last name. */
+  /** True if there are more steps. To get them, repeat the request with `after` set to the last step's name. */
   more?: boolean;
   /**
-   * How often the job has begun anew. It is part of the key under which a handler
-   * finishes the job in its own transaction.
+   * The number of times that the job has been restarted. It is part of the key that a handler uses to complete the job
+   * in its own transaction.
    */
   life?: number;
 }
 
 export interface StoredStep {
   /**
-   * 1 to 200 bytes, unique in the job. U+0015 before the name marks a step that has
-   * failed for good. A retry by hand forgets it, unless a later step has succeeded.
+   * The step name, 1 to 200 bytes and unique within the job. The prefix U+0015 marks a step that failed permanently. A
+   * manual retry discards a failed step, unless a later step succeeded.
    */
   name?: string;
   result?: Bytes;
@@ -3343,7 +3570,7 @@ export interface StoredStep {
 
 export interface StoreStepsRequest {
   session?: Int64;
-  /** At most 10,000 in one job, with 16 MiB in all. */
+  /** The steps to store. A job can have at most 10,000 steps, totaling 16 MiB. */
   steps?: StepResult[];
 }
 
@@ -3352,24 +3579,24 @@ export interface StepResult {
   step?: StoredStep;
   /** How long the step ran. */
   ranUs?: Int64;
-  /** As in AttemptReport. The answer then has the replacement in earlier. */
+  /** As in AttemptReport. The replacement value is returned in StoreStepsResponse.earlier. */
   replaceLargeResult?: boolean;
 }
 
 export interface StoreStepsResponse {
-  /** One for each step, in their order. */
+  /** One status per step, in request order. */
   statuses?: ReportStatus[];
-  /** Why, for steps that are not done. The place in "report" is that of the step. */
+  /** The reasons for statuses other than REPORT_STATUS_DONE. ReportReason.report is the step's index. */
   reasons?: ReportReason[];
   /**
-   * Steps that another attempt has stored with another result, which counts. It was
-   * given up before it learned that.
+   * Steps for which another attempt already stored a different result. The stored result takes precedence. This happens
+   * if the other attempt was abandoned before it learned that its write succeeded.
    */
   earlier?: EarlierStep[];
 }
 
 export interface EarlierStep {
-  /** The place of the step in the request, from 0. */
+  /** The zero-based index of the step in the request. */
   step?: number;
   result?: Bytes;
 }
@@ -3377,22 +3604,26 @@ export interface EarlierStep {
 export interface ReadCallsRequest {
   session?: Int64;
   lease?: HeldLease;
-  /** The place of the first call to return. */
+  /** The index (Call.place) of the first call to return. */
   from?: number;
   /** Return only the path of the flow. */
   path?: boolean;
-  /** The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one. */
+  /** True if the worker supports CALL_TYPE_SINCE. If false, the worker cannot read a history that contains such a call. */
   knowsSince?: boolean;
-  /** The worker knows the codes of errors. Otherwise it does not get the calls of a flow that has CallNotes.found_timeout. */
+  /**
+   * True if the worker supports error codes. If false, the worker cannot read a history that contains
+   * CallNotes.found_timeout.
+   */
   knowsErrorCodes?: boolean;
   /**
-   * Places before from, in rising order, whose calls are returned too. They come first. If this is set, even without
-   * places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
+   * The indexes of additional calls to return, in ascending order and less than `from`. These calls come first in the
+   * response. If this field is set, even to an empty list, FlowState.rejected and FlowState.unbound cover only the
+   * requested calls. Older engines ignore this field.
    */
   earlier?: Places;
   /**
-   * More flows of this session to read in the same call, at most 1,000. They need knows_since and knows_error_codes.
-   * An older engine ignores them.
+   * Additional flows leased by this session to read in the same request, at most 1,000. Needs knows_since and
+   * knows_error_codes. Older engines ignore this field.
    */
   others?: FlowRead[];
 }
@@ -3412,9 +3643,12 @@ export interface OtherFlowState {
 
 export interface ReadCallsResponse {
   state?: FlowState;
-  /** Unset: the flow or a batch around it has no name. */
+  /** The flow's path. Unset if the flow or an enclosing batch has no name. */
   path?: string;
-  /** Of several flows, the engine may leave out any, even the first. The worker then reads that one alone. */
+  /**
+   * The states of the additional flows. When a request reads several flows, the engine may omit any of them, including
+   * the first. Read each omitted flow in a separate request.
+   */
   others?: OtherFlowState[];
 }
 
@@ -3429,21 +3663,21 @@ export interface LeasedRound {
 }
 
 export interface StoreCallsResponse {
-  /** One for each round, in their order. */
+  /** One entry per round, in request order. */
   rounds?: StoredRound[];
 }
 
 export interface StoredRound {
   status?: ReportStatus;
-  /** Why, if it is not done. */
+  /** The reason, if the status is not REPORT_STATUS_DONE. */
   reason?: string;
   /**
-   * Nothing was stored, because the flow has had other writes than the round knows of.
-   * The round has to start again. This is also set after a cancel with force. It is not set if the
-   * round repeats the last write, and that has a step or a new child.
+   * True if nothing was stored because the flow's history changed since the replay read it, or the flow was
+   * force-cancelled. The replay must restart. Resending the last write does not set this flag, provided that the write
+   * contains a step or a new child.
    */
   outdated?: boolean;
-  /** The numbers of the nodes that the calls have got, by their places. */
+  /** The node numbers assigned to the calls, keyed by call index (Call.place). */
   nodes?: Record<string, number>;
   stopping?: boolean;
   paused?: boolean;
@@ -3463,28 +3697,31 @@ export interface TellRequest {
 }
 
 export interface TellResponse {
-  /** All workflows that somebody follows: send what is new of them soon. */
+  /** The IDs of all workflows that a client is watching. Send their progress and logs promptly. */
   followed?: Bytes[];
-  /** Why news were refused. The others are stored. If all are refused, the call fails instead. */
+  /**
+   * The reasons for any rejected `news` entries. The other entries are stored. If all entries are rejected, the request
+   * fails instead.
+   */
   reasons?: ReportReason[];
 }
 
-/** JobNews is what one attempt has told since the last time. */
+/** JobNews holds an attempt's progress and log lines since its previous update. */
 export interface JobNews {
   lease?: HeldLease;
   /** The batch that holds the job. */
   batch?: number;
   attempt?: number;
-  /** Unset: as before. */
+  /** If unset, the previous value is kept. */
   progress?: JobProgress;
-  /** The handler has returned: there is no more progress. */
+  /** True if the handler has returned, so no more progress updates will follow. */
   ended?: boolean;
   chunks?: LogChunk[];
-  /** The job may have had attempts before this one. */
+  /** True if the job may have had earlier attempts. */
   again?: boolean;
 }
 
-/** JobProgress is how far a handler is: done out of total, which is 0 if unknown. */
+/** JobProgress reports a handler's progress as `done` out of `total`. `total` is 0 if unknown. */
 export interface JobProgress {
   done?: Int64;
   total?: Int64;
@@ -3492,29 +3729,29 @@ export interface JobProgress {
 }
 
 /**
- * LogChunk is lines that an attempt has logged one after the other. An engine keeps the
- * first 100 and the last 900 lines of an attempt.
+ * LogChunk holds consecutive log lines from one attempt. The engine keeps the first 100 and the last 900 lines of each
+ * attempt.
  */
 export interface LogChunk {
   /** Numbers of the first and the last line, counted from 1 in each attempt. */
   first?: Int64;
   last?: Int64;
-  /** A LogLines message. Engines store it as it is. */
+  /** An encoded LogLines message, which the engine stores unchanged. */
   lines?: Bytes;
   /**
-   * The lines as messages, instead of lines. They are numbered from first, and last may be left out.
-   * Needs PollResponse.revision 1.
+   * The log lines as structured messages, as an alternative to `lines`. They are numbered starting at `first`, and
+   * `last` may be omitted. Needs PollResponse.revision 1.
    */
   entries?: LogEntry[];
 }
 
 /** LogEntry is a line of a LogChunk. */
 export interface LogEntry {
-  /** The engine cuts it to 4 KiB. */
+  /** The log text, which the engine truncates to 4 KiB. */
   text?: string;
   /** As in StoredLine. */
   level?: number;
-  /** As in StoredLine. 0: when the line arrives. */
+  /** As in StoredLine. If 0, the line's arrival time is used. */
   atUs?: Int64;
 }
 
@@ -3524,7 +3761,7 @@ export interface LogLines {
 
 export interface StoredLine {
   number?: Int64;
-  /** When, in microseconds since the Unix epoch, by the worker's clock. */
+  /** When the line was logged, in microseconds since the Unix epoch on the worker's clock. */
   atUs?: Int64;
   /** As in log/slog: -4 debug, 0 info, 4 warning, 8 error. */
   level?: number;
@@ -3534,96 +3771,99 @@ export interface StoredLine {
 export interface LastResultRequest {
   session?: Int64;
   lease?: HeldLease;
-  /** The kind of the job whose result is wanted. That of a flow begins with "flow:". */
+  /** The kind of the job whose result to return. Flow kinds start with "flow:". */
   kind?: string;
-  /** The name of that job. Empty: any. */
+  /** The name of the job whose result to return. If empty, any name matches. */
   name?: string;
 }
 
 export interface LastResultResponse {
-  /** False: no schedule has started the run, or the schedule was deleted. */
+  /** False if the run was not started by a schedule, or the schedule was deleted. */
   scheduled?: boolean;
-  /** The run that has the result. Empty: there is none yet. */
+  /** The ID of the run that produced the result. Empty if there is no such run yet. */
   workflowId?: string;
   result?: Bytes;
-  /** Several jobs of that run fit the request, so there is no result. */
+  /** True if no result is returned because several jobs in the run match the request. */
   ambiguous?: boolean;
 }
 
 export interface FlowServiceGetRequest {
-  /** The id of the flow's job, as in JobService.Get. For a flow that was submitted alone, that of its run is enough. */
+  /** The ID of the flow's job, as in JobService.Get. For a standalone flow, the run ID is enough. */
   id?: string;
-  /** How many calls to return, 1 to 1000. 0: 100. */
+  /** The maximum number of calls to return, 1 to 1000. If 0, the default of 100 is used. */
   maxCalls?: number;
-  /** Only calls before this place. 0: the latest. */
+  /** Returns only calls before this index (`place`). If 0, the latest calls are returned. */
   callsBefore?: number;
-  /** How many messages to return, 1 to 1000. 0: 100. */
+  /** The maximum number of messages to return, 1 to 1000. If 0, the default of 100 is used. */
   maxMessages?: number;
-  /** Only messages before this number. 0: the latest. */
+  /** Returns only messages before this number. If 0, the latest messages are returned. */
   messagesBefore?: Int64;
 }
 
 export interface FlowServiceGetResponse {
-  /** Without args, result and attempts. A flow that waits between two rounds is blocked. */
+  /**
+   * The flow's job, without `args`, `result` and `attempts`. A flow that is waiting between replays has the state
+   * blocked.
+   */
   job?: Job;
-  /** What it waits for between two rounds, as a sentence. Empty: it is not waiting. */
+  /** A description of what the flow is waiting for between replays. Empty if it is not waiting. */
   waiting?: string;
-  /** The signals that would wake it. */
+  /** The signals that would wake the flow. */
   signals?: string[];
-  /** It was cancelled, or its deadline is over, and it has not ended yet. */
+  /** True if the flow was cancelled or has passed its deadline, but has not finished yet. */
   stopping?: boolean;
-  /** In their order. */
+  /** The calls, in history order. */
   calls?: FlowCall[];
   totalCalls?: number;
-  /** How many of all its calls the last round did not reach. */
+  /** The total number of stored calls that the last replay did not reach. */
   unreached?: number;
   /** Newest first. */
   messages?: FlowMessage[];
   moreMessages?: boolean;
-  /** How many of all its messages it has not received. */
+  /** The total number of unread messages. */
   unread?: number;
-  /** False: the flow has not published anything yet. */
+  /** False if the flow has not published any state yet. */
   published?: boolean;
   state?: Bytes;
-  /** The state as text, where it is JSON; only in answers that are JSON themselves. */
+  /** `state` as text, if it is JSON. Set only in JSON responses. */
   stateJson?: string;
   /**
-   * The runs that Again has started one from the other: the first, the one before this, the one
-   * after it, and the last. Empty: that is this run, or there is none, or it is not known.
+   * The IDs of the first, previous, next and last runs of a flow that continued as new (Again). Each is empty if it
+   * would refer to this run, or if the run does not exist or is unknown.
    */
   firstRun?: string;
   previousRun?: string;
   nextRun?: string;
   lastRun?: string;
-  /** If the flow has begun anew inside a graph, the arguments that it has now. */
+  /** The flow's current arguments, if it continued as new inside a graph. */
   args?: Bytes;
   argsJson?: string;
-  /** Its unread messages by signal, the most first, at most 100. */
+  /** The unread messages grouped by signal, largest group first, at most 100 groups. */
   unreadSignals?: UnreadSignal[];
-  /** The flows inside it, at any depth, that are waiting for a message; at most 100. */
+  /** The nested flows, at any depth, that are waiting for a message; at most 100. */
   innerFlows?: InnerFlow[];
 }
 
-/** UnreadSignal sums up the unread messages of one signal in one mailbox. */
+/** UnreadSignal summarizes a mailbox's unread messages for one signal. */
 export interface UnreadSignal {
   signal?: string;
   messages?: number;
   bytes?: Int64;
   oldest?: Timestamp;
-  /** They take at least half of the room that a signal has. */
+  /** True if the messages use at least half of the mailbox's capacity for one signal. */
   filling?: boolean;
 }
 
-/** InnerFlow is a flow inside another that is waiting for a message. */
+/** InnerFlow describes a nested flow that is waiting for a message. */
 export interface InnerFlow {
   node?: number;
-  /** Empty: it or a batch around it has no name. */
+  /** The flow's path. Empty if the flow or an enclosing batch has no name. */
   path?: string;
   kind?: string;
   signals?: string[];
 }
 
-/** FlowCall is a call as people see it. */
+/** FlowCall describes a flow's call for display. */
 export interface FlowCall {
   /** As in Call. */
   place?: number;
@@ -3638,38 +3878,42 @@ export interface FlowCall {
   winner?: string;
   undo?: boolean;
   /**
-   * A sleep that is not over is scheduled; a receive or first is blocked. If the flow has been
-   * cancelled or has ended, they are cancelled. The call that begins the undoing has the state of the undoing as a whole.
+   * The call's state. A pending SLEEP call is scheduled, and a pending RECEIVE or FIRST call is blocked. These calls
+   * become cancelled if the flow is cancelled or finishes. The UNDO call shows the state of the compensation as a
+   * whole.
    */
   state?: State;
   madeAt?: Timestamp;
-  /** When the time of a sleep, receive or first is over. */
+  /** When the timer of a SLEEP, RECEIVE or FIRST call fires. */
   dueAt?: Timestamp;
   finishedAt?: Timestamp;
-  /** Left out if it has more than 1,000 bytes, unless max_calls is 1. */
+  /** The result is omitted if it exceeds 1,000 bytes, unless max_calls is 1. */
   result?: Bytes;
   resultJson?: string;
   resultSize?: number;
-  /** The first 2,000 bytes. */
+  /** The first 2,000 bytes of the error. */
   error?: string;
   /** Failed attempts of a step. */
   tries?: number;
-  /** The last round did not make this call: the code has changed, or the flow was stopped before it. */
+  /**
+   * True if the last replay did not make this call, because the code changed or the flow was stopped before reaching
+   * it.
+   */
   unreached?: boolean;
-  /** The direct members of a map or batch: the total, and those that have ended. */
+  /** The total and finished counts for the direct members of a MAP or BATCH call. */
   members?: Counts;
-  /** A release has added the call above the place that the flow had reached. */
+  /** True if a deploy inserted the call at a point that the flow had already passed. */
   late?: boolean;
-  /** The call has not succeeded, but its work may have been done. */
+  /** True if the call did not succeed but may have done its work. */
   mayHaveRun?: boolean;
-  /** Of a child that is a flow: as in Job. */
+  /** As in Job. Set only for a child flow. */
   mark?: Mark;
   stuck?: boolean;
-  /** Of a call that waits for another run. */
+  /** The awaited run, if the call waits for another run. */
   target?: Target;
-  /** The codes of its error, which errors.Is finds in the flow. */
+  /** The call's error codes, which flow code can match with errors.Is. */
   errorCodes?: string[];
-  /** The unique key of the run at address. */
+  /** The unique key of the run that `address` identifies. */
   addressUnique?: string;
 }
 
@@ -3681,60 +3925,63 @@ export interface FlowMessage {
   sentBy?: string;
   sentAt?: Timestamp;
   state?: MessageState;
-  /** Value and reply are left out if they have more than 1,000 bytes, unless max_messages is 1. */
+  /** The value and the reply are each omitted if they exceed 1,000 bytes, unless max_messages is 1. */
   value?: Bytes;
   valueJson?: string;
   valueSize?: number;
   reply?: Bytes;
   replyJson?: string;
   replySize?: number;
-  /** Why the flow has rejected it. */
+  /** The reason, if the flow rejected the message. */
   error?: string;
-  /** The flow that has told it. Unset: it was posted, or an earlier release has delivered it, or the caller may not see that flow. */
+  /**
+   * The flow that sent the message with a TELL call. Unset if the message was sent with Post, if an earlier release
+   * delivered it, or if the caller may not see the sending flow.
+   */
   sender?: RunName;
 }
 
 export interface FlowServiceExportRequest {
   /**
-   * Only flows that have not ended match, also those in graphs and in other flows. The kind may lack its
-   * "flow:". A unique key selects all flows in the latest run of that key.
+   * Selects the flows. Only unfinished flows match, including flows inside graphs and other flows. The kind's "flow:"
+   * prefix is optional. A unique key selects all flows in the latest run with that key.
    */
   filter?: JobFilter;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
 }
 
 export interface FlowServiceExportResponse {
-  /** Those of the newest run come first. A page may be short or empty and still have a next one. */
+  /** The flows, newest run first. A page may be short or empty even if more pages follow. */
   flows?: OpenFlow[];
-  /** Empty: this is the last page. */
+  /** Empty on the last page. */
   nextPageToken?: string;
-  /** The database's clock before the page was read. */
+  /** The database time just before the page was read. */
   now?: Timestamp;
 }
 
 /**
- * OpenFlow is a flow as its next round would find it. As JSON, it is also a line of the files that
- * "heddle export --flows" writes. People keep those as tests, so no field in it may ever be renamed.
+ * OpenFlow holds everything needed to replay an unfinished flow. "heddle export --flows" writes one OpenFlow per line
+ * as JSON. Users keep those files as test fixtures, so no field in this message, at any depth, may ever be renamed.
  */
 export interface OpenFlow {
-  /** The id of the flow's job. */
+  /** The ID of the flow's job. */
   id?: string;
-  /** The unique key of its run, if that has one. */
+  /** The unique key of the flow's run, if it has one. */
   unique?: string;
-  /** Unset: the flow or a batch around it has no name. */
+  /** The flow's path. Unset if the flow or an enclosing batch has no name. */
   path?: string;
-  /** What a worker would be handed, without the number of a lease. */
+  /** The lease that a worker would receive, without a lease number. */
   job?: Lease;
-  /** With all calls. */
+  /** The flow's state, including all calls. */
   state?: FlowState;
 }
 
 export interface FlowServiceRunsRequest {
-  /** The id of any run of the chain. */
+  /** The ID of any of the flow's runs. */
   workflowId?: string;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
 }
@@ -3746,63 +3993,75 @@ export interface FlowServiceRunsResponse {
 }
 
 export interface FlowServiceStandingsRequest {
-  /** With or without its "flow:". Empty: all kinds, without their rows. */
+  /** The flow kind, with or without the "flow:" prefix. If empty, all kinds are returned, without their `rows`. */
   kind?: string;
-  /** Among all kinds, leave out those of locks, unless one of their flows is stuck. */
+  /** If true, a list of all kinds omits the internal lock kinds, unless one of their flows is stuck. */
   hideInternals?: boolean;
 }
 
 export interface FlowServiceStandingsResponse {
-  /** By name. */
+  /** The kinds, sorted by name. */
   kinds?: FlowKindStandings[];
 }
 
-/** FlowKindStandings says where the flows of one kind stand. */
+/** FlowKindStandings summarizes the current positions of the flows of one kind. */
 export interface FlowKindStandings {
-  /** With its "flow:". */
+  /** The kind, including the "flow:" prefix. */
   kind?: string;
   open?: Count;
-  /** Of the open ones. */
+  /** The numbers of unfinished flows that are stuck, and that are running their undo functions. */
   stuck?: Count;
   undoing?: Count;
-  /** Flows that have ended with a mark that is a problem. */
+  /** The number of finished flows whose compensation status needs attention. */
   openMarks?: Count;
-  /** When the flow that has stood longest came to its call. */
+  /** When the longest-waiting flow reached its current call. */
   oldest?: Timestamp;
   /**
-   * The calls in their usual order, also those at which no flow stands, and then the open marks. A call has one row
-   * for each thing that flows wait for there.
+   * Rows for the calls in their usual execution order, including calls that no flow is currently at. A call has one row
+   * for each reason that flows are waiting there. Rows for compensation statuses that need attention come last.
    */
   rows?: StandingRow[];
 }
 
-/** StandingRow counts the flows that stand at one call for one reason, or that have ended with one mark. */
+/**
+ * StandingRow counts the flows that are waiting at the same call for the same reason, or that finished with the same
+ * compensation status (mark).
+ */
 export interface StandingRow {
-  /** As in Standing. since is that of the oldest flow, and error that of one of them. Unset in the row of a mark. */
+  /**
+   * The flows' position. Its `since` comes from the longest-waiting flow, and its `error` from any one of the flows.
+   * Unset in a compensation status row.
+   */
   standing?: Standing;
   type?: CallType;
-  /** The signals that would wake one of them. */
+  /** The signals that would wake one of these flows. */
   signals?: string[];
   mark?: Mark;
-  /** Only in the row of a mark: when the first of them ended. */
+  /** When the first of these flows finished. Set only in a compensation status row. */
   endedAt?: Timestamp;
   flows?: Count;
-  /** Finds these flows, in a list or an operation. */
+  /** A filter that selects these flows, for use in a job list or bulk operation. */
   filter?: JobFilter;
 }
 
-/** UnreadSelection names unread messages of one flow. */
+/** UnreadSelection selects unread messages in one flow's mailbox. */
 export interface UnreadSelection {
-  /** The id of the flow's job, as in FlowServiceGetRequest. A run of a chain stands for its last one. */
+  /**
+   * The ID of the flow's job, as in FlowServiceGetRequest. If the flow continued as new, the ID of any run selects the
+   * latest run.
+   */
   id?: string;
-  /** Set signal or numbers, not both: all unread messages of a signal, or at most 1,000 by their numbers. */
+  /**
+   * Set `signal` or `numbers`, not both. `signal` selects all unread messages for a signal, and `numbers` selects at
+   * most 1,000 individual messages.
+   */
   signal?: string;
   numbers?: Int64[];
 }
 
 export interface FlowServiceDropMessagesRequest {
   messages?: UnreadSelection;
-  /** Why, for the record. Senders that wait for a reply get it as a rejection. */
+  /** The reason to record for this action. Senders that are waiting for a reply receive it as a rejection. */
   note?: string;
 }
 
@@ -3812,11 +4071,11 @@ export interface FlowServiceDropMessagesResponse {
 
 export interface FlowServiceRedirectMessagesRequest {
   messages?: UnreadSelection;
-  /** The id of the job of an open flow that gets them. Empty: the same flow. */
+  /** The job ID of the destination flow, which must be unfinished. If empty, the messages stay in the same flow. */
   toId?: string;
-  /** The signal that they get. Empty: they keep theirs. */
+  /** The destination signal. If empty, the messages keep their current signals. */
   toSignal?: string;
-  /** Why, for the record. */
+  /** The reason to record for this action. */
   note?: string;
 }
 
@@ -3825,13 +4084,14 @@ export interface FlowServiceRedirectMessagesResponse {
 }
 
 /**
- * KindDefaults fill in what a JobSpec leaves unset. What the job sets wins, even the queue "default" or a duration of 0.
- * Uses, tags and headers are combined. Retry policies are merged field by field, without the fields that the job's own backoff does not use.
+ * KindDefaults provides values for the fields that a JobSpec leaves unset. Any value that the job sets takes
+ * precedence, even the queue "default" or a duration of 0. Resources (`uses`), tags and headers are combined. Retry
+ * policies are merged field by field, omitting fields that the job's own backoff type does not use.
  */
 export interface KindDefaults {
-  /** The kind of a job, or "flow:" and the kind of a flow. */
+  /** The job kind. For a flow, prefix the kind with "flow:". */
   kind?: string;
-  /** These are as in JobSpec. The priority comes before that of a batch or workflow. */
+  /** These fields are as in JobSpec. This priority takes precedence over a batch or workflow priority. */
   queue?: string;
   priority?: number;
   key?: string;
@@ -3839,11 +4099,15 @@ export interface KindDefaults {
   uses?: string[];
   options?: JobOptions;
   /**
-   * As in Submission, for a job or flow that is submitted on its own and has no unique key. Nodes of graphs do not get it.
-   * The key ignores fields that are empty, 0 or false. If such a field tells two jobs apart, give each its own unique.
+   * As in Submission. It applies to standalone jobs and flows without a unique key, but not to graph nodes. The derived
+   * key ignores fields that are empty, 0 or false. If two distinct jobs differ only in such fields, give each its own
+   * `unique` key.
    */
   uniqueByArgs?: boolean;
-  /** As in Submission. They need unique_by_args, and also apply to a job or flow that has a key of its own. */
+  /**
+   * As in Submission. These fields need unique_by_args to be set, but also apply to a job or flow that has an explicit
+   * unique key.
+   */
   uniqueFor?: Duration;
   onConflict?: OnConflict;
   freeOnFailure?: boolean;
@@ -3865,7 +4129,7 @@ export interface KindServiceListResponse {
   kinds?: StoredKind[];
 }
 
-/** StoredKind has the defaults of a kind, and says who has stored them. */
+/** StoredKind holds a kind's defaults, and records who stored them. */
 export interface StoredKind {
   defaults?: KindDefaults;
   changedAt?: Timestamp;
@@ -3883,61 +4147,61 @@ export interface KindServiceDeleteResponse {
 }
 
 /**
- * Limit is a rule about the resources that match it. If several rules match a
- * resource, the most specific one that sets a field decides about that field.
+ * Limit is a rule that applies to matching resources. If several rules match a resource, each field is taken from the
+ * most specific rule that sets it.
  */
 export interface Limit {
   /**
-   * The name of a resource, such as "smtp/gmail.com", or the beginning of names
-   * and a star, such as "smtp/*". Every job uses "queue/<queue>", "kind/<kind>"
-   * and, if it has them, "key/<key>" and "tenant/<tenant>".
+   * A resource name, such as "smtp/gmail.com", or a prefix followed by an asterisk, such as "smtp/*". Every job
+   * implicitly uses "queue/<queue>" and "kind/<kind>". A job with a key or tenant also uses "key/<key>" or
+   * "tenant/<tenant>".
    */
   match?: string;
   /**
-   * How many jobs that use the resource run at once. -1: any number, whatever a
-   * wider rule says. 0: the rule does not set it.
+   * The concurrency limit: the maximum number of running jobs that use the resource. -1 means unlimited, and overrides
+   * broader rules. If 0, this rule does not set a concurrency limit.
    */
   running?: number;
   /**
-   * Share of the slots, 0.01 to 100, of keys or tenants. 0: the rule does not set
-   * it; without any rule it is 1.
+   * The relative share of worker slots for a fairness key or tenant, 0.01 to 100. If 0, this rule does not set a
+   * weight. The default weight is 1.
    */
   weight?: number;
   /**
-   * How many jobs that use the resource may start in any time of the length `per`.
-   * -1: any number, whatever a wider rule says. 0: the rule does not set it.
+   * The rate limit: the maximum number of jobs using the resource that may start in any window of length `per`. -1
+   * means unlimited, and overrides broader rules. If 0, this rule does not set a rate limit.
    */
   rate?: number;
-  /** A second to 31 days. */
+  /** The rate limit's window, from one second to 31 days. */
   per?: Duration;
-  /** They start evenly. Otherwise each starts as soon as there is room. */
+  /** If true, job starts are spread evenly over the window. Otherwise, each job starts as soon as the limit allows. */
   smooth?: boolean;
 }
 
-/** Resource is something that jobs use. */
+/** Resource describes a resource's limits and current usage. */
 export interface Resource {
   name?: string;
   /**
-   * What the rules say about it together. match is that of the rule that sets
-   * running; empty: none does.
+   * The effective limit, combined from all matching rules. Its `match` identifies the rule that sets `running`, and is
+   * empty if no rule does.
    */
   limit?: Limit;
-  /** Jobs that use it and run. */
+  /** The number of running jobs that use the resource. */
   running?: Int64;
   /**
-   * Streams of due jobs that use it. Jobs with the same kind, queue, priority,
-   * key, tenant and resources are one stream.
+   * The number of groups of due jobs that use the resource. Jobs with the same kind, queue, priority, key, tenant and
+   * resources form one group.
    */
   waiting?: Int64;
-  /** No further job that uses it may start now. */
+  /** True if the resource currently allows no more jobs to start. */
   full?: boolean;
-  /** How many have started in the time of its rate that ends now. */
+  /** The number of jobs that started in the current rate limit window. */
   started?: Int64;
-  /** When time alone makes room, if it does. */
+  /** When capacity becomes available again, if that depends only on time passing. */
   opensAt?: Timestamp;
-  /** It is closed until then. */
+  /** When the resource reopens, if it is closed. */
   closedUntil?: Timestamp;
-  /** Due jobs that use it and do not run. If more_waiting is set, there are at least so many. */
+  /** The number of due jobs that use the resource and are not running. If more_waiting is true, this is a lower bound. */
   waitingJobs?: Int64;
   moreWaiting?: boolean;
 }
@@ -3946,15 +4210,15 @@ export interface LimitServiceListRequest {
 }
 
 /**
- * LimitUse is what the jobs under a rule do together. Of each resource, the rule that
- * sets running counts it.
+ * LimitUse is the total usage of the resources under one rule. Each resource is counted under the rule that sets its
+ * concurrency limit (`running`).
  */
 export interface LimitUse {
   match?: string;
   running?: Int64;
   /** As in Resource. */
   waiting?: Int64;
-  /** How many of its resources are full. */
+  /** The number of the rule's resources that are at capacity. */
   full?: Int64;
   /** As in Resource. */
   waitingJobs?: Int64;
@@ -3963,23 +4227,23 @@ export interface LimitUse {
 
 export interface LimitServiceListResponse {
   limits?: Limit[];
-  /** Of the rules that limit something in use. Empty while there is no leader. */
+  /** The usage of each rule that limits a resource currently in use. Empty while the cluster has no leader. */
   use?: LimitUse[];
   /** The resources that are closed. */
   closed?: Closed[];
 }
 
-/** Closed is a resource that nobody may use for a while. */
+/** Closed describes a resource that is temporarily closed to all jobs. */
 export interface Closed {
   resource?: string;
   until?: Timestamp;
-  /** Who has closed it, or what it has answered to a job. Empty if that is not known. */
+  /** Who closed the resource, or the provider's response that caused it to close. Empty if unknown. */
   cause?: string;
 }
 
 export interface LimitServiceCloseRequest {
   resource?: string;
-  /** For how long: up to 31 days. */
+  /** How long to close the resource, up to 31 days. */
   for?: Duration;
 }
 
@@ -3996,22 +4260,19 @@ export interface LimitServiceOpenResponse {
 export interface LimitServicePutRequest {
   limit?: Limit;
   /**
-   * The rule counts, whatever was put before, and stays until a program puts
-   * something else than it did last. The admin page and the command line set it.
-   * Programs leave it unset, so that a restart keeps what an operator has set.
+   * If true, the rule is a manual override: it always takes effect, and stays until an application sends a rule that
+   * differs from the application's previous one. The admin page and the CLI set this flag. Applications should leave it
+   * unset, so that a restart preserves an operator's changes.
    */
   overwrite?: boolean;
 }
 
 export interface LimitServicePutResponse {
-  /**
-   * The request changed nothing: it is what a program put last, and somebody has
-   * overwritten that since.
-   */
+  /** True if a manual override was kept, because the request only repeated the rule that an application last sent. */
   kept?: boolean;
-  /** The rule that counts now. */
+  /** The rule that is now in effect. */
   limit?: Limit;
-  /** Why the rule may not do what its author expects, in sentences. */
+  /** Human-readable warnings that the rule may not behave as expected. */
   warnings?: string[];
 }
 
@@ -4023,9 +4284,9 @@ export interface LimitServiceDeleteResponse {
 }
 
 export interface LimitServiceResourcesRequest {
-  /** Only names that start with this; empty: all. */
+  /** If set, only resources whose names start with this prefix are returned. */
   prefix?: string;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   limit?: number;
 }
 
@@ -4035,23 +4296,25 @@ export interface LimitServiceResourcesResponse {
 
 export type Action = "ACTION_UNSPECIFIED" | "ACTION_RETRY" | "ACTION_CANCEL" | "ACTION_DISMISS" | "ACTION_DELETE" | "ACTION_RUN_NOW" | "ACTION_DISMISS_MARK" | "ACTION_POST" | "ACTION_RETRY_FROM";
 
-/** Selection names jobs: a list of ids, a filter, or all. */
+/** Selection specifies the jobs for an operation: a list of IDs, a filter, or all jobs. */
 export interface Selection {
-  /** "<workflow id>/<node>", at most 10,000. */
+  /** Job IDs in the form "<workflow id>/<node>", at most 10,000. */
   ids?: string[];
-  /** A filter without any condition is refused; to select every job, set all. */
+  /** A filter without conditions is rejected. To select every job, set `all`. */
   filter?: JobFilter;
-  /** Every job to which the action applies. */
+  /** Selects every job to which the action applies. */
   all?: boolean;
   /**
-   * For delete: the last run of a chain takes the earlier ones with it, and the id of any run stands for all of them.
-   * If the filter has only a unique key, tag, key, tenant or text in the arguments, and nothing fails, the engine erases
-   * those words in the end, in this operation and in those before it. After a failure, it passes over all chains.
+   * For ACTION_DELETE. If true, all runs of a flow that continued as new (a chain) are deleted together: selecting the
+   * last run, or the ID of any run, selects the whole chain. After any failure, the operation skips all chains.
+   * 
+   * If the filter uses only `unique`, `tag`, `key`, `tenant` or `args`, and the operation finishes without failures,
+   * the engine redacts those search terms from the records of this operation and earlier ones.
    */
   wholeFlows?: boolean;
   /**
-   * For cancel and delete with filter.tag: the jobs of a workflow that has the tag count as having it too. If the filter has
-   * no other condition, such a workflow is cancelled as a whole.
+   * For ACTION_CANCEL and ACTION_DELETE with filter.tag. If true, a job also matches if its workflow has the tag. If
+   * the filter has no other condition, a cancellation applies to the whole tagged workflow.
    */
   taggedWorkflows?: boolean;
 }
@@ -4061,32 +4324,32 @@ export interface Operation {
   action?: Action;
   selection?: Selection;
   note?: string;
-  /** Who started it: the token's name, or "anonymous". */
+  /** Who started the operation: the token's name, or "anonymous". */
   author?: string;
   createdAt?: Timestamp;
   finishedAt?: Timestamp;
   /**
-   * Number of jobs found when it started, for delete with all other jobs of
-   * their workflows. If more is set, there are at least this many.
+   * The number of jobs that matched when the operation started. For ACTION_DELETE, it includes all other jobs in their
+   * workflows. If `more` is true, this is a lower bound.
    */
   total?: Int64;
   more?: boolean;
   /**
-   * Jobs processed, jobs changed, jobs to which it no longer applied, and
-   * failures.
+   * The numbers of jobs that were processed (`done`), changed (`changed`) and skipped because the action no longer
+   * applied (`passed_over`), and the number of failures (`failed`).
    */
   done?: Int64;
   changed?: Int64;
   passedOver?: Int64;
   failed?: Int64;
-  /** The text of the first failure. */
+  /** The error message of the first failure. */
   error?: string;
   stopRequested?: boolean;
-  /** Who stopped it. */
+  /** Who stopped the operation. */
   stoppedBy?: string;
   /**
-   * The jobs that a retry has tried first, and whether it is waiting for them. If one of them does not
-   * succeed, stop_requested is set without stopped_by, and error says why.
+   * The jobs that were retried first as a trial (see try_first), and whether the operation is still waiting for them.
+   * If a trial job does not succeed, stop_requested is set without stopped_by, and `error` explains why.
    */
   tried?: string[];
   trying?: boolean;
@@ -4094,18 +4357,21 @@ export interface Operation {
   force?: boolean;
   signal?: string;
   fromCall?: string;
-  /** The remaining jobs are in runs of schedules that must not overlap. They are retried in turn, the earliest time first. */
+  /**
+   * True if the remaining jobs belong to scheduled runs that must not overlap. The runs are retried one at a time,
+   * earliest occurrence first.
+   */
   inTurn?: boolean;
 }
 
 export interface OperationServiceCountRequest {
   action?: Action;
   selection?: Selection;
-  /** For cancel: as in OperationServiceStartRequest. */
+  /** For ACTION_CANCEL, as in OperationServiceStartRequest. */
   force?: boolean;
   /**
-   * For cancel: count as for WorkflowService/Cancel of this node, which spares only the cleanup nodes inside it.
-   * 0: count as for an operation.
+   * For ACTION_CANCEL. If set, jobs are counted as if WorkflowService.Cancel were called on this node, which spares
+   * only the cleanup nodes inside it. If 0, jobs are counted as for a bulk operation.
    */
   cancelledNode?: number;
   /** As in OperationServiceStartRequest. */
@@ -4116,78 +4382,83 @@ export interface OperationServiceCountRequest {
 
 export interface OperationServiceCountResponse {
   /**
-   * Jobs that would change. Delete removes workflows as a whole, so it counts
-   * all of their jobs. If more is set, there are at least this many.
+   * The number of jobs that would change. ACTION_DELETE removes entire workflows, so it counts all of their jobs. If
+   * `more` is true, this is a lower bound.
    */
   jobs?: Int64;
   more?: boolean;
-  /** Workflows that these jobs are in; lone jobs are in none. */
+  /** The number of workflows that contain these jobs. Standalone jobs are not counted. */
   workflows?: Int64;
-  /** Jobs that a cancel leaves alone, because they clean up and force is not set. */
+  /** The number of cleanup jobs that would not be cancelled, because `force` is not set. */
   spared?: Int64;
-  /** For delete: how many flows with a mark that is a problem it would remove. */
+  /** For ACTION_DELETE, the number of affected flows whose compensation status still needs attention. */
   openMarks?: Int64;
   /**
-   * What else to know before the operation starts, in sentences: which calls flows would repeat, what force would
-   * skip, and why jobs that match would be left alone.
+   * Human-readable notes to review before starting the operation: which calls flows would repeat, what `force` would
+   * skip, and why matching jobs would be skipped.
    */
   notes?: string[];
   /** As in Plan. */
   repeats?: Int64;
-  /** Jobs that match, and that it would leave alone. They include the spared ones. */
+  /** The number of matching jobs that the operation would skip, including those in `spared`. */
   passedOver?: Int64;
-  /** How many workflows it takes because of Selection.tagged_workflows. Their jobs are in jobs. */
+  /** The number of workflows selected through Selection.tagged_workflows. Their jobs are included in `jobs`. */
   taggedWorkflows?: Int64;
-  /** For cancel and delete. */
+  /** Set for ACTION_CANCEL and ACTION_DELETE. */
   startedRuns?: StartedRuns;
 }
 
 /**
- * StartedRuns are runs that a cancel or delete leaves alone, although the runs that it is about have started them, directly
- * or through others. For a cancel, they are only the open ones.
+ * StartedRuns lists runs that the selected runs started, directly or indirectly, but that will not be cancelled or
+ * deleted with them. For a cancellation, only unfinished runs are listed.
  */
 export interface StartedRuns {
   /** At most 200. */
   runs?: StartedRun[];
-  /** There may be others. */
+  /** True if the list may be incomplete. */
   more?: boolean;
 }
 
 export interface StartedRun {
-  /** For a flow, the id of its live run. */
+  /** The run ID. For a flow, this is the ID of its current run. */
   id?: string;
-  /** The kind of its first job. */
+  /** The kind of the run's first job. */
   kind?: string;
-  /** Its unique key. If it has one, others may have joined it or sent messages to it. */
+  /** The run's unique key. If it has one, other callers may have joined the run or sent messages to it. */
   unique?: string;
-  /** It has not ended. */
+  /** True if the run is unfinished. */
   open?: boolean;
 }
 
 export interface OperationServiceStartRequest {
-  /** UUIDv7 chosen by the caller. A second call with the same id starts nothing. */
+  /** A UUIDv7 chosen by the caller. Repeating a request with the same ID does not start another operation. */
   id?: string;
   action?: Action;
   selection?: Selection;
   note?: string;
-  /** For retry: also rerun what already ran after the jobs. */
+  /** For ACTION_RETRY. If true, downstream nodes that have already run are run again too. */
   downstream?: boolean;
   /**
-   * For cancel: also cancel nodes marked as cleanup, the calls of undo functions, and what is inside them. Flows then end
-   * without their undo functions. Without force, such jobs count as passed over.
+   * For ACTION_CANCEL. If true, the operation also cancels cleanup nodes, calls made by undo functions, and everything
+   * inside them. Flows then finish without running their undo functions. If false, those jobs are skipped, and counted
+   * in Operation.passed_over.
    */
   force?: boolean;
   /**
-   * For retry, without downstream: retry so many jobs first, at most 100, and wait for their ends. The
-   * others follow only if none of them fails or is cancelled. 0: retry all at once.
+   * For ACTION_RETRY without `downstream`. The number of jobs to retry first as a trial, at most 100. The operation
+   * waits for the trial jobs to finish, and retries the rest only if none of them failed or was cancelled. If 0, there
+   * is no trial.
    */
   tryFirst?: number;
-  /** For post: the signal, and the value as JSON text. */
+  /** For ACTION_POST, the signal name and the value as JSON text. */
   signal?: string;
   valueJson?: string;
-  /** For post: as in PostRequest. */
+  /** For ACTION_POST, as in PostRequest. */
   headers?: Record<string, string>;
-  /** For retry from: the name of the call, without its number. Each flow goes back to its last call of that name. */
+  /**
+   * For ACTION_RETRY_FROM, the call name without its number suffix. Each flow restarts from its last call with this
+   * name.
+   */
   fromCall?: string;
 }
 
@@ -4205,7 +4476,7 @@ export interface OperationServiceGetResponse {
 
 export interface OperationServiceListRequest {
   running?: boolean;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
 }
@@ -4223,11 +4494,11 @@ export interface OperationServiceStopResponse {
 }
 
 export interface OperationServicePlanRequest {
-  /** 1 to 10. Each is planned by itself, as if the others were not there. */
+  /** 1 to 10 commands. Each is planned independently of the others. */
   commands?: PlannedCommand[];
 }
 
-/** PlannedCommand is the request of a command that is only to be planned. */
+/** PlannedCommand is a request to evaluate without executing it. */
 export interface PlannedCommand {
   cancel?: CancelRequest;
   retry?: RetryRequest;
@@ -4241,54 +4512,57 @@ export interface PlannedCommand {
 }
 
 export interface OperationServicePlanResponse {
-  /** One for each command, in their order. */
+  /** One plan per command, in request order. */
   plans?: Plan[];
 }
 
-/** Plan is what a command would do now. */
+/** Plan describes what a command would do if it ran now. */
 export interface Plan {
-  /** Why it would be refused or would change nothing. Empty: it would be carried out. */
+  /** Why the command would be rejected or have no effect. Empty if it would be executed. */
   refused?: string;
-  /** How many jobs it would change. If more is set, there are at least this many, and the notes may be incomplete. */
+  /**
+   * The number of jobs that the command would change. If `more` is true, this is a lower bound, and `notes` may be
+   * incomplete.
+   */
   jobs?: Int64;
   more?: boolean;
-  /** What else to know before the command, in sentences, as in OperationServiceCountResponse. */
+  /** Human-readable notes to review before running the command, as in OperationServiceCountResponse. */
   notes?: string[];
-  /** How many jobs, steps and calls that have succeeded would be done again. Ask before a command that repeats any. */
+  /** The number of succeeded jobs, steps and calls that would run again. If it is not 0, ask the user for confirmation. */
   repeats?: Int64;
-  /** For the cancel of a whole run, and for delete. */
+  /** Set when cancelling a whole run, and when deleting. */
   startedRuns?: StartedRuns;
-  /** How many cancelled jobs and flows would go on after all. Ask before a command that takes back a cancel. */
+  /** The number of cancelled jobs and flows that would resume. If it is not 0, ask the user for confirmation. */
   cancelsTakenBack?: Int64;
-  /** How many of the jobs a person has resolved; see JobFilter.resolved. In a large batch, there may be more. */
+  /**
+   * The number of affected jobs that were manually resolved; see JobFilter.resolved. In a large batch, the actual
+   * number may be higher.
+   */
   resolved?: Int64;
   /**
-   * Set if other work, such as a refund, started after the failure being retried. It names that work, and is
-   * also among the notes. Do not recommend such a retry.
+   * Set if other work, such as a refund, started after the failure being retried. The warning names that work, and is
+   * also included in `notes`. Clients should not recommend a retry that has this warning.
    */
   retryWarning?: string;
 }
 
 export interface ProgressServiceGetRequest {
-  /** With a read token it may be empty: then it is the token's. */
+  /** Optional with a read token, in which case it defaults to the token's workflow. */
   workflowId?: string;
-  /** A node by its path or number. Neither: the whole workflow. */
+  /** Selects a node by path or number. If neither is set, the whole workflow is selected. */
   path?: string;
   node?: number;
-  /**
-   * The value of the last answer: the next one comes once something has changed, or
-   * after wait.
-   */
+  /** The `seen` value from the previous response. The request then blocks until something changes or `wait` expires. */
   seen?: string;
-  /** At most 60 s. 0: answer at once. */
+  /** How long to wait for a change, at most 60 s. If 0, the engine responds immediately. */
   wait?: Duration;
 }
 
 export interface ProgressServiceGetResponse {
   state?: State;
   /**
-   * The sum of all jobs that have told of their progress. Unset: none has. The note is
-   * only there if it is one job.
+   * The total progress of all jobs that have reported progress. Unset if none has. The note is included only for a
+   * single job.
    */
   progress?: JobProgress;
   /** The jobs of a workflow, by state. Unset for a node. */
@@ -4298,14 +4572,14 @@ export interface ProgressServiceGetResponse {
 
 export interface ProgressServiceLogsRequest {
   workflowId?: string;
-  /** A job or batch by its path or number. Neither: all jobs of the workflow. */
+  /** Selects a job or batch by path or number. If neither is set, all jobs in the workflow are selected. */
   path?: string;
   node?: number;
-  /** Continue behind the last answer: its "next". */
+  /** To continue reading, set this to the `next` value of the previous response. */
   after?: Int64;
   /**
-   * How long to wait if there are no lines, at most 60 s. 0: answer at once. The answer
-   * comes earlier if all has ended.
+   * How long to wait if there are no lines, at most 60 s. If 0, the engine responds immediately. The request returns
+   * early if all selected work has finished.
    */
   wait?: Duration;
 }
@@ -4313,29 +4587,32 @@ export interface ProgressServiceLogsRequest {
 export interface ProgressServiceLogsResponse {
   lines?: LogLine[];
   next?: Int64;
-  /** There are more lines already. */
+  /** True if more lines are already available. */
   more?: boolean;
-  /** All has ended, and no line has come for two seconds. Only told to who waits. */
+  /**
+   * True if all selected work has finished, and no line has arrived for two seconds. Set only if the request has a
+   * `wait`.
+   */
   ended?: boolean;
 }
 
 export interface LogLine {
   node?: number;
   attempt?: number;
-  /** Tells attempts with the same number apart, such as those before and after a snooze. */
+  /** Distinguishes attempts that have the same number, such as those before and after a snooze. */
   lease?: Int64;
-  /** Counted from 1 in each attempt. Numbers that are missing were dropped. */
+  /** The line number, starting at 1 in each attempt. A gap means that lines were dropped. */
   number?: Int64;
   at?: Timestamp;
-  /** debug, info, warn or error; with a distance, such as info+2, for levels between. */
+  /** The log level: debug, info, warn or error. Intermediate levels have an offset, as in info+2. */
   level?: string;
   text?: string;
 }
 
 export interface ProgressServicePublishedRequest {
-  /** With a read token, these two may be empty: then they are the token's. */
+  /** With a read token, workflow_id and `path` are optional, and default to the token's values. */
   workflowId?: string;
-  /** Path of the flow in its run. Empty: the run itself. */
+  /** The path of the flow within its run. If empty, the run itself is the flow. */
   path?: string;
   /** As in ProgressServiceGetRequest. */
   seen?: string;
@@ -4345,24 +4622,21 @@ export interface ProgressServicePublishedRequest {
 export interface ProgressServicePublishedResponse {
   /** The run that was read. */
   workflowId?: string;
-  /** False: the flow has not published anything yet. */
+  /** False if the flow has not published any state yet. */
   published?: boolean;
   state?: Bytes;
-  /** The state as text, where it is JSON; only in answers that are JSON themselves. */
+  /** `state` as text, if it is JSON. Set only in JSON responses. */
   stateJson?: string;
-  /** Set once the flow has ended. The state is then its last one. */
+  /** Set once the flow has finished. `state` is then final. */
   outcome?: Outcome;
   seen?: string;
 }
 
 export interface ProgressServiceCreateTokenRequest {
   workflowId?: string;
-  /**
-   * How long the token works, at most 30 days. 0: until an hour after the workflow has
-   * ended.
-   */
+  /** How long the token is valid, at most 30 days. If 0, it expires one hour after the workflow finishes. */
   validFor?: Duration;
-  /** The token can also call Published, for the flow at published_path. The empty path is the run itself. */
+  /** If true, the token can also call Published for the flow at published_path. An empty path refers to the run itself. */
   published?: boolean;
   publishedPath?: string;
 }
@@ -4370,131 +4644,125 @@ export interface ProgressServiceCreateTokenRequest {
 export interface ProgressServiceCreateTokenResponse {
   /** To be sent as "Authorization: Bearer <token>". */
   token?: string;
-  /** The token can call Published. An engine that does not know that method leaves this false. */
+  /** True if the token can call Published. Engines that do not support that method leave this false. */
   published?: boolean;
 }
 
-/** Overlap says what happens at a time at which an earlier run still goes on. */
+/** Overlap controls what happens when an occurrence is due while an earlier run is still in progress. */
 export type Overlap = "OVERLAP_UNSPECIFIED" | "OVERLAP_SKIP" | "OVERLAP_QUEUE" | "OVERLAP_ALLOW" | "OVERLAP_CANCEL";
 
-/** Missed says what happens to times at which no engine ran. */
+/** Missed controls what happens to occurrences that were due while no engine was running. */
 export type Missed = "MISSED_UNSPECIFIED" | "MISSED_ONCE" | "MISSED_SKIP" | "MISSED_ALL";
 
-/** Fate is what became of a time. */
+/** Fate is the status of a schedule occurrence. */
 export type Fate = "FATE_UNSPECIFIED" | "FATE_STARTED" | "FATE_WAITING" | "FATE_SKIPPED" | "FATE_JOINED" | "FATE_MISSED" | "FATE_FAILED";
 
-/** Schedule is what its owner sets. */
+/** Schedule is the definition of a schedule. */
 export interface Schedule {
-  /** 1 to 200 bytes. */
+  /** The schedule name, 1 to 200 bytes. */
   name?: string;
-  /** Five fields, or six with seconds first; "@daily" and the like; "@every 90s". */
+  /**
+   * A cron expression with five fields, or six if the first is seconds. Shortcuts such as "@daily" and intervals such
+   * as "@every 90s" are also accepted.
+   */
   cron?: string;
-  /** Time zone as in "Europe/Berlin". Empty: UTC. */
+  /** The time zone, such as "Europe/Berlin". If empty, UTC is used. */
   zone?: string;
   overlap?: Overlap;
   /**
-   * With OVERLAP_QUEUE: how many times may wait, 1 to 1,000. 0: 1, and with
-   * MISSED_ALL all missed times as well.
+   * The maximum number of waiting occurrences for OVERLAP_QUEUE, 1 to 1,000. If 0, one occurrence may wait, plus all
+   * missed occurrences if the schedule uses MISSED_ALL.
    */
   queueMax?: number;
   missed?: Missed;
   /**
-   * Each time starts up to so much later, always by the same amount, and by less
-   * than half of the time until the next one.
+   * The maximum delay added to each occurrence. The delay is deterministic, and is less than half of the interval to
+   * the next occurrence.
    */
   jitter?: Duration;
   /**
-   * A time is missed if its first job can only start later than this, counted from
-   * the end of the jitter and of the job's own delay. A run that exists by then is
-   * cancelled. Unset: no limit.
+   * How late an occurrence's first job may start, not counting the jitter and the job's own delay. If the job cannot
+   * start within this time, the occurrence is missed, and any run already created for it is cancelled. If unset, there
+   * is no limit.
    */
   startWithin?: Duration;
   /**
-   * No time before start, and none from end on. "@every" counts from start.
-   * Unset: since it was created, and for ever.
+   * The period in which the schedule is active, from `start` (inclusive) to `end` (exclusive). "@every" intervals are
+   * counted from `start`. By default, the period starts when the schedule is created, and never ends.
    */
   start?: Timestamp;
   end?: Timestamp;
   /**
-   * What each run does: a job or a graph of at most 10,000 nodes, without id,
-   * repeat and run_at.
+   * The work to submit for each occurrence: a job, or a graph of at most 10,000 nodes. Leave `id`, `repeat` and
+   * `run_at` unset.
    */
   work?: Submission;
   /**
-   * The second in which the schedule is created is one of its times, without jitter, unless that is
-   * outside of start and end. It has no effect on a schedule that exists, or that Apply
-   * has deleted and brings back.
+   * If true, the schedule has an additional occurrence, without jitter, in the second when it is created, provided that
+   * this is between `start` and `end`. Ignored for an existing schedule, and for one that Apply deleted and now
+   * restores.
    */
   runOnCreate?: boolean;
 }
 
-/** Fire is a time of a schedule, or several missed ones in a row. */
+/** Fire records one schedule occurrence, or several consecutive missed occurrences. */
 export interface Fire {
   at?: Timestamp;
   fate?: Fate;
   /** The run that was started, or joined. */
   workflowId?: string;
-  /** When it was decided: a run started so much later than `at`. */
+  /** When the engine determined the status. For a started run, the difference from `at` is the start delay. */
   decidedAt?: Timestamp;
-  /** Why it did not start, or waits. */
+  /** Why the occurrence did not start, or is waiting. */
   reason?: string;
-  /** Number of times, of which `at` is the last and `since` the first. */
+  /** The number of occurrences that this entry covers. The first was at `since`, and the last at `at`. */
   times?: Int64;
   since?: Timestamp;
-  /** Started by Trigger: `at` is no time of the schedule. */
+  /** True if Trigger started the run. `at` is then not a scheduled time. */
   triggered?: boolean;
-  /** Started by Backfill. */
+  /** True if Backfill started the run. */
   backfilled?: boolean;
   /**
-   * Of the run that was started or joined: running, succeeded, failed or cancelled.
-   * Unset: there is none, or it is no longer kept.
+   * The state of the run that was started or joined: running, succeeded, failed or cancelled. Unset if there is no run,
+   * or the run is no longer retained.
    */
   state?: State;
 }
 
-/** NextTime is a time to come. */
+/** NextTime is an upcoming occurrence. */
 export interface NextTime {
   at?: Timestamp;
-  /**
-   * A change of clocks moved it: the clock never shows the time that the
-   * expression names.
-   */
+  /** True if the occurrence was moved because a clock change, such as daylight saving time, skips the scheduled time. */
   moved?: boolean;
 }
 
-/** ScheduleView is a schedule as people see it. */
+/** ScheduleView holds a schedule's definition and current status. */
 export interface ScheduleView {
   schedule?: Schedule;
-  /** The owner that Apply named; empty: none. */
+  /** The owner that was passed to Apply, if any. */
   owner?: string;
-  /** The expression in words, as in "every weekday at 02:30". */
+  /** A description of the cron expression, such as "every weekday at 02:30". */
   words?: string;
   createdAt?: Timestamp;
   changedAt?: Timestamp;
-  /** Unset: not paused. */
+  /** Unset if the schedule is not paused. */
   pausedAt?: Timestamp;
   next?: NextTime[];
-  /** The latest ones, newest first, at most 20. */
+  /** The most recent occurrences, newest first, at most 20. */
   fires?: Fire[];
-  /** Runs that go on, and times that wait. */
+  /** The IDs of the runs in progress, and the number of waiting occurrences. */
   running?: string[];
   waiting?: number;
-  /** Who paused it, and the note that they left. */
+  /** Who paused the schedule, and their note. */
   pausedBy?: string;
   pauseNote?: string;
-  /** Every change of the schedule gives it another version. A pause does not. */
+  /** A version that changes whenever the schedule is modified. Pausing does not change it. */
   version?: string;
-  /**
-   * Where it does something else than it seems to say, as "field: problem; way out".
-   * List leaves them out.
-   */
+  /** Warnings about settings that may not behave as expected, in the form "field: problem; remedy". Omitted by List. */
   warnings?: string[];
-  /**
-   * Why no run can start although none is at work: an earlier one waits for the next
-   * attempt of a job. Empty: that is not so.
-   */
+  /** An explanation, if no new run can start because an earlier run is idle, waiting to retry a job. Otherwise empty. */
   blocked?: string;
-  /** How many of the waiting times belong to a backfill, and the first and the last of those. */
+  /** The number of waiting occurrences that belong to a backfill, and the times of the first and the last of them. */
   backfillLeft?: number;
   backfillNext?: Timestamp;
   backfillLast?: Timestamp;
@@ -4503,30 +4771,30 @@ export interface ScheduleView {
 export interface ScheduleServicePutRequest {
   schedule?: Schedule;
   /**
-   * What the caller put last does not count: its schedule replaces edits that
-   * others made since. Programs leave it unset, so that a restart keeps edits.
+   * If true, the schedule is replaced even if it is unchanged since the caller's last Put, which discards edits that
+   * others made in the meantime. Applications should leave this unset, so that a restart preserves those edits.
    */
   overwrite?: boolean;
   /**
-   * The version that the change was made from. If the schedule has another one by
-   * now, the call is refused with aborted. "new": there was no schedule of this
-   * name; if there is one, already_exists. Empty: whatever there is.
+   * The expected version, for optimistic concurrency control. If the schedule has a different version, the request
+   * fails with the code aborted. Pass "new" to fail with already_exists if the schedule exists. If empty, the version
+   * is not checked.
    */
   version?: string;
 }
 
 export interface ScheduleServicePutResponse {
-  /** False: nothing had changed since the caller's last Put. */
+  /** False if nothing changed since the caller's last Put. */
   changed?: boolean;
   schedule?: ScheduleView;
 }
 
 export interface ScheduleServiceApplyRequest {
-  /** 1 to 200 bytes. */
+  /** The name of the schedules' owner, 1 to 200 bytes. */
   owner?: string;
-  /** At most 10,000. */
+  /** All of the owner's schedules, at most 10,000. */
   schedules?: Schedule[];
-  /** Only say what would change. */
+  /** If true, the changes are reported but not applied. */
   dryRun?: boolean;
 }
 
@@ -4534,7 +4802,7 @@ export interface ScheduleServiceApplyResponse {
   created?: string[];
   changed?: string[];
   deleted?: string[];
-  /** About the schedules of the request, in their order. */
+  /** Warnings about the schedules, in request order. */
   warnings?: ScheduleWarning[];
 }
 
@@ -4553,27 +4821,27 @@ export interface ScheduleServiceGetResponse {
 }
 
 export interface ScheduleServiceListRequest {
-  /** Words in the name, in upper or lower case. Empty: all. */
+  /** Text to search for in schedule names, ignoring case. If empty, all names match. */
   search?: string;
   owner?: string;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
 }
 
 export interface ScheduleServiceListResponse {
-  /** Their work is left out. */
+  /** The schedules, without their `work` field. */
   schedules?: ScheduleView[];
   nextPageToken?: string;
 }
 
 export interface ScheduleServiceRunsRequest {
   name?: string;
-  /** Empty: all. */
+  /** If empty, this filter is not applied. */
   fates?: Fate[];
   from?: Timestamp;
   to?: Timestamp;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
 }
@@ -4584,9 +4852,9 @@ export interface ScheduleServiceRunsResponse {
 }
 
 export interface ScheduleServicePreviewRequest {
-  /** Only cron, zone, start and end must be right. The rest counts for the warnings. */
+  /** Only `cron`, `zone`, `start` and `end` must be valid. The other fields affect only the warnings. */
   schedule?: Schedule;
-  /** 1 to 100. 0: 10. */
+  /** The maximum number of results to return, 1 to 100. If 0, the default of 10 is used. */
   times?: number;
 }
 
@@ -4598,43 +4866,43 @@ export interface ScheduleServicePreviewResponse {
 }
 
 export interface ScheduleServiceCalendarRequest {
-  /** Unset: now, and a week later. At most 31 days. */
+  /** The time range, at most 31 days. `from` defaults to now, and `to` defaults to one week later. */
   from?: Timestamp;
   to?: Timestamp;
 }
 
 export interface CalendarEntry {
   name?: string;
-  /** Times in a row of the same hour are one entry: the first, and how many. */
+  /** Consecutive occurrences in the same hour share one entry. `at` is the first occurrence, and `times` is their count. */
   at?: Timestamp;
   times?: number;
 }
 
 export interface ScheduleServiceCalendarResponse {
-  /** By time, at most 5,000. */
+  /** The entries in chronological order, at most 5,000. */
   entries?: CalendarEntry[];
-  /** There are more entries than those given. */
+  /** True if `entries` was truncated. */
   more?: boolean;
 }
 
 export interface ScheduleServiceTriggerRequest {
   name?: string;
   /**
-   * UUIDv7 of the run, chosen by the caller, which makes the call safe to
-   * repeat. Empty: the engine chooses.
+   * A UUIDv7 for the run, chosen by the caller, which makes the request idempotent. If empty, the engine generates an
+   * ID.
    */
   workflowId?: string;
 }
 
 export interface ScheduleServiceTriggerResponse {
   workflowId?: string;
-  /** Another run held the unique key: this is that run. */
+  /** True if another run held the unique key. workflow_id then identifies that run. */
   joined?: boolean;
 }
 
 export interface ScheduleServicePauseRequest {
   name?: string;
-  /** Why, for the record. */
+  /** The reason to record for this action. */
   note?: string;
 }
 
@@ -4643,7 +4911,7 @@ export interface ScheduleServicePauseResponse {
 
 export interface ScheduleServiceResumeRequest {
   name?: string;
-  /** Also start the newest time that passed in the pause. */
+  /** If true, the most recent occurrence during the pause is also started. */
   catchUp?: boolean;
 }
 
@@ -4659,20 +4927,20 @@ export interface ScheduleServiceDeleteResponse {
 
 export interface ScheduleServiceBackfillRequest {
   name?: string;
-  /** Times from then on, and before then. Unset: until now. */
+  /** The time range to backfill, from `from` (inclusive) to `to` (exclusive). `to` defaults to now. */
   from?: Timestamp;
   to?: Timestamp;
   /**
-   * How the runs go beside each other and beside others. Unset: one at a time,
-   * whatever the schedule says.
+   * Controls how the backfilled runs overlap with each other and with the schedule's other runs. If unset, they run one
+   * at a time, regardless of the schedule's own setting.
    */
   overlap?: Overlap;
-  /** Only count. */
+  /** If true, the occurrences are counted but not started. */
   dryRun?: boolean;
 }
 
 export interface ScheduleServiceBackfillResponse {
-  /** How many times will start. */
+  /** The number of occurrences that will start. */
   times?: number;
 }
 
@@ -4681,7 +4949,7 @@ export interface ScheduleServiceStopBackfillRequest {
 }
 
 export interface ScheduleServiceStopBackfillResponse {
-  /** How many times were removed. */
+  /** The number of occurrences that were removed. */
   times?: number;
 }
 
@@ -4690,25 +4958,25 @@ export interface Session {
   worker?: string;
   /** The worker's process, as reported by the worker. */
   process?: string;
-  /** Lost: its jobs are being handed to others. */
+  /** True if the session was lost, and its jobs are being reassigned to other workers. */
   closing?: boolean;
   draining?: boolean;
-  /** Jobs it runs now. */
+  /** The number of jobs that the worker is running. */
   running?: number;
-  /** Jobs it takes at once; 0: not known. */
+  /** The number of jobs that the worker can run concurrently, or 0 if unknown. */
   slots?: number;
   queues?: string[];
   kinds?: string[];
-  /** Unset if this node is not the leader, or has heard none. */
+  /** The time since the last heartbeat. Unset if this node is not the leader, or has not received a heartbeat. */
   heartbeatAge?: Duration;
   openedAt?: Timestamp;
   version?: string;
-  /** Jobs it runs, oldest first, at most 20. */
+  /** The worker's running jobs, oldest first, at most 20. */
   jobs?: Job[];
 }
 
 export interface SessionServiceListRequest {
-  /** Only this session, with all the jobs it runs (at most 1,000). */
+  /** If set, only this session is returned, with up to 1,000 of its running jobs. */
   session?: Int64;
 }
 
@@ -4724,52 +4992,52 @@ export interface SessionServiceDrainResponse {
 }
 
 export interface StatsServiceKindsRequest {
-  /** Length of the periods, 1 to 60. 0: 5. The present minute is added. */
+  /** The length of each period in minutes, 1 to 60. If 0, the default of 5 is used. The current partial minute is added. */
   minutes?: number;
-  /** Only the jobs of this queue. Empty: all. */
+  /** If set, only jobs in this queue are counted. */
   queue?: string;
-  /** Only the kinds whose names contain this, in any case. */
+  /** Filters kinds by a case-insensitive substring of their name. */
   search?: string;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   limit?: number;
 }
 
 export interface StatsServiceKindsResponse {
-  /** Those that got slower first, then by their failed attempts, then by all. */
+  /** Kinds that have slowed down come first. The list is then sorted by failed attempts, and then by total attempts. */
   kinds?: KindStats[];
-  /** How many more there are. */
+  /** The number of additional kinds that were omitted. */
   more?: number;
 }
 
-/** KindStats has no period in which no attempt of the kind ended. */
+/** KindStats holds the statistics for one job kind. A period is unset if no attempt finished in it. */
 export interface KindStats {
   kind?: string;
   now?: KindPeriod;
   /**
-   * An hour earlier. If no attempt ended then, it begins with the first one
-   * that has ended since, and may be shorter.
+   * The period one hour earlier. If no attempt finished then, the period instead starts at the next finished attempt,
+   * and may be shorter.
    */
   hourEarlier?: KindPeriod;
   dayEarlier?: KindPeriod;
   /**
-   * How many times as long the attempts run as in an earlier period, if that is
-   * at least twice as long and 10 ms more. Otherwise 0. Medians count from 3
-   * attempts in both periods, the 95th percentiles from 20.
+   * The factor by which attempts have slowed down compared with an earlier period. It is 0 unless they take at least
+   * twice as long and at least 10 ms longer. Medians are compared if both periods have at least 3 attempts, and 95th
+   * percentiles if both have at least 20.
    */
   slower?: number;
 }
 
 export interface KindPeriod {
-  /** The first minute in which an attempt ended. */
+  /** The first minute in which an attempt finished. */
   from?: Timestamp;
-  /** Attempts. A failed one was its job's last; a retried one failed, and was not. */
+  /** Attempt counts. A failure counts as `failed` if it was the job's last attempt, and otherwise as `retried`. */
   succeeded?: Int64;
   failed?: Int64;
   retried?: Int64;
   cancelled?: Int64;
   /**
-   * The median and the 95th percentile of how long attempts waited once they
-   * were due, and of how long they ran. They may be 6% off. Unset: not known.
+   * The median and 95th percentile of the attempts' queue wait time (measured from when they were due) and run time.
+   * The values are accurate to within 6%, and are unset if unknown.
    */
   waitP50?: Duration;
   waitP95?: Duration;
@@ -4778,10 +5046,10 @@ export interface KindPeriod {
 }
 
 export interface StatsServiceHistoryRequest {
-  /** Both unset: the last 24 hours. At most 366 days. */
+  /** The time range, at most 366 days. If both fields are unset, it is the last 24 hours. */
   from?: Timestamp;
   to?: Timestamp;
-  /** Largest number of points to return, 1 to 2000. 0: 300. */
+  /** The maximum number of points to return, 1 to 2000. If 0, the default of 300 is used. */
   points?: number;
   queue?: string;
   kind?: string;
@@ -4793,23 +5061,20 @@ export interface StatsServiceHistoryResponse {
    * zeros.
    */
   points?: Minute[];
-  /**
-   * Width of a point in minutes. Points that begin more than two days ago are
-   * of whole hours.
-   */
+  /** The width of each point in minutes. Points that start more than two days ago cover whole hours. */
   widthMinutes?: number;
 }
 
 export interface StatsServiceFailuresRequest {
   kind?: string;
   queue?: string;
-  /** 1 to 500. 0: 50. */
+  /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   limit?: number;
 }
 
 export interface StatsServiceFailuresResponse {
   groups?: FailureGroup[];
-  /** How far back the search got, if it ran out of its budget. */
+  /** How far back the search reached, if it stopped at its scan limit. */
   searchedBackTo?: Timestamp;
 }
 
@@ -4818,9 +5083,9 @@ export interface StatsServiceDatabaseRequest {
 
 export interface DatabaseTable {
   name?: string;
-  /** With its indexes, of all days. */
+  /** The table's size, including its indexes and all daily partitions. */
   bytes?: Int64;
-  /** Estimated. */
+  /** The estimated row count. */
   rows?: Int64;
 }
 
@@ -4830,9 +5095,8 @@ export interface StatsServiceDatabaseResponse {
   maxConnections?: number;
   bytes?: Int64;
   /**
-   * Age of the oldest open transaction of this database, and what it runs or ran
-   * last; unset: there is none. It keeps dead rows from being cleared away.
-   * Prepared transactions count too.
+   * The age of the oldest open transaction in this database, and its current or last statement. Unset if there is none.
+   * Prepared transactions are included. An open transaction prevents Postgres from vacuuming dead rows.
    */
   oldestTransaction?: Duration;
   oldestTransactionWhat?: string;

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -47,18 +49,17 @@ const (
 
 // ApprovalServiceClient is a client for the heddle.v1.ApprovalService service.
 type ApprovalServiceClient interface {
-	// List returns the questions that wait for an answer, the most urgent first.
+	// List returns the pending approvals, most urgent first.
 	List(context.Context, *connect.Request[v1.ApprovalServiceListRequest]) (*connect.Response[v1.ApprovalServiceListResponse], error)
-	// Decide answers a question. If the node has not been reached yet, the answer is kept.
-	// The first answer counts; who answers later learns what has become of the node.
+	// Decide approves or rejects a request. If the workflow has not reached the approval yet, the answer is buffered.
+	// Only the first answer takes effect. Later requests return the node's resulting state.
 	Decide(context.Context, *connect.Request[v1.ApprovalServiceDecideRequest]) (*connect.Response[v1.ApprovalServiceDecideResponse], error)
-	// Link makes a link by which somebody without an account can answer, once. It needs
-	// the engines' setting --public-url. A caller with the role worker needs to have or
-	// have had a lease in the workflow.
+	// Link creates a single-use link that lets someone without an account answer an approval. The engines must be
+	// configured with --public-url. A caller with the worker role must hold, or have held, a lease in the workflow.
 	Link(context.Context, *connect.Request[v1.ApprovalServiceLinkRequest]) (*connect.Response[v1.ApprovalServiceLinkResponse], error)
-	// Open returns the question of a link. It takes no account.
+	// Open returns the question for an approval link. It does not require a login.
 	Open(context.Context, *connect.Request[v1.ApprovalServiceOpenRequest]) (*connect.Response[v1.ApprovalServiceOpenResponse], error)
-	// Answer answers the question of a link. It takes no account.
+	// Answer submits a decision through an approval link. It does not require a login.
 	Answer(context.Context, *connect.Request[v1.ApprovalServiceAnswerRequest]) (*connect.Response[v1.ApprovalServiceAnswerResponse], error)
 }
 
@@ -144,18 +145,17 @@ func (c *approvalServiceClient) Answer(ctx context.Context, req *connect.Request
 
 // ApprovalServiceHandler is an implementation of the heddle.v1.ApprovalService service.
 type ApprovalServiceHandler interface {
-	// List returns the questions that wait for an answer, the most urgent first.
+	// List returns the pending approvals, most urgent first.
 	List(context.Context, *connect.Request[v1.ApprovalServiceListRequest]) (*connect.Response[v1.ApprovalServiceListResponse], error)
-	// Decide answers a question. If the node has not been reached yet, the answer is kept.
-	// The first answer counts; who answers later learns what has become of the node.
+	// Decide approves or rejects a request. If the workflow has not reached the approval yet, the answer is buffered.
+	// Only the first answer takes effect. Later requests return the node's resulting state.
 	Decide(context.Context, *connect.Request[v1.ApprovalServiceDecideRequest]) (*connect.Response[v1.ApprovalServiceDecideResponse], error)
-	// Link makes a link by which somebody without an account can answer, once. It needs
-	// the engines' setting --public-url. A caller with the role worker needs to have or
-	// have had a lease in the workflow.
+	// Link creates a single-use link that lets someone without an account answer an approval. The engines must be
+	// configured with --public-url. A caller with the worker role must hold, or have held, a lease in the workflow.
 	Link(context.Context, *connect.Request[v1.ApprovalServiceLinkRequest]) (*connect.Response[v1.ApprovalServiceLinkResponse], error)
-	// Open returns the question of a link. It takes no account.
+	// Open returns the question for an approval link. It does not require a login.
 	Open(context.Context, *connect.Request[v1.ApprovalServiceOpenRequest]) (*connect.Response[v1.ApprovalServiceOpenResponse], error)
-	// Answer answers the question of a link. It takes no account.
+	// Answer submits a decision through an approval link. It does not require a login.
 	Answer(context.Context, *connect.Request[v1.ApprovalServiceAnswerRequest]) (*connect.Response[v1.ApprovalServiceAnswerResponse], error)
 }
 

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -39,7 +41,7 @@ const (
 
 // AuditServiceClient is a client for the heddle.v1.AuditService service.
 type AuditServiceClient interface {
-	// List returns the entries of the audit that match all conditions of the request, newest first.
+	// List returns the audit log entries that match all conditions in the request, newest first.
 	List(context.Context, *connect.Request[v1.AuditServiceListRequest]) (*connect.Response[v1.AuditServiceListResponse], error)
 }
 
@@ -76,7 +78,7 @@ func (c *auditServiceClient) List(ctx context.Context, req *connect.Request[v1.A
 
 // AuditServiceHandler is an implementation of the heddle.v1.AuditService service.
 type AuditServiceHandler interface {
-	// List returns the entries of the audit that match all conditions of the request, newest first.
+	// List returns the audit log entries that match all conditions in the request, newest first.
 	List(context.Context, *connect.Request[v1.AuditServiceListRequest]) (*connect.Response[v1.AuditServiceListResponse], error)
 }
 

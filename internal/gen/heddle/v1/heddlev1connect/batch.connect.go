@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -45,16 +47,15 @@ const (
 
 // BatchServiceClient is a client for the heddle.v1.BatchService service.
 type BatchServiceClient interface {
-	// List returns batches page by page, newest workflow first. The counts
-	// include the members that have ended or are running; other open members only
-	// if there are few of them. A page may be short or even empty although there
-	// is another one after it.
+	// List pages through batches, newest workflow first. The counts always include finished and running members, but
+	// include other unfinished members only if there are few of them. A page may be short or empty even if more pages
+	// follow.
 	List(context.Context, *connect.Request[v1.BatchServiceListRequest]) (*connect.Response[v1.BatchServiceListResponse], error)
 	Get(context.Context, *connect.Request[v1.BatchServiceGetRequest]) (*connect.Response[v1.BatchServiceGetResponse], error)
-	// Forecast says when a batch or a workflow will end, and which resources hold its jobs back. It assumes
-	// that all open jobs run, and that no further attempt fails.
+	// Forecast estimates when a batch or workflow will finish, and reports which resources are delaying its jobs. It
+	// assumes that all unfinished jobs will run, and that no more attempts will fail.
 	Forecast(context.Context, *connect.Request[v1.BatchServiceForecastRequest]) (*connect.Response[v1.BatchServiceForecastResponse], error)
-	// Groups the failed jobs of a batch, a workflow or a card by kind and error.
+	// Failures groups the failed jobs of a batch, workflow or graph card by kind and error.
 	Failures(context.Context, *connect.Request[v1.BatchServiceFailuresRequest]) (*connect.Response[v1.BatchServiceFailuresResponse], error)
 }
 
@@ -130,16 +131,15 @@ func (c *batchServiceClient) Failures(ctx context.Context, req *connect.Request[
 
 // BatchServiceHandler is an implementation of the heddle.v1.BatchService service.
 type BatchServiceHandler interface {
-	// List returns batches page by page, newest workflow first. The counts
-	// include the members that have ended or are running; other open members only
-	// if there are few of them. A page may be short or even empty although there
-	// is another one after it.
+	// List pages through batches, newest workflow first. The counts always include finished and running members, but
+	// include other unfinished members only if there are few of them. A page may be short or empty even if more pages
+	// follow.
 	List(context.Context, *connect.Request[v1.BatchServiceListRequest]) (*connect.Response[v1.BatchServiceListResponse], error)
 	Get(context.Context, *connect.Request[v1.BatchServiceGetRequest]) (*connect.Response[v1.BatchServiceGetResponse], error)
-	// Forecast says when a batch or a workflow will end, and which resources hold its jobs back. It assumes
-	// that all open jobs run, and that no further attempt fails.
+	// Forecast estimates when a batch or workflow will finish, and reports which resources are delaying its jobs. It
+	// assumes that all unfinished jobs will run, and that no more attempts will fail.
 	Forecast(context.Context, *connect.Request[v1.BatchServiceForecastRequest]) (*connect.Response[v1.BatchServiceForecastResponse], error)
-	// Groups the failed jobs of a batch, a workflow or a card by kind and error.
+	// Failures groups the failed jobs of a batch, workflow or graph card by kind and error.
 	Failures(context.Context, *connect.Request[v1.BatchServiceFailuresRequest]) (*connect.Response[v1.BatchServiceFailuresResponse], error)
 }
 

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -61,15 +63,14 @@ const (
 
 // ClusterServiceClient is a client for the heddle.v1.ClusterService service.
 type ClusterServiceClient interface {
-	// Status returns what the node that answers knows, and what the other members
-	// report about themselves.
+	// Status returns the responding node's view of the cluster, and the status that each other member reports.
 	Status(context.Context, *connect.Request[v1.ClusterServiceStatusRequest]) (*connect.Response[v1.ClusterServiceStatusResponse], error)
-	// Remove takes a member out of the cluster for good.
+	// Remove permanently removes a member from the cluster.
 	Remove(context.Context, *connect.Request[v1.ClusterServiceRemoveRequest]) (*connect.Response[v1.ClusterServiceRemoveResponse], error)
-	// Transfer hands the leadership to another voter.
+	// Transfer transfers leadership to another voter.
 	Transfer(context.Context, *connect.Request[v1.ClusterServiceTransferRequest]) (*connect.Response[v1.ClusterServiceTransferResponse], error)
-	// Adopt makes this cluster the owner of its database. It is for a database
-	// that belonged to another cluster, whose Raft data is lost for good.
+	// Adopt makes this cluster the owner of its database. Use it if the database belonged to another cluster whose Raft
+	// data is permanently lost.
 	Adopt(context.Context, *connect.Request[v1.ClusterServiceAdoptRequest]) (*connect.Response[v1.ClusterServiceAdoptResponse], error)
 }
 
@@ -142,15 +143,14 @@ func (c *clusterServiceClient) Adopt(ctx context.Context, req *connect.Request[v
 
 // ClusterServiceHandler is an implementation of the heddle.v1.ClusterService service.
 type ClusterServiceHandler interface {
-	// Status returns what the node that answers knows, and what the other members
-	// report about themselves.
+	// Status returns the responding node's view of the cluster, and the status that each other member reports.
 	Status(context.Context, *connect.Request[v1.ClusterServiceStatusRequest]) (*connect.Response[v1.ClusterServiceStatusResponse], error)
-	// Remove takes a member out of the cluster for good.
+	// Remove permanently removes a member from the cluster.
 	Remove(context.Context, *connect.Request[v1.ClusterServiceRemoveRequest]) (*connect.Response[v1.ClusterServiceRemoveResponse], error)
-	// Transfer hands the leadership to another voter.
+	// Transfer transfers leadership to another voter.
 	Transfer(context.Context, *connect.Request[v1.ClusterServiceTransferRequest]) (*connect.Response[v1.ClusterServiceTransferResponse], error)
-	// Adopt makes this cluster the owner of its database. It is for a database
-	// that belonged to another cluster, whose Raft data is lost for good.
+	// Adopt makes this cluster the owner of its database. Use it if the database belonged to another cluster whose Raft
+	// data is permanently lost.
 	Adopt(context.Context, *connect.Request[v1.ClusterServiceAdoptRequest]) (*connect.Response[v1.ClusterServiceAdoptResponse], error)
 }
 
@@ -223,23 +223,21 @@ func (UnimplementedClusterServiceHandler) Adopt(context.Context, *connect.Reques
 
 // PeerServiceClient is a client for the heddle.v1.PeerService service.
 type PeerServiceClient interface {
-	// Meet asks a node who it is; fresh nodes find each other by it.
+	// Meet returns a node's identity. New nodes use it to find their peers.
 	Meet(context.Context, *connect.Request[v1.PeerServiceMeetRequest]) (*connect.Response[v1.PeerServiceMeetResponse], error)
-	// Join asks the leader to take a node in, or to note its new address. A node
-	// that does not lead passes it on.
+	// Join asks the leader to add a node to the cluster, or to update the node's address. Other nodes forward the request
+	// to the leader.
 	Join(context.Context, *connect.Request[v1.PeerServiceJoinRequest]) (*connect.Response[v1.PeerServiceJoinResponse], error)
-	// Hint tells the leader what another node has committed.
+	// Hint notifies the leader of work that another node has committed.
 	Hint(context.Context, *connect.Request[v1.PeerServiceHintRequest]) (*connect.Response[v1.PeerServiceHintResponse], error)
-	// Describe is what this very node knows: the part of ClusterService.Status
-	// for which others are asked.
+	// Describe returns the receiving node's local status. ClusterService.Status calls it on the other members.
 	Describe(context.Context, *connect.Request[v1.PeerServiceDescribeRequest]) (*connect.Response[v1.PeerServiceDescribeResponse], error)
-	// Reach is answered if the database answers this very node now. A leader that
-	// it does not answer asks the others.
+	// Reach succeeds if the receiving node can currently reach the database. A leader that cannot reach the database
+	// calls it on the other nodes.
 	Reach(context.Context, *connect.Request[v1.PeerServiceReachRequest]) (*connect.Response[v1.PeerServiceReachResponse], error)
-	// Replace asks the leader to let a submission take the place of the run that
-	// holds its unique key.
+	// Replace asks the leader to replace the run that holds a unique key with a new submission.
 	Replace(context.Context, *connect.Request[v1.PeerServiceReplaceRequest]) (*connect.Response[v1.PeerServiceReplaceResponse], error)
-	// ReloadKinds is answered once this very node has read the stored defaults of kinds again.
+	// ReloadKinds returns once the receiving node has reloaded the stored kind defaults.
 	ReloadKinds(context.Context, *connect.Request[v1.PeerServiceReloadKindsRequest]) (*connect.Response[v1.PeerServiceReloadKindsResponse], error)
 }
 
@@ -348,23 +346,21 @@ func (c *peerServiceClient) ReloadKinds(ctx context.Context, req *connect.Reques
 
 // PeerServiceHandler is an implementation of the heddle.v1.PeerService service.
 type PeerServiceHandler interface {
-	// Meet asks a node who it is; fresh nodes find each other by it.
+	// Meet returns a node's identity. New nodes use it to find their peers.
 	Meet(context.Context, *connect.Request[v1.PeerServiceMeetRequest]) (*connect.Response[v1.PeerServiceMeetResponse], error)
-	// Join asks the leader to take a node in, or to note its new address. A node
-	// that does not lead passes it on.
+	// Join asks the leader to add a node to the cluster, or to update the node's address. Other nodes forward the request
+	// to the leader.
 	Join(context.Context, *connect.Request[v1.PeerServiceJoinRequest]) (*connect.Response[v1.PeerServiceJoinResponse], error)
-	// Hint tells the leader what another node has committed.
+	// Hint notifies the leader of work that another node has committed.
 	Hint(context.Context, *connect.Request[v1.PeerServiceHintRequest]) (*connect.Response[v1.PeerServiceHintResponse], error)
-	// Describe is what this very node knows: the part of ClusterService.Status
-	// for which others are asked.
+	// Describe returns the receiving node's local status. ClusterService.Status calls it on the other members.
 	Describe(context.Context, *connect.Request[v1.PeerServiceDescribeRequest]) (*connect.Response[v1.PeerServiceDescribeResponse], error)
-	// Reach is answered if the database answers this very node now. A leader that
-	// it does not answer asks the others.
+	// Reach succeeds if the receiving node can currently reach the database. A leader that cannot reach the database
+	// calls it on the other nodes.
 	Reach(context.Context, *connect.Request[v1.PeerServiceReachRequest]) (*connect.Response[v1.PeerServiceReachResponse], error)
-	// Replace asks the leader to let a submission take the place of the run that
-	// holds its unique key.
+	// Replace asks the leader to replace the run that holds a unique key with a new submission.
 	Replace(context.Context, *connect.Request[v1.PeerServiceReplaceRequest]) (*connect.Response[v1.PeerServiceReplaceResponse], error)
-	// ReloadKinds is answered once this very node has read the stored defaults of kinds again.
+	// ReloadKinds returns once the receiving node has reloaded the stored kind defaults.
 	ReloadKinds(context.Context, *connect.Request[v1.PeerServiceReloadKindsRequest]) (*connect.Response[v1.PeerServiceReloadKindsResponse], error)
 }
 

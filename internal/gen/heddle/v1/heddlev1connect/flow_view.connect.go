@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -53,17 +55,21 @@ const (
 type FlowServiceClient interface {
 	// Get returns a flow with its latest calls and messages.
 	Get(context.Context, *connect.Request[v1.FlowServiceGetRequest]) (*connect.Response[v1.FlowServiceGetResponse], error)
-	// Runs returns the runs of a flow that was submitted alone: its live run, and those that Again has ended.
+	// Runs returns the runs of a standalone flow: its current run, and the earlier runs that continued as new (Again).
 	Runs(context.Context, *connect.Request[v1.FlowServiceRunsRequest]) (*connect.Response[v1.FlowServiceRunsResponse], error)
-	// Export returns open flows with all that their next round would read, so that other code can be tried on them.
-	// It refuses callers from whom payloads are hidden. A page has about 2 MiB of calls and messages and 8 MiB of
-	// arguments at most. Its last flow may exceed that, since each flow comes whole.
+	// Export returns unfinished flows with everything needed to replay them, so that you can test new code against them.
+	// It rejects callers who cannot view payloads.
+	//
+	// A page is limited to about 2 MiB of calls and messages, and 8 MiB of arguments. Flows are never split, so the last
+	// flow on a page may exceed these limits.
 	Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error)
-	// Standings counts the open flows by the calls at which they stand, and those that have ended with an open mark.
+	// Standings counts unfinished flows by their current call. It also counts finished flows whose compensation status
+	// needs attention.
 	Standings(context.Context, *connect.Request[v1.FlowServiceStandingsRequest]) (*connect.Response[v1.FlowServiceStandingsResponse], error)
-	// DropMessages takes unread messages out of a mailbox, as if the flow had rejected them.
+	// DropMessages removes unread messages from a mailbox, as if the flow had rejected them.
 	DropMessages(context.Context, *connect.Request[v1.FlowServiceDropMessagesRequest]) (*connect.Response[v1.FlowServiceDropMessagesResponse], error)
-	// RedirectMessages gives unread messages to another flow, or another signal. They come after those that are there.
+	// RedirectMessages moves unread messages to another flow or signal. They are queued after the destination's existing
+	// messages.
 	RedirectMessages(context.Context, *connect.Request[v1.FlowServiceRedirectMessagesRequest]) (*connect.Response[v1.FlowServiceRedirectMessagesResponse], error)
 }
 
@@ -165,17 +171,21 @@ func (c *flowServiceClient) RedirectMessages(ctx context.Context, req *connect.R
 type FlowServiceHandler interface {
 	// Get returns a flow with its latest calls and messages.
 	Get(context.Context, *connect.Request[v1.FlowServiceGetRequest]) (*connect.Response[v1.FlowServiceGetResponse], error)
-	// Runs returns the runs of a flow that was submitted alone: its live run, and those that Again has ended.
+	// Runs returns the runs of a standalone flow: its current run, and the earlier runs that continued as new (Again).
 	Runs(context.Context, *connect.Request[v1.FlowServiceRunsRequest]) (*connect.Response[v1.FlowServiceRunsResponse], error)
-	// Export returns open flows with all that their next round would read, so that other code can be tried on them.
-	// It refuses callers from whom payloads are hidden. A page has about 2 MiB of calls and messages and 8 MiB of
-	// arguments at most. Its last flow may exceed that, since each flow comes whole.
+	// Export returns unfinished flows with everything needed to replay them, so that you can test new code against them.
+	// It rejects callers who cannot view payloads.
+	//
+	// A page is limited to about 2 MiB of calls and messages, and 8 MiB of arguments. Flows are never split, so the last
+	// flow on a page may exceed these limits.
 	Export(context.Context, *connect.Request[v1.FlowServiceExportRequest]) (*connect.Response[v1.FlowServiceExportResponse], error)
-	// Standings counts the open flows by the calls at which they stand, and those that have ended with an open mark.
+	// Standings counts unfinished flows by their current call. It also counts finished flows whose compensation status
+	// needs attention.
 	Standings(context.Context, *connect.Request[v1.FlowServiceStandingsRequest]) (*connect.Response[v1.FlowServiceStandingsResponse], error)
-	// DropMessages takes unread messages out of a mailbox, as if the flow had rejected them.
+	// DropMessages removes unread messages from a mailbox, as if the flow had rejected them.
 	DropMessages(context.Context, *connect.Request[v1.FlowServiceDropMessagesRequest]) (*connect.Response[v1.FlowServiceDropMessagesResponse], error)
-	// RedirectMessages gives unread messages to another flow, or another signal. They come after those that are there.
+	// RedirectMessages moves unread messages to another flow or signal. They are queued after the destination's existing
+	// messages.
 	RedirectMessages(context.Context, *connect.Request[v1.FlowServiceRedirectMessagesRequest]) (*connect.Response[v1.FlowServiceRedirectMessagesResponse], error)
 }
 

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -43,8 +45,8 @@ const (
 
 // KindServiceClient is a client for the heddle.v1.KindService service.
 type KindServiceClient interface {
-	// Put replaces the defaults of a kind. Jobs that exist keep their options. When it returns, every engine that the leader
-	// can reach applies the new ones. It is safe to repeat, and needs engines that support stored defaults.
+	// Put replaces a kind's defaults. Existing jobs keep their options. By the time Put returns, every engine that the
+	// leader can reach uses the new defaults. Put is idempotent, and needs engines that support stored defaults.
 	Put(context.Context, *connect.Request[v1.KindServicePutRequest]) (*connect.Response[v1.KindServicePutResponse], error)
 	// List returns the stored defaults, sorted by kind.
 	List(context.Context, *connect.Request[v1.KindServiceListRequest]) (*connect.Response[v1.KindServiceListResponse], error)
@@ -109,8 +111,8 @@ func (c *kindServiceClient) Delete(ctx context.Context, req *connect.Request[v1.
 
 // KindServiceHandler is an implementation of the heddle.v1.KindService service.
 type KindServiceHandler interface {
-	// Put replaces the defaults of a kind. Jobs that exist keep their options. When it returns, every engine that the leader
-	// can reach applies the new ones. It is safe to repeat, and needs engines that support stored defaults.
+	// Put replaces a kind's defaults. Existing jobs keep their options. By the time Put returns, every engine that the
+	// leader can reach uses the new defaults. Put is idempotent, and needs engines that support stored defaults.
 	Put(context.Context, *connect.Request[v1.KindServicePutRequest]) (*connect.Response[v1.KindServicePutResponse], error)
 	// List returns the stored defaults, sorted by kind.
 	List(context.Context, *connect.Request[v1.KindServiceListRequest]) (*connect.Response[v1.KindServiceListResponse], error)

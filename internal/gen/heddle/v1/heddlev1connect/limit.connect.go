@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -49,19 +51,19 @@ const (
 
 // LimitServiceClient is a client for the heddle.v1.LimitService service.
 type LimitServiceClient interface {
-	// List returns all rules, by match.
+	// List returns all rules, sorted by `match`.
 	List(context.Context, *connect.Request[v1.LimitServiceListRequest]) (*connect.Response[v1.LimitServiceListResponse], error)
-	// Put creates a rule, or replaces the whole rule of that match. It counts at
-	// once, and stops no running job. A program that puts the same as last time
-	// leaves alone what somebody has overwritten since.
+	// Put creates a rule, or replaces the entire rule with the same `match`. The rule takes effect immediately, but does
+	// not stop running jobs. If an application sends the same rule as last time, any manual override made since then is
+	// kept.
 	Put(context.Context, *connect.Request[v1.LimitServicePutRequest]) (*connect.Response[v1.LimitServicePutResponse], error)
 	Delete(context.Context, *connect.Request[v1.LimitServiceDeleteRequest]) (*connect.Response[v1.LimitServiceDeleteResponse], error)
-	// Close lets no job start that uses a resource, until it opens. Then one may
-	// run, and one more for each that ends.
+	// Close temporarily prevents all jobs that use a resource from starting. When the resource reopens, its concurrency
+	// starts at one, and increases by one for each job that finishes.
 	Close(context.Context, *connect.Request[v1.LimitServiceCloseRequest]) (*connect.Response[v1.LimitServiceCloseResponse], error)
-	// Open ends that at once.
+	// Open reopens a closed resource immediately.
 	Open(context.Context, *connect.Request[v1.LimitServiceOpenRequest]) (*connect.Response[v1.LimitServiceOpenResponse], error)
-	// Resources returns what waiting and running jobs use, fullest first.
+	// Resources returns the resources that waiting and running jobs use, most heavily utilized first.
 	Resources(context.Context, *connect.Request[v1.LimitServiceResourcesRequest]) (*connect.Response[v1.LimitServiceResourcesResponse], error)
 }
 
@@ -159,19 +161,19 @@ func (c *limitServiceClient) Resources(ctx context.Context, req *connect.Request
 
 // LimitServiceHandler is an implementation of the heddle.v1.LimitService service.
 type LimitServiceHandler interface {
-	// List returns all rules, by match.
+	// List returns all rules, sorted by `match`.
 	List(context.Context, *connect.Request[v1.LimitServiceListRequest]) (*connect.Response[v1.LimitServiceListResponse], error)
-	// Put creates a rule, or replaces the whole rule of that match. It counts at
-	// once, and stops no running job. A program that puts the same as last time
-	// leaves alone what somebody has overwritten since.
+	// Put creates a rule, or replaces the entire rule with the same `match`. The rule takes effect immediately, but does
+	// not stop running jobs. If an application sends the same rule as last time, any manual override made since then is
+	// kept.
 	Put(context.Context, *connect.Request[v1.LimitServicePutRequest]) (*connect.Response[v1.LimitServicePutResponse], error)
 	Delete(context.Context, *connect.Request[v1.LimitServiceDeleteRequest]) (*connect.Response[v1.LimitServiceDeleteResponse], error)
-	// Close lets no job start that uses a resource, until it opens. Then one may
-	// run, and one more for each that ends.
+	// Close temporarily prevents all jobs that use a resource from starting. When the resource reopens, its concurrency
+	// starts at one, and increases by one for each job that finishes.
 	Close(context.Context, *connect.Request[v1.LimitServiceCloseRequest]) (*connect.Response[v1.LimitServiceCloseResponse], error)
-	// Open ends that at once.
+	// Open reopens a closed resource immediately.
 	Open(context.Context, *connect.Request[v1.LimitServiceOpenRequest]) (*connect.Response[v1.LimitServiceOpenResponse], error)
-	// Resources returns what waiting and running jobs use, fullest first.
+	// Resources returns the resources that waiting and running jobs use, most heavily utilized first.
 	Resources(context.Context, *connect.Request[v1.LimitServiceResourcesRequest]) (*connect.Response[v1.LimitServiceResourcesResponse], error)
 }
 

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -41,11 +43,10 @@ const (
 
 // LiveServiceClient is a client for the heddle.v1.LiveService service.
 type LiveServiceClient interface {
-	// Watch sends what a view shows: at once, then after changes, at most four
-	// times a second, and at least every 10 s.
+	// Watch streams snapshots of a view. It sends one immediately and then after changes, at most four times a second and
+	// at least every 10 s.
 	Watch(context.Context, *connect.Request[v1.LiveServiceWatchRequest]) (*connect.ServerStreamForClient[v1.LiveServiceWatchResponse], error)
-	// Look returns one message of Watch, for clients that cannot keep a stream
-	// open.
+	// Look returns a single snapshot, for clients that cannot keep a Watch stream open.
 	Look(context.Context, *connect.Request[v1.LiveServiceLookRequest]) (*connect.Response[v1.LiveServiceLookResponse], error)
 }
 
@@ -94,11 +95,10 @@ func (c *liveServiceClient) Look(ctx context.Context, req *connect.Request[v1.Li
 
 // LiveServiceHandler is an implementation of the heddle.v1.LiveService service.
 type LiveServiceHandler interface {
-	// Watch sends what a view shows: at once, then after changes, at most four
-	// times a second, and at least every 10 s.
+	// Watch streams snapshots of a view. It sends one immediately and then after changes, at most four times a second and
+	// at least every 10 s.
 	Watch(context.Context, *connect.Request[v1.LiveServiceWatchRequest], *connect.ServerStream[v1.LiveServiceWatchResponse]) error
-	// Look returns one message of Watch, for clients that cannot keep a stream
-	// open.
+	// Look returns a single snapshot, for clients that cannot keep a Watch stream open.
 	Look(context.Context, *connect.Request[v1.LiveServiceLookRequest]) (*connect.Response[v1.LiveServiceLookResponse], error)
 }
 

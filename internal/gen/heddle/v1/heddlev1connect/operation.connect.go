@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -51,14 +53,14 @@ const (
 type OperationServiceClient interface {
 	// Count returns how many jobs an operation would apply to, up to 1,000,000.
 	Count(context.Context, *connect.Request[v1.OperationServiceCountRequest]) (*connect.Response[v1.OperationServiceCountResponse], error)
-	// Plan says what commands would do, or why they would be refused. It changes nothing and takes no locks.
+	// Plan is a dry run: it reports what commands would do, or why they would be rejected. It changes nothing and takes
+	// no locks.
 	Plan(context.Context, *connect.Request[v1.OperationServicePlanRequest]) (*connect.Response[v1.OperationServicePlanResponse], error)
 	Start(context.Context, *connect.Request[v1.OperationServiceStartRequest]) (*connect.Response[v1.OperationServiceStartResponse], error)
 	Get(context.Context, *connect.Request[v1.OperationServiceGetRequest]) (*connect.Response[v1.OperationServiceGetResponse], error)
 	// List pages through operations, newest first.
 	List(context.Context, *connect.Request[v1.OperationServiceListRequest]) (*connect.Response[v1.OperationServiceListResponse], error)
-	// Stop ends an operation after the current chunk. What it has already changed
-	// stays changed.
+	// Stop halts an operation after the current chunk. Changes that were already made are not reverted.
 	Stop(context.Context, *connect.Request[v1.OperationServiceStopRequest]) (*connect.Response[v1.OperationServiceStopResponse], error)
 }
 
@@ -159,14 +161,14 @@ func (c *operationServiceClient) Stop(ctx context.Context, req *connect.Request[
 type OperationServiceHandler interface {
 	// Count returns how many jobs an operation would apply to, up to 1,000,000.
 	Count(context.Context, *connect.Request[v1.OperationServiceCountRequest]) (*connect.Response[v1.OperationServiceCountResponse], error)
-	// Plan says what commands would do, or why they would be refused. It changes nothing and takes no locks.
+	// Plan is a dry run: it reports what commands would do, or why they would be rejected. It changes nothing and takes
+	// no locks.
 	Plan(context.Context, *connect.Request[v1.OperationServicePlanRequest]) (*connect.Response[v1.OperationServicePlanResponse], error)
 	Start(context.Context, *connect.Request[v1.OperationServiceStartRequest]) (*connect.Response[v1.OperationServiceStartResponse], error)
 	Get(context.Context, *connect.Request[v1.OperationServiceGetRequest]) (*connect.Response[v1.OperationServiceGetResponse], error)
 	// List pages through operations, newest first.
 	List(context.Context, *connect.Request[v1.OperationServiceListRequest]) (*connect.Response[v1.OperationServiceListResponse], error)
-	// Stop ends an operation after the current chunk. What it has already changed
-	// stays changed.
+	// Stop halts an operation after the current chunk. Changes that were already made are not reverted.
 	Stop(context.Context, *connect.Request[v1.OperationServiceStopRequest]) (*connect.Response[v1.OperationServiceStopResponse], error)
 }
 

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -47,14 +49,14 @@ const (
 
 // ProgressServiceClient is a client for the heddle.v1.ProgressService service.
 type ProgressServiceClient interface {
-	// Get returns how far a workflow, batch or job is. A read token is enough for it.
+	// Get returns the progress of a workflow, batch or job. It accepts a read token; see CreateToken.
 	Get(context.Context, *connect.Request[v1.ProgressServiceGetRequest]) (*connect.Response[v1.ProgressServiceGetResponse], error)
-	// Logs returns log lines in the order in which they came.
+	// Logs returns log lines in the order in which they arrived.
 	Logs(context.Context, *connect.Request[v1.ProgressServiceLogsRequest]) (*connect.Response[v1.ProgressServiceLogsResponse], error)
-	// Published returns the state that a flow has published, and can wait for a change. It follows Again.
-	// A read token is enough for it, if that was made with published.
+	// Published returns the state that a flow has published, and can wait for a change. If the flow continued as new
+	// (Again), it reads the latest run. It accepts a read token that was created with `published` set.
 	Published(context.Context, *connect.Request[v1.ProgressServicePublishedRequest]) (*connect.Response[v1.ProgressServicePublishedResponse], error)
-	// CreateToken makes a read token, with which anybody can call Get for one workflow.
+	// CreateToken creates a read token, which lets its holder call Get for one workflow.
 	CreateToken(context.Context, *connect.Request[v1.ProgressServiceCreateTokenRequest]) (*connect.Response[v1.ProgressServiceCreateTokenResponse], error)
 }
 
@@ -129,14 +131,14 @@ func (c *progressServiceClient) CreateToken(ctx context.Context, req *connect.Re
 
 // ProgressServiceHandler is an implementation of the heddle.v1.ProgressService service.
 type ProgressServiceHandler interface {
-	// Get returns how far a workflow, batch or job is. A read token is enough for it.
+	// Get returns the progress of a workflow, batch or job. It accepts a read token; see CreateToken.
 	Get(context.Context, *connect.Request[v1.ProgressServiceGetRequest]) (*connect.Response[v1.ProgressServiceGetResponse], error)
-	// Logs returns log lines in the order in which they came.
+	// Logs returns log lines in the order in which they arrived.
 	Logs(context.Context, *connect.Request[v1.ProgressServiceLogsRequest]) (*connect.Response[v1.ProgressServiceLogsResponse], error)
-	// Published returns the state that a flow has published, and can wait for a change. It follows Again.
-	// A read token is enough for it, if that was made with published.
+	// Published returns the state that a flow has published, and can wait for a change. If the flow continued as new
+	// (Again), it reads the latest run. It accepts a read token that was created with `published` set.
 	Published(context.Context, *connect.Request[v1.ProgressServicePublishedRequest]) (*connect.Response[v1.ProgressServicePublishedResponse], error)
-	// CreateToken makes a read token, with which anybody can call Get for one workflow.
+	// CreateToken creates a read token, which lets its holder call Get for one workflow.
 	CreateToken(context.Context, *connect.Request[v1.ProgressServiceCreateTokenRequest]) (*connect.Response[v1.ProgressServiceCreateTokenResponse], error)
 }
 

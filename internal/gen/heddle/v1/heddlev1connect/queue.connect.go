@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -62,7 +64,7 @@ const (
 // QueueServiceClient is a client for the heddle.v1.QueueService service.
 type QueueServiceClient interface {
 	List(context.Context, *connect.Request[v1.QueueServiceListRequest]) (*connect.Response[v1.QueueServiceListResponse], error)
-	// Pause keeps the jobs of a queue from starting; running jobs finish.
+	// Pause stops dispatching a queue's jobs. Jobs that are already running continue.
 	Pause(context.Context, *connect.Request[v1.QueueServicePauseRequest]) (*connect.Response[v1.QueueServicePauseResponse], error)
 	Resume(context.Context, *connect.Request[v1.QueueServiceResumeRequest]) (*connect.Response[v1.QueueServiceResumeResponse], error)
 }
@@ -125,7 +127,7 @@ func (c *queueServiceClient) Resume(ctx context.Context, req *connect.Request[v1
 // QueueServiceHandler is an implementation of the heddle.v1.QueueService service.
 type QueueServiceHandler interface {
 	List(context.Context, *connect.Request[v1.QueueServiceListRequest]) (*connect.Response[v1.QueueServiceListResponse], error)
-	// Pause keeps the jobs of a queue from starting; running jobs finish.
+	// Pause stops dispatching a queue's jobs. Jobs that are already running continue.
 	Pause(context.Context, *connect.Request[v1.QueueServicePauseRequest]) (*connect.Response[v1.QueueServicePauseResponse], error)
 	Resume(context.Context, *connect.Request[v1.QueueServiceResumeRequest]) (*connect.Response[v1.QueueServiceResumeResponse], error)
 }
@@ -188,27 +190,29 @@ func (UnimplementedQueueServiceHandler) Resume(context.Context, *connect.Request
 // JobServiceClient is a client for the heddle.v1.JobService service.
 type JobServiceClient interface {
 	Get(context.Context, *connect.Request[v1.JobServiceGetRequest]) (*connect.Response[v1.JobServiceGetResponse], error)
-	// List returns jobs page by page, newest workflow first. If you ask only for
-	// failed, cancelled or skipped jobs of any workflow, the last ones to end
-	// come first. A page may be short or even empty although there is another one
-	// after it, because each search has a budget.
+	// List pages through jobs, newest workflow first. A search across workflows for only failed, cancelled or skipped
+	// jobs returns the most recently finished jobs first. Each request scans a limited amount of data, so a page may be
+	// short or empty even if more pages follow.
 	List(context.Context, *connect.Request[v1.JobServiceListRequest]) (*connect.Response[v1.JobServiceListResponse], error)
 	// Explain says why a job is not running.
 	Explain(context.Context, *connect.Request[v1.JobServiceExplainRequest]) (*connect.Response[v1.JobServiceExplainResponse], error)
-	// Groups counts the jobs that match a filter by kind, queue, error or state,
-	// largest group first, within a budget.
+	// Groups counts the jobs that match a filter, grouped by kind, queue, error or state, largest group first. It scans a
+	// limited amount of data.
 	Groups(context.Context, *connect.Request[v1.JobServiceGroupsRequest]) (*connect.Response[v1.JobServiceGroupsResponse], error)
-	// Keys lists the idempotency keys of jobs and of their steps. A flow has keys only for its steps, and only for those that
-	// it has not forgotten. With open_at, it lists what a restore of a backup from that time may repeat. So it adds the runs that
-	// those jobs and that schedules have started since, and the times of schedules since then that have no run.
+	// Keys lists the idempotency keys of jobs and their steps. For a flow, it lists only the keys of steps that are still
+	// in the flow's history.
+	//
+	// With JobFilter.open_at, Keys lists the work that may be repeated if you restore a backup from that time. This
+	// includes runs started since then by the matching jobs or by schedules, and later schedule occurrences that have no
+	// run.
 	Keys(context.Context, *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error)
-	// Relatives returns the nodes directly before and after a node.
+	// Relatives returns a node's direct dependencies and dependents.
 	Relatives(context.Context, *connect.Request[v1.JobServiceRelativesRequest]) (*connect.Response[v1.JobServiceRelativesResponse], error)
-	// RunNow makes a scheduled or retryable job due. It wakes a parked flow, and ends the retry delays of the jobs inside it,
-	// at any depth. It does not cut a sleep short.
+	// RunNow makes a scheduled or retryable job due immediately. For a waiting flow, it wakes the flow and skips the
+	// retry backoff of the jobs inside it, at any depth. It does not shorten a sleep.
 	RunNow(context.Context, *connect.Request[v1.JobServiceRunNowRequest]) (*connect.Response[v1.JobServiceRunNowResponse], error)
-	// RetryWith retries a job that has failed or was cancelled, with other arguments. Its stored steps stay.
-	// The job keeps the old arguments, and who changed them.
+	// RetryWith retries a failed or cancelled job with new arguments. Stored steps are kept. The job records its previous
+	// arguments and who changed them.
 	RetryWith(context.Context, *connect.Request[v1.JobServiceRetryWithRequest]) (*connect.Response[v1.JobServiceRetryWithResponse], error)
 }
 
@@ -335,27 +339,29 @@ func (c *jobServiceClient) RetryWith(ctx context.Context, req *connect.Request[v
 // JobServiceHandler is an implementation of the heddle.v1.JobService service.
 type JobServiceHandler interface {
 	Get(context.Context, *connect.Request[v1.JobServiceGetRequest]) (*connect.Response[v1.JobServiceGetResponse], error)
-	// List returns jobs page by page, newest workflow first. If you ask only for
-	// failed, cancelled or skipped jobs of any workflow, the last ones to end
-	// come first. A page may be short or even empty although there is another one
-	// after it, because each search has a budget.
+	// List pages through jobs, newest workflow first. A search across workflows for only failed, cancelled or skipped
+	// jobs returns the most recently finished jobs first. Each request scans a limited amount of data, so a page may be
+	// short or empty even if more pages follow.
 	List(context.Context, *connect.Request[v1.JobServiceListRequest]) (*connect.Response[v1.JobServiceListResponse], error)
 	// Explain says why a job is not running.
 	Explain(context.Context, *connect.Request[v1.JobServiceExplainRequest]) (*connect.Response[v1.JobServiceExplainResponse], error)
-	// Groups counts the jobs that match a filter by kind, queue, error or state,
-	// largest group first, within a budget.
+	// Groups counts the jobs that match a filter, grouped by kind, queue, error or state, largest group first. It scans a
+	// limited amount of data.
 	Groups(context.Context, *connect.Request[v1.JobServiceGroupsRequest]) (*connect.Response[v1.JobServiceGroupsResponse], error)
-	// Keys lists the idempotency keys of jobs and of their steps. A flow has keys only for its steps, and only for those that
-	// it has not forgotten. With open_at, it lists what a restore of a backup from that time may repeat. So it adds the runs that
-	// those jobs and that schedules have started since, and the times of schedules since then that have no run.
+	// Keys lists the idempotency keys of jobs and their steps. For a flow, it lists only the keys of steps that are still
+	// in the flow's history.
+	//
+	// With JobFilter.open_at, Keys lists the work that may be repeated if you restore a backup from that time. This
+	// includes runs started since then by the matching jobs or by schedules, and later schedule occurrences that have no
+	// run.
 	Keys(context.Context, *connect.Request[v1.JobServiceKeysRequest]) (*connect.Response[v1.JobServiceKeysResponse], error)
-	// Relatives returns the nodes directly before and after a node.
+	// Relatives returns a node's direct dependencies and dependents.
 	Relatives(context.Context, *connect.Request[v1.JobServiceRelativesRequest]) (*connect.Response[v1.JobServiceRelativesResponse], error)
-	// RunNow makes a scheduled or retryable job due. It wakes a parked flow, and ends the retry delays of the jobs inside it,
-	// at any depth. It does not cut a sleep short.
+	// RunNow makes a scheduled or retryable job due immediately. For a waiting flow, it wakes the flow and skips the
+	// retry backoff of the jobs inside it, at any depth. It does not shorten a sleep.
 	RunNow(context.Context, *connect.Request[v1.JobServiceRunNowRequest]) (*connect.Response[v1.JobServiceRunNowResponse], error)
-	// RetryWith retries a job that has failed or was cancelled, with other arguments. Its stored steps stay.
-	// The job keeps the old arguments, and who changed them.
+	// RetryWith retries a failed or cancelled job with new arguments. Stored steps are kept. The job records its previous
+	// arguments and who changed them.
 	RetryWith(context.Context, *connect.Request[v1.JobServiceRetryWithRequest]) (*connect.Response[v1.JobServiceRetryWithResponse], error)
 }
 

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -66,35 +68,37 @@ const (
 
 // ScheduleServiceClient is a client for the heddle.v1.ScheduleService service.
 type ScheduleServiceClient interface {
-	// Put creates a schedule or changes it. All fields are replaced. A change
-	// counts from now on; a pause stays.
+	// Put creates a schedule, or replaces all fields of an existing one. Changes apply to future occurrences. A paused
+	// schedule stays paused.
 	Put(context.Context, *connect.Request[v1.ScheduleServicePutRequest]) (*connect.Response[v1.ScheduleServicePutResponse], error)
-	// Apply makes the schedules of an owner those given: it creates, changes and
-	// deletes, all or nothing. A schedule that it deletes has its pause, runs and
-	// fates again if it is put within 30 days.
+	// Apply atomically creates, updates and deletes an owner's schedules to match the given list. If a schedule that
+	// Apply deleted is recreated within 30 days, its paused state, runs and occurrence history are restored.
 	Apply(context.Context, *connect.Request[v1.ScheduleServiceApplyRequest]) (*connect.Response[v1.ScheduleServiceApplyResponse], error)
 	Get(context.Context, *connect.Request[v1.ScheduleServiceGetRequest]) (*connect.Response[v1.ScheduleServiceGetResponse], error)
-	// List pages through schedules, by name.
+	// List pages through schedules, sorted by name.
 	List(context.Context, *connect.Request[v1.ScheduleServiceListRequest]) (*connect.Response[v1.ScheduleServiceListResponse], error)
-	// Runs pages through what became of a schedule's times, newest first.
+	// Runs pages through a schedule's occurrences and their statuses, newest first.
 	Runs(context.Context, *connect.Request[v1.ScheduleServiceRunsRequest]) (*connect.Response[v1.ScheduleServiceRunsResponse], error)
-	// Preview returns the coming times of a schedule that need not exist.
+	// Preview returns the upcoming occurrences of a schedule definition. The schedule does not have to exist.
 	Preview(context.Context, *connect.Request[v1.ScheduleServicePreviewRequest]) (*connect.Response[v1.ScheduleServicePreviewResponse], error)
-	// Calendar returns the coming times of all schedules.
+	// Calendar returns the upcoming occurrences of all schedules.
 	Calendar(context.Context, *connect.Request[v1.ScheduleServiceCalendarRequest]) (*connect.Response[v1.ScheduleServiceCalendarResponse], error)
-	// Trigger starts a run now, even beside another run and in a pause. It is refused
-	// while a backfilled run holds the unique key of the work.
+	// Trigger starts a run immediately, even if another run is in progress or the schedule is paused. It fails while a
+	// backfilled run holds the unique key of the schedule's work.
 	Trigger(context.Context, *connect.Request[v1.ScheduleServiceTriggerRequest]) (*connect.Response[v1.ScheduleServiceTriggerResponse], error)
-	// Pause lets the times pass. They have no fate and are not missed.
+	// Pause stops a schedule from starting runs. Occurrences during the pause get no status, and do not count as missed.
 	Pause(context.Context, *connect.Request[v1.ScheduleServicePauseRequest]) (*connect.Response[v1.ScheduleServicePauseResponse], error)
 	Resume(context.Context, *connect.Request[v1.ScheduleServiceResumeRequest]) (*connect.Response[v1.ScheduleServiceResumeResponse], error)
-	// Delete removes a schedule and what is known of its times. Its runs go on.
+	// Delete removes a schedule and its occurrence history. Runs that have already started continue.
 	Delete(context.Context, *connect.Request[v1.ScheduleServiceDeleteRequest]) (*connect.Response[v1.ScheduleServiceDeleteResponse], error)
-	// Backfill starts past times that did not run, the oldest first. It refuses several times
-	// if one of them is the nearest to a run that an earlier expression or zone has started.
+	// Backfill starts runs for past occurrences that did not run, oldest first.
+	//
+	// A run that was started under a previous cron expression or time zone covers the nearest occurrence of the current
+	// schedule. Backfill rejects a range that includes a covered occurrence, unless it is the only occurrence in the
+	// range.
 	Backfill(context.Context, *connect.Request[v1.ScheduleServiceBackfillRequest]) (*connect.Response[v1.ScheduleServiceBackfillResponse], error)
-	// StopBackfill removes the backfilled times that have not started. They count as missed.
-	// Runs that have started continue.
+	// StopBackfill removes the backfilled occurrences that have not started, which then count as missed. Runs that have
+	// already started continue.
 	StopBackfill(context.Context, *connect.Request[v1.ScheduleServiceStopBackfillRequest]) (*connect.Response[v1.ScheduleServiceStopBackfillResponse], error)
 }
 
@@ -279,35 +283,37 @@ func (c *scheduleServiceClient) StopBackfill(ctx context.Context, req *connect.R
 
 // ScheduleServiceHandler is an implementation of the heddle.v1.ScheduleService service.
 type ScheduleServiceHandler interface {
-	// Put creates a schedule or changes it. All fields are replaced. A change
-	// counts from now on; a pause stays.
+	// Put creates a schedule, or replaces all fields of an existing one. Changes apply to future occurrences. A paused
+	// schedule stays paused.
 	Put(context.Context, *connect.Request[v1.ScheduleServicePutRequest]) (*connect.Response[v1.ScheduleServicePutResponse], error)
-	// Apply makes the schedules of an owner those given: it creates, changes and
-	// deletes, all or nothing. A schedule that it deletes has its pause, runs and
-	// fates again if it is put within 30 days.
+	// Apply atomically creates, updates and deletes an owner's schedules to match the given list. If a schedule that
+	// Apply deleted is recreated within 30 days, its paused state, runs and occurrence history are restored.
 	Apply(context.Context, *connect.Request[v1.ScheduleServiceApplyRequest]) (*connect.Response[v1.ScheduleServiceApplyResponse], error)
 	Get(context.Context, *connect.Request[v1.ScheduleServiceGetRequest]) (*connect.Response[v1.ScheduleServiceGetResponse], error)
-	// List pages through schedules, by name.
+	// List pages through schedules, sorted by name.
 	List(context.Context, *connect.Request[v1.ScheduleServiceListRequest]) (*connect.Response[v1.ScheduleServiceListResponse], error)
-	// Runs pages through what became of a schedule's times, newest first.
+	// Runs pages through a schedule's occurrences and their statuses, newest first.
 	Runs(context.Context, *connect.Request[v1.ScheduleServiceRunsRequest]) (*connect.Response[v1.ScheduleServiceRunsResponse], error)
-	// Preview returns the coming times of a schedule that need not exist.
+	// Preview returns the upcoming occurrences of a schedule definition. The schedule does not have to exist.
 	Preview(context.Context, *connect.Request[v1.ScheduleServicePreviewRequest]) (*connect.Response[v1.ScheduleServicePreviewResponse], error)
-	// Calendar returns the coming times of all schedules.
+	// Calendar returns the upcoming occurrences of all schedules.
 	Calendar(context.Context, *connect.Request[v1.ScheduleServiceCalendarRequest]) (*connect.Response[v1.ScheduleServiceCalendarResponse], error)
-	// Trigger starts a run now, even beside another run and in a pause. It is refused
-	// while a backfilled run holds the unique key of the work.
+	// Trigger starts a run immediately, even if another run is in progress or the schedule is paused. It fails while a
+	// backfilled run holds the unique key of the schedule's work.
 	Trigger(context.Context, *connect.Request[v1.ScheduleServiceTriggerRequest]) (*connect.Response[v1.ScheduleServiceTriggerResponse], error)
-	// Pause lets the times pass. They have no fate and are not missed.
+	// Pause stops a schedule from starting runs. Occurrences during the pause get no status, and do not count as missed.
 	Pause(context.Context, *connect.Request[v1.ScheduleServicePauseRequest]) (*connect.Response[v1.ScheduleServicePauseResponse], error)
 	Resume(context.Context, *connect.Request[v1.ScheduleServiceResumeRequest]) (*connect.Response[v1.ScheduleServiceResumeResponse], error)
-	// Delete removes a schedule and what is known of its times. Its runs go on.
+	// Delete removes a schedule and its occurrence history. Runs that have already started continue.
 	Delete(context.Context, *connect.Request[v1.ScheduleServiceDeleteRequest]) (*connect.Response[v1.ScheduleServiceDeleteResponse], error)
-	// Backfill starts past times that did not run, the oldest first. It refuses several times
-	// if one of them is the nearest to a run that an earlier expression or zone has started.
+	// Backfill starts runs for past occurrences that did not run, oldest first.
+	//
+	// A run that was started under a previous cron expression or time zone covers the nearest occurrence of the current
+	// schedule. Backfill rejects a range that includes a covered occurrence, unless it is the only occurrence in the
+	// range.
 	Backfill(context.Context, *connect.Request[v1.ScheduleServiceBackfillRequest]) (*connect.Response[v1.ScheduleServiceBackfillResponse], error)
-	// StopBackfill removes the backfilled times that have not started. They count as missed.
-	// Runs that have started continue.
+	// StopBackfill removes the backfilled occurrences that have not started, which then count as missed. Runs that have
+	// already started continue.
 	StopBackfill(context.Context, *connect.Request[v1.ScheduleServiceStopBackfillRequest]) (*connect.Response[v1.ScheduleServiceStopBackfillResponse], error)
 }
 

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -42,8 +44,7 @@ const (
 // SessionServiceClient is a client for the heddle.v1.SessionService service.
 type SessionServiceClient interface {
 	List(context.Context, *connect.Request[v1.SessionServiceListRequest]) (*connect.Response[v1.SessionServiceListResponse], error)
-	// Drain tells a worker to take no more jobs and to stop when those it runs
-	// have ended.
+	// Drain tells a worker to stop accepting jobs, and to shut down once its running jobs finish.
 	Drain(context.Context, *connect.Request[v1.SessionServiceDrainRequest]) (*connect.Response[v1.SessionServiceDrainResponse], error)
 }
 
@@ -93,8 +94,7 @@ func (c *sessionServiceClient) Drain(ctx context.Context, req *connect.Request[v
 // SessionServiceHandler is an implementation of the heddle.v1.SessionService service.
 type SessionServiceHandler interface {
 	List(context.Context, *connect.Request[v1.SessionServiceListRequest]) (*connect.Response[v1.SessionServiceListResponse], error)
-	// Drain tells a worker to take no more jobs and to stop when those it runs
-	// have ended.
+	// Drain tells a worker to stop accepting jobs, and to shut down once its running jobs finish.
 	Drain(context.Context, *connect.Request[v1.SessionServiceDrainRequest]) (*connect.Response[v1.SessionServiceDrainResponse], error)
 }
 

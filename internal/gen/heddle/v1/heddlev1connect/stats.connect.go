@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -48,11 +50,11 @@ type StatsServiceClient interface {
 	History(context.Context, *connect.Request[v1.StatsServiceHistoryRequest]) (*connect.Response[v1.StatsServiceHistoryResponse], error)
 	// Database reports the state of the database.
 	Database(context.Context, *connect.Request[v1.StatsServiceDatabaseRequest]) (*connect.Response[v1.StatsServiceDatabaseResponse], error)
-	// Failures groups the failed jobs by kind and error, most frequent first. Jobs
-	// that wait for a retry after a failed attempt count too.
+	// Failures groups failed jobs by kind and error, most frequent first. It includes jobs that are waiting to retry a
+	// failed attempt.
 	Failures(context.Context, *connect.Request[v1.StatsServiceFailuresRequest]) (*connect.Response[v1.StatsServiceFailuresResponse], error)
-	// Kinds tells for each kind how many attempts ended in the last minutes and
-	// how long they took, beside an hour and a day earlier.
+	// Kinds returns the number and duration of recently finished attempts for each job kind, along with the same figures
+	// from an hour and a day earlier.
 	Kinds(context.Context, *connect.Request[v1.StatsServiceKindsRequest]) (*connect.Response[v1.StatsServiceKindsResponse], error)
 }
 
@@ -131,11 +133,11 @@ type StatsServiceHandler interface {
 	History(context.Context, *connect.Request[v1.StatsServiceHistoryRequest]) (*connect.Response[v1.StatsServiceHistoryResponse], error)
 	// Database reports the state of the database.
 	Database(context.Context, *connect.Request[v1.StatsServiceDatabaseRequest]) (*connect.Response[v1.StatsServiceDatabaseResponse], error)
-	// Failures groups the failed jobs by kind and error, most frequent first. Jobs
-	// that wait for a retry after a failed attempt count too.
+	// Failures groups failed jobs by kind and error, most frequent first. It includes jobs that are waiting to retry a
+	// failed attempt.
 	Failures(context.Context, *connect.Request[v1.StatsServiceFailuresRequest]) (*connect.Response[v1.StatsServiceFailuresResponse], error)
-	// Kinds tells for each kind how many attempts ended in the last minutes and
-	// how long they took, beside an hour and a day earlier.
+	// Kinds returns the number and duration of recently finished attempts for each job kind, along with the same figures
+	// from an hour and a day earlier.
 	Kinds(context.Context, *connect.Request[v1.StatsServiceKindsRequest]) (*connect.Response[v1.StatsServiceKindsResponse], error)
 }
 

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -68,41 +70,35 @@ const (
 // WorkerServiceClient is a client for the heddle.v1.WorkerService service.
 type WorkerServiceClient interface {
 	OpenSession(context.Context, *connect.Request[v1.OpenSessionRequest]) (*connect.Response[v1.OpenSessionResponse], error)
-	// Poll waits for jobs. Polls of a session are numbered from 1; an answer
-	// whose number the worker has closed is dropped.
+	// Poll waits for jobs (long polling). The worker numbers a session's polls from 1, and discards the response to any
+	// poll that it has already closed; see HeartbeatRequest.polls_closed.
 	//
-	// An answer has at most 4 MiB (4,194,304 bytes) as protobuf, which is what gRPC
-	// clients take by default. So it may have fewer jobs than max_jobs although more
-	// are ready. A single job that is larger comes alone: if you raise the engine's
-	// --max-body above 1 MiB, raise the limit of your client by as much.
+	// A response is limited to 4 MiB (4,194,304 bytes) as protobuf, which is the default receive limit of gRPC clients.
+	// It may therefore have fewer than max_jobs jobs even if more are ready. A job that exceeds this limit is returned on
+	// its own. If you raise the engine's --max-body above 1 MiB, raise your client's limit by the same amount.
 	Poll(context.Context, *connect.Request[v1.PollRequest]) (*connect.Response[v1.PollResponse], error)
-	// Report tells the engine how attempts ended. The answer comes once that is
-	// stored durably.
+	// Report sends the outcomes of attempts to the engine. It returns once they are stored durably.
 	Report(context.Context, *connect.Request[v1.ReportRequest]) (*connect.Response[v1.ReportResponse], error)
-	// Heartbeat is one atomic snapshot of what the worker holds. It waits for
-	// commands.
+	// Heartbeat sends an atomic snapshot of the leases that the worker holds, and waits for commands from the engine.
 	Heartbeat(context.Context, *connect.Request[v1.HeartbeatRequest]) (*connect.Response[v1.HeartbeatResponse], error)
-	// CloseSession ends the session; leases it still holds go back to the
-	// front of their queues, uncounted.
+	// CloseSession closes a session. Jobs that are still leased return to the front of their queues, and their attempts
+	// are not counted.
 	CloseSession(context.Context, *connect.Request[v1.CloseSessionRequest]) (*connect.Response[v1.CloseSessionResponse], error)
-	// ReadSteps returns what earlier attempts of a job have stored. A handler asks
-	// before its first step.
+	// ReadSteps returns the steps that a job's earlier attempts stored. Call it before running a handler's first step.
 	ReadSteps(context.Context, *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error)
-	// LastResult returns a result of the last successful run of the schedule that has started a job's run.
+	// LastResult lets a job in a scheduled run read a result from the same schedule's last successful run.
 	LastResult(context.Context, *connect.Request[v1.LastResultRequest]) (*connect.Response[v1.LastResultResponse], error)
-	// StoreSteps stores the results of steps, so that the next attempt finds them. The
-	// answer comes once that is durable. Each step may be sent again.
+	// StoreSteps stores step results for later attempts. It returns once they are durable. Resending a step is safe.
 	StoreSteps(context.Context, *connect.Request[v1.StoreStepsRequest]) (*connect.Response[v1.StoreStepsResponse], error)
-	// ReadCalls returns the calls and the unread messages of a flow. Each round begins with it.
+	// ReadCalls returns a flow's call history and unread messages. Call it at the start of each replay.
 	ReadCalls(context.Context, *connect.Request[v1.ReadCallsRequest]) (*connect.Response[v1.ReadCallsResponse], error)
-	// StoreCalls stores what rounds have gathered, before and after a step. The answer comes
-	// once that is durable.
+	// StoreCalls stores the changes that replays have buffered. Call it before and after a step. It returns once the
+	// changes are durable.
 	StoreCalls(context.Context, *connect.Request[v1.StoreCallsRequest]) (*connect.Response[v1.StoreCallsResponse], error)
 	// CancelCalls cancels stored calls of a flow.
 	CancelCalls(context.Context, *connect.Request[v1.CancelCallsRequest]) (*connect.Response[v1.CancelCallsResponse], error)
-	// Tell passes on how far handlers are, and what they have logged. The answer comes
-	// once log lines and the last progress of ended handlers are durable. It may be
-	// repeated.
+	// Tell sends handlers' progress and log lines to the engine. It returns once the log lines and the final progress of
+	// finished handlers are durable. It is safe to retry.
 	Tell(context.Context, *connect.Request[v1.TellRequest]) (*connect.Response[v1.TellResponse], error)
 }
 
@@ -271,41 +267,35 @@ func (c *workerServiceClient) Tell(ctx context.Context, req *connect.Request[v1.
 // WorkerServiceHandler is an implementation of the heddle.v1.WorkerService service.
 type WorkerServiceHandler interface {
 	OpenSession(context.Context, *connect.Request[v1.OpenSessionRequest]) (*connect.Response[v1.OpenSessionResponse], error)
-	// Poll waits for jobs. Polls of a session are numbered from 1; an answer
-	// whose number the worker has closed is dropped.
+	// Poll waits for jobs (long polling). The worker numbers a session's polls from 1, and discards the response to any
+	// poll that it has already closed; see HeartbeatRequest.polls_closed.
 	//
-	// An answer has at most 4 MiB (4,194,304 bytes) as protobuf, which is what gRPC
-	// clients take by default. So it may have fewer jobs than max_jobs although more
-	// are ready. A single job that is larger comes alone: if you raise the engine's
-	// --max-body above 1 MiB, raise the limit of your client by as much.
+	// A response is limited to 4 MiB (4,194,304 bytes) as protobuf, which is the default receive limit of gRPC clients.
+	// It may therefore have fewer than max_jobs jobs even if more are ready. A job that exceeds this limit is returned on
+	// its own. If you raise the engine's --max-body above 1 MiB, raise your client's limit by the same amount.
 	Poll(context.Context, *connect.Request[v1.PollRequest]) (*connect.Response[v1.PollResponse], error)
-	// Report tells the engine how attempts ended. The answer comes once that is
-	// stored durably.
+	// Report sends the outcomes of attempts to the engine. It returns once they are stored durably.
 	Report(context.Context, *connect.Request[v1.ReportRequest]) (*connect.Response[v1.ReportResponse], error)
-	// Heartbeat is one atomic snapshot of what the worker holds. It waits for
-	// commands.
+	// Heartbeat sends an atomic snapshot of the leases that the worker holds, and waits for commands from the engine.
 	Heartbeat(context.Context, *connect.Request[v1.HeartbeatRequest]) (*connect.Response[v1.HeartbeatResponse], error)
-	// CloseSession ends the session; leases it still holds go back to the
-	// front of their queues, uncounted.
+	// CloseSession closes a session. Jobs that are still leased return to the front of their queues, and their attempts
+	// are not counted.
 	CloseSession(context.Context, *connect.Request[v1.CloseSessionRequest]) (*connect.Response[v1.CloseSessionResponse], error)
-	// ReadSteps returns what earlier attempts of a job have stored. A handler asks
-	// before its first step.
+	// ReadSteps returns the steps that a job's earlier attempts stored. Call it before running a handler's first step.
 	ReadSteps(context.Context, *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error)
-	// LastResult returns a result of the last successful run of the schedule that has started a job's run.
+	// LastResult lets a job in a scheduled run read a result from the same schedule's last successful run.
 	LastResult(context.Context, *connect.Request[v1.LastResultRequest]) (*connect.Response[v1.LastResultResponse], error)
-	// StoreSteps stores the results of steps, so that the next attempt finds them. The
-	// answer comes once that is durable. Each step may be sent again.
+	// StoreSteps stores step results for later attempts. It returns once they are durable. Resending a step is safe.
 	StoreSteps(context.Context, *connect.Request[v1.StoreStepsRequest]) (*connect.Response[v1.StoreStepsResponse], error)
-	// ReadCalls returns the calls and the unread messages of a flow. Each round begins with it.
+	// ReadCalls returns a flow's call history and unread messages. Call it at the start of each replay.
 	ReadCalls(context.Context, *connect.Request[v1.ReadCallsRequest]) (*connect.Response[v1.ReadCallsResponse], error)
-	// StoreCalls stores what rounds have gathered, before and after a step. The answer comes
-	// once that is durable.
+	// StoreCalls stores the changes that replays have buffered. Call it before and after a step. It returns once the
+	// changes are durable.
 	StoreCalls(context.Context, *connect.Request[v1.StoreCallsRequest]) (*connect.Response[v1.StoreCallsResponse], error)
 	// CancelCalls cancels stored calls of a flow.
 	CancelCalls(context.Context, *connect.Request[v1.CancelCallsRequest]) (*connect.Response[v1.CancelCallsResponse], error)
-	// Tell passes on how far handlers are, and what they have logged. The answer comes
-	// once log lines and the last progress of ended handlers are durable. It may be
-	// repeated.
+	// Tell sends handlers' progress and log lines to the engine. It returns once the log lines and the final progress of
+	// finished handlers are durable. It is safe to retry.
 	Tell(context.Context, *connect.Request[v1.TellRequest]) (*connect.Response[v1.TellResponse], error)
 }
 

@@ -5,12 +5,14 @@
 package heddlev1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	v1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -122,92 +124,99 @@ const (
 
 // WorkflowServiceClient is a client for the heddle.v1.WorkflowService service.
 type WorkflowServiceClient interface {
-	// Submit stores workflows, each of them completely or not at all. The answer
-	// has one result per submission, in order.
+	// Submit enqueues workflows. Each workflow is stored atomically. The response has one result per submission, in
+	// request order.
 	Submit(context.Context, *connect.Request[v1.SubmitRequest]) (*connect.Response[v1.SubmitResponse], error)
 	// SubmitStream stores one workflow of any size in one transaction. Send the
 	// header first, then the nodes, then the edges.
 	SubmitStream(context.Context) *connect.ClientStreamForClient[v1.SubmitStreamRequest, v1.SubmitStreamResponse]
 	// Append adds nodes to a workflow.
 	Append(context.Context, *connect.Request[v1.AppendRequest]) (*connect.Response[v1.AppendResponse], error)
-	// AppendPart stores some jobs of a graph that is too large for one request. They have no effect until an Append or
-	// a report names them in Graph.parts. An upload that nothing names is removed a day after its last part.
+	// AppendPart uploads some of the jobs of a graph that is too large for one request. The jobs have no effect until an
+	// Append request or an attempt report refers to the upload in Graph.parts. An unused upload is deleted one day after
+	// its last part arrived.
 	AppendPart(context.Context, *connect.Request[v1.AppendPartRequest]) (*connect.Response[v1.AppendPartResponse], error)
 	Get(context.Context, *connect.Request[v1.GetRequest]) (*connect.Response[v1.GetResponse], error)
-	// Find returns the run that holds a unique key, else the newest one that had it.
+	// Find returns the run that holds a unique key. If no run holds the key, it returns the newest run that had it.
 	Find(context.Context, *connect.Request[v1.FindRequest]) (*connect.Response[v1.FindResponse], error)
-	// FindRows says which rows are new to a series. The job that reads the list of a workflow file calls it.
+	// FindRows reports which rows a series has not seen before. It is called by the job that scans a workflow file's
+	// list.
 	FindRows(context.Context, *connect.Request[v1.FindRowsRequest]) (*connect.Response[v1.FindRowsResponse], error)
-	// HoldRows lets a series remember rows without starting runs for them, or frees rows. A repeat changes nothing.
+	// HoldRows marks rows as seen by a series without starting runs for them, or frees rows so that they count as new
+	// again. It is idempotent.
 	HoldRows(context.Context, *connect.Request[v1.HoldRowsRequest]) (*connect.Response[v1.HoldRowsResponse], error)
-	// FindIds returns the ids of workflows and lone jobs that begin with a text.
+	// FindIds returns the workflow and standalone job IDs that start with a given prefix.
 	FindIds(context.Context, *connect.Request[v1.FindIdsRequest]) (*connect.Response[v1.FindIdsResponse], error)
 	// List pages through workflows, newest first.
 	List(context.Context, *connect.Request[v1.ListRequest]) (*connect.Response[v1.ListResponse], error)
-	// Graph returns the cards of the graph view with their counts.
+	// Graph returns the cards (groups of nodes) that the graph view shows, with their counts.
 	Graph(context.Context, *connect.Request[v1.GraphRequest]) (*connect.Response[v1.GraphResponse], error)
-	// Nodes pages through the nodes of one workflow, by number.
+	// Nodes pages through the nodes of one workflow, ordered by node number.
 	Nodes(context.Context, *connect.Request[v1.NodesRequest]) (*connect.Response[v1.NodesResponse], error)
-	// Watch sends the workflow at once and after changes, at most four times a
-	// second, and ends after its outcome.
+	// Watch streams a workflow's state. It sends the state immediately and after changes, at most four times a second.
+	// The stream closes after it has sent the outcome.
 	Watch(context.Context, *connect.Request[v1.WatchRequest]) (*connect.ServerStreamForClient[v1.WatchResponse], error)
-	// Wait answers when the node has ended, or after the timeout with its current
-	// state.
+	// Wait blocks until a node finishes. If the timeout expires first, it returns the node's current state.
 	Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error)
-	// WaitMany waits for several runs that the caller has just submitted, and answers when one of them has ended.
-	// It is much cheaper than Wait, because the leader answers from memory. Where that does not
-	// know enough, the answer says so, and the caller continues with Wait.
+	// WaitMany blocks until any of several runs finishes. It is for runs that the caller has just submitted, and is much
+	// cheaper than Wait because the leader responds from memory. If the leader lacks information about a run, the
+	// response says so, and the caller should fall back to Wait.
 	WaitMany(context.Context, *connect.Request[v1.WaitManyRequest]) (*connect.Response[v1.WaitManyResponse], error)
-	// Results streams the results of a job or of the jobs directly in a batch,
-	// in node order, as of its start. It omits the producers of the batch.
+	// Results streams the result of a job, or the results of the jobs directly in a batch, in node order. The results are
+	// a snapshot from the start of the call. The batch's producer jobs are omitted.
 	Results(context.Context, *connect.Request[v1.ResultsRequest]) (*connect.ServerStreamForClient[v1.ResultsResponse], error)
-	// ListResults is Results as a plain call. It returns one page.
+	// ListResults is the unary version of Results. It returns one page.
 	ListResults(context.Context, *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error)
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
-	// Retry runs failed and cancelled jobs again. If it names a batch of a flow, or a member of one, it also works
-	// after the flow has gone on. The flow then keeps the answer that it had.
+	// Retry runs failed and cancelled jobs again. A flow's batch, or a member of that batch, can be retried even after
+	// the flow has continued past it. In that case, the flow keeps the batch's original result.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
-	// Rerun repeats a job or batch that has run, with everything inside and after it, under new idempotency keys.
+	// Rerun repeats a job or batch that has already run, along with everything inside it and downstream of it. The jobs
+	// get new idempotency keys.
 	Rerun(context.Context, *connect.Request[v1.RerunRequest]) (*connect.Response[v1.RerunResponse], error)
-	// Dismiss marks a failed or cancelled job as succeeded. It also replaces an answer that a flow cannot read, and
-	// lets a flow that is stuck on its undo functions go on with those that it has.
+	// Dismiss marks a failed or cancelled job as succeeded. It can also replace a call result that a flow cannot decode.
+	// If a flow is stuck because undo functions are missing, Dismiss lets it continue with the remaining ones.
 	Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error)
-	// DismissMark says that somebody has dealt with the mark of a flow, so that it is no longer a problem.
-	// The flow keeps its outcome and its mark.
+	// DismissMark records that a flow's incomplete compensation has been handled, which removes the flow from the problem
+	// list. The flow keeps its outcome and its compensation status (mark).
 	DismissMark(context.Context, *connect.Request[v1.DismissMarkRequest]) (*connect.Response[v1.DismissMarkResponse], error)
-	// Signal ends a node that waits for a signal. If the node has not been reached yet,
-	// the signal is kept for it.
+	// Signal completes a node that is waiting for a signal. If the workflow has not reached the node yet, the signal is
+	// buffered.
 	Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error)
-	// Post puts a message into the mailbox of a flow.
+	// Post sends a message to a flow's mailbox.
 	Post(context.Context, *connect.Request[v1.PostRequest]) (*connect.Response[v1.PostResponse], error)
 	// Published returns the state that a flow has published.
 	Published(context.Context, *connect.Request[v1.PublishedRequest]) (*connect.Response[v1.PublishedResponse], error)
-	// GiveUp ends the hold of a failed node: the edges that it kept open die.
+	// GiveUp accepts a node's failure as final. Dependents that NodeSpec.hold kept waiting no longer wait for the node to
+	// be retried.
 	GiveUp(context.Context, *connect.Request[v1.GiveUpRequest]) (*connect.Response[v1.GiveUpResponse], error)
-	// LeaveOut keeps jobs from ever starting again, whatever is retried. They end as skipped, but count as succeeded for
-	// their batch and their continuations. One that has continuations ends when it would have started. A running one is
-	// told to stop, and may still succeed. A failure or a cancel stays in place until the next retry if something may have
-	// been skipped for it. A repeat changes nothing.
+	// LeaveOut permanently excludes jobs, so that they never start again, even after a retry. It is idempotent. Excluded
+	// jobs finish as skipped, but their batch and their continuations treat them as succeeded.
+	//
+	//   - A job with continuations finishes at the point when it would have started.
+	//   - A running job is told to stop, but may still succeed.
+	//   - A failed or cancelled job keeps its outcome until the next retry, if that outcome may have caused other nodes to
+	//     be skipped.
 	LeaveOut(context.Context, *connect.Request[v1.LeaveOutRequest]) (*connect.Response[v1.LeaveOutResponse], error)
-	// Seal lets an open batch end once its members have ended.
+	// Seal closes an open batch, so that it finishes once its members have finished.
 	Seal(context.Context, *connect.Request[v1.SealRequest]) (*connect.Response[v1.SealResponse], error)
 	Pause(context.Context, *connect.Request[v1.PauseRequest]) (*connect.Response[v1.PauseResponse], error)
 	Resume(context.Context, *connect.Request[v1.ResumeRequest]) (*connect.Response[v1.ResumeResponse], error)
-	// Delete removes an ended workflow.
+	// Delete removes a finished workflow.
 	Delete(context.Context, *connect.Request[v1.DeleteRequest]) (*connect.Response[v1.DeleteResponse], error)
-	// Mosaic returns the states of the members of a card, one byte each.
+	// Mosaic returns the state of each node on a graph card, as one byte per node.
 	Mosaic(context.Context, *connect.Request[v1.MosaicRequest]) (*connect.Response[v1.MosaicResponse], error)
-	// Members pages through the members of a card, by number.
+	// Members pages through the nodes on a graph card, ordered by node number.
 	Members(context.Context, *connect.Request[v1.MembersRequest]) (*connect.Response[v1.MembersResponse], error)
 	// Lineage returns a node with its ancestors and descendants, laid out as a
 	// graph.
 	Lineage(context.Context, *connect.Request[v1.LineageRequest]) (*connect.Response[v1.LineageResponse], error)
-	// CriticalPath returns the chain of nodes that released each other, up to the
-	// node that ended last or, in a running workflow, the one released last.
+	// CriticalPath returns the chain of nodes in which each node unblocked the next. The chain leads to the node that
+	// finished last or, in a running workflow, to the node that was unblocked last.
 	CriticalPath(context.Context, *connect.Request[v1.CriticalPathRequest]) (*connect.Response[v1.CriticalPathResponse], error)
-	// Timeline returns when the nodes of each card ran.
+	// Timeline returns the times at which the nodes on each graph card ran.
 	Timeline(context.Context, *connect.Request[v1.TimelineRequest]) (*connect.Response[v1.TimelineResponse], error)
-	// Events pages through what happened to a workflow, newest first.
+	// Events pages through a workflow's event history, newest first.
 	Events(context.Context, *connect.Request[v1.EventsRequest]) (*connect.Response[v1.EventsResponse], error)
 }
 
@@ -690,92 +699,99 @@ func (c *workflowServiceClient) Events(ctx context.Context, req *connect.Request
 
 // WorkflowServiceHandler is an implementation of the heddle.v1.WorkflowService service.
 type WorkflowServiceHandler interface {
-	// Submit stores workflows, each of them completely or not at all. The answer
-	// has one result per submission, in order.
+	// Submit enqueues workflows. Each workflow is stored atomically. The response has one result per submission, in
+	// request order.
 	Submit(context.Context, *connect.Request[v1.SubmitRequest]) (*connect.Response[v1.SubmitResponse], error)
 	// SubmitStream stores one workflow of any size in one transaction. Send the
 	// header first, then the nodes, then the edges.
 	SubmitStream(context.Context, *connect.ClientStream[v1.SubmitStreamRequest]) (*connect.Response[v1.SubmitStreamResponse], error)
 	// Append adds nodes to a workflow.
 	Append(context.Context, *connect.Request[v1.AppendRequest]) (*connect.Response[v1.AppendResponse], error)
-	// AppendPart stores some jobs of a graph that is too large for one request. They have no effect until an Append or
-	// a report names them in Graph.parts. An upload that nothing names is removed a day after its last part.
+	// AppendPart uploads some of the jobs of a graph that is too large for one request. The jobs have no effect until an
+	// Append request or an attempt report refers to the upload in Graph.parts. An unused upload is deleted one day after
+	// its last part arrived.
 	AppendPart(context.Context, *connect.Request[v1.AppendPartRequest]) (*connect.Response[v1.AppendPartResponse], error)
 	Get(context.Context, *connect.Request[v1.GetRequest]) (*connect.Response[v1.GetResponse], error)
-	// Find returns the run that holds a unique key, else the newest one that had it.
+	// Find returns the run that holds a unique key. If no run holds the key, it returns the newest run that had it.
 	Find(context.Context, *connect.Request[v1.FindRequest]) (*connect.Response[v1.FindResponse], error)
-	// FindRows says which rows are new to a series. The job that reads the list of a workflow file calls it.
+	// FindRows reports which rows a series has not seen before. It is called by the job that scans a workflow file's
+	// list.
 	FindRows(context.Context, *connect.Request[v1.FindRowsRequest]) (*connect.Response[v1.FindRowsResponse], error)
-	// HoldRows lets a series remember rows without starting runs for them, or frees rows. A repeat changes nothing.
+	// HoldRows marks rows as seen by a series without starting runs for them, or frees rows so that they count as new
+	// again. It is idempotent.
 	HoldRows(context.Context, *connect.Request[v1.HoldRowsRequest]) (*connect.Response[v1.HoldRowsResponse], error)
-	// FindIds returns the ids of workflows and lone jobs that begin with a text.
+	// FindIds returns the workflow and standalone job IDs that start with a given prefix.
 	FindIds(context.Context, *connect.Request[v1.FindIdsRequest]) (*connect.Response[v1.FindIdsResponse], error)
 	// List pages through workflows, newest first.
 	List(context.Context, *connect.Request[v1.ListRequest]) (*connect.Response[v1.ListResponse], error)
-	// Graph returns the cards of the graph view with their counts.
+	// Graph returns the cards (groups of nodes) that the graph view shows, with their counts.
 	Graph(context.Context, *connect.Request[v1.GraphRequest]) (*connect.Response[v1.GraphResponse], error)
-	// Nodes pages through the nodes of one workflow, by number.
+	// Nodes pages through the nodes of one workflow, ordered by node number.
 	Nodes(context.Context, *connect.Request[v1.NodesRequest]) (*connect.Response[v1.NodesResponse], error)
-	// Watch sends the workflow at once and after changes, at most four times a
-	// second, and ends after its outcome.
+	// Watch streams a workflow's state. It sends the state immediately and after changes, at most four times a second.
+	// The stream closes after it has sent the outcome.
 	Watch(context.Context, *connect.Request[v1.WatchRequest], *connect.ServerStream[v1.WatchResponse]) error
-	// Wait answers when the node has ended, or after the timeout with its current
-	// state.
+	// Wait blocks until a node finishes. If the timeout expires first, it returns the node's current state.
 	Wait(context.Context, *connect.Request[v1.WaitRequest]) (*connect.Response[v1.WaitResponse], error)
-	// WaitMany waits for several runs that the caller has just submitted, and answers when one of them has ended.
-	// It is much cheaper than Wait, because the leader answers from memory. Where that does not
-	// know enough, the answer says so, and the caller continues with Wait.
+	// WaitMany blocks until any of several runs finishes. It is for runs that the caller has just submitted, and is much
+	// cheaper than Wait because the leader responds from memory. If the leader lacks information about a run, the
+	// response says so, and the caller should fall back to Wait.
 	WaitMany(context.Context, *connect.Request[v1.WaitManyRequest]) (*connect.Response[v1.WaitManyResponse], error)
-	// Results streams the results of a job or of the jobs directly in a batch,
-	// in node order, as of its start. It omits the producers of the batch.
+	// Results streams the result of a job, or the results of the jobs directly in a batch, in node order. The results are
+	// a snapshot from the start of the call. The batch's producer jobs are omitted.
 	Results(context.Context, *connect.Request[v1.ResultsRequest], *connect.ServerStream[v1.ResultsResponse]) error
-	// ListResults is Results as a plain call. It returns one page.
+	// ListResults is the unary version of Results. It returns one page.
 	ListResults(context.Context, *connect.Request[v1.ListResultsRequest]) (*connect.Response[v1.ListResultsResponse], error)
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
-	// Retry runs failed and cancelled jobs again. If it names a batch of a flow, or a member of one, it also works
-	// after the flow has gone on. The flow then keeps the answer that it had.
+	// Retry runs failed and cancelled jobs again. A flow's batch, or a member of that batch, can be retried even after
+	// the flow has continued past it. In that case, the flow keeps the batch's original result.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
-	// Rerun repeats a job or batch that has run, with everything inside and after it, under new idempotency keys.
+	// Rerun repeats a job or batch that has already run, along with everything inside it and downstream of it. The jobs
+	// get new idempotency keys.
 	Rerun(context.Context, *connect.Request[v1.RerunRequest]) (*connect.Response[v1.RerunResponse], error)
-	// Dismiss marks a failed or cancelled job as succeeded. It also replaces an answer that a flow cannot read, and
-	// lets a flow that is stuck on its undo functions go on with those that it has.
+	// Dismiss marks a failed or cancelled job as succeeded. It can also replace a call result that a flow cannot decode.
+	// If a flow is stuck because undo functions are missing, Dismiss lets it continue with the remaining ones.
 	Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error)
-	// DismissMark says that somebody has dealt with the mark of a flow, so that it is no longer a problem.
-	// The flow keeps its outcome and its mark.
+	// DismissMark records that a flow's incomplete compensation has been handled, which removes the flow from the problem
+	// list. The flow keeps its outcome and its compensation status (mark).
 	DismissMark(context.Context, *connect.Request[v1.DismissMarkRequest]) (*connect.Response[v1.DismissMarkResponse], error)
-	// Signal ends a node that waits for a signal. If the node has not been reached yet,
-	// the signal is kept for it.
+	// Signal completes a node that is waiting for a signal. If the workflow has not reached the node yet, the signal is
+	// buffered.
 	Signal(context.Context, *connect.Request[v1.SignalRequest]) (*connect.Response[v1.SignalResponse], error)
-	// Post puts a message into the mailbox of a flow.
+	// Post sends a message to a flow's mailbox.
 	Post(context.Context, *connect.Request[v1.PostRequest]) (*connect.Response[v1.PostResponse], error)
 	// Published returns the state that a flow has published.
 	Published(context.Context, *connect.Request[v1.PublishedRequest]) (*connect.Response[v1.PublishedResponse], error)
-	// GiveUp ends the hold of a failed node: the edges that it kept open die.
+	// GiveUp accepts a node's failure as final. Dependents that NodeSpec.hold kept waiting no longer wait for the node to
+	// be retried.
 	GiveUp(context.Context, *connect.Request[v1.GiveUpRequest]) (*connect.Response[v1.GiveUpResponse], error)
-	// LeaveOut keeps jobs from ever starting again, whatever is retried. They end as skipped, but count as succeeded for
-	// their batch and their continuations. One that has continuations ends when it would have started. A running one is
-	// told to stop, and may still succeed. A failure or a cancel stays in place until the next retry if something may have
-	// been skipped for it. A repeat changes nothing.
+	// LeaveOut permanently excludes jobs, so that they never start again, even after a retry. It is idempotent. Excluded
+	// jobs finish as skipped, but their batch and their continuations treat them as succeeded.
+	//
+	//   - A job with continuations finishes at the point when it would have started.
+	//   - A running job is told to stop, but may still succeed.
+	//   - A failed or cancelled job keeps its outcome until the next retry, if that outcome may have caused other nodes to
+	//     be skipped.
 	LeaveOut(context.Context, *connect.Request[v1.LeaveOutRequest]) (*connect.Response[v1.LeaveOutResponse], error)
-	// Seal lets an open batch end once its members have ended.
+	// Seal closes an open batch, so that it finishes once its members have finished.
 	Seal(context.Context, *connect.Request[v1.SealRequest]) (*connect.Response[v1.SealResponse], error)
 	Pause(context.Context, *connect.Request[v1.PauseRequest]) (*connect.Response[v1.PauseResponse], error)
 	Resume(context.Context, *connect.Request[v1.ResumeRequest]) (*connect.Response[v1.ResumeResponse], error)
-	// Delete removes an ended workflow.
+	// Delete removes a finished workflow.
 	Delete(context.Context, *connect.Request[v1.DeleteRequest]) (*connect.Response[v1.DeleteResponse], error)
-	// Mosaic returns the states of the members of a card, one byte each.
+	// Mosaic returns the state of each node on a graph card, as one byte per node.
 	Mosaic(context.Context, *connect.Request[v1.MosaicRequest]) (*connect.Response[v1.MosaicResponse], error)
-	// Members pages through the members of a card, by number.
+	// Members pages through the nodes on a graph card, ordered by node number.
 	Members(context.Context, *connect.Request[v1.MembersRequest]) (*connect.Response[v1.MembersResponse], error)
 	// Lineage returns a node with its ancestors and descendants, laid out as a
 	// graph.
 	Lineage(context.Context, *connect.Request[v1.LineageRequest]) (*connect.Response[v1.LineageResponse], error)
-	// CriticalPath returns the chain of nodes that released each other, up to the
-	// node that ended last or, in a running workflow, the one released last.
+	// CriticalPath returns the chain of nodes in which each node unblocked the next. The chain leads to the node that
+	// finished last or, in a running workflow, to the node that was unblocked last.
 	CriticalPath(context.Context, *connect.Request[v1.CriticalPathRequest]) (*connect.Response[v1.CriticalPathResponse], error)
-	// Timeline returns when the nodes of each card ran.
+	// Timeline returns the times at which the nodes on each graph card ran.
 	Timeline(context.Context, *connect.Request[v1.TimelineRequest]) (*connect.Response[v1.TimelineResponse], error)
-	// Events pages through what happened to a workflow, newest first.
+	// Events pages through a workflow's event history, newest first.
 	Events(context.Context, *connect.Request[v1.EventsRequest]) (*connect.Response[v1.EventsResponse], error)
 }
 

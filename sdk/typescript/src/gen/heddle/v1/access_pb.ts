@@ -32,8 +32,8 @@ export const AccessServiceWhoAmIRequestSchema: GenMessage<AccessServiceWhoAmIReq
  */
 export type AccessServiceWhoAmIResponse = Message<"heddle.v1.AccessServiceWhoAmIResponse"> & {
   /**
-   * Name of the caller's token, or "anonymous" without one. After single sign-on,
-   * the name of the person, followed by " (sso)".
+   * The name of the caller's token, or "anonymous" if there is no token. With single sign-on, it is the user's name
+   * followed by " (sso)".
    *
    * @generated from field: string name = 1;
    */
@@ -45,49 +45,49 @@ export type AccessServiceWhoAmIResponse = Message<"heddle.v1.AccessServiceWhoAmI
   role: Role;
 
   /**
-   * The caller has to log in: it sent no token, and the engine requires one.
+   * True if the engine requires a token, and the caller did not send one.
    *
    * @generated from field: bool login_required = 3;
    */
   loginRequired: boolean;
 
   /**
-   * No one may change anything.
+   * True if the engine rejects changes from all callers.
    *
    * @generated from field: bool read_only = 4;
    */
   readOnly: boolean;
 
   /**
-   * Arguments, headers and results are not shown to this caller.
+   * True if arguments, headers and results are hidden from this caller.
    *
    * @generated from field: bool payloads_hidden = 5;
    */
   payloadsHidden: boolean;
 
   /**
-   * The engine runs for development on one machine: it offers a demo workflow.
+   * True if the engine is running in local development mode, which offers a demo workflow.
    *
    * @generated from field: bool dev = 6;
    */
   dev: boolean;
 
   /**
-   * Path under which the API is mounted, without a slash at the end.
+   * The path under which the API is mounted, without a trailing slash.
    *
    * @generated from field: string base = 7;
    */
   base: string;
 
   /**
-   * Where a browser begins single sign-on. Empty if the engine has none.
+   * The URL at which a browser starts single sign-on. Empty if single sign-on is not configured.
    *
    * @generated from field: string sso_url = 8;
    */
   ssoUrl: string;
 
   /**
-   * The engine has single sign-on, and no token file.
+   * True if the engine uses single sign-on and has no token file.
    *
    * @generated from field: bool sso_only = 9;
    */
@@ -119,14 +119,14 @@ export type AccessServiceLoginRequest = Message<"heddle.v1.AccessServiceLoginReq
   token: string;
 
   /**
-   * Instead of a token: the code that a person has got at sso_url + "?challenge=...".
+   * An alternative to `token`: the code that the user obtained at sso_url + "?challenge=...".
    *
    * @generated from field: string code = 2;
    */
   code: string;
 
   /**
-   * With a code: the secret from which the challenge was made, by S256 of RFC 7636.
+   * The secret from which the challenge was derived, using the S256 method of RFC 7636 (PKCE). Send it with `code`.
    *
    * @generated from field: string verifier = 3;
    */
@@ -155,14 +155,14 @@ export type AccessServiceLoginResponse = Message<"heddle.v1.AccessServiceLoginRe
   role: Role;
 
   /**
-   * Only for a code: the login, to be sent like a token.
+   * The login credential, to be sent like a token. Set only if the request had a `code`.
    *
    * @generated from field: string token = 3;
    */
   token: string;
 
   /**
-   * Only for a code: when the login expires.
+   * When the login expires. Set only if the request had a `code`.
    *
    * @generated from field: google.protobuf.Timestamp expires_at = 4;
    */
@@ -212,21 +212,21 @@ export enum Role {
   UNSPECIFIED = 0,
 
   /**
-   * Sees everything, except arguments and results if the engine hides them.
+   * Can read everything, except arguments and results if the engine hides payloads.
    *
    * @generated from enum value: ROLE_VIEWER = 1;
    */
   VIEWER = 1,
 
   /**
-   * Also submits and manages jobs, workflows and queues.
+   * Has the viewer's permissions, and can submit and manage jobs, workflows and queues.
    *
    * @generated from enum value: ROLE_OPERATOR = 2;
    */
   OPERATOR = 2,
 
   /**
-   * Also changes the cluster.
+   * Has the operator's permissions, and can change the cluster.
    *
    * @generated from enum value: ROLE_ADMIN = 3;
    */
@@ -240,7 +240,7 @@ export enum Role {
   WORKER = 4,
 
   /**
-   * Submits runs, and posts to and waits for those that it has submitted.
+   * Can submit runs, and can post messages to and wait for its own runs.
    *
    * @generated from enum value: ROLE_SUBMITTER = 5;
    */
@@ -261,8 +261,8 @@ export const RoleSchema: GenEnum<Role> = /*@__PURE__*/
   enumDesc(file_heddle_v1_access, 0);
 
 /**
- * AccessService tells callers who they are. Programs send their token as
- * "Authorization: Bearer <token>"; a browser logs in and gets a cookie.
+ * AccessService handles logins and reports the caller's identity. Programs send their token as "Authorization: Bearer
+ * <token>". Browsers log in and get a cookie.
  *
  * @generated from service heddle.v1.AccessService
  */

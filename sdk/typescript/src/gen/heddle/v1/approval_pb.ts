@@ -17,7 +17,7 @@ export const file_heddle_v1_approval: GenFile = /*@__PURE__*/
   fileDesc("ChhoZWRkbGUvdjEvYXBwcm92YWwucHJvdG8SCWhlZGRsZS52MSKfAQoIQXBwcm92YWwSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEbm9kZRgCIAEoBRIMCgRuYW1lGAMgASgJEhAKCHdvcmtmbG93GAQgASgJEiUKCHF1ZXN0aW9uGAUgASgLMhMuaGVkZGxlLnYxLlF1ZXN0aW9uEikKBXVudGlsGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJJCghEZWNpc2lvbhIOCgZyZWplY3QYASABKAkSDAoEbm90ZRgCIAEoCRITCgt2YWx1ZXNfanNvbhgDIAEoCRIKCgJieRgEIAEoCSJDChpBcHByb3ZhbFNlcnZpY2VMaXN0UmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCSJeChtBcHByb3ZhbFNlcnZpY2VMaXN0UmVzcG9uc2USJgoJYXBwcm92YWxzGAEgAygLMhMuaGVkZGxlLnYxLkFwcHJvdmFsEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJ2ChxBcHByb3ZhbFNlcnZpY2VEZWNpZGVSZXF1ZXN0EhMKC3dvcmtmbG93X2lkGAEgASgJEgwKBHBhdGgYAiABKAkSDAoEbm9kZRgDIAEoBRIlCghkZWNpc2lvbhgEIAEoCzITLmhlZGRsZS52MS5EZWNpc2lvbiJiCh1BcHByb3ZhbFNlcnZpY2VEZWNpZGVSZXNwb25zZRIfCgVzdGF0ZRgBIAEoDjIQLmhlZGRsZS52MS5TdGF0ZRINCgVlcnJvchgCIAEoCRIRCglub3RfdGFrZW4YAyABKAgiWQoaQXBwcm92YWxTZXJ2aWNlTGlua1JlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEcGF0aBgCIAEoCRIMCgRub2RlGAMgASgFEgoKAmJ5GAQgASgJIioKG0FwcHJvdmFsU2VydmljZUxpbmtSZXNwb25zZRILCgN1cmwYASABKAkiKgoaQXBwcm92YWxTZXJ2aWNlT3BlblJlcXVlc3QSDAoEbGluaxgBIAEoCSKrAQobQXBwcm92YWxTZXJ2aWNlT3BlblJlc3BvbnNlEiUKCHF1ZXN0aW9uGAEgASgLMhMuaGVkZGxlLnYxLlF1ZXN0aW9uEikKBXVudGlsGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIKCgJieRgDIAEoCRIfCgVzdGF0ZRgEIAEoDjIQLmhlZGRsZS52MS5TdGF0ZRINCgVlcnJvchgFIAEoCSJTChxBcHByb3ZhbFNlcnZpY2VBbnN3ZXJSZXF1ZXN0EgwKBGxpbmsYASABKAkSJQoIZGVjaXNpb24YAiABKAsyEy5oZWRkbGUudjEuRGVjaXNpb24iYgodQXBwcm92YWxTZXJ2aWNlQW5zd2VyUmVzcG9uc2USHwoFc3RhdGUYASABKA4yEC5oZWRkbGUudjEuU3RhdGUSDQoFZXJyb3IYAiABKAkSEQoJbm90X3Rha2VuGAMgASgIMtoDCg9BcHByb3ZhbFNlcnZpY2USWgoETGlzdBIlLmhlZGRsZS52MS5BcHByb3ZhbFNlcnZpY2VMaXN0UmVxdWVzdBomLmhlZGRsZS52MS5BcHByb3ZhbFNlcnZpY2VMaXN0UmVzcG9uc2UiA5ACARJbCgZEZWNpZGUSJy5oZWRkbGUudjEuQXBwcm92YWxTZXJ2aWNlRGVjaWRlUmVxdWVzdBooLmhlZGRsZS52MS5BcHByb3ZhbFNlcnZpY2VEZWNpZGVSZXNwb25zZRJVCgRMaW5rEiUuaGVkZGxlLnYxLkFwcHJvdmFsU2VydmljZUxpbmtSZXF1ZXN0GiYuaGVkZGxlLnYxLkFwcHJvdmFsU2VydmljZUxpbmtSZXNwb25zZRJaCgRPcGVuEiUuaGVkZGxlLnYxLkFwcHJvdmFsU2VydmljZU9wZW5SZXF1ZXN0GiYuaGVkZGxlLnYxLkFwcHJvdmFsU2VydmljZU9wZW5SZXNwb25zZSIDkAIBElsKBkFuc3dlchInLmhlZGRsZS52MS5BcHByb3ZhbFNlcnZpY2VBbnN3ZXJSZXF1ZXN0GiguaGVkZGxlLnYxLkFwcHJvdmFsU2VydmljZUFuc3dlclJlc3BvbnNlQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_heddle_v1_common]);
 
 /**
- * Approval is a node that waits for a decision, or did.
+ * Approval describes a node that is waiting, or was waiting, for a person's decision.
  *
  * @generated from message heddle.v1.Approval
  */
@@ -33,7 +33,7 @@ export type Approval = Message<"heddle.v1.Approval"> & {
   node: number;
 
   /**
-   * Name of the node, and of its workflow.
+   * The node name and the workflow name.
    *
    * @generated from field: string name = 3;
    */
@@ -50,7 +50,7 @@ export type Approval = Message<"heddle.v1.Approval"> & {
   question?: Question | undefined;
 
   /**
-   * When the node fails if nobody decides. Unset: no limit.
+   * The deadline after which the node fails if nobody has answered. Unset if there is no deadline.
    *
    * @generated from field: google.protobuf.Timestamp until = 6;
    */
@@ -71,28 +71,29 @@ export const ApprovalSchema: GenMessage<Approval> = /*@__PURE__*/
  */
 export type Decision = Message<"heddle.v1.Decision"> & {
   /**
-   * Why not: the node fails with it. Empty: the answer is yes.
+   * The reason for a rejection, which becomes the node's error. If empty, the request is approved.
    *
    * @generated from field: string reject = 1;
    */
   reject: string;
 
   /**
-   * What the person adds to a yes.
+   * The approver's comment when approving.
    *
    * @generated from field: string note = 2;
    */
   note: string;
 
   /**
-   * What the person has filled in, as a JSON object with the names of the fields.
+   * The form values, as a JSON object keyed by field name.
    *
    * @generated from field: string values_json = 3;
    */
   valuesJson: string;
 
   /**
-   * Who decided, if a program passes it on for somebody. The record then has both.
+   * The person who decided, if a program submits the decision on their behalf. Both the person and the caller are
+   * recorded.
    *
    * @generated from field: string by = 4;
    */
@@ -189,7 +190,7 @@ export const ApprovalServiceDecideRequestSchema: GenMessage<ApprovalServiceDecid
  */
 export type ApprovalServiceDecideResponse = Message<"heddle.v1.ApprovalServiceDecideResponse"> & {
   /**
-   * What has become of the node: see SignalResponse.
+   * The node's resulting state; see SignalResponse.
    *
    * @generated from field: heddle.v1.State state = 1;
    */
@@ -233,8 +234,8 @@ export type ApprovalServiceLinkRequest = Message<"heddle.v1.ApprovalServiceLinkR
   node: number;
 
   /**
-   * For whom the link is: the record names them, and the caller, as in
-   * "grace, through mailer".
+   * The person that the link is for. The decision is recorded with both this name and the caller's, as in "grace,
+   * through mailer".
    *
    * @generated from field: string by = 4;
    */
@@ -270,7 +271,7 @@ export const ApprovalServiceLinkResponseSchema: GenMessage<ApprovalServiceLinkRe
  */
 export type ApprovalServiceOpenRequest = Message<"heddle.v1.ApprovalServiceOpenRequest"> & {
   /**
-   * What stands behind the last slash of the link.
+   * The part of the link's URL after the last slash.
    *
    * @generated from field: string link = 1;
    */
@@ -299,14 +300,14 @@ export type ApprovalServiceOpenResponse = Message<"heddle.v1.ApprovalServiceOpen
   until?: Timestamp | undefined;
 
   /**
-   * For whom the link is.
+   * The person that the link is for.
    *
    * @generated from field: string by = 3;
    */
   by: string;
 
   /**
-   * Set once nobody is asked any more: what has become of the node.
+   * The node's resulting state. Set once the approval is no longer pending.
    *
    * @generated from field: heddle.v1.State state = 4;
    */
@@ -335,7 +336,7 @@ export type ApprovalServiceAnswerRequest = Message<"heddle.v1.ApprovalServiceAns
   link: string;
 
   /**
-   * Without by.
+   * The decision. Leave Decision.by unset.
    *
    * @generated from field: heddle.v1.Decision decision = 2;
    */
@@ -379,13 +380,13 @@ export const ApprovalServiceAnswerResponseSchema: GenMessage<ApprovalServiceAnsw
   messageDesc(file_heddle_v1_approval, 11);
 
 /**
- * ApprovalService asks people whether workflows may go on.
+ * ApprovalService lists and answers approvals, in which a person decides whether a workflow continues.
  *
  * @generated from service heddle.v1.ApprovalService
  */
 export const ApprovalService: GenService<{
   /**
-   * List returns the questions that wait for an answer, the most urgent first.
+   * List returns the pending approvals, most urgent first.
    *
    * @generated from rpc heddle.v1.ApprovalService.List
    */
@@ -395,8 +396,8 @@ export const ApprovalService: GenService<{
     output: typeof ApprovalServiceListResponseSchema;
   },
   /**
-   * Decide answers a question. If the node has not been reached yet, the answer is kept.
-   * The first answer counts; who answers later learns what has become of the node.
+   * Decide approves or rejects a request. If the workflow has not reached the approval yet, the answer is buffered.
+   * Only the first answer takes effect. Later requests return the node's resulting state.
    *
    * @generated from rpc heddle.v1.ApprovalService.Decide
    */
@@ -406,9 +407,8 @@ export const ApprovalService: GenService<{
     output: typeof ApprovalServiceDecideResponseSchema;
   },
   /**
-   * Link makes a link by which somebody without an account can answer, once. It needs
-   * the engines' setting --public-url. A caller with the role worker needs to have or
-   * have had a lease in the workflow.
+   * Link creates a single-use link that lets someone without an account answer an approval. The engines must be
+   * configured with --public-url. A caller with the worker role must hold, or have held, a lease in the workflow.
    *
    * @generated from rpc heddle.v1.ApprovalService.Link
    */
@@ -418,7 +418,7 @@ export const ApprovalService: GenService<{
     output: typeof ApprovalServiceLinkResponseSchema;
   },
   /**
-   * Open returns the question of a link. It takes no account.
+   * Open returns the question for an approval link. It does not require a login.
    *
    * @generated from rpc heddle.v1.ApprovalService.Open
    */
@@ -428,7 +428,7 @@ export const ApprovalService: GenService<{
     output: typeof ApprovalServiceOpenResponseSchema;
   },
   /**
-   * Answer answers the question of a link. It takes no account.
+   * Answer submits a decision through an approval link. It does not require a login.
    *
    * @generated from rpc heddle.v1.ApprovalService.Answer
    */

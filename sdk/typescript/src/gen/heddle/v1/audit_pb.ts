@@ -15,7 +15,7 @@ export const file_heddle_v1_audit: GenFile = /*@__PURE__*/
   fileDesc("ChVoZWRkbGUvdjEvYXVkaXQucHJvdG8SCWhlZGRsZS52MSL4AQoERGVlZBIKCgJpZBgBIAEoCRImCgJhdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGYWN0aW9uGAMgASgJEg4KBmF1dGhvchgEIAEoCRIMCgRub3RlGAUgASgJEhMKC3dvcmtmbG93X2lkGAYgASgJEhAKCHdvcmtmbG93GAcgASgJEgwKBG5vZGUYCCABKAUSDQoFbm9kZXMYCSABKAUSDgoGdW5pcXVlGAogASgJEgwKBHR5cGUYCyABKAkSDwoHYWRkcmVzcxgMIAEoCRINCgV0aW1lcxgNIAEoAxIMCgRydW5zGA4gAygJItoBChdBdWRpdFNlcnZpY2VMaXN0UmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCRINCgV0eXBlcxgDIAMoCRIOCgZhdXRob3IYBCABKAkSDgoGYWN0aW9uGAUgASgJEhMKC3dvcmtmbG93X2lkGAYgASgJEikKBXNpbmNlGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAimAEKGEF1ZGl0U2VydmljZUxpc3RSZXNwb25zZRIeCgVkZWVkcxgBIAMoCzIPLmhlZGRsZS52MS5EZWVkEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRI0ChBzZWFyY2hlZF9iYWNrX3RvGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgV0eXBlcxgEIAMoCTJkCgxBdWRpdFNlcnZpY2USVAoETGlzdBIiLmhlZGRsZS52MS5BdWRpdFNlcnZpY2VMaXN0UmVxdWVzdBojLmhlZGRsZS52MS5BdWRpdFNlcnZpY2VMaXN0UmVzcG9uc2UiA5ACAUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_timestamp]);
 
 /**
- * Deed is something that somebody did, to one thing or to many jobs at once.
+ * Deed is an audit log entry. It records one action, which may affect a single object or many jobs.
  *
  * @generated from message heddle.v1.Deed
  */
@@ -38,21 +38,22 @@ export type Deed = Message<"heddle.v1.Deed"> & {
   action: string;
 
   /**
-   * The name of the caller; "anonymous" if the engine asks for no login.
+   * The caller's name, or "anonymous" if the engine does not require a login.
    *
    * @generated from field: string author = 4;
    */
   author: string;
 
   /**
-   * What the author has noted. Without a workflow: what it was done to.
+   * The author's note. If the entry has no workflow, this describes the target of the action.
    *
    * @generated from field: string note = 5;
    */
   note: string;
 
   /**
-   * The workflow, unless there is none or there are several; its name; and the node, if there is only one.
+   * The workflow's ID and name, if the action affected exactly one workflow, and the node number, if it affected
+   * exactly one node.
    *
    * @generated from field: string workflow_id = 6;
    */
@@ -69,14 +70,14 @@ export type Deed = Message<"heddle.v1.Deed"> & {
   node: number;
 
   /**
-   * To how many nodes or whole runs it was done. A change of very many comes in several parts.
+   * The number of nodes or whole runs affected. A very large change is split across several entries.
    *
    * @generated from field: int32 nodes = 9;
    */
   nodes: number;
 
   /**
-   * The unique key of the run, if that has one.
+   * The run's unique key, if it has one.
    *
    * @generated from field: string unique = 10;
    */
@@ -90,21 +91,21 @@ export type Deed = Message<"heddle.v1.Deed"> & {
   type: string;
 
   /**
-   * The IP address of the caller, if it is known. Behind a proxy: "PROXY for CLIENT".
+   * The caller's IP address, if known. Behind a proxy, it has the form "PROXY for CLIENT".
    *
    * @generated from field: string address = 12;
    */
   address: string;
 
   /**
-   * How many refusals the entry stands for. It is 1 for the other types.
+   * The number of rejected requests that a "refusal" entry represents. It is 1 for other entry types.
    *
    * @generated from field: int64 times = 13;
    */
   times: bigint;
 
   /**
-   * The ids of the runs that it was done to, at most 100.
+   * The IDs of the affected runs, at most 100.
    *
    * @generated from field: repeated string runs = 14;
    */
@@ -123,7 +124,7 @@ export const DeedSchema: GenMessage<Deed> = /*@__PURE__*/
  */
 export type AuditServiceListRequest = Message<"heddle.v1.AuditServiceListRequest"> & {
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 1;
    */
@@ -135,35 +136,35 @@ export type AuditServiceListRequest = Message<"heddle.v1.AuditServiceListRequest
   pageToken: string;
 
   /**
-   * Some of the types of a Deed. If empty: "change".
+   * The entry types to return; see Deed.type. If empty, only "change" entries are returned.
    *
    * @generated from field: repeated string types = 3;
    */
   types: string[];
 
   /**
-   * The whole name of a caller.
+   * Filters by the caller's exact name.
    *
    * @generated from field: string author = 4;
    */
   author: string;
 
   /**
-   * A part of an action, such as "cancel".
+   * Filters by a substring of the action, such as "cancel".
    *
    * @generated from field: string action = 5;
    */
   action: string;
 
   /**
-   * The id of a run, which may have been deleted.
+   * The ID of a run, which may have been deleted.
    *
    * @generated from field: string workflow_id = 6;
    */
   workflowId: string;
 
   /**
-   * The entries from this time on, and before that one.
+   * The time range, from `since` (inclusive) to `until` (exclusive).
    *
    * @generated from field: google.protobuf.Timestamp since = 7;
    */
@@ -197,14 +198,14 @@ export type AuditServiceListResponse = Message<"heddle.v1.AuditServiceListRespon
   nextPageToken: string;
 
   /**
-   * Set if the search has ended at this time before the page was full. The next page continues it.
+   * How far back the search reached, if it stopped before the page was full. The next page continues from there.
    *
    * @generated from field: google.protobuf.Timestamp searched_back_to = 3;
    */
   searchedBackTo?: Timestamp | undefined;
 
   /**
-   * The types that were searched. An engine of an earlier release leaves it empty, and ignores all conditions.
+   * The entry types that were searched. Older engines leave this empty, and ignore all conditions in the request.
    *
    * @generated from field: repeated string types = 4;
    */
@@ -219,13 +220,13 @@ export const AuditServiceListResponseSchema: GenMessage<AuditServiceListResponse
   messageDesc(file_heddle_v1_audit, 2);
 
 /**
- * AuditService shows who did what.
+ * AuditService reads the audit log.
  *
  * @generated from service heddle.v1.AuditService
  */
 export const AuditService: GenService<{
   /**
-   * List returns the entries of the audit that match all conditions of the request, newest first.
+   * List returns the audit log entries that match all conditions in the request, newest first.
    *
    * @generated from rpc heddle.v1.AuditService.List
    */

@@ -32,7 +32,7 @@ export type BatchOf = Message<"heddle.v1.BatchOf"> & {
   workflowId: string;
 
   /**
-   * its name
+   * the workflow name
    *
    * @generated from field: string workflow = 2;
    */
@@ -49,7 +49,7 @@ export type BatchOf = Message<"heddle.v1.BatchOf"> & {
   batch?: Batch | undefined;
 
   /**
-   * The workflow is paused: nothing new starts in the batch.
+   * True if the workflow is paused, so nothing new starts in the batch.
    *
    * @generated from field: bool workflow_paused = 5;
    */
@@ -83,7 +83,7 @@ export type BatchServiceListRequest = Message<"heddle.v1.BatchServiceListRequest
   workflowId: string;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 4;
    */
@@ -117,7 +117,7 @@ export type BatchServiceListResponse = Message<"heddle.v1.BatchServiceListRespon
   nextPageToken: string;
 
   /**
-   * How far back the search got, if it ran out of its budget.
+   * How far back the search reached, if it stopped at its scan limit.
    *
    * @generated from field: google.protobuf.Timestamp searched_back_to = 3;
    */
@@ -141,7 +141,7 @@ export type BatchServiceGetRequest = Message<"heddle.v1.BatchServiceGetRequest">
   workflowId: string;
 
   /**
-   * 0 is the root.
+   * The batch's node number, or 0 for the root batch.
    *
    * @generated from field: int32 node = 2;
    */
@@ -165,8 +165,8 @@ export type BatchServiceGetResponse = Message<"heddle.v1.BatchServiceGetResponse
   batch?: BatchOf | undefined;
 
   /**
-   * Members that ended per second over the last minute, and the time left at
-   * that rate. Unset if none has ended. Forecast also knows limits and closed resources.
+   * The number of members that finished per second over the last minute, and the time remaining at that rate. Unset if
+   * no member finished. For an estimate that accounts for limits and closed resources, use Forecast.
    *
    * @generated from field: double rate = 2;
    */
@@ -178,7 +178,7 @@ export type BatchServiceGetResponse = Message<"heddle.v1.BatchServiceGetResponse
   left?: Duration | undefined;
 
   /**
-   * direct, at most 1,000
+   * directly nested batches, at most 1,000
    *
    * @generated from field: repeated heddle.v1.Batch nested = 4;
    */
@@ -209,8 +209,8 @@ export type BatchServiceGetResponse = Message<"heddle.v1.BatchServiceGetResponse
   afterTotal: number;
 
   /**
-   * Members that hold it up: failed ones first, then those that have waited
-   * longest; at most 20.
+   * The members that are blocking the batch, at most 20. Failed members come first, followed by those that have waited
+   * longest.
    *
    * @generated from field: repeated heddle.v1.Job blockers = 7;
    */
@@ -234,7 +234,7 @@ export type BatchServiceForecastRequest = Message<"heddle.v1.BatchServiceForecas
   workflowId: string;
 
   /**
-   * 0 is the root.
+   * The batch's node number, or 0 for the root batch.
    *
    * @generated from field: int32 node = 2;
    */
@@ -249,13 +249,13 @@ export const BatchServiceForecastRequestSchema: GenMessage<BatchServiceForecastR
   messageDesc(file_heddle_v1_batch, 5);
 
 /**
- * Empty if it has ended.
+ * The response is empty if the batch or workflow has finished.
  *
  * @generated from message heddle.v1.BatchServiceForecastResponse
  */
 export type BatchServiceForecastResponse = Message<"heddle.v1.BatchServiceForecastResponse"> & {
   /**
-   * The time left is between these. If there is no upper end, unknown says why.
+   * The lower and upper bounds of the time remaining. If there is no upper bound, `unknown` explains why.
    *
    * @generated from field: google.protobuf.Duration least = 1;
    */
@@ -272,7 +272,7 @@ export type BatchServiceForecastResponse = Message<"heddle.v1.BatchServiceForeca
   unknown: string;
 
   /**
-   * The longest first; at most 100.
+   * The resources that are delaying jobs, longest delay first, at most 100.
    *
    * @generated from field: repeated heddle.v1.Hold holds = 4;
    */
@@ -284,7 +284,8 @@ export type BatchServiceForecastResponse = Message<"heddle.v1.BatchServiceForeca
   holdsTotal: number;
 
   /**
-   * Why jobs are not running; at most 5. Those that wait for a person come first, and then the largest groups.
+   * Groups of waiting jobs, with the reasons why they are not running, at most 5. Groups that are waiting for a person
+   * come first, followed by the largest groups.
    *
    * @generated from field: repeated heddle.v1.WaitingJobs waiting = 6;
    */
@@ -299,7 +300,7 @@ export const BatchServiceForecastResponseSchema: GenMessage<BatchServiceForecast
   messageDesc(file_heddle_v1_batch, 6);
 
 /**
- * Hold is a resource that holds back jobs of a batch.
+ * Hold describes a resource that is delaying a batch's jobs.
  *
  * @generated from message heddle.v1.Hold
  */
@@ -310,7 +311,7 @@ export type Hold = Message<"heddle.v1.Hold"> & {
   resource: string;
 
   /**
-   * The jobs that still have to start, and how many of them are due.
+   * The number of jobs that have not started yet, and how many of them are due.
    *
    * @generated from field: int64 jobs = 2;
    */
@@ -322,21 +323,21 @@ export type Hold = Message<"heddle.v1.Hold"> & {
   due: bigint;
 
   /**
-   * About how long it takes until the last of them can start; unset if that is not known.
+   * The estimated time until the last of the jobs can start. Unset if unknown.
    *
    * @generated from field: google.protobuf.Duration least = 4;
    */
   least?: Duration | undefined;
 
   /**
-   * Why, in a sentence.
+   * A human-readable explanation.
    *
    * @generated from field: string text = 5;
    */
   text: string;
 
   /**
-   * No further job may start now.
+   * True if the resource currently allows no more jobs to start.
    *
    * @generated from field: bool full = 6;
    */
@@ -356,7 +357,8 @@ export const HoldSchema: GenMessage<Hold> = /*@__PURE__*/
   messageDesc(file_heddle_v1_batch, 7);
 
 /**
- * WaitingJobs are jobs of one queue and kind that do not wait for other jobs, and are not running.
+ * WaitingJobs describes jobs with the same queue and kind that are not running, even though they are not waiting for
+ * other jobs.
  *
  * @generated from message heddle.v1.WaitingJobs
  */
@@ -372,7 +374,7 @@ export type WaitingJobs = Message<"heddle.v1.WaitingJobs"> & {
   jobs: bigint;
 
   /**
-   * One of them, with its state and what JobService.Explain says about it.
+   * An example job, with its state and the reasons from JobService.Explain.
    *
    * @generated from field: int32 node = 3;
    */
@@ -406,7 +408,7 @@ export type BatchServiceFailuresRequest = Message<"heddle.v1.BatchServiceFailure
   workflowId: string;
 
   /**
-   * The batch; 0 is the workflow. Its inner batches are included, and the calls of its flows are not.
+   * The batch's node number, or 0 for the whole workflow. Nested batches are included, but flow calls are not.
    *
    * @generated from field: int32 node = 2;
    */
@@ -432,8 +434,8 @@ export const BatchServiceFailuresRequestSchema: GenMessage<BatchServiceFailuresR
  */
 export type BatchServiceFailuresResponse = Message<"heddle.v1.BatchServiceFailuresResponse"> & {
   /**
-   * The causes of the failed jobs, without the resolved ones; at most 50. The cause with the most failures
-   * that were not tolerated comes first.
+   * The unresolved failures grouped by cause, at most 50 groups. The cause with the most untolerated failures comes
+   * first.
    *
    * @generated from field: repeated heddle.v1.FailureGroup groups = 1;
    */
@@ -445,14 +447,14 @@ export type BatchServiceFailuresResponse = Message<"heddle.v1.BatchServiceFailur
   groupsTotal: number;
 
   /**
-   * How many of those jobs a person has resolved.
+   * The number of failed jobs that were manually resolved.
    *
    * @generated from field: int64 resolved = 3;
    */
   resolved: bigint;
 
   /**
-   * Not all failed jobs outside the inner batches that have succeeded were read.
+   * True if the search did not cover all failed jobs. Jobs in nested batches that succeeded do not affect this flag.
    *
    * @generated from field: bool more = 4;
    */
@@ -467,16 +469,15 @@ export const BatchServiceFailuresResponseSchema: GenMessage<BatchServiceFailures
   messageDesc(file_heddle_v1_batch, 10);
 
 /**
- * BatchService shows the batches of all workflows, except their root batches.
+ * BatchService lists and inspects the batches of all workflows. Root batches are not listed.
  *
  * @generated from service heddle.v1.BatchService
  */
 export const BatchService: GenService<{
   /**
-   * List returns batches page by page, newest workflow first. The counts
-   * include the members that have ended or are running; other open members only
-   * if there are few of them. A page may be short or even empty although there
-   * is another one after it.
+   * List pages through batches, newest workflow first. The counts always include finished and running members, but
+   * include other unfinished members only if there are few of them. A page may be short or empty even if more pages
+   * follow.
    *
    * @generated from rpc heddle.v1.BatchService.List
    */
@@ -494,8 +495,8 @@ export const BatchService: GenService<{
     output: typeof BatchServiceGetResponseSchema;
   },
   /**
-   * Forecast says when a batch or a workflow will end, and which resources hold its jobs back. It assumes
-   * that all open jobs run, and that no further attempt fails.
+   * Forecast estimates when a batch or workflow will finish, and reports which resources are delaying its jobs. It
+   * assumes that all unfinished jobs will run, and that no more attempts will fail.
    *
    * @generated from rpc heddle.v1.BatchService.Forecast
    */
@@ -505,7 +506,7 @@ export const BatchService: GenService<{
     output: typeof BatchServiceForecastResponseSchema;
   },
   /**
-   * Groups the failed jobs of a batch, a workflow or a card by kind and error.
+   * Failures groups the failed jobs of a batch, workflow or graph card by kind and error.
    *
    * @generated from rpc heddle.v1.BatchService.Failures
    */

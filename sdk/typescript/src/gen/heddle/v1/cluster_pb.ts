@@ -21,21 +21,21 @@ export const file_heddle_v1_cluster: GenFile = /*@__PURE__*/
  */
 export type Member = Message<"heddle.v1.Member"> & {
   /**
-   * 1 to 100 bytes.
+   * The node ID, 1 to 100 bytes.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * host:port of its one port.
+   * The node's address as host:port. Each node uses a single port.
    *
    * @generated from field: string address = 2;
    */
   address: string;
 
   /**
-   * URL of its API, as workers and other nodes call it.
+   * The URL at which workers and other nodes reach this node's API.
    *
    * @generated from field: string api = 3;
    */
@@ -57,23 +57,23 @@ export type Member = Message<"heddle.v1.Member"> & {
   leader: boolean;
 
   /**
-   * Time since this member last answered the leader. Unset if this node is not
-   * the leader, or if the member has never answered it.
+   * The time since this member last responded to the leader. Unset if it never has, or if the node that reports the
+   * status is not the leader.
    *
    * @generated from field: google.protobuf.Duration last_contact = 7;
    */
   lastContact?: Duration | undefined;
 
   /**
-   * Highest log index that the leader knows to be stored there; 0 if unknown.
+   * The highest log index that the leader knows to be stored on this member, or 0 if unknown.
    *
    * @generated from field: uint64 match_index = 8;
    */
   matchIndex: bigint;
 
   /**
-   * The rest is what the member says of itself. Its state as in
-   * ClusterServiceStatusResponse; empty: it did not answer, and trouble says why.
+   * The remaining fields are reported by the member itself. `state` is as in ClusterServiceStatusResponse. If the
+   * member did not respond, `state` is empty and `trouble` explains why.
    *
    * @generated from field: string state = 9;
    */
@@ -107,14 +107,14 @@ export type Member = Message<"heddle.v1.Member"> & {
   features: { [key: string]: bigint };
 
   /**
-   * When it started. Only known of engines that find each other.
+   * When the member started. Set only in discovery mode.
    *
    * @generated from field: google.protobuf.Timestamp started_at = 15;
    */
   startedAt?: Timestamp | undefined;
 
   /**
-   * It does not reach the leader. Only engines that find each other say so.
+   * True if the member cannot reach the leader. Set only in discovery mode.
    *
    * @generated from field: bool lonely = 16;
    */
@@ -133,7 +133,7 @@ export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
  */
 export type ClusterServiceStatusRequest = Message<"heddle.v1.ClusterServiceStatusRequest"> & {
   /**
-   * Return only what the node that answers knows, without asking the others.
+   * If true, the responding node returns only its local view, without contacting the other members.
    *
    * @generated from field: bool here = 1;
    */
@@ -152,28 +152,28 @@ export const ClusterServiceStatusRequestSchema: GenMessage<ClusterServiceStatusR
  */
 export type ClusterServiceStatusResponse = Message<"heddle.v1.ClusterServiceStatusResponse"> & {
   /**
-   * Id of the cluster; empty before its first leader.
+   * The cluster ID. Empty until the first leader is elected.
    *
    * @generated from field: string cluster_id = 1;
    */
   clusterId: string;
 
   /**
-   * The node that answers.
+   * The responding node.
    *
    * @generated from field: string node = 2;
    */
   node: string;
 
   /**
-   * "leader", "follower", "candidate", "waiting" (for a cluster), "stopped".
+   * The node's state: "leader", "follower", "candidate", "waiting" (for a cluster) or "stopped".
    *
    * @generated from field: string state = 3;
    */
   state: string;
 
   /**
-   * Id of the leader, empty if none is known here.
+   * The leader's ID. Empty if this node knows of no leader.
    *
    * @generated from field: string leader = 4;
    */
@@ -241,14 +241,14 @@ export type ClusterServiceStatusResponse = Message<"heddle.v1.ClusterServiceStat
   elections: bigint;
 
   /**
-   * The leader reaches a quorum and dispatches.
+   * True if the leader can reach a quorum and is dispatching jobs.
    *
    * @generated from field: bool dispatching = 16;
    */
   dispatching: boolean;
 
   /**
-   * The replicated state as of an index that all nodes note; equal everywhere.
+   * A log index at which all nodes hash their replicated state, and that hash. It should be the same on every node.
    *
    * @generated from field: uint64 checked_index = 17;
    */
@@ -260,8 +260,7 @@ export type ClusterServiceStatusResponse = Message<"heddle.v1.ClusterServiceStat
   stateHash: string;
 
   /**
-   * What this node is waiting for or what is wrong with it, in a sentence;
-   * otherwise empty.
+   * A description of what this node is waiting for, or what is wrong with it. Otherwise empty.
    *
    * @generated from field: string trouble = 19;
    */
@@ -282,30 +281,29 @@ export type ClusterServiceStatusResponse = Message<"heddle.v1.ClusterServiceStat
   features: { [key: string]: bigint };
 
   /**
-   * Terms this node has seen begin since it started.
+   * The number of new terms that this node has seen since it started.
    *
    * @generated from field: int64 terms = 22;
    */
   terms: bigint;
 
   /**
-   * The engines find each other in the database. One of them leads; nobody votes.
+   * True in discovery mode, in which the engines coordinate through the database. There is one leader, but no voting.
    *
    * @generated from field: bool discover = 23;
    */
   discover: boolean;
 
   /**
-   * Why no job can start although the leader dispatches, such as an outage of
-   * Postgres; otherwise empty.
+   * The reason, such as a Postgres outage, if no job can start even though `dispatching` is true. Otherwise empty.
    *
    * @generated from field: string stalled = 24;
    */
   stalled: string;
 
   /**
-   * Says that the database was copied or restored, and when the leader found
-   * that; empty if it never was.
+   * A notice that the database was copied or restored, with the time at which the leader detected it. Empty if this has
+   * never happened.
    *
    * @generated from field: string moved = 25;
    */
@@ -354,7 +352,7 @@ export const ClusterServiceRemoveResponseSchema: GenMessage<ClusterServiceRemove
  */
 export type ClusterServiceTransferRequest = Message<"heddle.v1.ClusterServiceTransferRequest"> & {
   /**
-   * Id of the voter that should lead. If empty, the most up-to-date one.
+   * The ID of the voter that should become the leader. If empty, the most up-to-date voter is chosen.
    *
    * @generated from field: string to = 1;
    */
@@ -390,8 +388,8 @@ export const ClusterServiceTransferResponseSchema: GenMessage<ClusterServiceTran
  */
 export type ClusterServiceAdoptRequest = Message<"heddle.v1.ClusterServiceAdoptRequest"> & {
   /**
-   * Id of the cluster that owned the database, as given in the error message.
-   * It proves that the caller knows whose jobs will run again.
+   * The ID of the cluster that previously owned the database, as given in the error message. It confirms that the
+   * caller knows which cluster's jobs will run again.
    *
    * @generated from field: string owner = 1;
    */
@@ -423,15 +421,15 @@ export const ClusterServiceAdoptResponseSchema: GenMessage<ClusterServiceAdoptRe
  */
 export type PeerServiceMeetRequest = Message<"heddle.v1.PeerServiceMeetRequest"> & {
   /**
-   * The node that asks, as it would answer the same call.
+   * The calling node's own identity.
    *
    * @generated from field: heddle.v1.PeerServiceMeetResponse from = 1;
    */
   from?: PeerServiceMeetResponse | undefined;
 
   /**
-   * Ids of the nodes with which it would begin a cluster; the one asked
-   * promises itself to that set, if it is fresh and free.
+   * The IDs of the nodes with which the caller proposes to bootstrap a cluster. The receiving node commits to this set
+   * if it has no cluster and has not committed to another set.
    *
    * @generated from field: repeated string founding = 2;
    */
@@ -460,29 +458,28 @@ export type PeerServiceMeetResponse = Message<"heddle.v1.PeerServiceMeetResponse
   address: string;
 
   /**
-   * The node belongs to no cluster yet.
+   * True if the node does not belong to a cluster yet.
    *
    * @generated from field: bool fresh = 3;
    */
   fresh: boolean;
 
   /**
-   * The cluster it belongs to; of a fresh node, the one it has promised itself
-   * to, if any.
+   * The node's cluster. For a node without a cluster, this is the cluster that it has committed to join, if any.
    *
    * @generated from field: string cluster_id = 4;
    */
   clusterId: string;
 
   /**
-   * Address of the leader, if it knows one.
+   * The leader's address, if known.
    *
    * @generated from field: string leader = 5;
    */
   leader: string;
 
   /**
-   * The promise of the request's founding set is given.
+   * True if the node has committed to the request's `founding` set.
    *
    * @generated from field: bool promised = 6;
    */
@@ -508,14 +505,14 @@ export type PeerServiceJoinRequest = Message<"heddle.v1.PeerServiceJoinRequest">
   member?: Member | undefined;
 
   /**
-   * The cluster it belonged to; empty: none yet.
+   * The cluster that the node previously belonged to. Empty for a new node.
    *
    * @generated from field: string cluster_id = 2;
    */
   clusterId: string;
 
   /**
-   * Id of the member that passes the request on, which it does once at most.
+   * The ID of the member that forwarded the request. A request is forwarded at most once.
    *
    * @generated from field: string passed_on_by = 3;
    */
@@ -547,7 +544,7 @@ export const PeerServiceJoinResponseSchema: GenMessage<PeerServiceJoinResponse> 
   messageDesc(file_heddle_v1_cluster, 12);
 
 /**
- * Lane is a place in the ready order.
+ * Lane identifies a group of ready jobs in the dispatch order.
  *
  * @generated from message heddle.v1.Lane
  */
@@ -585,15 +582,14 @@ export type PeerServiceHintRequest = Message<"heddle.v1.PeerServiceHintRequest">
   lanes: Lane[];
 
   /**
-   * Batches wait for their members to be moved.
+   * True if batches have pending state changes to apply to their members.
    *
    * @generated from field: bool cascades = 2;
    */
   cascades: boolean;
 
   /**
-   * The earliest time at which one of the rows expires, in microseconds since
-   * the Unix epoch; 0: none does.
+   * The earliest expiry time of the committed rows, in microseconds since the Unix epoch. It is 0 if no row expires.
    *
    * @generated from field: int64 expires_us = 3;
    */
@@ -625,7 +621,8 @@ export const PeerServiceHintResponseSchema: GenMessage<PeerServiceHintResponse> 
  */
 export type PeerServiceReachRequest = Message<"heddle.v1.PeerServiceReachRequest"> & {
   /**
-   * The node must also log in anew. Otherwise it is enough that its open connections are served.
+   * If true, the node must also open a new database connection. Otherwise, it is enough that its existing connections
+   * work.
    *
    * @generated from field: bool log_in = 1;
    */
@@ -644,7 +641,7 @@ export const PeerServiceReachRequestSchema: GenMessage<PeerServiceReachRequest> 
  */
 export type PeerServiceReachResponse = Message<"heddle.v1.PeerServiceReachResponse"> & {
   /**
-   * The node has logged in anew. Earlier releases ignore log_in, and never set this.
+   * True if the node opened a new database connection. Earlier releases ignore log_in, and never set this field.
    *
    * @generated from field: bool logged_in = 1;
    */
@@ -677,14 +674,15 @@ export type PeerServiceReplaceRequest = Message<"heddle.v1.PeerServiceReplaceReq
   submission: Uint8Array;
 
   /**
-   * Who submitted it, for the record.
+   * The caller to record as the author of the submission.
    *
    * @generated from field: string author = 3;
    */
   author: string;
 
   /**
-   * The author is a submitter or has a scope, so it comes to own the new run. The holder is in its reach.
+   * True if the author is a submitter or has a scope, and therefore becomes the owner of the new run. The author has
+   * access to the `holder` run.
    *
    * @generated from field: bool restricted = 4;
    */
@@ -703,7 +701,7 @@ export const PeerServiceReplaceRequestSchema: GenMessage<PeerServiceReplaceReque
  */
 export type PeerServiceReplaceResponse = Message<"heddle.v1.PeerServiceReplaceResponse"> & {
   /**
-   * The run that does the work; the holder, if that had started.
+   * The run that does the work. This is `holder` if that run had already started.
    *
    * @generated from field: string run = 1;
    */
@@ -722,7 +720,7 @@ export const PeerServiceReplaceResponseSchema: GenMessage<PeerServiceReplaceResp
  */
 export type PeerServiceDescribeRequest = Message<"heddle.v1.PeerServiceDescribeRequest"> & {
   /**
-   * Ask Postgres first whether it works.
+   * If true, the node first checks that Postgres is working.
    *
    * @generated from field: bool examine = 1;
    */
@@ -808,15 +806,14 @@ export const SuffrageSchema: GenEnum<Suffrage> = /*@__PURE__*/
   enumDesc(file_heddle_v1_cluster, 0);
 
 /**
- * ClusterService shows and changes the cluster of engine nodes. Every node
- * accepts every call; the leader makes the changes.
+ * ClusterService inspects and manages the cluster of engine nodes. Any node accepts any request, and the leader applies
+ * the changes.
  *
  * @generated from service heddle.v1.ClusterService
  */
 export const ClusterService: GenService<{
   /**
-   * Status returns what the node that answers knows, and what the other members
-   * report about themselves.
+   * Status returns the responding node's view of the cluster, and the status that each other member reports.
    *
    * @generated from rpc heddle.v1.ClusterService.Status
    */
@@ -826,7 +823,7 @@ export const ClusterService: GenService<{
     output: typeof ClusterServiceStatusResponseSchema;
   },
   /**
-   * Remove takes a member out of the cluster for good.
+   * Remove permanently removes a member from the cluster.
    *
    * @generated from rpc heddle.v1.ClusterService.Remove
    */
@@ -836,7 +833,7 @@ export const ClusterService: GenService<{
     output: typeof ClusterServiceRemoveResponseSchema;
   },
   /**
-   * Transfer hands the leadership to another voter.
+   * Transfer transfers leadership to another voter.
    *
    * @generated from rpc heddle.v1.ClusterService.Transfer
    */
@@ -846,8 +843,8 @@ export const ClusterService: GenService<{
     output: typeof ClusterServiceTransferResponseSchema;
   },
   /**
-   * Adopt makes this cluster the owner of its database. It is for a database
-   * that belonged to another cluster, whose Raft data is lost for good.
+   * Adopt makes this cluster the owner of its database. Use it if the database belonged to another cluster whose Raft
+   * data is permanently lost.
    *
    * @generated from rpc heddle.v1.ClusterService.Adopt
    */
@@ -860,13 +857,13 @@ export const ClusterService: GenService<{
   serviceDesc(file_heddle_v1_cluster, 0);
 
 /**
- * PeerService is what nodes of a cluster say to each other beside Raft.
+ * PeerService carries the traffic between cluster nodes that is not part of Raft.
  *
  * @generated from service heddle.v1.PeerService
  */
 export const PeerService: GenService<{
   /**
-   * Meet asks a node who it is; fresh nodes find each other by it.
+   * Meet returns a node's identity. New nodes use it to find their peers.
    *
    * @generated from rpc heddle.v1.PeerService.Meet
    */
@@ -876,8 +873,8 @@ export const PeerService: GenService<{
     output: typeof PeerServiceMeetResponseSchema;
   },
   /**
-   * Join asks the leader to take a node in, or to note its new address. A node
-   * that does not lead passes it on.
+   * Join asks the leader to add a node to the cluster, or to update the node's address. Other nodes forward the request
+   * to the leader.
    *
    * @generated from rpc heddle.v1.PeerService.Join
    */
@@ -887,7 +884,7 @@ export const PeerService: GenService<{
     output: typeof PeerServiceJoinResponseSchema;
   },
   /**
-   * Hint tells the leader what another node has committed.
+   * Hint notifies the leader of work that another node has committed.
    *
    * @generated from rpc heddle.v1.PeerService.Hint
    */
@@ -897,8 +894,7 @@ export const PeerService: GenService<{
     output: typeof PeerServiceHintResponseSchema;
   },
   /**
-   * Describe is what this very node knows: the part of ClusterService.Status
-   * for which others are asked.
+   * Describe returns the receiving node's local status. ClusterService.Status calls it on the other members.
    *
    * @generated from rpc heddle.v1.PeerService.Describe
    */
@@ -908,8 +904,8 @@ export const PeerService: GenService<{
     output: typeof PeerServiceDescribeResponseSchema;
   },
   /**
-   * Reach is answered if the database answers this very node now. A leader that
-   * it does not answer asks the others.
+   * Reach succeeds if the receiving node can currently reach the database. A leader that cannot reach the database
+   * calls it on the other nodes.
    *
    * @generated from rpc heddle.v1.PeerService.Reach
    */
@@ -919,8 +915,7 @@ export const PeerService: GenService<{
     output: typeof PeerServiceReachResponseSchema;
   },
   /**
-   * Replace asks the leader to let a submission take the place of the run that
-   * holds its unique key.
+   * Replace asks the leader to replace the run that holds a unique key with a new submission.
    *
    * @generated from rpc heddle.v1.PeerService.Replace
    */
@@ -930,7 +925,7 @@ export const PeerService: GenService<{
     output: typeof PeerServiceReplaceResponseSchema;
   },
   /**
-   * ReloadKinds is answered once this very node has read the stored defaults of kinds again.
+   * ReloadKinds returns once the receiving node has reloaded the stored kind defaults.
    *
    * @generated from rpc heddle.v1.PeerService.ReloadKinds
    */

@@ -15,14 +15,14 @@ export const file_heddle_v1_common: GenFile = /*@__PURE__*/
   fileDesc("ChZoZWRkbGUvdjEvY29tbW9uLnByb3RvEgloZWRkbGUudjEi8wEKC1JldHJ5UG9saWN5EhAKCGF0dGVtcHRzGAEgASgFEiMKB2JhY2tvZmYYAiABKA4yEi5oZWRkbGUudjEuQmFja29mZhIqCgdpbml0aWFsGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBmZhY3RvchgEIAEoARImCgNtYXgYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoGZGVsYXlzGAYgAygLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKBmppdHRlchgHIAEoAUgAiAEBQgkKB19qaXR0ZXIitwMKCkpvYk9wdGlvbnMSJQoFcmV0cnkYASABKAsyFi5oZWRkbGUudjEuUmV0cnlQb2xpY3kSKgoHdGltZW91dBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhI0ChFoZWFydGJlYXRfdGltZW91dBgDIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIvCgx3YWl0X3RpbWVvdXQYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKwoIZGVhZGxpbmUYBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SMwoHaGVhZGVycxgGIAMoCzIiLmhlZGRsZS52MS5Kb2JPcHRpb25zLkhlYWRlcnNFbnRyeRIMCgR0YWdzGAcgAygJEigKBWRlbGF5GAggASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhEKCWtleV9zdGFtcBgJIAEoDBISCgpzdGFydGVkX2J5GAogASgMGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBItgBCgdKb2JTcGVjEgwKBGtpbmQYASABKAkSDQoFcXVldWUYAiABKAkSEAoIcHJpb3JpdHkYAyABKAUSKgoGcnVuX2F0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgRhcmdzGAUgASgMEhEKCWFyZ3NfanNvbhgGIAEoCRILCgNrZXkYByABKAkSJgoHb3B0aW9ucxgIIAEoCzIVLmhlZGRsZS52MS5Kb2JPcHRpb25zEg4KBnRlbmFudBgJIAEoCRIMCgR1c2VzGAogAygJIocBCglCYXRjaFNwZWMSFwoPdG9sZXJhbmNlX2NvdW50GAEgASgFEhkKEXRvbGVyYW5jZV9wZXJjZW50GAIgASgBEgwKBG9wZW4YAyABKAgSEAoIcHJpb3JpdHkYBCABKAUSEQoJZmFpbF9mYXN0GAUgASgIEhMKC2NvbmN1cnJlbmN5GAYgASgFIrYBCghXYWl0U3BlYxIOCgZzaWduYWwYASABKAkSJgoDZm9yGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEikKBXVudGlsGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIlCghxdWVzdGlvbhgEIAEoCzITLmhlZGRsZS52MS5RdWVzdGlvbhIgCgVlbmRlZBgoIAEoCzIRLmhlZGRsZS52MS5UYXJnZXQiWQoGVGFyZ2V0EgoKAmlkGAEgASgJEg4KBnVuaXF1ZRgCIAEoCRIMCgRwYXRoGAMgASgJEiUKBXJlYWNoGAQgASgLMhYuaGVkZGxlLnYxLlRhcmdldFJlYWNoImQKC1RhcmdldFJlYWNoEg4KBmNhbGxlchgBIAEoCRIOCgZxdWV1ZXMYAiADKAkSDgoGdGVuYW50GAMgASgJEhIKCnNlZXNfc2NvcGUYBCABKAgSEQoJcnVuc19qb2JzGAUgASgIIkkKCFF1ZXN0aW9uEg0KBXRpdGxlGAEgASgJEgwKBHRleHQYAiABKAkSIAoGZmllbGRzGAMgAygLMhAuaGVkZGxlLnYxLkZpZWxkInoKBUZpZWxkEgwKBG5hbWUYASABKAkSDQoFbGFiZWwYAiABKAkSIgoEdHlwZRgDIAEoDjIULmhlZGRsZS52MS5GaWVsZFR5cGUSDwoHY2hvaWNlcxgEIAMoCRIQCghyZXF1aXJlZBgFIAEoCBINCgV2YWx1ZRgGIAEoCSI5CglQYXJlbnRSZWYSDAoEcGF0aBgBIAEoCRIeCgJvbhgCIAMoDjISLmhlZGRsZS52MS5PdXRjb21lItkCCghOb2RlU3BlYxIMCgRuYW1lGAEgASgJEhEKCWNvbnRhaW5lchgCIAEoBRIKCgJpbhgDIAEoCRIhCgNqb2IYBCABKAsyEi5oZWRkbGUudjEuSm9iU3BlY0gAEiUKBWJhdGNoGAUgASgLMhQuaGVkZGxlLnYxLkJhdGNoU3BlY0gAEiMKBHdhaXQYDCABKAsyEy5oZWRkbGUudjEuV2FpdFNwZWNIABIiCgRmbG93GA0gASgLMhIuaGVkZGxlLnYxLkpvYlNwZWNIABIMCgRqb2luGAYgASgFEg8KB3BhcmVudHMYByABKAUSEAoIY2hpbGRyZW4YCyABKAUSIwoFYWZ0ZXIYCCADKAsyFC5oZWRkbGUudjEuUGFyZW50UmVmEgwKBGhvbGQYCSABKAgSDwoHY2xlYW51cBgKIAEoCBIQCghwcm9kdWNlchgOIAEoCEIGCgRub2RlIjEKBEVkZ2USDgoGcGFyZW50GAEgASgFEg0KBWNoaWxkGAIgASgFEgoKAm9uGAMgASgNInEKBUdyYXBoEiIKBW5vZGVzGAEgAygLMhMuaGVkZGxlLnYxLk5vZGVTcGVjEh4KBWVkZ2VzGAIgAygLMg8uaGVkZGxlLnYxLkVkZ2USJAoFcGFydHMYAyABKAsyFS5oZWRkbGUudjEuR3JhcGhQYXJ0cyIuCgpHcmFwaFBhcnRzEhEKCXVwbG9hZF9pZBgBIAEoCRINCgVjb3VudBgCIAEoBSK5AQoGQ291bnRzEg0KBXRvdGFsGAEgASgDEg8KB2Jsb2NrZWQYAiABKAMSEQoJc2NoZWR1bGVkGAMgASgDEhEKCWF2YWlsYWJsZRgEIAEoAxIPCgdydW5uaW5nGAUgASgDEhEKCXJldHJ5YWJsZRgGIAEoAxIRCglzdWNjZWVkZWQYByABKAMSDgoGZmFpbGVkGAggASgDEhEKCWNhbmNlbGxlZBgJIAEoAxIPCgdza2lwcGVkGAogASgDIpgKCgNKb2ISCgoCaWQYASABKAkSEwoLd29ya2Zsb3dfaWQYAiABKAkSDAoEbm9kZRgDIAEoBRIMCgRuYW1lGAQgASgJEgwKBGtpbmQYBSABKAkSDQoFcXVldWUYBiABKAkSEAoIcHJpb3JpdHkYByABKAUSCwoDa2V5GAggASgJEh8KBXN0YXRlGAkgASgOMhAuaGVkZGxlLnYxLlN0YXRlEg8KB2F0dGVtcHQYCiABKAUSFAoMbWF4X2F0dGVtcHRzGAsgASgFEi4KCmNyZWF0ZWRfYXQYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEioKBnJ1bl9hdBgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLgoKc3RhcnRlZF9hdBgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYDyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBndvcmtlchgQIAEoCRINCgVlcnJvchgRIAEoCRITCgtlcnJvcl9jb2Rlcxg5IAMoCRIcChRlcnJvcl9jb2Rlc19jb21wbGV0ZRg6IAEoCBIMCgRhcmdzGBIgASgMEg4KBnJlc3VsdBgTIAEoDBImCgdvcHRpb25zGBQgASgLMhUuaGVkZGxlLnYxLkpvYk9wdGlvbnMSDQoFYmF0Y2gYFSABKAUSEwoLcmVsZWFzZWRfYnkYFiABKAUSGAoQY2FuY2VsX3JlcXVlc3RlZBgXIAEoCBIkCghhdHRlbXB0cxgYIAMoCzISLmhlZGRsZS52MS5BdHRlbXB0EhEKCWFyZ3NfanNvbhgZIAEoCRITCgtyZXN1bHRfanNvbhgaIAEoCRIQCgh3b3JrZmxvdxgbIAEoCRIhCgdhY3Rpb25zGBwgAygLMhAuaGVkZGxlLnYxLkV2ZW50EhEKCWRpc21pc3NlZBgdIAEoCBIOCgZ1bmlxdWUYHiABKAkSDgoGdGVuYW50GB8gASgJEgwKBHVzZXMYICADKAkSHgoFc3RlcHMYISADKAsyDy5oZWRkbGUudjEuU3RlcBISCgphcmdzX3N0YXJ0GCggASgJEhcKD3dvcmtmbG93X3VuaXF1ZRgpIAEoCRIqCgtmb3JtZXJfYXJncxgqIAMoCzIVLmhlZGRsZS52MS5Gb3JtZXJBcmdzEg4KBnVuZG9uZRgrIAEoCBIdCgRtYXJrGCwgASgOMg8uaGVkZGxlLnYxLk1hcmsSEwoLbWFya19yZWFzb24YLSABKAkSEQoJbWFya19vcGVuGC4gASgIEh8KBXN0dWNrGC8gASgLMhAuaGVkZGxlLnYxLlN0dWNrEiUKCHN0YW5kaW5nGDAgASgLMhMuaGVkZGxlLnYxLlN0YW5kaW5nEhAKCGxpdmVfcnVuGDEgASgJEg8KB2hhbmRsZWQYMiABKAgSEAoIbGVmdF9vdXQYMyABKAgSEAoIcHJvZHVjZXIYNCABKAgSDwoHc3RvcHBlZBg1IAEoCBIQCghyZXBsYWNlZBg2IAEoCBITCgtvdXRfb2ZfZGF0ZRg3IAEoCBIQCghyZXNvbHZlZBg4IAEoCBIhCgZ0YXJnZXQYRiABKAsyES5oZWRkbGUudjEuVGFyZ2V0EhIKCnN0YXJ0ZWRfYnkYUCABKAkSGQoRc3RhcnRlZF9ieV91bmlxdWUYUSABKAkirwEKCFN0YW5kaW5nEgwKBGNhbGwYASABKAkSDwoHdW5kb2luZxgCIAEoCBIQCghzdG9wcGluZxgDIAEoCBIqCgt3YWl0aW5nX2ZvchgEIAEoDjIVLmhlZGRsZS52MS5XYWl0aW5nRm9yEikKBXNpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVlcnJvchgGIAEoCRIMCgRsb2NrGAcgASgJIiMKB1J1bk5hbWUSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCSKIAgoFU3R1Y2sSKQoFc2luY2UYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWVycm9yGAIgASgJEhIKCnVuZG9zX293ZWQYAyABKAUSHQoQdW5kb3NfcmVnaXN0ZXJlZBgEIAEoBUgAiAEBEhAKCHdhaXZhYmxlGAUgASgIEhQKDGNhbmNlbF93YWl0cxgGIAEoCRIQCgh3YXlzX291dBgHIAEoCRIQCghkZWNsaW5lZBgIIAEoCBITCgtlcnJvcl9jb2RlcxgJIAMoCRIcChRlcnJvcl9jb2Rlc19jb21wbGV0ZRgKIAEoCEITChFfdW5kb3NfcmVnaXN0ZXJlZCKuAQoEU3RlcBIMCgRuYW1lGAEgASgJEi0KCXN0b3JlZF9hdBgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoDcmFuGAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBnJlc3VsdBgEIAEoDBITCgtyZXN1bHRfanNvbhgFIAEoCRIMCgRzaXplGAYgASgFEg4KBmZhaWxlZBgHIAEoCCKJAgoHQXR0ZW1wdBIPCgdhdHRlbXB0GAEgASgFEgsKA2hvdxgCIAEoCRIOCgZ3b3JrZXIYAyABKAkSDQoFZXJyb3IYBCABKAkSLgoKc3RhcnRlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi0KCXVuZG9uZV9hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEwoLZXJyb3JfY29kZXMYCCADKAkSHAoUZXJyb3JfY29kZXNfY29tcGxldGUYCSABKAgi4wEKBUV2ZW50EiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIMCgR3aGF0GAIgASgJEgwKBG5vZGUYAyABKAUSDAoEbmFtZRgEIAEoCRIMCgRraW5kGAUgASgJEh8KBXN0YXRlGAYgASgOMhAuaGVkZGxlLnYxLlN0YXRlEg8KB2F0dGVtcHQYByABKAUSCwoDaG93GAggASgJEg4KBndvcmtlchgJIAEoCRINCgVlcnJvchgKIAEoCRIMCgRub3RlGAsgASgJEg4KBmF1dGhvchgMIAEoCSJ/CgpGb3JtZXJBcmdzEi4KCmNoYW5nZWRfYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmNoYW5nZWRfYnkYAiABKAkSDAoEbm90ZRgDIAEoCRIMCgRhcmdzGAQgASgMEhEKCWFyZ3NfanNvbhgFIAEoCSp5CgdPdXRjb21lEhcKE09VVENPTUVfVU5TUEVDSUZJRUQQABIVChFPVVRDT01FX1NVQ0NFRURFRBABEhIKDk9VVENPTUVfRkFJTEVEEAISFQoRT1VUQ09NRV9DQU5DRUxMRUQQBBITCg9PVVRDT01FX1NLSVBQRUQQCCrSAQoFU3RhdGUSFQoRU1RBVEVfVU5TUEVDSUZJRUQQABIRCg1TVEFURV9CTE9DS0VEEAESEwoPU1RBVEVfU0NIRURVTEVEEAISEwoPU1RBVEVfQVZBSUxBQkxFEAMSEQoNU1RBVEVfUlVOTklORxAEEhMKD1NUQVRFX1JFVFJZQUJMRRAFEhMKD1NUQVRFX1NVQ0NFRURFRBAGEhAKDFNUQVRFX0ZBSUxFRBAHEhMKD1NUQVRFX0NBTkNFTExFRBAIEhEKDVNUQVRFX1NLSVBQRUQQCSp4CgdCYWNrb2ZmEhcKE0JBQ0tPRkZfVU5TUEVDSUZJRUQQABIXChNCQUNLT0ZGX0VYUE9ORU5USUFMEAESEQoNQkFDS09GRl9GSVhFRBACEhYKEkJBQ0tPRkZfUE9MWU5PTUlBTBADEhAKDEJBQ0tPRkZfTElTVBAEKmsKCUZpZWxkVHlwZRIaChZGSUVMRF9UWVBFX1VOU1BFQ0lGSUVEEAASFAoQRklFTERfVFlQRV9MSU5FUxABEhUKEUZJRUxEX1RZUEVfTlVNQkVSEAISFQoRRklFTERfVFlQRV9ZRVNfTk8QAyr9AQoKV2FpdGluZ0ZvchIbChdXQUlUSU5HX0ZPUl9VTlNQRUNJRklFRBAAEhcKE1dBSVRJTkdfRk9SX01FU1NBR0UQARIUChBXQUlUSU5HX0ZPUl9USU1FEAISEwoPV0FJVElOR19GT1JfSk9CEAMSGwoXV0FJVElOR19GT1JfRkFJTElOR19KT0IQBBIYChRXQUlUSU5HX0ZPUl9BUFBST1ZBTBAFEhUKEVdBSVRJTkdfRk9SX0ZJUlNUEAYSFgoSV0FJVElOR19GT1JfV09SS0VSEAcSEwoPV0FJVElOR19GT1JfRklYEAgSEwoPV0FJVElOR19GT1JfUlVOEAkqawoETWFyaxIUChBNQVJLX1VOU1BFQ0lGSUVEEAASDwoLTUFSS19VTkRPTkUQARIUChBNQVJLX1VORE9fRkFJTEVEEAISFQoRTUFSS19VTkRPX1NLSVBQRUQQAxIPCgtNQVJLX1VOU1VSRRAEQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
- * RetryPolicy says how often and when a failed job runs again. Unset fields
- * inherit: job, then kind, then the default (10 attempts, attempt^4 + 15 s).
+ * RetryPolicy controls how often and when a failed job is retried. A field that the job leaves unset is inherited from
+ * the job kind, and then from the default policy (10 attempts, with a backoff of attempt^4 + 15 s).
  *
  * @generated from message heddle.v1.RetryPolicy
  */
 export type RetryPolicy = Message<"heddle.v1.RetryPolicy"> & {
   /**
-   * Total number of attempts, 1 to 1000. 0: the default, 10.
+   * The total number of attempts, 1 to 1000. If 0, the default of 10 is used.
    *
    * @generated from field: int32 attempts = 1;
    */
@@ -34,35 +34,35 @@ export type RetryPolicy = Message<"heddle.v1.RetryPolicy"> & {
   backoff: Backoff;
 
   /**
-   * First delay (exponential) or the delay (fixed). Unset: 1 s.
+   * The first delay of an exponential backoff, or every delay of a fixed backoff. If unset, 1 s is used.
    *
    * @generated from field: google.protobuf.Duration initial = 3;
    */
   initial?: Duration | undefined;
 
   /**
-   * Factor between delays (exponential), at least 1. 0: 2.
+   * The multiplier of an exponential backoff, at least 1. If 0, the default of 2 is used.
    *
    * @generated from field: double factor = 4;
    */
   factor: number;
 
   /**
-   * Upper bound of a delay. 0: one day.
+   * The maximum delay. If 0, the maximum is one day.
    *
    * @generated from field: google.protobuf.Duration max = 5;
    */
   max?: Duration | undefined;
 
   /**
-   * Explicit delays (list); the last one repeats.
+   * The delays for BACKOFF_LIST. The last delay repeats for any further attempts.
    *
    * @generated from field: repeated google.protobuf.Duration delays = 6;
    */
   delays: Duration[];
 
   /**
-   * Jitter as a fraction of the delay, 0 to 1. Unset: 0.2.
+   * The jitter as a fraction of the delay, 0 to 1. If unset, 0.2 is used.
    *
    * @generated from field: optional double jitter = 7;
    */
@@ -77,8 +77,8 @@ export const RetryPolicySchema: GenMessage<RetryPolicy> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 0);
 
 /**
- * JobOptions are the rarely used settings of a job; they are stored with it
- * as one message, absent when all are zero.
+ * JobOptions holds a job's less common settings. They are stored with the job as one message, which is omitted if all
+ * fields are zero.
  *
  * @generated from message heddle.v1.JobOptions
  */
@@ -89,37 +89,36 @@ export type JobOptions = Message<"heddle.v1.JobOptions"> & {
   retry?: RetryPolicy | undefined;
 
   /**
-   * Longest time that one attempt may take. 0: no limit.
+   * The maximum duration of one attempt. If 0, there is no limit.
    *
    * @generated from field: google.protobuf.Duration timeout = 2;
    */
   timeout?: Duration | undefined;
 
   /**
-   * Longest time that a running handler may go without reporting progress. 0:
-   * no limit.
+   * The maximum time that a handler may run without reporting progress. If 0, there is no limit.
    *
    * @generated from field: google.protobuf.Duration heartbeat_timeout = 3;
    */
   heartbeatTimeout?: Duration | undefined;
 
   /**
-   * Longest time that the job may wait in its queue once it is due. 0: no
-   * limit.
+   * The maximum time that the job may wait in its queue once it is due. If 0, there is no limit.
    *
    * @generated from field: google.protobuf.Duration wait_timeout = 4;
    */
   waitTimeout?: Duration | undefined;
 
   /**
-   * Deadline over all attempts, counted from max(release, run_at). 0: none.
+   * The time limit for all attempts together. It starts when the job is unblocked or at run_at, whichever is later. If
+   * 0, there is no deadline.
    *
    * @generated from field: google.protobuf.Duration deadline = 5;
    */
   deadline?: Duration | undefined;
 
   /**
-   * Carried to the handler's context (trace context, tenant, locale).
+   * Metadata that is passed to the handler's context, such as a trace context, tenant or locale.
    *
    * @generated from field: map<string, string> headers = 6;
    */
@@ -131,22 +130,23 @@ export type JobOptions = Message<"heddle.v1.JobOptions"> & {
   tags: string[];
 
   /**
-   * Delay counted from the release of the job. 0: none.
+   * How long to delay the job after it is unblocked. If 0, there is no delay.
    *
    * @generated from field: google.protobuf.Duration delay = 8;
    */
   delay?: Duration | undefined;
 
   /**
-   * Only in a lease: what the idempotency key of a job that was not submitted is made from. See
-   * docs/protocol.md. The engine sets it, and ignores what a client sends.
+   * An input to the idempotency key of a job that was not directly submitted; see docs/protocol.md. The engine sets
+   * this field only in a lease, and ignores any value that a client sends.
    *
    * @generated from field: bytes key_stamp = 9;
    */
   keyStamp: Uint8Array;
 
   /**
-   * Only in a lease: the 16 bytes of Job.started_by. The engine sets it, and ignores what a client sends.
+   * Job.started_by as a 16-byte UUID. The engine sets this field only in a lease, and ignores any value that a client
+   * sends.
    *
    * @generated from field: bytes started_by = 10;
    */
@@ -161,43 +161,44 @@ export const JobOptionsSchema: GenMessage<JobOptions> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 1);
 
 /**
- * JobSpec describes a job to submit. What it leaves unset comes from the stored defaults of its kind, if there are any (KindService).
+ * JobSpec describes a job to submit (enqueue). Unset fields are filled in from the job kind's stored defaults, if any;
+ * see KindService.
  *
  * @generated from message heddle.v1.JobSpec
  */
 export type JobSpec = Message<"heddle.v1.JobSpec"> & {
   /**
-   * The name that selects the handler: 1 to 200 bytes.
+   * The job kind, which selects the handler. It must be 1 to 200 bytes long.
    *
    * @generated from field: string kind = 1;
    */
   kind: string;
 
   /**
-   * Queue: 1 to 200 bytes. Empty: "default".
+   * The queue name, 1 to 200 bytes. If empty, "default" is used.
    *
    * @generated from field: string queue = 2;
    */
   queue: string;
 
   /**
-   * Priority 1 (first) to 4. 0: the nearest batch that has one, else the
-   * workflow, else 2.
+   * The priority, from 1 (dispatched first) to 4. If 0, the job inherits the priority of the nearest enclosing batch
+   * that has one, or else of the workflow. The default is 2.
    *
    * @generated from field: int32 priority = 3;
    */
   priority: number;
 
   /**
-   * Earliest start. Unset: at once.
+   * The earliest start time. If unset, the job can start immediately.
    *
    * @generated from field: google.protobuf.Timestamp run_at = 4;
    */
   runAt?: Timestamp | undefined;
 
   /**
-   * Arguments, opaque to the engine (the Go SDK writes JSON): at most 1 MiB
-   * unless configured otherwise.
+   * The job's arguments, which are opaque to the engine. The Go SDK encodes them as JSON. The size limit is 1 MiB by
+   * default.
    *
    * @generated from field: bytes args = 5;
    */
@@ -212,7 +213,7 @@ export type JobSpec = Message<"heddle.v1.JobSpec"> & {
   argsJson: string;
 
   /**
-   * Concurrency or fairness key; empty: none.
+   * An optional key that groups jobs for concurrency limits and fair scheduling.
    *
    * @generated from field: string key = 7;
    */
@@ -224,15 +225,15 @@ export type JobSpec = Message<"heddle.v1.JobSpec"> & {
   options?: JobOptions | undefined;
 
   /**
-   * The tenant whose job it is, above the key; empty: none.
+   * The tenant that owns the job, if any. A tenant is a group of fairness keys.
    *
    * @generated from field: string tenant = 9;
    */
   tenant: string;
 
   /**
-   * Names of what the job uses, such as "smtp/gmail.com", beside its queue, kind,
-   * key and tenant: at most 4. With key and tenant, they have at most 400 bytes.
+   * The resources that the job uses in addition to its queue, kind, key and tenant, such as "smtp/gmail.com". A job can
+   * name at most 4. The resource names, `key` and `tenant` may total at most 400 bytes.
    *
    * @generated from field: repeated string uses = 10;
    */
@@ -247,7 +248,7 @@ export const JobSpecSchema: GenMessage<JobSpec> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 2);
 
 /**
- * BatchSpec describes a batch to submit; its members name it as container.
+ * BatchSpec describes a batch to submit. Its members refer to it in NodeSpec.container.
  *
  * @generated from message heddle.v1.BatchSpec
  */
@@ -260,37 +261,37 @@ export type BatchSpec = Message<"heddle.v1.BatchSpec"> & {
   toleranceCount: number;
 
   /**
-   * The same in percent of the direct members, 0 to 100. Set only one of the
-   * two.
+   * The tolerance as a percentage of the direct members, 0 to 100. Set tolerance_count or tolerance_percent, not both.
    *
    * @generated from field: double tolerance_percent = 2;
    */
   tolerancePercent: number;
 
   /**
-   * An open batch does not end until sealed.
+   * If true, the batch accepts new members, and does not finish until it is sealed.
    *
    * @generated from field: bool open = 3;
    */
   open: boolean;
 
   /**
-   * Default priority of the members, 1 to 4. 0: inherit.
+   * The default priority of the members, 1 to 4. If 0, the priority is inherited.
    *
    * @generated from field: int32 priority = 4;
    */
   priority: number;
 
   /**
-   * The batch stops once its failures exceed the tolerance, or a producer fails. Waiting members are cancelled, and
-   * continue when a repair brings the failures back within the tolerance. Not for the root.
+   * If true, the batch stops as soon as its failures exceed the tolerance or a producer job fails. Waiting members are
+   * cancelled, and resume when a repair brings the failures back within the tolerance. Not allowed on the root batch.
    *
    * @generated from field: bool fail_fast = 5;
    */
   failFast: boolean;
 
   /**
-   * How many direct members may be under way at once, not counting producers and waits. 0: no limit. Not for the root.
+   * The maximum number of direct members in progress at once, not counting producers and waits. If 0, there is no
+   * limit. Not allowed on the root batch.
    *
    * @generated from field: int32 concurrency = 6;
    */
@@ -305,44 +306,46 @@ export const BatchSpecSchema: GenMessage<BatchSpec> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 3);
 
 /**
- * WaitSpec is a node that no worker runs: it waits for a signal, a decision, another run or a time.
+ * WaitSpec describes a node that waits for a signal, an approval, another run or a timer. It does not use a worker.
  *
  * @generated from message heddle.v1.WaitSpec
  */
 export type WaitSpec = Message<"heddle.v1.WaitSpec"> & {
   /**
-   * The signal that ends it, such as "order.paid": at most 200 bytes. The node's result
-   * is what was sent with it. Empty: the node sleeps.
+   * The name of the signal to wait for, such as "order.paid", at most 200 bytes. The signal's value becomes the node's
+   * result. A wait without a signal, question or target run is a sleep.
    *
    * @generated from field: string signal = 1;
    */
   signal: string;
 
   /**
-   * How long it waits, counted from when everything before it is done. After that a sleep
-   * has succeeded, and a wait for a signal has failed. Unset, for a signal: no limit.
+   * How long to wait, starting when the node's dependencies have finished. When this time expires, a sleep succeeds and
+   * a wait for a signal fails. If unset, a wait for a signal has no time limit.
    *
    * @generated from field: google.protobuf.Duration for = 2;
    */
   for?: Duration | undefined;
 
   /**
-   * The same as a time. If `for` is set, too, the later one counts.
+   * Like `for`, but as an absolute time. If both are set, the later time applies.
    *
    * @generated from field: google.protobuf.Timestamp until = 3;
    */
   until?: Timestamp | undefined;
 
   /**
-   * People decide whether the workflow goes on. Exclusive with signal.
+   * Makes the node an approval, in which a person decides whether the workflow continues. Set `question` or `signal`,
+   * not both.
    *
    * @generated from field: heddle.v1.Question question = 4;
    */
   question?: Question | undefined;
 
   /**
-   * The node ends when this has ended, with the same outcome, result and error. It fails if its time is over first.
-   * Exclusive with signal and question. Needs engines that support waits for other runs.
+   * Makes the node wait for another run or node, and finish with that target's outcome, result and error. The wait
+   * fails if its time limit expires first. Cannot be combined with `signal` or `question`. Needs engines that support
+   * waits for other runs.
    *
    * @generated from field: heddle.v1.Target ended = 40;
    */
@@ -357,29 +360,31 @@ export const WaitSpecSchema: GenMessage<WaitSpec> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 4);
 
 /**
- * Target is the run, or the node of a run, for whose end a wait is waiting.
+ * Target identifies the run, or the node in a run, whose completion a wait depends on.
  *
  * @generated from message heddle.v1.Target
  */
 export type Target = Message<"heddle.v1.Target"> & {
   /**
-   * The id of a run, or of one of its nodes, as in "<workflow id>/<node>". Set either id or unique.
-   * In answers, it is the id of the run that the engine has found, also for a key; after Again, that of the live run.
+   * A run ID, or a node ID in the form "<workflow id>/<node>". Set either `id` or `unique`.
+   *
+   * In responses, this is the ID of the run that the engine resolved, even if the target was given as a unique key. If
+   * the flow continued as new (Again), it is the ID of the current run.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * A unique key. It is resolved once, as by WorkflowService.Find, when the wait is reached.
-   * In answers, a run that was named by its id has its key too.
+   * The target run's unique key. The engine resolves the key once, when the wait is reached, in the same way as
+   * WorkflowService.Find. Responses include the key even if the target was given as an ID.
    *
    * @generated from field: string unique = 2;
    */
   unique: string;
 
   /**
-   * The path of a node in that run. Empty: the run itself.
+   * The path of a node in the target run. If empty, the target is the run itself.
    *
    * @generated from field: string path = 3;
    */
@@ -401,7 +406,7 @@ export const TargetSchema: GenMessage<Target> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 5);
 
 /**
- * TargetReach says which runs the caller who has made a wait may read.
+ * TargetReach records which runs the caller that created a wait is allowed to read.
  *
  * @generated from message heddle.v1.TargetReach
  */
@@ -422,14 +427,14 @@ export type TargetReach = Message<"heddle.v1.TargetReach"> & {
   tenant: string;
 
   /**
-   * It may read all runs in its scope.
+   * True if the caller may read all runs in its scope.
    *
    * @generated from field: bool sees_scope = 4;
    */
   seesScope: boolean;
 
   /**
-   * It may take the jobs of its queues.
+   * True if the caller may run jobs from its queues.
    *
    * @generated from field: bool runs_jobs = 5;
    */
@@ -444,27 +449,27 @@ export const TargetReachSchema: GenMessage<TargetReach> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 6);
 
 /**
- * Question is what people are asked.
+ * Question is the request that an approval shows to the approver.
  *
  * @generated from message heddle.v1.Question
  */
 export type Question = Message<"heddle.v1.Question"> & {
   /**
-   * Such as "Send to 50,000 people?": at most 200 bytes.
+   * The title, such as "Send to 50,000 people?", at most 200 bytes.
    *
    * @generated from field: string title = 1;
    */
   title: string;
 
   /**
-   * What they should know, as plain text of at most 8,000 bytes.
+   * Details for the approver, as plain text of at most 8,000 bytes.
    *
    * @generated from field: string text = 2;
    */
   text: string;
 
   /**
-   * What they fill in when they say yes: at most 50.
+   * The form fields to fill in when approving, at most 50.
    *
    * @generated from field: repeated heddle.v1.Field fields = 3;
    */
@@ -479,20 +484,20 @@ export const QuestionSchema: GenMessage<Question> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 7);
 
 /**
- * Field is a place in a form.
+ * Field is an input field in an approval form.
  *
  * @generated from message heddle.v1.Field
  */
 export type Field = Message<"heddle.v1.Field"> & {
   /**
-   * Key of the value.
+   * The key under which the field's value is stored.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * What people read. Empty: the name.
+   * The label shown to the approver. If empty, `name` is shown.
    *
    * @generated from field: string label = 2;
    */
@@ -504,21 +509,21 @@ export type Field = Message<"heddle.v1.Field"> & {
   type: FieldType;
 
   /**
-   * Set: the value is one of these texts.
+   * If set, the value must be one of these strings.
    *
    * @generated from field: repeated string choices = 4;
    */
   choices: string[];
 
   /**
-   * The field must be filled in; of a yes or no, the answer must be yes.
+   * If true, the field must be filled in. A required yes/no field must be answered with yes.
    *
    * @generated from field: bool required = 5;
    */
   required: boolean;
 
   /**
-   * What is filled in at first.
+   * The field's initial value.
    *
    * @generated from field: string value = 6;
    */
@@ -533,7 +538,7 @@ export const FieldSchema: GenMessage<Field> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 8);
 
 /**
- * ParentRef names a parent of a node in a graph written by hand.
+ * ParentRef declares a dependency by path, which is convenient in hand-written graphs.
  *
  * @generated from message heddle.v1.ParentRef
  */
@@ -546,7 +551,7 @@ export type ParentRef = Message<"heddle.v1.ParentRef"> & {
   path: string;
 
   /**
-   * Outcomes that fire the edge. Empty: succeeded.
+   * The parent's outcomes that satisfy the dependency (fire the edge). If empty, the parent must succeed.
    *
    * @generated from field: repeated heddle.v1.Outcome on = 2;
    */
@@ -561,32 +566,31 @@ export const ParentRefSchema: GenMessage<ParentRef> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 9);
 
 /**
- * NodeSpec is one node of a graph.
+ * NodeSpec describes one node of a graph.
  *
- * The nodes of a graph are numbered 1, 2, ... in the order given, which must
- * be depth first: the members of a batch follow it directly, nested ones
- * inside. The root batch (the workflow) is 0. In a unary request whose nodes
- * use `in` and `after`, the engine puts them into that order itself.
+ * Nodes are numbered 1, 2, ... in the order given, and the root batch (the workflow itself) is node 0. The order must
+ * be depth-first: each batch is immediately followed by its members, including the members of nested batches. If the
+ * nodes of a unary request use `in` and `after`, the engine sorts them into this order.
  *
  * @generated from message heddle.v1.NodeSpec
  */
 export type NodeSpec = Message<"heddle.v1.NodeSpec"> & {
   /**
-   * Name, unique in its batch, at most 200 bytes, without "/". Empty: none.
+   * An optional name of at most 200 bytes. It must be unique within the node's batch, and must not contain "/".
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * Number of the containing batch; 0 is the root.
+   * The node number of the containing batch, or 0 for the root batch.
    *
    * @generated from field: int32 container = 2;
    */
   container: number;
 
   /**
-   * Path of the containing batch, instead of container.
+   * The path of the containing batch, as an alternative to `container`.
    *
    * @generated from field: string in = 3;
    */
@@ -617,8 +621,8 @@ export type NodeSpec = Message<"heddle.v1.NodeSpec"> & {
     case: "wait";
   } | {
     /**
-     * A workflow that is written as a function. Its job has the kind "flow:" and this kind.
-     * Needs engines that support flows.
+     * A flow, which is a workflow written as a function. It runs as a job whose kind is prefixed with "flow:". Needs
+     * engines that support flows.
      *
      * @generated from field: heddle.v1.JobSpec flow = 13;
      */
@@ -627,16 +631,15 @@ export type NodeSpec = Message<"heddle.v1.NodeSpec"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * How many edges must fire: 0 = all.
+   * The number of incoming edges that must fire before the node starts. If 0, all of them must fire.
    *
    * @generated from field: int32 join = 6;
    */
   join: number;
 
   /**
-   * Number of edges into and out of this node that the request's edges hold.
-   * Required in a stream, where nodes come first; the engine checks them.
-   * Ignored in a unary request.
+   * The number of edges in the request that lead into (`parents`) and out of (`children`) this node. In a stream, where
+   * nodes are sent before edges, both are required and validated. In a unary request, they are ignored.
    *
    * @generated from field: int32 parents = 7;
    */
@@ -653,23 +656,24 @@ export type NodeSpec = Message<"heddle.v1.NodeSpec"> & {
   after: ParentRef[];
 
   /**
-   * If the node fails, edges that would die stay open until someone retries the
-   * node, cancels what waits for it, or gives it up.
+   * If true and the node fails, its dependents keep waiting instead of being skipped. They wait until someone retries
+   * the node, cancels the dependents or calls GiveUp.
    *
    * @generated from field: bool hold = 9;
    */
   hold: boolean;
 
   /**
-   * The node runs when its edges fire, even if its batch was cancelled.
+   * If true, the node runs when its dependencies are satisfied, even if its batch was cancelled.
    *
    * @generated from field: bool cleanup = 10;
    */
   cleanup: boolean;
 
   /**
-   * The job fills its batch, and is not one of the items. Its failure or cancel is never tolerated, and it counts in
-   * no percentage or list of results. It must be a plain job without parents.
+   * Marks the job as a producer, which adds the other jobs to its batch. The batch never tolerates a producer's failure
+   * or cancellation, and omits producers from percentages and result lists. A producer must be a plain job without
+   * parents.
    *
    * @generated from field: bool producer = 14;
    */
@@ -684,8 +688,8 @@ export const NodeSpecSchema: GenMessage<NodeSpec> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 10);
 
 /**
- * Edge ties a child to a parent by their numbers. In an appended graph the
- * new nodes are -1, -2, ... in order and numbers >= 0 are existing nodes.
+ * Edge makes a child node depend on a parent node, both identified by node number. In an appended graph, the new nodes
+ * are numbered -1, -2, ... in order, and numbers >= 0 refer to existing nodes.
  *
  * @generated from message heddle.v1.Edge
  */
@@ -701,7 +705,8 @@ export type Edge = Message<"heddle.v1.Edge"> & {
   child: number;
 
   /**
-   * Sum of the Outcome bits that fire it, 1 to 15. 0: succeeded.
+   * The parent's outcomes that satisfy the dependency (fire the edge), as a sum of Outcome bits from 1 to 15. If 0, the
+   * parent must succeed.
    *
    * @generated from field: uint32 on = 3;
    */
@@ -732,8 +737,8 @@ export type Graph = Message<"heddle.v1.Graph"> & {
   edges: Edge[];
 
   /**
-   * Further jobs, which WorkflowService.AppendPart has stored. Only in AppendRequest.graph and AttemptReport.then,
-   * and only beside at least one node. The nodes must then be in depth-first order.
+   * Additional jobs that were uploaded with WorkflowService.AppendPart. Allowed only in AppendRequest.graph and
+   * AttemptReport.then. If set, `nodes` must contain at least one node, and must be in depth-first order.
    *
    * @generated from field: heddle.v1.GraphParts parts = 3;
    */
@@ -748,8 +753,8 @@ export const GraphSchema: GenMessage<Graph> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 12);
 
 /**
- * GraphParts names the parts of an upload. Their jobs are added together with the graph, or not at all. They join
- * their batches in the background, after the graph's nodes and in the order of the parts.
+ * GraphParts refers to the parts of an upload. The uploaded jobs are committed atomically with the graph. The engine
+ * then adds them to their batches in the background, after the graph's own nodes and in part order.
  *
  * @generated from message heddle.v1.GraphParts
  */
@@ -777,7 +782,7 @@ export const GraphPartsSchema: GenMessage<GraphParts> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 13);
 
 /**
- * Counts of the members of a batch, or of the jobs of a workflow, by state.
+ * Counts holds the number of batch members, or of workflow jobs, in each state.
  *
  * @generated from message heddle.v1.Counts
  */
@@ -841,13 +846,13 @@ export const CountsSchema: GenMessage<Counts> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 14);
 
 /**
- * Job is a job as shown to people.
+ * Job describes a stored job and its current state.
  *
  * @generated from message heddle.v1.Job
  */
 export type Job = Message<"heddle.v1.Job"> & {
   /**
-   * "<workflow id>/<node>".
+   * The job ID, in the form "<workflow id>/<node>".
    *
    * @generated from field: string id = 1;
    */
@@ -894,7 +899,7 @@ export type Job = Message<"heddle.v1.Job"> & {
   state: State;
 
   /**
-   * Attempts counted so far, including those before a retry by hand.
+   * The number of attempts counted so far, including those before a manual retry.
    *
    * @generated from field: int32 attempt = 10;
    */
@@ -931,15 +936,15 @@ export type Job = Message<"heddle.v1.Job"> & {
   worker: string;
 
   /**
-   * Of a retryable job in a list of jobs: the error of its latest attempt. Of another waiting job
-   * there: why it is held back, if a provider has turned its latest attempt away.
+   * The job's error. In job lists, a retryable job has the error of its latest attempt. Any other waiting job in a list
+   * has the reason why it is held back, if a provider throttled its latest attempt.
    *
    * @generated from field: string error = 17;
    */
   error: string;
 
   /**
-   * The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field.
+   * The error codes, as in AttemptReport. Engines before 0.7.0 set neither field.
    *
    * @generated from field: repeated string error_codes = 57;
    */
@@ -966,14 +971,14 @@ export type Job = Message<"heddle.v1.Job"> & {
   options?: JobOptions | undefined;
 
   /**
-   * Number of the containing batch; 0 is the root.
+   * The node number of the containing batch, or 0 for the root batch.
    *
    * @generated from field: int32 batch = 21;
    */
   batch: number;
 
   /**
-   * Number of the parent whose end released the job; 0: none.
+   * The node number of the parent whose completion unblocked the job, or 0 if there is none.
    *
    * @generated from field: int32 released_by = 22;
    */
@@ -990,8 +995,7 @@ export type Job = Message<"heddle.v1.Job"> & {
   attempts: Attempt[];
 
   /**
-   * args and result as text, if they are JSON. Only set in answers that are
-   * JSON themselves.
+   * `args` and `result` as text, if they are JSON. Set only in JSON responses.
    *
    * @generated from field: string args_json = 25;
    */
@@ -1003,31 +1007,30 @@ export type Job = Message<"heddle.v1.Job"> & {
   resultJson: string;
 
   /**
-   * Name of the workflow, in a list of jobs.
+   * The workflow name. Set in job lists.
    *
    * @generated from field: string workflow = 27;
    */
   workflow: string;
 
   /**
-   * What people did to the job, newest first, with what they did to the batches
-   * and the workflow around it until it ended. Like attempts, only set in the
-   * answer of JobService.Get; at most 1,000.
+   * Manual actions on the job, newest first, at most 1,000. Includes actions on the enclosing batches and workflow
+   * until the job finished. Like `attempts`, this is set only by JobService.Get.
    *
    * @generated from field: repeated heddle.v1.Event actions = 28;
    */
   actions: Event[];
 
   /**
-   * Succeeded because somebody dismissed it. Nobody ran it to this end, so it
-   * has neither started_at nor a worker.
+   * True if someone manually marked the job as succeeded (dismissed it). No attempt produced this outcome, so
+   * `started_at` and `worker` are unset.
    *
    * @generated from field: bool dismissed = 29;
    */
   dismissed: boolean;
 
   /**
-   * Of a job or a flow that was submitted on its own: its unique key.
+   * The unique key, if this is a standalone job or flow.
    *
    * @generated from field: string unique = 30;
    */
@@ -1044,44 +1047,45 @@ export type Job = Message<"heddle.v1.Job"> & {
   uses: string[];
 
   /**
-   * What the handler has stored of its work, newest first. Like attempts, only set in
-   * the answer of JobService.Get; at most 1,000.
+   * The steps that the handler has stored, newest first, at most 1,000. Like `attempts`, this is set only by
+   * JobService.Get.
    *
    * @generated from field: repeated heddle.v1.Step steps = 33;
    */
   steps: Step[];
 
   /**
-   * In a list of jobs: the first 200 bytes of the arguments, if they are text.
+   * The first 200 bytes of the arguments, if they are text. Set in job lists.
    *
    * @generated from field: string args_start = 40;
    */
   argsStart: string;
 
   /**
-   * In a list of jobs: the unique key of the workflow.
+   * The workflow's unique key. Set in job lists.
    *
    * @generated from field: string workflow_unique = 41;
    */
   workflowUnique: string;
 
   /**
-   * Arguments that somebody has replaced, the latest first; at most 10. Only JobService/Get has them.
+   * Earlier arguments that were manually replaced, newest first, at most 10. Set only by JobService.Get.
    *
    * @generated from field: repeated heddle.v1.FormerArgs former_args = 42;
    */
   formerArgs: FormerArgs[];
 
   /**
-   * In a list of jobs: a retry or a dismissal by hand has undone one of its ends. That may have been an
-   * attempt which did not count, so attempt does not tell.
+   * True if a manual retry or dismissal reverted an earlier outcome of the job. `attempt` does not always show this,
+   * because the reverted attempt may not have been counted. Set in job lists.
    *
    * @generated from field: bool undone = 43;
    */
   undone: boolean;
 
   /**
-   * Of a flow: what became of its work when it ended without success, and why. "Undo failed" stays during a retry.
+   * The compensation status of a flow that finished unsuccessfully, and the reason for it. The status "undo failed" is
+   * kept during a retry.
    *
    * @generated from field: heddle.v1.Mark mark = 44;
    */
@@ -1093,42 +1097,44 @@ export type Job = Message<"heddle.v1.Job"> & {
   markReason: string;
 
   /**
-   * The mark is a problem, and nobody has dismissed it.
+   * True if the compensation status (`mark`) needs attention and has not been dismissed.
    *
    * @generated from field: bool mark_open = 46;
    */
   markOpen: boolean;
 
   /**
-   * Set while the rounds of a flow fail through its code.
+   * Set while the flow is stuck, meaning that its code fails during replay.
    *
    * @generated from field: heddle.v1.Stuck stuck = 47;
    */
   stuck?: Stuck | undefined;
 
   /**
-   * Of a flow that has not ended.
+   * The current position of an unfinished flow.
    *
    * @generated from field: heddle.v1.Standing standing = 48;
    */
   standing?: Standing | undefined;
 
   /**
-   * Of a flow that has begun anew with Again: the run in which it goes on.
+   * The ID of the flow's current run, if the flow continued as new (Again).
    *
    * @generated from field: string live_run = 49;
    */
   liveRun: string;
 
   /**
-   * Of a call that has not succeeded: its flow has gone on after it, so it is not a problem and cannot be retried alone.
+   * True if this job is an unsuccessful flow call, and the flow continued past it. The job is then not listed as a
+   * problem, and cannot be retried individually.
    *
    * @generated from field: bool handled = 50;
    */
   handled: boolean;
 
   /**
-   * WorkflowService.LeaveOut has named it, so it never starts again. It may have succeeded before that.
+   * True if the job was excluded with WorkflowService.LeaveOut, and will never start again. It may have succeeded
+   * before it was excluded.
    *
    * @generated from field: bool left_out = 51;
    */
@@ -1142,50 +1148,52 @@ export type Job = Message<"heddle.v1.Job"> & {
   producer: boolean;
 
   /**
-   * Its batch has failed fast, and has cancelled it or allows it no further attempt. It continues after a repair.
+   * True if the job was cancelled or denied further attempts because its batch failed fast. The job resumes after the
+   * batch's failures are repaired.
    *
    * @generated from field: bool stopped = 53;
    */
   stopped: boolean;
 
   /**
-   * The job that added it has run again since, so it no longer counts.
+   * True if this job no longer counts, because the job that added it has since run again.
    *
    * @generated from field: bool replaced = 54;
    */
   replaced: boolean;
 
   /**
-   * It has succeeded, but one of its parents was retried, rerun or dismissed after it had started. A wait for another run is
-   * out of date if that run was retried or rerun after the wait had ended. Only JobService.Get sets it.
+   * True if the job succeeded, but one of its parents was retried, rerun or dismissed after the job started. A wait for
+   * another run is out of date if that run was retried or rerun after the wait finished. Set only by JobService.Get.
    *
    * @generated from field: bool out_of_date = 55;
    */
   outOfDate: boolean;
 
   /**
-   * A person has resolved its failure or its cancel; see JobFilter.resolved.
+   * True if the job's failure or cancellation was manually resolved; see JobFilter.resolved.
    *
    * @generated from field: bool resolved = 56;
    */
   resolved: boolean;
 
   /**
-   * Of a wait for another run, whose kind is "heddle.ended". Only JobService.Get sets it.
+   * The awaited run, if this node is a wait for another run (kind "heddle.ended"). Set only by JobService.Get.
    *
    * @generated from field: heddle.v1.Target target = 70;
    */
   target?: Target | undefined;
 
   /**
-   * Of the first job of a run that another run has started: the id of that one, which may be gone by now.
+   * The ID of the run that started this job's run, if any. The starting run may have been deleted since. Set only on a
+   * run's first job.
    *
    * @generated from field: string started_by = 80;
    */
   startedBy: string;
 
   /**
-   * The unique key of that run, if it has one. Only JobService.Get sets it.
+   * The unique key of the `started_by` run, if it has one. Set only by JobService.Get.
    *
    * @generated from field: string started_by_unique = 81;
    */
@@ -1200,27 +1208,29 @@ export const JobSchema: GenMessage<Job> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 15);
 
 /**
- * Standing says where an open flow stands, and what it is waiting for.
+ * Standing describes the current position of an unfinished flow: the call that it has reached, and what it is waiting
+ * for.
  *
  * @generated from message heddle.v1.Standing
  */
 export type Standing = Message<"heddle.v1.Standing"> & {
   /**
-   * The name of the call, without its number. Empty: the flow has made no call, or the engine has yet to work it out.
+   * The name of the current call, without its number suffix. Empty if the flow has made no calls, or the engine has not
+   * yet determined the current call.
    *
    * @generated from field: string call = 1;
    */
   call: string;
 
   /**
-   * The flow is undoing its work.
+   * True if the flow is running its undo functions (compensation).
    *
    * @generated from field: bool undoing = 2;
    */
   undoing: boolean;
 
   /**
-   * The flow was cancelled, or its deadline is over.
+   * True if the flow was cancelled or has passed its deadline.
    *
    * @generated from field: bool stopping = 3;
    */
@@ -1239,14 +1249,15 @@ export type Standing = Message<"heddle.v1.Standing"> & {
   since?: Timestamp | undefined;
 
   /**
-   * The first line of the error of a call that is failing, or of a flow that is stuck.
+   * The first line of the error, if the call is failing or the flow is stuck.
    *
    * @generated from field: string error = 6;
    */
   error: string;
 
   /**
-   * The lock that the flow is waiting for, such as "accounts/42". If its key is not known, only its name.
+   * The lock that the flow is waiting for, such as "accounts/42". If the lock's key is unknown, this is just the lock
+   * name.
    *
    * @generated from field: string lock = 7;
    */
@@ -1261,20 +1272,20 @@ export const StandingSchema: GenMessage<Standing> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 16);
 
 /**
- * RunName is what people call a run, or a job in it.
+ * RunName holds the ID and display name of a run, or of a job in a run.
  *
  * @generated from message heddle.v1.RunName
  */
 export type RunName = Message<"heddle.v1.RunName"> & {
   /**
-   * The id of the run, or of the job.
+   * The ID of the run, or of the job.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * The unique key of the run. Without one, "run" and its id.
+   * The run's unique key. If the run has no key, this is "run" followed by the run ID.
    *
    * @generated from field: string name = 2;
    */
@@ -1289,7 +1300,7 @@ export const RunNameSchema: GenMessage<RunName> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 17);
 
 /**
- * Stuck describes a flow whose rounds fail through its code. It is tried again without a limit.
+ * Stuck describes a flow whose code fails during replay. The engine retries a stuck flow indefinitely.
  *
  * @generated from message heddle.v1.Stuck
  */
@@ -1300,14 +1311,15 @@ export type Stuck = Message<"heddle.v1.Stuck"> & {
   since?: Timestamp | undefined;
 
   /**
-   * The first line of the error of its last failed round.
+   * The first line of the error from the last failed replay.
    *
    * @generated from field: string error = 2;
    */
   error: string;
 
   /**
-   * How many undo functions it owes, and how many that round had registered. Unset: its worker did not say.
+   * The number of undo functions that the flow is expected to run, and the number that the failed replay registered.
+   * `undos_registered` is unset if the worker did not report it.
    *
    * @generated from field: int32 undos_owed = 3;
    */
@@ -1319,35 +1331,37 @@ export type Stuck = Message<"heddle.v1.Stuck"> & {
   undosRegistered?: number | undefined;
 
   /**
-   * WorkflowService.Dismiss lets it go on with the undo functions that it has.
+   * True if WorkflowService.Dismiss can let the flow continue with only the undo functions that it still registers.
    *
    * @generated from field: bool waivable = 5;
    */
   waivable: boolean;
 
   /**
-   * If a cancel or a deadline is waiting for the flow: why, and what force would skip, in a sentence.
+   * Set if the stuck flow is blocking a cancellation or an expired deadline. It explains why, and what a forced
+   * cancellation would skip.
    *
    * @generated from field: string cancel_waits = 6;
    */
   cancelWaits: string;
 
   /**
-   * What somebody can do about it, in a sentence.
+   * A human-readable description of the possible remedies.
    *
    * @generated from field: string ways_out = 7;
    */
   waysOut: string;
 
   /**
-   * Its code has not failed: the worker has declined the round with the error code "heddle.declined", so the flow waits for newer code.
+   * True if the flow is waiting for newer code rather than failing: the worker declined the replay with the error code
+   * "heddle.declined".
    *
    * @generated from field: bool declined = 8;
    */
   declined: boolean;
 
   /**
-   * The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field.
+   * The error codes, as in AttemptReport. Engines before 0.7.0 set neither field.
    *
    * @generated from field: repeated string error_codes = 9;
    */
@@ -1367,7 +1381,7 @@ export const StuckSchema: GenMessage<Stuck> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 18);
 
 /**
- * Step is a part of a handler's work that later attempts do not repeat.
+ * Step is a checkpointed part of a handler's work, which later attempts do not repeat.
  *
  * @generated from message heddle.v1.Step
  */
@@ -1388,29 +1402,28 @@ export type Step = Message<"heddle.v1.Step"> & {
   ran?: Duration | undefined;
 
   /**
-   * The first 1,000 bytes. Once the job has succeeded, results are dropped.
+   * The first 1,000 bytes of the result. Step results are deleted once the job succeeds.
    *
    * @generated from field: bytes result = 4;
    */
   result: Uint8Array;
 
   /**
-   * The same as text, if all of it is there and is JSON. Only set in answers that are
-   * JSON themselves.
+   * `result` as text, if it is JSON and was not truncated. Set only in JSON responses.
    *
    * @generated from field: string result_json = 5;
    */
   resultJson: string;
 
   /**
-   * Bytes of the whole result.
+   * The size of the full result, in bytes.
    *
    * @generated from field: int32 size = 6;
    */
   size: number;
 
   /**
-   * The step has failed for good, and the result says why.
+   * True if the step failed permanently. `result` then holds the reason.
    *
    * @generated from field: bool failed = 7;
    */
@@ -1425,8 +1438,8 @@ export const StepSchema: GenMessage<Step> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 19);
 
 /**
- * Attempt is one counted or uncounted try that did not finish its job, or an
- * end of the job that somebody has undone since.
+ * Attempt is an entry in a job's history. It records either an attempt that did not finish the job, whether or not it
+ * counted toward the attempt limit, or an outcome that was later reverted manually.
  *
  * @generated from message heddle.v1.Attempt
  */
@@ -1437,15 +1450,15 @@ export type Attempt = Message<"heddle.v1.Attempt"> & {
   attempt: number;
 
   /**
-   * "failed", "lost", "snoozed", "released" or "timeout"; of an end that was
-   * undone, "succeeded", "failed" or "cancelled".
+   * How the attempt finished: "failed", "lost", "snoozed", "released" or "timeout". For a reverted outcome, it is
+   * "succeeded", "failed" or "cancelled".
    *
    * @generated from field: string how = 2;
    */
   how: string;
 
   /**
-   * Empty: the job failed before a worker got it.
+   * Empty if the job failed before it was dispatched to a worker.
    *
    * @generated from field: string worker = 3;
    */
@@ -1457,7 +1470,7 @@ export type Attempt = Message<"heddle.v1.Attempt"> & {
   error: string;
 
   /**
-   * Unset: not known, or it never started.
+   * Unset if the start time is unknown, or the attempt never started.
    *
    * @generated from field: google.protobuf.Timestamp started_at = 5;
    */
@@ -1469,15 +1482,14 @@ export type Attempt = Message<"heddle.v1.Attempt"> & {
   finishedAt?: Timestamp | undefined;
 
   /**
-   * When a retry or a dismissal by hand undid this end. Unset: the engine went
-   * on by itself.
+   * When a manual retry or dismissal reverted this outcome. Unset if the engine continued the job automatically.
    *
    * @generated from field: google.protobuf.Timestamp undone_at = 7;
    */
   undoneAt?: Timestamp | undefined;
 
   /**
-   * The codes of the error, as in AttemptReport. Engines before 0.7.0 set neither field.
+   * The error codes, as in AttemptReport. Engines before 0.7.0 set neither field.
    *
    * @generated from field: repeated string error_codes = 8;
    */
@@ -1506,11 +1518,14 @@ export type Event = Message<"heddle.v1.Event"> & {
   at?: Timestamp | undefined;
 
   /**
-   * "submitted", "attempt", "ended", "batch ended", "workflow ended", or what
-   * an operator did: "retry", "cancel", "force cancel", "dismiss", "give up", "pause",
-   * "resume", "run now", "append", "seal". Of waits: "signal", "reject", "signal not
-   * taken" (another came first), "signal dropped" (it was kept, and a retry came). Of flows: "marked" (by
-   * the engine), "dismiss mark", "waive undo", "replace answer".
+   * The event type:
+   *
+   * - Lifecycle events: "submitted", "attempt", "ended", "batch ended", "workflow ended".
+   * - Operator actions: "retry", "cancel", "force cancel", "dismiss", "give up", "pause", "resume", "run now",
+   *   "append", "seal".
+   * - Wait events: "signal", "reject", "signal not taken" (another signal arrived first), "signal dropped" (a retry
+   *   discarded a buffered signal).
+   * - Flow events: "marked" (the engine set a compensation status), "dismiss mark", "waive undo", "replace answer".
    *
    * @generated from field: string what = 2;
    */
@@ -1562,7 +1577,7 @@ export type Event = Message<"heddle.v1.Event"> & {
   note: string;
 
   /**
-   * Who did it.
+   * Who performed the action.
    *
    * @generated from field: string author = 12;
    */
@@ -1577,7 +1592,7 @@ export const EventSchema: GenMessage<Event> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 21);
 
 /**
- * FormerArgs are the arguments that a job had until somebody retried it with others.
+ * FormerArgs records the arguments that a job had before someone retried it with different arguments.
  *
  * @generated from message heddle.v1.FormerArgs
  */
@@ -1603,7 +1618,7 @@ export type FormerArgs = Message<"heddle.v1.FormerArgs"> & {
   args: Uint8Array;
 
   /**
-   * The same as text, if it is JSON; only in JSON answers.
+   * `args` as text, if it is JSON. Set only in JSON responses.
    *
    * @generated from field: string args_json = 5;
    */
@@ -1618,8 +1633,8 @@ export const FormerArgsSchema: GenMessage<FormerArgs> = /*@__PURE__*/
   messageDesc(file_heddle_v1_common, 22);
 
 /**
- * Outcome of a node that has ended. The values are bits, so that an edge's
- * condition is the sum of the outcomes it fires on (1 to 15).
+ * Outcome is the final state of a node. The values are bit flags: an edge's condition is the sum of the outcomes that
+ * fire the edge (1 to 15).
  *
  * @generated from enum heddle.v1.Outcome
  */
@@ -1657,7 +1672,7 @@ export const OutcomeSchema: GenEnum<Outcome> = /*@__PURE__*/
   enumDesc(file_heddle_v1_common, 0);
 
 /**
- * State of a node as people see it. Workflows are never blocked or skipped.
+ * State is the user-visible state of a node. Workflows are never blocked or skipped.
  *
  * @generated from enum heddle.v1.State
  */
@@ -1668,7 +1683,7 @@ export enum State {
   UNSPECIFIED = 0,
 
   /**
-   * Waits for parents or for its batch to start.
+   * The node is waiting for its parents to finish, or for its batch to start.
    *
    * @generated from enum value: STATE_BLOCKED = 1;
    */
@@ -1687,7 +1702,7 @@ export enum State {
   AVAILABLE = 3,
 
   /**
-   * A leased job, or a batch or workflow that has started and not ended.
+   * A job that is leased to a worker, or a batch or workflow that has started but not finished.
    *
    * @generated from enum value: STATE_RUNNING = 4;
    */
@@ -1732,7 +1747,7 @@ export const StateSchema: GenEnum<State> = /*@__PURE__*/
  */
 export enum Backoff {
   /**
-   * attempt^4 + 15 s.
+   * The default backoff, attempt^4 + 15 s.
    *
    * @generated from enum value: BACKOFF_UNSPECIFIED = 0;
    */
@@ -1801,7 +1816,7 @@ export const FieldTypeSchema: GenEnum<FieldType> = /*@__PURE__*/
   enumDesc(file_heddle_v1_common, 3);
 
 /**
- * WaitingFor is why a flow stands where it does.
+ * WaitingFor identifies what a flow is waiting for.
  *
  * @generated from enum heddle.v1.WaitingFor
  */
@@ -1831,7 +1846,7 @@ export enum WaitingFor {
   JOB = 3,
 
   /**
-   * A child or a step that has failed and will be tried again.
+   * A child or step that failed and will be retried.
    *
    * @generated from enum value: WAITING_FOR_FAILING_JOB = 4;
    */
@@ -1850,21 +1865,21 @@ export enum WaitingFor {
   FIRST = 6,
 
   /**
-   * Its next round is due or running.
+   * A worker: the flow's next replay is due or running.
    *
    * @generated from enum value: WAITING_FOR_WORKER = 7;
    */
   WORKER = 7,
 
   /**
-   * The flow is stuck.
+   * A code fix: the flow is stuck.
    *
    * @generated from enum value: WAITING_FOR_FIX = 8;
    */
   FIX = 8,
 
   /**
-   * Another run. The engine stores these values as one digit, so a further one needs a migration.
+   * Another run. The engine stores this enum as a single digit, so adding another value needs a migration.
    *
    * @generated from enum value: WAITING_FOR_RUN = 9;
    */
@@ -1878,41 +1893,41 @@ export const WaitingForSchema: GenEnum<WaitingFor> = /*@__PURE__*/
   enumDesc(file_heddle_v1_common, 4);
 
 /**
- * Mark says what became of the work of a flow that has ended without success.
+ * Mark is the compensation status of a flow that finished unsuccessfully. It shows whether the flow's work was undone.
  *
  * @generated from enum heddle.v1.Mark
  */
 export enum Mark {
   /**
-   * It had nothing to undo.
+   * The flow had nothing to undo.
    *
    * @generated from enum value: MARK_UNSPECIFIED = 0;
    */
   UNSPECIFIED = 0,
 
   /**
-   * Every undo function has returned nil.
+   * Every undo function succeeded.
    *
    * @generated from enum value: MARK_UNDONE = 1;
    */
   UNDONE = 1,
 
   /**
-   * An undo function has returned an error.
+   * An undo function returned an error.
    *
    * @generated from enum value: MARK_UNDO_FAILED = 2;
    */
   UNDO_FAILED = 2,
 
   /**
-   * It was forced while it had undo functions, or some were waived.
+   * Undo functions were skipped, because the flow was force-cancelled or an operator waived some of them.
    *
    * @generated from enum value: MARK_UNDO_SKIPPED = 3;
    */
   UNDO_SKIPPED = 3,
 
   /**
-   * It has run the undo functions that it has, but they may not cover its work.
+   * The flow ran its undo functions, but they may not have covered all of its work.
    *
    * @generated from enum value: MARK_UNSURE = 4;
    */

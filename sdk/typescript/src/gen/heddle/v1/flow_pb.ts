@@ -17,20 +17,21 @@ export const file_heddle_v1_flow: GenFile = /*@__PURE__*/
   fileDesc("ChRoZWRkbGUvdjEvZmxvdy5wcm90bxIJaGVkZGxlLnYxIqQFCgRDYWxsEg0KBXBsYWNlGAEgASgFEgwKBG5hbWUYAiABKAkSIQoEdHlwZRgDIAEoDjITLmhlZGRsZS52MS5DYWxsVHlwZRIMCgRraW5kGAQgASgJEg0KBWF0X3VzGAUgASgDEg4KBmR1ZV91cxgGIAEoAxIQCghlbmRlZF91cxgHIAEoAxIjCgdvdXRjb21lGAggASgOMhIuaGVkZGxlLnYxLk91dGNvbWUSDgoGcmVzdWx0GAkgASgMEg0KBWVycm9yGAogASgJEhMKC2Vycm9yX2NvZGVzGDcgAygJEgwKBG5vZGUYCyABKAUSDAoEdXNlZBgMIAEoCBIMCgR1bmRvGA0gASgIEg8KB3JlcGxpZWQYDiABKAgSDwoHZmlsbGluZxgPIAEoCBINCgV0cmllcxgQIAEoBRIMCgRsaWZlGBEgASgFEg8KB21lc3NhZ2UYEiABKAMSFQoNZmxvd19iZWdhbl91cxgTIAEoAxIOCgZldmVudHMYFCADKAkSDgoGd2lubmVyGBUgASgJEg0KBWFmdGVyGBYgAygFEg8KB2F3YWl0ZWQYGyABKAgSEAoIdW5maWxsZWQYHCABKAgSEQoJcmVjaXBpZW50GDIgASgJEg8KB2FkZHJlc3MYMyABKAkSDwoHcmVmdXNhbBg0IAEoCRIjCgVub3RlcxgdIAEoCzIULmhlZGRsZS52MS5DYWxsTm90ZXMSDAoEYXJncxgXIAEoDBIYChBjYW5jZWxfcmVxdWVzdGVkGBggASgIEiEKBmNvdW50cxgZIAEoCzIRLmhlZGRsZS52MS5Db3VudHMSJgoHbWVtYmVycxgaIAMoCzIVLmhlZGRsZS52MS5DYWxsTWVtYmVyEhQKDG1heV9oYXZlX3J1bhgeIAEoCCKDBAoJQ2FsbE5vdGVzEgwKBGxhdGUYASABKAgSDwoHY3V0X29mZhgCIAEoCBIZChFrbm93c19lcnJvcl9jb2Rlcxg3IAEoCBIVCg1mb3VuZF90aW1lb3V0GDsgASgIEhIKCnN0YXlzX29wZW4YOCABKAgSDwoHc2VudF91cxg5IAEoAxIWCg5jYWxsc19hdF9yZXBseRg6IAEoBRInCglhcmdzX2dhcHMYAyABKAsyFC5oZWRkbGUudjEuRmllbGRHYXBzEioKDG1lc3NhZ2VfZ2FwcxgEIAEoCzIULmhlZGRsZS52MS5GaWVsZEdhcHMSQQoPbWVzc2FnZV9oZWFkZXJzGDwgAygLMiguaGVkZGxlLnYxLkNhbGxOb3Rlcy5NZXNzYWdlSGVhZGVyc0VudHJ5EiMKB3VuZG9pbmcYBSABKAsyEi5oZWRkbGUudjEuVW5kb2luZxIaChJhZnRlcl9sb3N0X2F0dGVtcHQYBiABKAgSFAoMYXdhaXRlZF9sYXRlGAcgASgIEhIKCnJlYWRfb3JkZXIYSyABKAUSFQoNZ3VhcmRzX2JyYW5jaBhMIAEoCBIXCg9za2lwcGVkX21hcmtlcnMYTSADKAUaNQoTTWVzc2FnZUhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIj0KCUZpZWxkR2FwcxINCgVleHRyYRgBIAMoCRIPCgdtaXNzaW5nGAIgAygJEhAKCHRvb19tYW55GAMgASgIIikKBVVuZG9zEg0KBWNvdW50GAEgASgFEhEKCXBvc2l0aW9ucxgCIAMoBSKKAQoHVW5kb2luZxIRCglmdW5jdGlvbnMYASABKAUSEwoLY29kZV9mYWlsZWQYAiABKAgSDQoFbW92ZWQYAyABKAgSDgoGd2FpdmVkGAQgASgIEg4KBmZhaWxlZBgFIAEoCBIoCg1hY2NvdW50ZWRfZm9yGAYgASgLMhEuaGVkZGxlLnYxLlBsYWNlcyKJAQoKQ2FsbE1lbWJlchIjCgdvdXRjb21lGAEgASgOMhIuaGVkZGxlLnYxLk91dGNvbWUSDAoEYXJncxgCIAEoDBIOCgZyZXN1bHQYAyABKAwSDQoFZXJyb3IYBCABKAkSEwoLZXJyb3JfY29kZXMYNyADKAkSFAoMbWF5X2hhdmVfcnVuGAUgASgIIrMBCgRNYWlsEg4KBm51bWJlchgBIAEoAxIOCgZzaWduYWwYAiABKAkSDQoFdmFsdWUYAyABKAwSDwoHc2VudF91cxgEIAEoAxItCgdoZWFkZXJzGDwgAygLMhwuaGVkZGxlLnYxLk1haWwuSGVhZGVyc0VudHJ5EgwKBG1vcmUYBSABKAgaLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEi5QQKCUZsb3dTdGF0ZRIOCgZ3cml0ZXMYASABKAUSDgoGbm93X3VzGAIgASgDEgwKBGxpZmUYAyABKAUSCwoDZXJhGAQgASgFEhAKCHN0b3BwaW5nGAUgASgIEg8KB292ZXJkdWUYBiABKAgSHgoFY2FsbHMYByADKAsyDy5oZWRkbGUudjEuQ2FsbBIMCgRtb3JlGAggASgIEh0KBG1haWwYCSADKAsyDy5oZWRkbGUudjEuTWFpbBIVCg1wdWJsaXNoZWRfc3VtGAogASgMEiEKBHRhZ3MYNyABKAsyEy5oZWRkbGUudjEuRmxvd1RhZ3MSEQoJdW5yZWFjaGVkGAsgAygFEhAKCG1heF9ib2R5GAwgASgFEhIKBWFnYWluGA0gASgMSACIAQESEwoLa2VlcHNfbm90ZXMYDiABKAgSHwoFdW5kb3MYDyABKAsyEC5oZWRkbGUudjEuVW5kb3MSDgoGd2FpdmVkGBAgASgIEhAKCHJlamVjdGVkGBEgAygFEg8KB3VuYm91bmQYEiADKAUSEQoJY29udGludWVkGBMgASgIEg8KB2N1dF9vZmYYFiABKAgSNgoJZm9yZ290dGVuGB4gAygLMiMuaGVkZGxlLnYxLkZsb3dTdGF0ZS5Gb3Jnb3R0ZW5FbnRyeRIUCgxjb3VudGVkX2VyYXMYHyABKAUSEAoIdG9nZXRoZXIYICABKAgSEQoJc2ltdWxhdGVkGFUgASgIGjAKDkZvcmdvdHRlbkVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoBToCOAFCCAoGX2FnYWluIu0DCgVSb3VuZBIOCgZ3cml0ZXMYASABKAUSHgoFY2FsbHMYAiADKAsyDy5oZWRkbGUudjEuQ2FsbBIjCgVub2RlcxgDIAMoCzIULmhlZGRsZS52MS5DYWxsTm9kZXMSEQoJYWJhbmRvbmVkGAQgAygFEiEKB3JlcGxpZXMYBSADKAsyEC5oZWRkbGUudjEuUmVwbHkSJwoKZGVsaXZlcmllcxgyIAMoCzITLmhlZGRsZS52MS5EZWxpdmVyeRIWCglwdWJsaXNoZWQYBiABKAxIAIgBARIhCgR0YWdzGDcgASgLMhMuaGVkZGxlLnYxLkZsb3dUYWdzEiQKCXVucmVhY2hlZBgHIAEoCzIRLmhlZGRsZS52MS5QbGFjZXMSEAoIc3RvcHBpbmcYCCABKAgSIwoHYXdhaXRlZBgJIAEoCzISLmhlZGRsZS52MS5Bd2FpdGVkEhIKBWFnYWluGAogASgMSAGIAQESHwoFdW5kb3MYCyABKAsyEC5oZWRkbGUudjEuVW5kb3MSIwoHdW5kb2luZxgMIAEoCzISLmhlZGRsZS52MS5VbmRvaW5nEiYKCmFnYWluX3dpdGgYDSABKAsyEi5oZWRkbGUudjEuSm9iU3BlY0IMCgpfcHVibGlzaGVkQggKBl9hZ2FpbiKKAQoIRGVsaXZlcnkSDQoFcGxhY2UYASABKAUSKQoHbWVzc2FnZRgCIAEoCzIWLmhlZGRsZS52MS5Qb3N0UmVxdWVzdEgAEiYKBWNoaWxkGAMgASgLMhUuaGVkZGxlLnYxLlN1Ym1pc3Npb25IABIRCgl0b19wYXJlbnQYBCABKAhCCQoHY29udGVudCJXCglDYWxsTm9kZXMSDQoFcGxhY2UYASABKAUSHwoFZ3JhcGgYAiABKAsyEC5oZWRkbGUudjEuR3JhcGgSEQoEaW50bxgDIAEoBUgAiAEBQgcKBV9pbnRvIloKBVJlcGx5Eg8KB21lc3NhZ2UYASABKAMSDQoFdmFsdWUYAiABKAwSDQoFZXJyb3IYAyABKAkSEwoLZXJyb3JfY29kZXMYNyADKAkSDQoFY2FsbHMYBCABKAUiPQoIRmxvd1RhZ3MSIAoEdGFncxgBIAMoCzISLmhlZGRsZS52MS5GbG93VGFnEg8KB2hpc3RvcnkYAiABKAkiVQoHRmxvd1RhZxIMCgRuYW1lGAEgASgJEg0KBXZhbHVlGAIgASgJEg0KBWNvdW50GAMgASgFEhAKCHBvc2l0aW9uGAQgASgFEgwKBHVuZG8YBSABKAgiGAoGUGxhY2VzEg4KBnBsYWNlcxgBIAMoBSJxCgdBd2FpdGVkEg0KBW5vZGVzGAEgAygFEg4KBnBsYWNlcxgCIAMoBRIPCgdzaWduYWxzGAMgAygJEhAKCHVudGlsX3VzGAQgASgDEhIKCmRlbGl2ZXJpZXMYMiADKAUSEAoIYW55X2NhbGwYSyABKAgqtwIKCENhbGxUeXBlEhkKFUNBTExfVFlQRV9VTlNQRUNJRklFRBAAEhMKD0NBTExfVFlQRV9DSElMRBABEhEKDUNBTExfVFlQRV9NQVAQAhITCg9DQUxMX1RZUEVfQkFUQ0gQAxIWChJDQUxMX1RZUEVfQVBQUk9WQUwQBBISCg5DQUxMX1RZUEVfU1RFUBAFEhMKD0NBTExfVFlQRV9TTEVFUBAGEhUKEUNBTExfVFlQRV9SRUNFSVZFEAcSEwoPQ0FMTF9UWVBFX0ZJUlNUEAgSEgoOQ0FMTF9UWVBFX1VORE8QCRITCg9DQUxMX1RZUEVfU0lOQ0UQChITCg9DQUxMX1RZUEVfQVdBSVQQCxISCg5DQUxMX1RZUEVfVEVMTBAMEhQKEENBTExfVFlQRV9ERVRBQ0gQDUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_heddle_v1_common, file_heddle_v1_workflow]);
 
 /**
- * Call is one thing that a flow has asked for.
+ * Call is an entry in a flow's history, such as a step, a child or a sleep.
  *
  * @generated from message heddle.v1.Call
  */
 export type Call = Message<"heddle.v1.Call"> & {
   /**
-   * Calls are numbered from 0, in the order in which they were first made.
+   * The call's index in the history. Calls are numbered from 0, in the order in which they were first made.
    *
    * @generated from field: int32 place = 1;
    */
   place: number;
 
   /**
-   * Unique in the flow, at most 200 bytes. Its node, if it has one, has the same name.
+   * The call name, which is unique within the flow and at most 200 bytes. If the call has a node, the node has the same
+   * name.
    *
    * @generated from field: string name = 2;
    */
@@ -42,29 +43,29 @@ export type Call = Message<"heddle.v1.Call"> & {
   type: CallType;
 
   /**
-   * The kind of a child or of the jobs of a map; the signal of a receive.
+   * The job kind for a CHILD or MAP call, or the signal name for a RECEIVE call.
    *
    * @generated from field: string kind = 4;
    */
   kind: string;
 
   /**
-   * When it was made.
+   * When the call was made.
    *
    * @generated from field: int64 at_us = 5;
    */
   atUs: bigint;
 
   /**
-   * When the time of a sleep, receive or first is over. 0: never.
+   * When the timer of a SLEEP, RECEIVE or FIRST call fires. If 0, there is no timer.
    *
    * @generated from field: int64 due_us = 6;
    */
   dueUs: bigint;
 
   /**
-   * The answer. For a call with a node, the engine takes these four from the node when it
-   * reads the call. The error of a step that has not ended is that of its last attempt.
+   * These four fields hold the call's result. If the call has a node, the engine fills them in from that node when the
+   * call is read. For an unfinished step, `error` is the error of the last attempt.
    *
    * @generated from field: int64 ended_us = 7;
    */
@@ -93,42 +94,42 @@ export type Call = Message<"heddle.v1.Call"> & {
   errorCodes: string[];
 
   /**
-   * The number of its node. The engine sets it.
+   * The call's node number, set by the engine.
    *
    * @generated from field: int32 node = 11;
    */
   node: number;
 
   /**
-   * The flow has cancelled the call, or has gone on after its failure. A retry leaves it alone.
+   * True if the flow cancelled the call, or handled its failure and continued. A manual retry does not repeat the call.
    *
    * @generated from field: bool used = 12;
    */
   used: boolean;
 
   /**
-   * An undo function has made it. A cancel of the flow leaves it alone.
+   * True if an undo function made the call. Cancelling the flow does not cancel the call.
    *
    * @generated from field: bool undo = 13;
    */
   undo: boolean;
 
   /**
-   * The flow has replied to the message of this receive.
+   * True if the flow replied to the message that this RECEIVE call consumed.
    *
    * @generated from field: bool replied = 14;
    */
   replied: boolean;
 
   /**
-   * More jobs of the batch are to come. None of them starts until this is cleared.
+   * True while jobs are still being added to the call's batch. No job in the batch starts until this flag is cleared.
    *
    * @generated from field: bool filling = 15;
    */
   filling: boolean;
 
   /**
-   * Failed attempts of a step, and the life of the flow in which they count.
+   * The step's number of failed attempts, and the FlowState.life value to which that count applies.
    *
    * @generated from field: int32 tries = 16;
    */
@@ -140,85 +141,86 @@ export type Call = Message<"heddle.v1.Call"> & {
   life: number;
 
   /**
-   * The number of the message that a receive has taken. 0: none.
+   * The number of the message that a RECEIVE call consumed, or 0 if there is none.
    *
    * @generated from field: int64 message = 18;
    */
   message: bigint;
 
   /**
-   * When the flow began. Only set in the first call.
+   * When the flow started. Set only on the flow's first call.
    *
    * @generated from field: int64 flow_began_us = 19;
    */
   flowBeganUs: bigint;
 
   /**
-   * What a first waits for: "call:" or "signal:" and a name, or "time:" and a number.
+   * The events that a FIRST call waits for, each in the form "call:NAME", "signal:NAME" or "time:NUMBER".
    *
    * @generated from field: repeated string events = 20;
    */
   events: string[];
 
   /**
-   * The event that has ended a first.
+   * The event that completed a FIRST call.
    *
    * @generated from field: string winner = 21;
    */
   winner: string;
 
   /**
-   * The places of the calls whose answers the flow has read since the call before this one.
-   * If empty, this call runs beside that one.
+   * The indexes of the calls whose results the flow read since its previous call. If empty, this call runs concurrently
+   * with the previous call.
    *
    * @generated from field: repeated int32 after = 22;
    */
   after: number[];
 
   /**
-   * A round has waited for the end of its node.
+   * True if a replay has waited for the call's node to finish.
    *
    * @generated from field: bool awaited = 27;
    */
   awaited: boolean;
 
   /**
-   * The jobs of the batch could not be made. The call has its own answer, not that of its node.
+   * True if the batch's jobs could not be created. The call then stores its own result instead of using the node's
+   * result.
    *
    * @generated from field: bool unfilled = 28;
    */
   unfilled: boolean;
 
   /**
-   * Whom a tell is for, as text for people, of at most 256 bytes. A detach stores its args instead.
+   * A human-readable description of a TELL call's recipient, at most 256 bytes. A DETACH call stores `args` instead.
    *
    * @generated from field: string recipient = 50;
    */
   recipient: string;
 
   /**
-   * The answer of a tell or a detach: the id of the job that has got the message, or of the child's run.
+   * The result of a TELL or DETACH call: the ID of the job that got the message, or the ID of the child run.
    *
    * @generated from field: string address = 51;
    */
   address: string;
 
   /**
-   * Why one has failed, as a code of the API such as "not_found".
+   * The API error code, such as "not_found", if a TELL or DETACH call failed.
    *
    * @generated from field: string refusal = 52;
    */
   refusal: string;
 
   /**
-   * Unset in a Round: as before. Needs FlowState.keeps_notes.
+   * If unset in a Round, the stored notes are kept. Needs FlowState.keeps_notes.
    *
    * @generated from field: heddle.v1.CallNotes notes = 29;
    */
   notes?: CallNotes | undefined;
 
   /**
-   * The engine fills in the rest when it reads a call with a node.
+   * The engine fills in the remaining fields when it reads a call that has a node.
    *
    * @generated from field: bytes args = 23;
    */
@@ -230,22 +232,22 @@ export type Call = Message<"heddle.v1.Call"> & {
   cancelRequested: boolean;
 
   /**
-   * The members of a batch that has ended.
+   * The member counts of a finished batch.
    *
    * @generated from field: heddle.v1.Counts counts = 25;
    */
   counts?: Counts | undefined;
 
   /**
-   * The jobs of a map that has ended.
+   * The jobs of a finished MAP call.
    *
    * @generated from field: repeated heddle.v1.CallMember members = 26;
    */
   members: CallMember[];
 
   /**
-   * The call has not succeeded, but its work may have been done: an attempt was lost, timed out or
-   * was interrupted, or the child is a flow that may have left work behind.
+   * True if the call did not succeed but may have done its work. Either an attempt was lost, timed out or was
+   * interrupted, or the child is a flow whose work may not have been fully undone.
    *
    * @generated from field: bool may_have_run = 30;
    */
@@ -260,50 +262,52 @@ export const CallSchema: GenMessage<Call> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 0);
 
 /**
- * CallNotes is what a call says about the round that made it. The engine stores it apart from the
- * call, because workers that do not know these fields erase them when they write the call.
+ * CallNotes holds metadata about the replay that made a call. The engine stores the notes separately, because workers
+ * that do not support these fields would erase them when updating the call.
  *
  * @generated from message heddle.v1.CallNotes
  */
 export type CallNotes = Message<"heddle.v1.CallNotes"> & {
   /**
-   * The call was made while stored calls lay ahead, so a release has added it above the flow's place.
+   * True if the call was made before the replay caught up with the stored history. This means that a deploy inserted
+   * the call at a point that the flow had already passed.
    *
    * @generated from field: bool late = 1;
    */
   late: boolean;
 
   /**
-   * The step has not succeeded, and one of its attempts was lost or has timed out.
+   * True if the step has not succeeded, and one of its attempts was lost or timed out.
    *
    * @generated from field: bool cut_off = 2;
    */
   cutOff: boolean;
 
   /**
-   * The round that has set Call.used knew the codes of errors. Otherwise later rounds must not see them either.
-   * This and the next four need FlowState.together.
+   * True if the replay that set Call.used supported error codes. If false, later replays must also hide the call's
+   * error codes from the function. This field and the next four need FlowState.together.
    *
    * @generated from field: bool knows_error_codes = 55;
    */
   knowsErrorCodes: boolean;
 
   /**
-   * The function has asked whether the error is a timeout, and it is. A worker that knows no codes would take another path.
+   * True if the function checked whether the call's error was a timeout, and it was. A worker without error code
+   * support would take a different branch.
    *
    * @generated from field: bool found_timeout = 59;
    */
   foundTimeout: boolean;
 
   /**
-   * The flow may still reply to the message of this receive after it has received others.
+   * True if the flow may still reply to this RECEIVE call's message after receiving other messages.
    *
    * @generated from field: bool stays_open = 56;
    */
   staysOpen: boolean;
 
   /**
-   * Of such a message: when it was sent, and how many calls the flow had when it replied.
+   * When the message was sent, and the flow's call count when it replied. Set only with stays_open.
    *
    * @generated from field: int64 sent_us = 57;
    */
@@ -315,65 +319,72 @@ export type CallNotes = Message<"heddle.v1.CallNotes"> & {
   callsAtReply: number;
 
   /**
-   * Only in the first call: how the flow's arguments differed from their type when they were first read.
+   * How the flow's arguments differed from their declared type when they were first decoded. Set only on the flow's
+   * first call.
    *
    * @generated from field: heddle.v1.FieldGaps args_gaps = 3;
    */
   argsGaps?: FieldGaps | undefined;
 
   /**
-   * The same for the message of a receive.
+   * Like args_gaps, but for the message of a RECEIVE call.
    *
    * @generated from field: heddle.v1.FieldGaps message_gaps = 4;
    */
   messageGaps?: FieldGaps | undefined;
 
   /**
-   * The headers of that message. Needs FlowState.together.
+   * The headers of the received message. Needs FlowState.together.
    *
    * @generated from field: map<string, string> message_headers = 60;
    */
   messageHeaders: { [key: string]: string };
 
   /**
-   * Only in the call that begins the undoing.
+   * Set only on the UNDO call, which starts compensation.
    *
    * @generated from field: heddle.v1.Undoing undoing = 5;
    */
   undoing?: Undoing | undefined;
 
   /**
-   * Only there too, and set by the engine: the attempt before it was lost, and its work was not repeated.
+   * True if the attempt before compensation was lost, and its work was not repeated. Set by the engine, and only on the
+   * UNDO call.
    *
    * @generated from field: bool after_lost_attempt = 6;
    */
   afterLostAttempt: boolean;
 
   /**
-   * The flow first waited for the call's node while stored calls lay ahead, so that wait does not show how far it has come.
+   * True if the flow first waited for the call's node before the replay caught up with the history. In that case,
+   * Call.awaited does not show how far the flow had run.
    *
    * @generated from field: bool awaited_late = 7;
    */
   awaitedLate: boolean;
 
   /**
-   * The order in which the function has got its answers: from 1, and higher for each later one. Later rounds have to
-   * keep that order. A round sets it if the function was also waiting for other calls, as in a race.
-   * 0 in a Round clears it, unless the call is used, or has no node and has succeeded.
+   * The order in which the function received this call's result, increasing from 1. Later replays must deliver results
+   * in the same order. Set it if the function was also waiting for other calls, as in a race.
+   *
+   * Sending 0 in a Round clears the stored value, unless the call is marked `used`, or is a succeeded call without a
+   * node.
    *
    * @generated from field: int32 read_order = 75;
    */
   readOrder: number;
 
   /**
-   * Only in the marker of a Since: code that skips the marker must not pass over the calls that were made with it.
+   * Set only on a SINCE marker. If true, code that skips the marker must not also skip the calls that were made on the
+   * marker's new branch.
    *
    * @generated from field: bool guards_branch = 76;
    */
   guardsBranch: boolean;
 
   /**
-   * The places of such markers that the function had skipped when it made the call. Only the last marker of each name counts.
+   * The indexes of the guards_branch markers that the function had skipped when it made this call. If several markers
+   * have the same name, only the last one is considered.
    *
    * @generated from field: repeated int32 skipped_markers = 77;
    */
@@ -388,27 +399,27 @@ export const CallNotesSchema: GenMessage<CallNotes> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 1);
 
 /**
- * FieldGaps lists the fields in which a JSON value and the type that reads it differ, by their paths.
+ * FieldGaps lists the paths of the fields that differ between a JSON value and the type that it is decoded into.
  *
  * @generated from message heddle.v1.FieldGaps
  */
 export type FieldGaps = Message<"heddle.v1.FieldGaps"> & {
   /**
-   * Values that the type has no field for.
+   * Fields that are in the JSON value but not in the type.
    *
    * @generated from field: repeated string extra = 1;
    */
   extra: string[];
 
   /**
-   * Fields that get no value.
+   * Fields that are in the type but not in the JSON value.
    *
    * @generated from field: repeated string missing = 2;
    */
   missing: string[];
 
   /**
-   * There are too many to list, so later reads are not checked.
+   * True if there are too many differences to list. Later replays then skip the comparison.
    *
    * @generated from field: bool too_many = 3;
    */
@@ -423,21 +434,21 @@ export const FieldGapsSchema: GenMessage<FieldGaps> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 2);
 
 /**
- * Undos describes the undo functions that the rounds of a flow have registered.
+ * Undos describes the undo functions that a flow has registered across all replays.
  *
  * @generated from message heddle.v1.Undos
  */
 export type Undos = Message<"heddle.v1.Undos"> & {
   /**
-   * The most that any round has registered.
+   * The highest number of undo functions that any replay registered.
    *
    * @generated from field: int32 count = 1;
    */
   count: number;
 
   /**
-   * Where rounds have registered them: for each, 1 plus the place of the last call before it that is not
-   * late, or 0 if there is none. In rising order.
+   * The positions in the history at which undo functions were registered, in ascending order. A position is 1 plus the
+   * index of the preceding call, or 0 if there is none. Calls with CallNotes.late are ignored.
    *
    * @generated from field: repeated int32 positions = 2;
    */
@@ -452,49 +463,51 @@ export const UndosSchema: GenMessage<Undos> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 3);
 
 /**
- * Undoing is what a round knows about the undo functions of a flow that does not succeed.
+ * Undoing is a replay's report on the compensation of a failed or cancelled flow.
  *
  * @generated from message heddle.v1.Undoing
  */
 export type Undoing = Message<"heddle.v1.Undoing"> & {
   /**
-   * How many there are to run.
+   * The number of undo functions to run.
    *
    * @generated from field: int32 functions = 1;
    */
   functions: number;
 
   /**
-   * The function was stopped where its code fails.
+   * True if the flow function was stopped at a point where its code fails.
    *
    * @generated from field: bool code_failed = 2;
    */
   codeFailed: boolean;
 
   /**
-   * An earlier round has registered an undo function that this one may have left out, although it has enough.
+   * True if this replay may have missed an undo function that an earlier replay registered, even though it registered
+   * enough of them in total.
    *
    * @generated from field: bool moved = 3;
    */
   moved: boolean;
 
   /**
-   * Some that the flow owes do not run, because somebody has waived them.
+   * True if some expected undo functions do not run, because an operator waived them.
    *
    * @generated from field: bool waived = 4;
    */
   waived: boolean;
 
   /**
-   * One has returned an error.
+   * True if an undo function returned an error.
    *
    * @generated from field: bool failed = 5;
    */
   failed: boolean;
 
   /**
-   * The children and batches without success that the function has cancelled, or whose outcome an undo function has read.
-   * Any other one that was interrupted makes the flow unsure. If unset, the calls that are used count instead.
+   * The unsuccessful children and batches that the flow function cancelled, or whose outcome an undo function read. If
+   * an interrupted child or batch is not listed, the compensation status becomes MARK_UNSURE. If this field is unset,
+   * the engine uses the calls marked `used` instead.
    *
    * @generated from field: heddle.v1.Places accounted_for = 6;
    */
@@ -555,13 +568,13 @@ export const CallMemberSchema: GenMessage<CallMember> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 5);
 
 /**
- * Mail is a message in the mailbox of a flow that the flow has not received.
+ * Mail is an unread message in a flow's mailbox.
  *
  * @generated from message heddle.v1.Mail
  */
 export type Mail = Message<"heddle.v1.Mail"> & {
   /**
-   * Rises with each message of a flow.
+   * A sequence number that increases with each message to the flow.
    *
    * @generated from field: int64 number = 1;
    */
@@ -588,7 +601,7 @@ export type Mail = Message<"heddle.v1.Mail"> & {
   headers: { [key: string]: string };
 
   /**
-   * The mailbox has more messages of this signal than the answer.
+   * True if the mailbox has more messages for this signal than the response includes.
    *
    * @generated from field: bool more = 5;
    */
@@ -603,13 +616,13 @@ export const MailSchema: GenMessage<Mail> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 6);
 
 /**
- * FlowState is what a round reads.
+ * FlowState is the stored state that a worker loads to replay a flow.
  *
  * @generated from message heddle.v1.FlowState
  */
 export type FlowState = Message<"heddle.v1.FlowState"> & {
   /**
-   * How often rounds have stored something. The next write has to name this number.
+   * The number of writes that replays have made so far. The next write must pass this value in Round.writes.
    *
    * @generated from field: int32 writes = 1;
    */
@@ -621,21 +634,22 @@ export type FlowState = Message<"heddle.v1.FlowState"> & {
   nowUs: bigint;
 
   /**
-   * Rises when somebody retries the flow or changes one of its answers.
+   * A counter that increases when someone retries the flow or replaces one of its call results.
    *
    * @generated from field: int32 life = 3;
    */
   life: number;
 
   /**
-   * Rises when the flow forgets calls. It is part of the keys of steps.
+   * A counter that increases when calls are removed from the history. It is an input to step idempotency keys.
    *
    * @generated from field: int32 era = 4;
    */
   era: number;
 
   /**
-   * The flow was cancelled, or its deadline is over. It has to undo its work and end.
+   * `stopping` is true if the flow was cancelled or has passed its deadline (`overdue`). The flow must then run its
+   * undo functions and finish.
    *
    * @generated from field: bool stopping = 5;
    */
@@ -647,63 +661,64 @@ export type FlowState = Message<"heddle.v1.FlowState"> & {
   overdue: boolean;
 
   /**
-   * The calls from the place that was asked for.
+   * The calls, starting at the requested index.
    *
    * @generated from field: repeated heddle.v1.Call calls = 7;
    */
   calls: Call[];
 
   /**
-   * There are more calls: ask again. Mail comes with the last of them.
+   * True if there are more calls to request. `mail` is returned with the last page.
    *
    * @generated from field: bool more = 8;
    */
   more: boolean;
 
   /**
-   * The oldest messages of each signal, in their order.
+   * The oldest unread messages for each signal, in order.
    *
    * @generated from field: repeated heddle.v1.Mail mail = 9;
    */
   mail: Mail[];
 
   /**
-   * SHA-256 of the published state. Empty: there is none.
+   * The SHA-256 hash of the published state. Empty if the flow has not published any.
    *
    * @generated from field: bytes published_sum = 10;
    */
   publishedSum: Uint8Array;
 
   /**
-   * As a round has last stored them.
+   * The tags that a replay last stored.
    *
    * @generated from field: heddle.v1.FlowTags tags = 55;
    */
   tags?: FlowTags | undefined;
 
   /**
-   * The places of stored calls that the last round did not make.
+   * The indexes of the stored calls that the last replay did not make.
    *
    * @generated from field: repeated int32 unreached = 11;
    */
   unreached: number[];
 
   /**
-   * The most bytes of arguments, a result, a reply or the published state.
+   * The size limit, in bytes, for arguments, a result, a reply or the published state.
    *
    * @generated from field: int32 max_body = 12;
    */
   maxBody: number;
 
   /**
-   * If set, these count in place of the job's arguments: the flow has begun anew in its place.
+   * If set, the flow continued as new within the same job, and these arguments replace the job's arguments.
    *
    * @generated from field: optional bytes again = 13;
    */
   again?: Uint8Array | undefined;
 
   /**
-   * All engines that may lead know the fields that say so. Until then, an engine refuses a round that has one.
+   * A capability flag. True if every engine that can become the leader supports the fields marked "Needs
+   * FlowState.keeps_notes". While it is false, the engine rejects a Round that sets any of those fields.
    *
    * @generated from field: bool keeps_notes = 14;
    */
@@ -715,43 +730,46 @@ export type FlowState = Message<"heddle.v1.FlowState"> & {
   undos?: Undos | undefined;
 
   /**
-   * Somebody has allowed the flow to end without the undo functions that its code no longer registers.
+   * True if an operator allowed the flow to finish without the undo functions that its code no longer registers.
    *
    * @generated from field: bool waived = 16;
    */
   waived: boolean;
 
   /**
-   * The places of the receives whose messages the flow has rejected, in rising order. It has to reject them again.
+   * The indexes of the RECEIVE calls whose messages the flow rejected, in ascending order. Each replay must reject
+   * those messages again.
    *
    * @generated from field: repeated int32 rejected = 17;
    */
   rejected: number[];
 
   /**
-   * The same for the receives whose replies no longer bind the flow, because it was retried from a call before the reply.
+   * The indexes of the RECEIVE calls whose messages the flow may now accept or reject differently, because it was
+   * retried from a call before the reply. They are in ascending order.
    *
    * @generated from field: repeated int32 unbound = 18;
    */
   unbound: number[];
 
   /**
-   * The flow's arguments come from Again.
+   * True if the flow got its arguments by continuing as new (Again).
    *
    * @generated from field: bool continued = 19;
    */
   continued: boolean;
 
   /**
-   * An attempt was lost, and the flow has not got further since. The next step may be the one that was running.
+   * True if an attempt was lost, and the flow has made no progress since. The next step may be the one that was
+   * interrupted.
    *
    * @generated from field: bool cut_off = 22;
    */
   cutOff: boolean;
 
   /**
-   * For the idempotency keys of steps: how often retries have made the flow forget each call, by name, and
-   * how many of its eras began with such a retry. See docs/protocol.md.
+   * Inputs to step idempotency keys; see docs/protocol.md. `forgotten` maps each call name to the number of times that
+   * a retry discarded the call. `counted_eras` is the number of times that those retries increased `era`.
    *
    * @generated from field: map<string, int32> forgotten = 30;
    */
@@ -763,14 +781,15 @@ export type FlowState = Message<"heddle.v1.FlowState"> & {
   countedEras: number;
 
   /**
-   * Like keeps_notes, for the fields and types of calls that say that they need it.
+   * A capability flag like keeps_notes, for the fields and call types marked "Needs FlowState.together".
    *
    * @generated from field: bool together = 32;
    */
   together: boolean;
 
   /**
-   * The clock is that of "heddle sim". It stands still during a round, so the worker adds no elapsed time to now_us, and no jitter to delays.
+   * True if the engine uses the simulated clock of "heddle sim". That clock does not advance during a replay, so the
+   * worker must not add elapsed time to now_us, or jitter to delays.
    *
    * @generated from field: bool simulated = 85;
    */
@@ -785,15 +804,15 @@ export const FlowStateSchema: GenMessage<FlowState> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 7);
 
 /**
- * Round is what a round stores: before or after a step, or with its report. It is stored
- * completely or not at all.
+ * Round holds the changes that a replay stores in one atomic write. It is sent before or after a step, or with the
+ * replay's report.
  *
  * @generated from message heddle.v1.Round
  */
 export type Round = Message<"heddle.v1.Round"> & {
   /**
-   * As in FlowState, plus 1 for each write of this round. If the engine counts otherwise,
-   * it stores nothing, and the round has to start again.
+   * FlowState.writes, plus 1 for each earlier write in this replay. If the value does not match the engine's count,
+   * nothing is stored, and the replay must restart.
    *
    * @generated from field: int32 writes = 1;
    */
@@ -812,7 +831,7 @@ export type Round = Message<"heddle.v1.Round"> & {
   nodes: CallNodes[];
 
   /**
-   * Batches that were never filled, and that a new one of the same name replaces.
+   * The node numbers of incompletely filled batches, each of which is replaced by a new batch with the same name.
    *
    * @generated from field: repeated int32 abandoned = 4;
    */
@@ -831,64 +850,65 @@ export type Round = Message<"heddle.v1.Round"> & {
   deliveries: Delivery[];
 
   /**
-   * Unset: as before.
+   * The new published state. If unset, the stored state is kept.
    *
    * @generated from field: optional bytes published = 6;
    */
   published?: Uint8Array | undefined;
 
   /**
-   * Unset: as before. A round with again has to repeat them. Needs FlowState.together.
+   * The flow's tags. If unset, the stored tags are kept, except that a Round with `again` must resend them. Needs
+   * FlowState.together.
    *
    * @generated from field: heddle.v1.FlowTags tags = 55;
    */
   tags?: FlowTags | undefined;
 
   /**
-   * Unset: as before.
+   * The new value of FlowState.unreached. If unset, the stored list is kept.
    *
    * @generated from field: heddle.v1.Places unreached = 7;
    */
   unreached?: Places | undefined;
 
   /**
-   * The round knows that the flow is stopping.
+   * True if this replay has seen FlowState.stopping.
    *
    * @generated from field: bool stopping = 8;
    */
   stopping: boolean;
 
   /**
-   * With ENDING_PARKED: what wakes the flow. If unset, the next round starts at once.
+   * The events that wake the flow, for ENDING_PARKED. If unset, the next replay starts immediately.
    *
    * @generated from field: heddle.v1.Awaited awaited = 9;
    */
   awaited?: Awaited | undefined;
 
   /**
-   * With ENDING_SUCCEEDED: the flow begins anew, with these arguments.
+   * If set with ENDING_SUCCEEDED, the flow continues as new with these arguments.
    *
    * @generated from field: optional bytes again = 10;
    */
   again?: Uint8Array | undefined;
 
   /**
-   * Unset: as before. Needs FlowState.keeps_notes.
+   * The registered undo functions. If unset, the stored value is kept. Needs FlowState.keeps_notes.
    *
    * @generated from field: heddle.v1.Undos undos = 11;
    */
   undos?: Undos | undefined;
 
   /**
-   * With a report that ends the flow without success. Needs FlowState.keeps_notes.
+   * Set in a report that finishes the flow unsuccessfully. Needs FlowState.keeps_notes.
    *
    * @generated from field: heddle.v1.Undoing undoing = 12;
    */
   undoing?: Undoing | undefined;
 
   /**
-   * With again: the kind of the flow, and options that replace its own. Those that are not set stay, and so do its times.
-   * An engine that does not know this field refuses the round.
+   * The flow's kind, and the options to override when it continues as new (`again`). Unset options and the flow's time
+   * settings keep their current values. Engines that do not support this field reject the Round.
    *
    * @generated from field: heddle.v1.JobSpec again_with = 13;
    */
@@ -903,13 +923,14 @@ export const RoundSchema: GenMessage<Round> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 8);
 
 /**
- * Delivery is what a tell or a detach sends. It comes with the write that opens its call.
+ * Delivery is the message of a TELL call, or the child of a DETACH call. Send it in the same write that starts the
+ * call.
  *
  * @generated from message heddle.v1.Delivery
  */
 export type Delivery = Message<"heddle.v1.Delivery"> & {
   /**
-   * The place of a call in Round.calls.
+   * The `place` of a call in Round.calls.
    *
    * @generated from field: int32 place = 1;
    */
@@ -920,7 +941,7 @@ export type Delivery = Message<"heddle.v1.Delivery"> & {
    */
   content: {
     /**
-     * It has no wait. In a round, it has no path either.
+     * The message to send. It must not set `wait`. In a Round, it must not set `path` either.
      *
      * @generated from field: heddle.v1.PostRequest message = 2;
      */
@@ -928,7 +949,8 @@ export type Delivery = Message<"heddle.v1.Delivery"> & {
     case: "message";
   } | {
     /**
-     * A job or a flow. It gets another id if its own is in use, or more than an hour off.
+     * The job or flow to start. The engine assigns a new ID if the given ID is in use, or if its timestamp is off by
+     * more than an hour.
      *
      * @generated from field: heddle.v1.Submission child = 3;
      */
@@ -937,7 +959,7 @@ export type Delivery = Message<"heddle.v1.Delivery"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * The message names no flow, and is for the nearest one around the sender.
+   * If true, the message names no recipient, and is sent to the sender's nearest enclosing flow.
    *
    * @generated from field: bool to_parent = 4;
    */
@@ -952,28 +974,28 @@ export const DeliverySchema: GenMessage<Delivery> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 9);
 
 /**
- * CallNodes adds the node of a call, or more jobs to its batch.
+ * CallNodes creates a call's node, or adds jobs to the call's batch.
  *
  * @generated from message heddle.v1.CallNodes
  */
 export type CallNodes = Message<"heddle.v1.CallNodes"> & {
   /**
-   * The place of a call in Round.calls.
+   * The `place` of a call in Round.calls.
    *
    * @generated from field: int32 place = 1;
    */
   place: number;
 
   /**
-   * The new nodes are -1, -2, ..., and edges connect only those.
+   * The new nodes, numbered -1, -2, and so on. Edges can connect only these nodes.
    *
    * @generated from field: heddle.v1.Graph graph = 2;
    */
   graph?: Graph | undefined;
 
   /**
-   * If unset, the first node is that of the call, and holds the others. Otherwise they go into
-   * the batch that comes so many nodes after that of the call.
+   * The batch to add the nodes to, as an offset from the call's node number. If unset, the first new node becomes the
+   * call's node, and contains the others.
    *
    * @generated from field: optional int32 into = 3;
    */
@@ -1004,7 +1026,8 @@ export type Reply = Message<"heddle.v1.Reply"> & {
   value: Uint8Array;
 
   /**
-   * If set, the flow rejects the message with this reason. If no call has received it, it leaves the mailbox.
+   * If set, the flow rejects the message with this reason. A rejected message that no call has received is removed from
+   * the mailbox.
    *
    * @generated from field: string error = 3;
    */
@@ -1018,7 +1041,7 @@ export type Reply = Message<"heddle.v1.Reply"> & {
   errorCodes: string[];
 
   /**
-   * How many calls the flow had when it replied. 0: not known. Needs FlowState.keeps_notes.
+   * The flow's call count when it replied, or 0 if unknown. Needs FlowState.keeps_notes.
    *
    * @generated from field: int32 calls = 4;
    */
@@ -1033,7 +1056,7 @@ export const ReplySchema: GenMessage<Reply> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 11);
 
 /**
- * FlowTags are all tags that the function of a flow has set.
+ * FlowTags holds all tags that a flow function has set.
  *
  * @generated from message heddle.v1.FlowTags
  */
@@ -1044,7 +1067,8 @@ export type FlowTags = Message<"heddle.v1.FlowTags"> & {
   tags: FlowTag[];
 
   /**
-   * The run, era and life in which the counts and positions hold, in at most 200 bytes. Only rounds read it.
+   * Identifies the run, era and life for which the tags' `count` and `position` are valid, in at most 200 bytes. Only
+   * workers read this value.
    *
    * @generated from field: string history = 2;
    */
@@ -1059,7 +1083,7 @@ export const FlowTagsSchema: GenMessage<FlowTags> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 12);
 
 /**
- * FlowTag gives the flow's job the tag "name=value", in place of those that begin with "name=".
+ * FlowTag sets the tag "name=value" on the flow's job, replacing any tags that start with "name=".
  *
  * @generated from message heddle.v1.FlowTag
  */
@@ -1070,15 +1094,16 @@ export type FlowTag = Message<"heddle.v1.FlowTag"> & {
   name: string;
 
   /**
-   * Empty: the job has no tag of this name.
+   * If empty, the tag is removed.
    *
    * @generated from field: string value = 2;
    */
   value: string;
 
   /**
-   * How far the function had come, so that no later round stores an earlier value: how often it had changed this tag,
-   * 1 plus the place of the last call before it that is not late, and whether it was undoing its work.
+   * These three fields record when the tag was set, so that a later replay does not restore an older value. `count` is
+   * the number of times that the function had changed the tag. `position` is 1 plus the index of the preceding call,
+   * ignoring calls with CallNotes.late. `undo` is true if the tag was set during compensation.
    *
    * @generated from field: int32 count = 3;
    */
@@ -1120,50 +1145,50 @@ export const PlacesSchema: GenMessage<Places> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow, 14);
 
 /**
- * Awaited lists events. The first of them wakes the flow; so does a cancel.
- * It may list 100 events, or with any_call 100 signals and all calls of the flow.
+ * Awaited lists the events that a suspended flow is waiting for. The flow wakes when any of them occurs, or when it is
+ * cancelled. The limit is 100 events or, with any_call, 100 signals plus all of the flow's calls.
  *
  * @generated from message heddle.v1.Awaited
  */
 export type Awaited = Message<"heddle.v1.Awaited"> & {
   /**
-   * The end of one of these nodes.
+   * Wakes the flow when any of these nodes finishes.
    *
    * @generated from field: repeated int32 nodes = 1;
    */
   nodes: number[];
 
   /**
-   * The same for calls whose nodes come with this round, by their places.
+   * Like `nodes`, but lists the indexes of calls whose nodes are created in this write.
    *
    * @generated from field: repeated int32 places = 2;
    */
   places: number[];
 
   /**
-   * A message of one of these signals.
+   * Wakes the flow when a message arrives for any of these signals.
    *
    * @generated from field: repeated string signals = 3;
    */
   signals: string[];
 
   /**
-   * 0: no time.
+   * Wakes the flow at this time. If 0, there is no timer.
    *
    * @generated from field: int64 until_us = 4;
    */
   untilUs: bigint;
 
   /**
-   * The answer of one of these tells or detaches, by their places. Needs FlowState.together.
+   * Wakes the flow when any of the TELL or DETACH calls at these indexes gets its result. Needs FlowState.together.
    *
    * @generated from field: repeated int32 deliveries = 50;
    */
   deliveries: number[];
 
   /**
-   * The end of any call wakes the flow. The lists must still name the calls that the round waits for, because
-   * one of them may have ended since the round read it. An older engine refuses more than 100 events.
+   * If true, the flow wakes when any of its calls finishes. The lists above must still include every awaited call,
+   * because a call may have finished since the replay read it. Older engines reject more than 100 events.
    *
    * @generated from field: bool any_call = 75;
    */
@@ -1187,8 +1212,8 @@ export enum CallType {
   UNSPECIFIED = 0,
 
   /**
-   * These four have a node in the workflow: a job or flow, a batch whose results the flow
-   * reads, any other batch, and a question to people.
+   * These four types create a node in the workflow. CHILD is a job or flow, MAP is a batch whose results the flow
+   * reads, BATCH is any other batch, and APPROVAL is a request for a person's decision.
    *
    * @generated from enum value: CALL_TYPE_CHILD = 1;
    */
@@ -1210,7 +1235,7 @@ export enum CallType {
   APPROVAL = 4,
 
   /**
-   * These six exist only as calls. A round ends them.
+   * These six types do not create a node. The worker completes them during a replay.
    *
    * @generated from enum value: CALL_TYPE_STEP = 5;
    */
@@ -1232,29 +1257,29 @@ export enum CallType {
   FIRST = 8,
 
   /**
-   * From here on, the flow undoes its work.
+   * Marks the start of compensation, in which the flow runs its undo functions.
    *
    * @generated from enum value: CALL_TYPE_UNDO = 9;
    */
   UNDO = 9,
 
   /**
-   * The flow has taken the new branch of a change. Needs FlowState.keeps_notes.
+   * A version marker, which records that the flow took the new branch of a code change. Needs FlowState.keeps_notes.
    *
    * @generated from enum value: CALL_TYPE_SINCE = 10;
    */
   SINCE = 10,
 
   /**
-   * Its node is a wait for the end of another run. Needs FlowState.together.
+   * Creates a node that waits for another run to finish. Needs FlowState.together.
    *
    * @generated from enum value: CALL_TYPE_AWAIT = 11;
    */
   AWAIT = 11,
 
   /**
-   * A message to another flow, and a child that is a run of its own. Each has a Delivery and no node, and the engine
-   * writes its answer. Both need FlowState.together.
+   * TELL sends a message to another flow, and DETACH starts a child as an independent run. These calls have a Delivery
+   * instead of a node, and the engine stores their results. Both need FlowState.together.
    *
    * @generated from enum value: CALL_TYPE_TELL = 12;
    */

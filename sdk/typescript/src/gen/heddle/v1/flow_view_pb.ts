@@ -31,35 +31,35 @@ export const file_heddle_v1_flow_view: GenFile = /*@__PURE__*/
  */
 export type FlowServiceGetRequest = Message<"heddle.v1.FlowServiceGetRequest"> & {
   /**
-   * The id of the flow's job, as in JobService.Get. For a flow that was submitted alone, that of its run is enough.
+   * The ID of the flow's job, as in JobService.Get. For a standalone flow, the run ID is enough.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * How many calls to return, 1 to 1000. 0: 100.
+   * The maximum number of calls to return, 1 to 1000. If 0, the default of 100 is used.
    *
    * @generated from field: int32 max_calls = 2;
    */
   maxCalls: number;
 
   /**
-   * Only calls before this place. 0: the latest.
+   * Returns only calls before this index (`place`). If 0, the latest calls are returned.
    *
    * @generated from field: int32 calls_before = 3;
    */
   callsBefore: number;
 
   /**
-   * How many messages to return, 1 to 1000. 0: 100.
+   * The maximum number of messages to return, 1 to 1000. If 0, the default of 100 is used.
    *
    * @generated from field: int32 max_messages = 4;
    */
   maxMessages: number;
 
   /**
-   * Only messages before this number. 0: the latest.
+   * Returns only messages before this number. If 0, the latest messages are returned.
    *
    * @generated from field: int64 messages_before = 5;
    */
@@ -78,35 +78,36 @@ export const FlowServiceGetRequestSchema: GenMessage<FlowServiceGetRequest> = /*
  */
 export type FlowServiceGetResponse = Message<"heddle.v1.FlowServiceGetResponse"> & {
   /**
-   * Without args, result and attempts. A flow that waits between two rounds is blocked.
+   * The flow's job, without `args`, `result` and `attempts`. A flow that is waiting between replays has the state
+   * blocked.
    *
    * @generated from field: heddle.v1.Job job = 1;
    */
   job?: Job | undefined;
 
   /**
-   * What it waits for between two rounds, as a sentence. Empty: it is not waiting.
+   * A description of what the flow is waiting for between replays. Empty if it is not waiting.
    *
    * @generated from field: string waiting = 2;
    */
   waiting: string;
 
   /**
-   * The signals that would wake it.
+   * The signals that would wake the flow.
    *
    * @generated from field: repeated string signals = 3;
    */
   signals: string[];
 
   /**
-   * It was cancelled, or its deadline is over, and it has not ended yet.
+   * True if the flow was cancelled or has passed its deadline, but has not finished yet.
    *
    * @generated from field: bool stopping = 4;
    */
   stopping: boolean;
 
   /**
-   * In their order.
+   * The calls, in history order.
    *
    * @generated from field: repeated heddle.v1.FlowCall calls = 5;
    */
@@ -118,7 +119,7 @@ export type FlowServiceGetResponse = Message<"heddle.v1.FlowServiceGetResponse">
   totalCalls: number;
 
   /**
-   * How many of all its calls the last round did not reach.
+   * The total number of stored calls that the last replay did not reach.
    *
    * @generated from field: int32 unreached = 7;
    */
@@ -137,14 +138,14 @@ export type FlowServiceGetResponse = Message<"heddle.v1.FlowServiceGetResponse">
   moreMessages: boolean;
 
   /**
-   * How many of all its messages it has not received.
+   * The total number of unread messages.
    *
    * @generated from field: int32 unread = 10;
    */
   unread: number;
 
   /**
-   * False: the flow has not published anything yet.
+   * False if the flow has not published any state yet.
    *
    * @generated from field: bool published = 11;
    */
@@ -156,15 +157,15 @@ export type FlowServiceGetResponse = Message<"heddle.v1.FlowServiceGetResponse">
   state: Uint8Array;
 
   /**
-   * The state as text, where it is JSON; only in answers that are JSON themselves.
+   * `state` as text, if it is JSON. Set only in JSON responses.
    *
    * @generated from field: string state_json = 13;
    */
   stateJson: string;
 
   /**
-   * The runs that Again has started one from the other: the first, the one before this, the one
-   * after it, and the last. Empty: that is this run, or there is none, or it is not known.
+   * The IDs of the first, previous, next and last runs of a flow that continued as new (Again). Each is empty if it
+   * would refer to this run, or if the run does not exist or is unknown.
    *
    * @generated from field: string first_run = 14;
    */
@@ -186,7 +187,7 @@ export type FlowServiceGetResponse = Message<"heddle.v1.FlowServiceGetResponse">
   lastRun: string;
 
   /**
-   * If the flow has begun anew inside a graph, the arguments that it has now.
+   * The flow's current arguments, if it continued as new inside a graph.
    *
    * @generated from field: bytes args = 18;
    */
@@ -198,14 +199,14 @@ export type FlowServiceGetResponse = Message<"heddle.v1.FlowServiceGetResponse">
   argsJson: string;
 
   /**
-   * Its unread messages by signal, the most first, at most 100.
+   * The unread messages grouped by signal, largest group first, at most 100 groups.
    *
    * @generated from field: repeated heddle.v1.UnreadSignal unread_signals = 20;
    */
   unreadSignals: UnreadSignal[];
 
   /**
-   * The flows inside it, at any depth, that are waiting for a message; at most 100.
+   * The nested flows, at any depth, that are waiting for a message; at most 100.
    *
    * @generated from field: repeated heddle.v1.InnerFlow inner_flows = 21;
    */
@@ -220,7 +221,7 @@ export const FlowServiceGetResponseSchema: GenMessage<FlowServiceGetResponse> = 
   messageDesc(file_heddle_v1_flow_view, 1);
 
 /**
- * UnreadSignal sums up the unread messages of one signal in one mailbox.
+ * UnreadSignal summarizes a mailbox's unread messages for one signal.
  *
  * @generated from message heddle.v1.UnreadSignal
  */
@@ -246,7 +247,7 @@ export type UnreadSignal = Message<"heddle.v1.UnreadSignal"> & {
   oldest?: Timestamp | undefined;
 
   /**
-   * They take at least half of the room that a signal has.
+   * True if the messages use at least half of the mailbox's capacity for one signal.
    *
    * @generated from field: bool filling = 5;
    */
@@ -261,7 +262,7 @@ export const UnreadSignalSchema: GenMessage<UnreadSignal> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow_view, 2);
 
 /**
- * InnerFlow is a flow inside another that is waiting for a message.
+ * InnerFlow describes a nested flow that is waiting for a message.
  *
  * @generated from message heddle.v1.InnerFlow
  */
@@ -272,7 +273,7 @@ export type InnerFlow = Message<"heddle.v1.InnerFlow"> & {
   node: number;
 
   /**
-   * Empty: it or a batch around it has no name.
+   * The flow's path. Empty if the flow or an enclosing batch has no name.
    *
    * @generated from field: string path = 2;
    */
@@ -297,7 +298,7 @@ export const InnerFlowSchema: GenMessage<InnerFlow> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow_view, 3);
 
 /**
- * FlowCall is a call as people see it.
+ * FlowCall describes a flow's call for display.
  *
  * @generated from message heddle.v1.FlowCall
  */
@@ -360,8 +361,9 @@ export type FlowCall = Message<"heddle.v1.FlowCall"> & {
   undo: boolean;
 
   /**
-   * A sleep that is not over is scheduled; a receive or first is blocked. If the flow has been
-   * cancelled or has ended, they are cancelled. The call that begins the undoing has the state of the undoing as a whole.
+   * The call's state. A pending SLEEP call is scheduled, and a pending RECEIVE or FIRST call is blocked. These calls
+   * become cancelled if the flow is cancelled or finishes. The UNDO call shows the state of the compensation as a
+   * whole.
    *
    * @generated from field: heddle.v1.State state = 10;
    */
@@ -373,7 +375,7 @@ export type FlowCall = Message<"heddle.v1.FlowCall"> & {
   madeAt?: Timestamp | undefined;
 
   /**
-   * When the time of a sleep, receive or first is over.
+   * When the timer of a SLEEP, RECEIVE or FIRST call fires.
    *
    * @generated from field: google.protobuf.Timestamp due_at = 12;
    */
@@ -385,7 +387,7 @@ export type FlowCall = Message<"heddle.v1.FlowCall"> & {
   finishedAt?: Timestamp | undefined;
 
   /**
-   * Left out if it has more than 1,000 bytes, unless max_calls is 1.
+   * The result is omitted if it exceeds 1,000 bytes, unless max_calls is 1.
    *
    * @generated from field: bytes result = 14;
    */
@@ -402,7 +404,7 @@ export type FlowCall = Message<"heddle.v1.FlowCall"> & {
   resultSize: number;
 
   /**
-   * The first 2,000 bytes.
+   * The first 2,000 bytes of the error.
    *
    * @generated from field: string error = 17;
    */
@@ -416,35 +418,36 @@ export type FlowCall = Message<"heddle.v1.FlowCall"> & {
   tries: number;
 
   /**
-   * The last round did not make this call: the code has changed, or the flow was stopped before it.
+   * True if the last replay did not make this call, because the code changed or the flow was stopped before reaching
+   * it.
    *
    * @generated from field: bool unreached = 19;
    */
   unreached: boolean;
 
   /**
-   * The direct members of a map or batch: the total, and those that have ended.
+   * The total and finished counts for the direct members of a MAP or BATCH call.
    *
    * @generated from field: heddle.v1.Counts members = 20;
    */
   members?: Counts | undefined;
 
   /**
-   * A release has added the call above the place that the flow had reached.
+   * True if a deploy inserted the call at a point that the flow had already passed.
    *
    * @generated from field: bool late = 21;
    */
   late: boolean;
 
   /**
-   * The call has not succeeded, but its work may have been done.
+   * True if the call did not succeed but may have done its work.
    *
    * @generated from field: bool may_have_run = 22;
    */
   mayHaveRun: boolean;
 
   /**
-   * Of a child that is a flow: as in Job.
+   * As in Job. Set only for a child flow.
    *
    * @generated from field: heddle.v1.Mark mark = 23;
    */
@@ -456,21 +459,21 @@ export type FlowCall = Message<"heddle.v1.FlowCall"> & {
   stuck: boolean;
 
   /**
-   * Of a call that waits for another run.
+   * The awaited run, if the call waits for another run.
    *
    * @generated from field: heddle.v1.Target target = 40;
    */
   target?: Target | undefined;
 
   /**
-   * The codes of its error, which errors.Is finds in the flow.
+   * The call's error codes, which flow code can match with errors.Is.
    *
    * @generated from field: repeated string error_codes = 45;
    */
   errorCodes: string[];
 
   /**
-   * The unique key of the run at address.
+   * The unique key of the run that `address` identifies.
    *
    * @generated from field: string address_unique = 52;
    */
@@ -521,7 +524,7 @@ export type FlowMessage = Message<"heddle.v1.FlowMessage"> & {
   state: MessageState;
 
   /**
-   * Value and reply are left out if they have more than 1,000 bytes, unless max_messages is 1.
+   * The value and the reply are each omitted if they exceed 1,000 bytes, unless max_messages is 1.
    *
    * @generated from field: bytes value = 7;
    */
@@ -553,14 +556,15 @@ export type FlowMessage = Message<"heddle.v1.FlowMessage"> & {
   replySize: number;
 
   /**
-   * Why the flow has rejected it.
+   * The reason, if the flow rejected the message.
    *
    * @generated from field: string error = 13;
    */
   error: string;
 
   /**
-   * The flow that has told it. Unset: it was posted, or an earlier release has delivered it, or the caller may not see that flow.
+   * The flow that sent the message with a TELL call. Unset if the message was sent with Post, if an earlier release
+   * delivered it, or if the caller may not see the sending flow.
    *
    * @generated from field: heddle.v1.RunName sender = 14;
    */
@@ -579,15 +583,15 @@ export const FlowMessageSchema: GenMessage<FlowMessage> = /*@__PURE__*/
  */
 export type FlowServiceExportRequest = Message<"heddle.v1.FlowServiceExportRequest"> & {
   /**
-   * Only flows that have not ended match, also those in graphs and in other flows. The kind may lack its
-   * "flow:". A unique key selects all flows in the latest run of that key.
+   * Selects the flows. Only unfinished flows match, including flows inside graphs and other flows. The kind's "flow:"
+   * prefix is optional. A unique key selects all flows in the latest run with that key.
    *
    * @generated from field: heddle.v1.JobFilter filter = 1;
    */
   filter?: JobFilter | undefined;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 2;
    */
@@ -611,21 +615,21 @@ export const FlowServiceExportRequestSchema: GenMessage<FlowServiceExportRequest
  */
 export type FlowServiceExportResponse = Message<"heddle.v1.FlowServiceExportResponse"> & {
   /**
-   * Those of the newest run come first. A page may be short or empty and still have a next one.
+   * The flows, newest run first. A page may be short or empty even if more pages follow.
    *
    * @generated from field: repeated heddle.v1.OpenFlow flows = 1;
    */
   flows: OpenFlow[];
 
   /**
-   * Empty: this is the last page.
+   * Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
   nextPageToken: string;
 
   /**
-   * The database's clock before the page was read.
+   * The database time just before the page was read.
    *
    * @generated from field: google.protobuf.Timestamp now = 3;
    */
@@ -640,42 +644,42 @@ export const FlowServiceExportResponseSchema: GenMessage<FlowServiceExportRespon
   messageDesc(file_heddle_v1_flow_view, 7);
 
 /**
- * OpenFlow is a flow as its next round would find it. As JSON, it is also a line of the files that
- * "heddle export --flows" writes. People keep those as tests, so no field in it may ever be renamed.
+ * OpenFlow holds everything needed to replay an unfinished flow. "heddle export --flows" writes one OpenFlow per line
+ * as JSON. Users keep those files as test fixtures, so no field in this message, at any depth, may ever be renamed.
  *
  * @generated from message heddle.v1.OpenFlow
  */
 export type OpenFlow = Message<"heddle.v1.OpenFlow"> & {
   /**
-   * The id of the flow's job.
+   * The ID of the flow's job.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * The unique key of its run, if that has one.
+   * The unique key of the flow's run, if it has one.
    *
    * @generated from field: string unique = 2;
    */
   unique: string;
 
   /**
-   * Unset: the flow or a batch around it has no name.
+   * The flow's path. Unset if the flow or an enclosing batch has no name.
    *
    * @generated from field: optional string path = 3;
    */
   path?: string | undefined;
 
   /**
-   * What a worker would be handed, without the number of a lease.
+   * The lease that a worker would receive, without a lease number.
    *
    * @generated from field: heddle.v1.Lease job = 4;
    */
   job?: Lease | undefined;
 
   /**
-   * With all calls.
+   * The flow's state, including all calls.
    *
    * @generated from field: heddle.v1.FlowState state = 5;
    */
@@ -694,14 +698,14 @@ export const OpenFlowSchema: GenMessage<OpenFlow> = /*@__PURE__*/
  */
 export type FlowServiceRunsRequest = Message<"heddle.v1.FlowServiceRunsRequest"> & {
   /**
-   * The id of any run of the chain.
+   * The ID of any of the flow's runs.
    *
    * @generated from field: string workflow_id = 1;
    */
   workflowId: string;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 2;
    */
@@ -749,14 +753,14 @@ export const FlowServiceRunsResponseSchema: GenMessage<FlowServiceRunsResponse> 
  */
 export type FlowServiceStandingsRequest = Message<"heddle.v1.FlowServiceStandingsRequest"> & {
   /**
-   * With or without its "flow:". Empty: all kinds, without their rows.
+   * The flow kind, with or without the "flow:" prefix. If empty, all kinds are returned, without their `rows`.
    *
    * @generated from field: string kind = 1;
    */
   kind: string;
 
   /**
-   * Among all kinds, leave out those of locks, unless one of their flows is stuck.
+   * If true, a list of all kinds omits the internal lock kinds, unless one of their flows is stuck.
    *
    * @generated from field: bool hide_internals = 2;
    */
@@ -775,7 +779,7 @@ export const FlowServiceStandingsRequestSchema: GenMessage<FlowServiceStandingsR
  */
 export type FlowServiceStandingsResponse = Message<"heddle.v1.FlowServiceStandingsResponse"> & {
   /**
-   * By name.
+   * The kinds, sorted by name.
    *
    * @generated from field: repeated heddle.v1.FlowKindStandings kinds = 1;
    */
@@ -790,13 +794,13 @@ export const FlowServiceStandingsResponseSchema: GenMessage<FlowServiceStandings
   messageDesc(file_heddle_v1_flow_view, 12);
 
 /**
- * FlowKindStandings says where the flows of one kind stand.
+ * FlowKindStandings summarizes the current positions of the flows of one kind.
  *
  * @generated from message heddle.v1.FlowKindStandings
  */
 export type FlowKindStandings = Message<"heddle.v1.FlowKindStandings"> & {
   /**
-   * With its "flow:".
+   * The kind, including the "flow:" prefix.
    *
    * @generated from field: string kind = 1;
    */
@@ -808,7 +812,7 @@ export type FlowKindStandings = Message<"heddle.v1.FlowKindStandings"> & {
   open?: Count | undefined;
 
   /**
-   * Of the open ones.
+   * The numbers of unfinished flows that are stuck, and that are running their undo functions.
    *
    * @generated from field: heddle.v1.Count stuck = 3;
    */
@@ -820,22 +824,22 @@ export type FlowKindStandings = Message<"heddle.v1.FlowKindStandings"> & {
   undoing?: Count | undefined;
 
   /**
-   * Flows that have ended with a mark that is a problem.
+   * The number of finished flows whose compensation status needs attention.
    *
    * @generated from field: heddle.v1.Count open_marks = 5;
    */
   openMarks?: Count | undefined;
 
   /**
-   * When the flow that has stood longest came to its call.
+   * When the longest-waiting flow reached its current call.
    *
    * @generated from field: google.protobuf.Timestamp oldest = 6;
    */
   oldest?: Timestamp | undefined;
 
   /**
-   * The calls in their usual order, also those at which no flow stands, and then the open marks. A call has one row
-   * for each thing that flows wait for there.
+   * Rows for the calls in their usual execution order, including calls that no flow is currently at. A call has one row
+   * for each reason that flows are waiting there. Rows for compensation statuses that need attention come last.
    *
    * @generated from field: repeated heddle.v1.StandingRow rows = 7;
    */
@@ -850,13 +854,15 @@ export const FlowKindStandingsSchema: GenMessage<FlowKindStandings> = /*@__PURE_
   messageDesc(file_heddle_v1_flow_view, 13);
 
 /**
- * StandingRow counts the flows that stand at one call for one reason, or that have ended with one mark.
+ * StandingRow counts the flows that are waiting at the same call for the same reason, or that finished with the same
+ * compensation status (mark).
  *
  * @generated from message heddle.v1.StandingRow
  */
 export type StandingRow = Message<"heddle.v1.StandingRow"> & {
   /**
-   * As in Standing. since is that of the oldest flow, and error that of one of them. Unset in the row of a mark.
+   * The flows' position. Its `since` comes from the longest-waiting flow, and its `error` from any one of the flows.
+   * Unset in a compensation status row.
    *
    * @generated from field: heddle.v1.Standing standing = 1;
    */
@@ -868,7 +874,7 @@ export type StandingRow = Message<"heddle.v1.StandingRow"> & {
   type: CallType;
 
   /**
-   * The signals that would wake one of them.
+   * The signals that would wake one of these flows.
    *
    * @generated from field: repeated string signals = 3;
    */
@@ -880,7 +886,7 @@ export type StandingRow = Message<"heddle.v1.StandingRow"> & {
   mark: Mark;
 
   /**
-   * Only in the row of a mark: when the first of them ended.
+   * When the first of these flows finished. Set only in a compensation status row.
    *
    * @generated from field: google.protobuf.Timestamp ended_at = 5;
    */
@@ -892,7 +898,7 @@ export type StandingRow = Message<"heddle.v1.StandingRow"> & {
   flows?: Count | undefined;
 
   /**
-   * Finds these flows, in a list or an operation.
+   * A filter that selects these flows, for use in a job list or bulk operation.
    *
    * @generated from field: heddle.v1.JobFilter filter = 7;
    */
@@ -907,20 +913,22 @@ export const StandingRowSchema: GenMessage<StandingRow> = /*@__PURE__*/
   messageDesc(file_heddle_v1_flow_view, 14);
 
 /**
- * UnreadSelection names unread messages of one flow.
+ * UnreadSelection selects unread messages in one flow's mailbox.
  *
  * @generated from message heddle.v1.UnreadSelection
  */
 export type UnreadSelection = Message<"heddle.v1.UnreadSelection"> & {
   /**
-   * The id of the flow's job, as in FlowServiceGetRequest. A run of a chain stands for its last one.
+   * The ID of the flow's job, as in FlowServiceGetRequest. If the flow continued as new, the ID of any run selects the
+   * latest run.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * Set signal or numbers, not both: all unread messages of a signal, or at most 1,000 by their numbers.
+   * Set `signal` or `numbers`, not both. `signal` selects all unread messages for a signal, and `numbers` selects at
+   * most 1,000 individual messages.
    *
    * @generated from field: string signal = 2;
    */
@@ -949,7 +957,7 @@ export type FlowServiceDropMessagesRequest = Message<"heddle.v1.FlowServiceDropM
   messages?: UnreadSelection | undefined;
 
   /**
-   * Why, for the record. Senders that wait for a reply get it as a rejection.
+   * The reason to record for this action. Senders that are waiting for a reply receive it as a rejection.
    *
    * @generated from field: string note = 2;
    */
@@ -990,21 +998,21 @@ export type FlowServiceRedirectMessagesRequest = Message<"heddle.v1.FlowServiceR
   messages?: UnreadSelection | undefined;
 
   /**
-   * The id of the job of an open flow that gets them. Empty: the same flow.
+   * The job ID of the destination flow, which must be unfinished. If empty, the messages stay in the same flow.
    *
    * @generated from field: string to_id = 2;
    */
   toId: string;
 
   /**
-   * The signal that they get. Empty: they keep theirs.
+   * The destination signal. If empty, the messages keep their current signals.
    *
    * @generated from field: string to_signal = 3;
    */
   toSignal: string;
 
   /**
-   * Why, for the record.
+   * The reason to record for this action.
    *
    * @generated from field: string note = 4;
    */
@@ -1036,7 +1044,8 @@ export const FlowServiceRedirectMessagesResponseSchema: GenMessage<FlowServiceRe
   messageDesc(file_heddle_v1_flow_view, 19);
 
 /**
- * FlowService shows flows to people. WorkflowService posts to them, and retries and cancels them.
+ * FlowService inspects flows and manages their unread messages. To post to, retry or cancel a flow, use
+ * WorkflowService.
  *
  * @generated from service heddle.v1.FlowService
  */
@@ -1052,7 +1061,7 @@ export const FlowService: GenService<{
     output: typeof FlowServiceGetResponseSchema;
   },
   /**
-   * Runs returns the runs of a flow that was submitted alone: its live run, and those that Again has ended.
+   * Runs returns the runs of a standalone flow: its current run, and the earlier runs that continued as new (Again).
    *
    * @generated from rpc heddle.v1.FlowService.Runs
    */
@@ -1062,9 +1071,11 @@ export const FlowService: GenService<{
     output: typeof FlowServiceRunsResponseSchema;
   },
   /**
-   * Export returns open flows with all that their next round would read, so that other code can be tried on them.
-   * It refuses callers from whom payloads are hidden. A page has about 2 MiB of calls and messages and 8 MiB of
-   * arguments at most. Its last flow may exceed that, since each flow comes whole.
+   * Export returns unfinished flows with everything needed to replay them, so that you can test new code against them.
+   * It rejects callers who cannot view payloads.
+   *
+   * A page is limited to about 2 MiB of calls and messages, and 8 MiB of arguments. Flows are never split, so the last
+   * flow on a page may exceed these limits.
    *
    * @generated from rpc heddle.v1.FlowService.Export
    */
@@ -1074,7 +1085,8 @@ export const FlowService: GenService<{
     output: typeof FlowServiceExportResponseSchema;
   },
   /**
-   * Standings counts the open flows by the calls at which they stand, and those that have ended with an open mark.
+   * Standings counts unfinished flows by their current call. It also counts finished flows whose compensation status
+   * needs attention.
    *
    * @generated from rpc heddle.v1.FlowService.Standings
    */
@@ -1084,7 +1096,7 @@ export const FlowService: GenService<{
     output: typeof FlowServiceStandingsResponseSchema;
   },
   /**
-   * DropMessages takes unread messages out of a mailbox, as if the flow had rejected them.
+   * DropMessages removes unread messages from a mailbox, as if the flow had rejected them.
    *
    * @generated from rpc heddle.v1.FlowService.DropMessages
    */
@@ -1094,7 +1106,8 @@ export const FlowService: GenService<{
     output: typeof FlowServiceDropMessagesResponseSchema;
   },
   /**
-   * RedirectMessages gives unread messages to another flow, or another signal. They come after those that are there.
+   * RedirectMessages moves unread messages to another flow or signal. They are queued after the destination's existing
+   * messages.
    *
    * @generated from rpc heddle.v1.FlowService.RedirectMessages
    */

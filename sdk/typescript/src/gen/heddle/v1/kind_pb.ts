@@ -19,21 +19,22 @@ export const file_heddle_v1_kind: GenFile = /*@__PURE__*/
   fileDesc("ChRoZWRkbGUvdjEva2luZC5wcm90bxIJaGVkZGxlLnYxIpwCCgxLaW5kRGVmYXVsdHMSDAoEa2luZBgBIAEoCRINCgVxdWV1ZRgCIAEoCRIQCghwcmlvcml0eRgDIAEoBRILCgNrZXkYBCABKAkSDgoGdGVuYW50GAUgASgJEgwKBHVzZXMYBiADKAkSJgoHb3B0aW9ucxgHIAEoCzIVLmhlZGRsZS52MS5Kb2JPcHRpb25zEhYKDnVuaXF1ZV9ieV9hcmdzGAggASgIEi0KCnVuaXF1ZV9mb3IYCSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKgoLb25fY29uZmxpY3QYCiABKA4yFS5oZWRkbGUudjEuT25Db25mbGljdBIXCg9mcmVlX29uX2ZhaWx1cmUYCyABKAgiQgoVS2luZFNlcnZpY2VQdXRSZXF1ZXN0EikKCGRlZmF1bHRzGAEgASgLMhcuaGVkZGxlLnYxLktpbmREZWZhdWx0cyIpChZLaW5kU2VydmljZVB1dFJlc3BvbnNlEg8KB2NoYW5nZWQYASABKAgiGAoWS2luZFNlcnZpY2VMaXN0UmVxdWVzdCI/ChdLaW5kU2VydmljZUxpc3RSZXNwb25zZRIkCgVraW5kcxgBIAMoCzIVLmhlZGRsZS52MS5TdG9yZWRLaW5kInsKClN0b3JlZEtpbmQSKQoIZGVmYXVsdHMYASABKAsyFy5oZWRkbGUudjEuS2luZERlZmF1bHRzEi4KCmNoYW5nZWRfYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmNoYW5nZWRfYnkYAyABKAkiKAoYS2luZFNlcnZpY2VEZWxldGVSZXF1ZXN0EgwKBGtpbmQYASABKAkiLAoZS2luZFNlcnZpY2VEZWxldGVSZXNwb25zZRIPCgdkZWxldGVkGAEgASgIMoICCgtLaW5kU2VydmljZRJKCgNQdXQSIC5oZWRkbGUudjEuS2luZFNlcnZpY2VQdXRSZXF1ZXN0GiEuaGVkZGxlLnYxLktpbmRTZXJ2aWNlUHV0UmVzcG9uc2USUgoETGlzdBIhLmhlZGRsZS52MS5LaW5kU2VydmljZUxpc3RSZXF1ZXN0GiIuaGVkZGxlLnYxLktpbmRTZXJ2aWNlTGlzdFJlc3BvbnNlIgOQAgESUwoGRGVsZXRlEiMuaGVkZGxlLnYxLktpbmRTZXJ2aWNlRGVsZXRlUmVxdWVzdBokLmhlZGRsZS52MS5LaW5kU2VydmljZURlbGV0ZVJlc3BvbnNlQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_workflow]);
 
 /**
- * KindDefaults fill in what a JobSpec leaves unset. What the job sets wins, even the queue "default" or a duration of 0.
- * Uses, tags and headers are combined. Retry policies are merged field by field, without the fields that the job's own backoff does not use.
+ * KindDefaults provides values for the fields that a JobSpec leaves unset. Any value that the job sets takes
+ * precedence, even the queue "default" or a duration of 0. Resources (`uses`), tags and headers are combined. Retry
+ * policies are merged field by field, omitting fields that the job's own backoff type does not use.
  *
  * @generated from message heddle.v1.KindDefaults
  */
 export type KindDefaults = Message<"heddle.v1.KindDefaults"> & {
   /**
-   * The kind of a job, or "flow:" and the kind of a flow.
+   * The job kind. For a flow, prefix the kind with "flow:".
    *
    * @generated from field: string kind = 1;
    */
   kind: string;
 
   /**
-   * These are as in JobSpec. The priority comes before that of a batch or workflow.
+   * These fields are as in JobSpec. This priority takes precedence over a batch or workflow priority.
    *
    * @generated from field: string queue = 2;
    */
@@ -65,15 +66,17 @@ export type KindDefaults = Message<"heddle.v1.KindDefaults"> & {
   options?: JobOptions | undefined;
 
   /**
-   * As in Submission, for a job or flow that is submitted on its own and has no unique key. Nodes of graphs do not get it.
-   * The key ignores fields that are empty, 0 or false. If such a field tells two jobs apart, give each its own unique.
+   * As in Submission. It applies to standalone jobs and flows without a unique key, but not to graph nodes. The derived
+   * key ignores fields that are empty, 0 or false. If two distinct jobs differ only in such fields, give each its own
+   * `unique` key.
    *
    * @generated from field: bool unique_by_args = 8;
    */
   uniqueByArgs: boolean;
 
   /**
-   * As in Submission. They need unique_by_args, and also apply to a job or flow that has a key of its own.
+   * As in Submission. These fields need unique_by_args to be set, but also apply to a job or flow that has an explicit
+   * unique key.
    *
    * @generated from field: google.protobuf.Duration unique_for = 9;
    */
@@ -164,7 +167,7 @@ export const KindServiceListResponseSchema: GenMessage<KindServiceListResponse> 
   messageDesc(file_heddle_v1_kind, 4);
 
 /**
- * StoredKind has the defaults of a kind, and says who has stored them.
+ * StoredKind holds a kind's defaults, and records who stored them.
  *
  * @generated from message heddle.v1.StoredKind
  */
@@ -231,14 +234,15 @@ export const KindServiceDeleteResponseSchema: GenMessage<KindServiceDeleteRespon
   messageDesc(file_heddle_v1_kind, 7);
 
 /**
- * KindService stores the default options of kinds. The engines give them to every new job of such a kind, whoever submits it.
+ * KindService stores default options for job kinds. The engines apply a kind's defaults to every new job of that kind,
+ * regardless of which client submits it.
  *
  * @generated from service heddle.v1.KindService
  */
 export const KindService: GenService<{
   /**
-   * Put replaces the defaults of a kind. Jobs that exist keep their options. When it returns, every engine that the leader
-   * can reach applies the new ones. It is safe to repeat, and needs engines that support stored defaults.
+   * Put replaces a kind's defaults. Existing jobs keep their options. By the time Put returns, every engine that the
+   * leader can reach uses the new defaults. Put is idempotent, and needs engines that support stored defaults.
    *
    * @generated from rpc heddle.v1.KindService.Put
    */

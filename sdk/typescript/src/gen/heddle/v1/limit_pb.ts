@@ -15,54 +15,54 @@ export const file_heddle_v1_limit: GenFile = /*@__PURE__*/
   fileDesc("ChVoZWRkbGUvdjEvbGltaXQucHJvdG8SCWhlZGRsZS52MSJ9CgVMaW1pdBINCgVtYXRjaBgBIAEoCRIPCgdydW5uaW5nGAIgASgFEg4KBndlaWdodBgDIAEoARIMCgRyYXRlGAQgASgFEiYKA3BlchgFIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIOCgZzbW9vdGgYBiABKAgihgIKCFJlc291cmNlEgwKBG5hbWUYASABKAkSHwoFbGltaXQYAiABKAsyEC5oZWRkbGUudjEuTGltaXQSDwoHcnVubmluZxgDIAEoAxIPCgd3YWl0aW5nGAQgASgDEgwKBGZ1bGwYBSABKAgSDwoHc3RhcnRlZBgGIAEoAxIsCghvcGVuc19hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMAoMY2xvc2VkX3VudGlsGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIUCgx3YWl0aW5nX2pvYnMYCSABKAMSFAoMbW9yZV93YWl0aW5nGAogASgIIhkKF0xpbWl0U2VydmljZUxpc3RSZXF1ZXN0InUKCExpbWl0VXNlEg0KBW1hdGNoGAEgASgJEg8KB3J1bm5pbmcYAiABKAMSDwoHd2FpdGluZxgDIAEoAxIMCgRmdWxsGAQgASgDEhQKDHdhaXRpbmdfam9icxgFIAEoAxIUCgxtb3JlX3dhaXRpbmcYBiABKAgigQEKGExpbWl0U2VydmljZUxpc3RSZXNwb25zZRIgCgZsaW1pdHMYASADKAsyEC5oZWRkbGUudjEuTGltaXQSIAoDdXNlGAIgAygLMhMuaGVkZGxlLnYxLkxpbWl0VXNlEiEKBmNsb3NlZBgDIAMoCzIRLmhlZGRsZS52MS5DbG9zZWQiVAoGQ2xvc2VkEhAKCHJlc291cmNlGAEgASgJEikKBXVudGlsGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVjYXVzZRgDIAEoCSJUChhMaW1pdFNlcnZpY2VDbG9zZVJlcXVlc3QSEAoIcmVzb3VyY2UYASABKAkSJgoDZm9yGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIhsKGUxpbWl0U2VydmljZUNsb3NlUmVzcG9uc2UiKwoXTGltaXRTZXJ2aWNlT3BlblJlcXVlc3QSEAoIcmVzb3VyY2UYASABKAkiGgoYTGltaXRTZXJ2aWNlT3BlblJlc3BvbnNlIkwKFkxpbWl0U2VydmljZVB1dFJlcXVlc3QSHwoFbGltaXQYASABKAsyEC5oZWRkbGUudjEuTGltaXQSEQoJb3ZlcndyaXRlGAIgASgIIloKF0xpbWl0U2VydmljZVB1dFJlc3BvbnNlEgwKBGtlcHQYASABKAgSHwoFbGltaXQYAiABKAsyEC5oZWRkbGUudjEuTGltaXQSEAoId2FybmluZ3MYAyADKAkiKgoZTGltaXRTZXJ2aWNlRGVsZXRlUmVxdWVzdBINCgVtYXRjaBgBIAEoCSIcChpMaW1pdFNlcnZpY2VEZWxldGVSZXNwb25zZSI9ChxMaW1pdFNlcnZpY2VSZXNvdXJjZXNSZXF1ZXN0Eg4KBnByZWZpeBgBIAEoCRINCgVsaW1pdBgCIAEoBSJHCh1MaW1pdFNlcnZpY2VSZXNvdXJjZXNSZXNwb25zZRImCglyZXNvdXJjZXMYASADKAsyEy5oZWRkbGUudjEuUmVzb3VyY2UykwQKDExpbWl0U2VydmljZRJUCgRMaXN0EiIuaGVkZGxlLnYxLkxpbWl0U2VydmljZUxpc3RSZXF1ZXN0GiMuaGVkZGxlLnYxLkxpbWl0U2VydmljZUxpc3RSZXNwb25zZSIDkAIBEkwKA1B1dBIhLmhlZGRsZS52MS5MaW1pdFNlcnZpY2VQdXRSZXF1ZXN0GiIuaGVkZGxlLnYxLkxpbWl0U2VydmljZVB1dFJlc3BvbnNlElUKBkRlbGV0ZRIkLmhlZGRsZS52MS5MaW1pdFNlcnZpY2VEZWxldGVSZXF1ZXN0GiUuaGVkZGxlLnYxLkxpbWl0U2VydmljZURlbGV0ZVJlc3BvbnNlElIKBUNsb3NlEiMuaGVkZGxlLnYxLkxpbWl0U2VydmljZUNsb3NlUmVxdWVzdBokLmhlZGRsZS52MS5MaW1pdFNlcnZpY2VDbG9zZVJlc3BvbnNlEk8KBE9wZW4SIi5oZWRkbGUudjEuTGltaXRTZXJ2aWNlT3BlblJlcXVlc3QaIy5oZWRkbGUudjEuTGltaXRTZXJ2aWNlT3BlblJlc3BvbnNlEmMKCVJlc291cmNlcxInLmhlZGRsZS52MS5MaW1pdFNlcnZpY2VSZXNvdXJjZXNSZXF1ZXN0GiguaGVkZGxlLnYxLkxpbWl0U2VydmljZVJlc291cmNlc1Jlc3BvbnNlIgOQAgFCPVo7Z2l0aHViLmNvbS9oZWRkbGUtaW8vaGVkZGxlL2ludGVybmFsL2dlbi9oZWRkbGUvdjE7aGVkZGxldjFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp]);
 
 /**
- * Limit is a rule about the resources that match it. If several rules match a
- * resource, the most specific one that sets a field decides about that field.
+ * Limit is a rule that applies to matching resources. If several rules match a resource, each field is taken from the
+ * most specific rule that sets it.
  *
  * @generated from message heddle.v1.Limit
  */
 export type Limit = Message<"heddle.v1.Limit"> & {
   /**
-   * The name of a resource, such as "smtp/gmail.com", or the beginning of names
-   * and a star, such as "smtp/*". Every job uses "queue/<queue>", "kind/<kind>"
-   * and, if it has them, "key/<key>" and "tenant/<tenant>".
+   * A resource name, such as "smtp/gmail.com", or a prefix followed by an asterisk, such as "smtp/*". Every job
+   * implicitly uses "queue/<queue>" and "kind/<kind>". A job with a key or tenant also uses "key/<key>" or
+   * "tenant/<tenant>".
    *
    * @generated from field: string match = 1;
    */
   match: string;
 
   /**
-   * How many jobs that use the resource run at once. -1: any number, whatever a
-   * wider rule says. 0: the rule does not set it.
+   * The concurrency limit: the maximum number of running jobs that use the resource. -1 means unlimited, and overrides
+   * broader rules. If 0, this rule does not set a concurrency limit.
    *
    * @generated from field: int32 running = 2;
    */
   running: number;
 
   /**
-   * Share of the slots, 0.01 to 100, of keys or tenants. 0: the rule does not set
-   * it; without any rule it is 1.
+   * The relative share of worker slots for a fairness key or tenant, 0.01 to 100. If 0, this rule does not set a
+   * weight. The default weight is 1.
    *
    * @generated from field: double weight = 3;
    */
   weight: number;
 
   /**
-   * How many jobs that use the resource may start in any time of the length `per`.
-   * -1: any number, whatever a wider rule says. 0: the rule does not set it.
+   * The rate limit: the maximum number of jobs using the resource that may start in any window of length `per`. -1
+   * means unlimited, and overrides broader rules. If 0, this rule does not set a rate limit.
    *
    * @generated from field: int32 rate = 4;
    */
   rate: number;
 
   /**
-   * A second to 31 days.
+   * The rate limit's window, from one second to 31 days.
    *
    * @generated from field: google.protobuf.Duration per = 5;
    */
   per?: Duration | undefined;
 
   /**
-   * They start evenly. Otherwise each starts as soon as there is room.
+   * If true, job starts are spread evenly over the window. Otherwise, each job starts as soon as the limit allows.
    *
    * @generated from field: bool smooth = 6;
    */
@@ -77,7 +77,7 @@ export const LimitSchema: GenMessage<Limit> = /*@__PURE__*/
   messageDesc(file_heddle_v1_limit, 0);
 
 /**
- * Resource is something that jobs use.
+ * Resource describes a resource's limits and current usage.
  *
  * @generated from message heddle.v1.Resource
  */
@@ -88,58 +88,58 @@ export type Resource = Message<"heddle.v1.Resource"> & {
   name: string;
 
   /**
-   * What the rules say about it together. match is that of the rule that sets
-   * running; empty: none does.
+   * The effective limit, combined from all matching rules. Its `match` identifies the rule that sets `running`, and is
+   * empty if no rule does.
    *
    * @generated from field: heddle.v1.Limit limit = 2;
    */
   limit?: Limit | undefined;
 
   /**
-   * Jobs that use it and run.
+   * The number of running jobs that use the resource.
    *
    * @generated from field: int64 running = 3;
    */
   running: bigint;
 
   /**
-   * Streams of due jobs that use it. Jobs with the same kind, queue, priority,
-   * key, tenant and resources are one stream.
+   * The number of groups of due jobs that use the resource. Jobs with the same kind, queue, priority, key, tenant and
+   * resources form one group.
    *
    * @generated from field: int64 waiting = 4;
    */
   waiting: bigint;
 
   /**
-   * No further job that uses it may start now.
+   * True if the resource currently allows no more jobs to start.
    *
    * @generated from field: bool full = 5;
    */
   full: boolean;
 
   /**
-   * How many have started in the time of its rate that ends now.
+   * The number of jobs that started in the current rate limit window.
    *
    * @generated from field: int64 started = 6;
    */
   started: bigint;
 
   /**
-   * When time alone makes room, if it does.
+   * When capacity becomes available again, if that depends only on time passing.
    *
    * @generated from field: google.protobuf.Timestamp opens_at = 7;
    */
   opensAt?: Timestamp | undefined;
 
   /**
-   * It is closed until then.
+   * When the resource reopens, if it is closed.
    *
    * @generated from field: google.protobuf.Timestamp closed_until = 8;
    */
   closedUntil?: Timestamp | undefined;
 
   /**
-   * Due jobs that use it and do not run. If more_waiting is set, there are at least so many.
+   * The number of due jobs that use the resource and are not running. If more_waiting is true, this is a lower bound.
    *
    * @generated from field: int64 waiting_jobs = 9;
    */
@@ -172,8 +172,8 @@ export const LimitServiceListRequestSchema: GenMessage<LimitServiceListRequest> 
   messageDesc(file_heddle_v1_limit, 2);
 
 /**
- * LimitUse is what the jobs under a rule do together. Of each resource, the rule that
- * sets running counts it.
+ * LimitUse is the total usage of the resources under one rule. Each resource is counted under the rule that sets its
+ * concurrency limit (`running`).
  *
  * @generated from message heddle.v1.LimitUse
  */
@@ -196,7 +196,7 @@ export type LimitUse = Message<"heddle.v1.LimitUse"> & {
   waiting: bigint;
 
   /**
-   * How many of its resources are full.
+   * The number of the rule's resources that are at capacity.
    *
    * @generated from field: int64 full = 4;
    */
@@ -232,7 +232,7 @@ export type LimitServiceListResponse = Message<"heddle.v1.LimitServiceListRespon
   limits: Limit[];
 
   /**
-   * Of the rules that limit something in use. Empty while there is no leader.
+   * The usage of each rule that limits a resource currently in use. Empty while the cluster has no leader.
    *
    * @generated from field: repeated heddle.v1.LimitUse use = 2;
    */
@@ -254,7 +254,7 @@ export const LimitServiceListResponseSchema: GenMessage<LimitServiceListResponse
   messageDesc(file_heddle_v1_limit, 4);
 
 /**
- * Closed is a resource that nobody may use for a while.
+ * Closed describes a resource that is temporarily closed to all jobs.
  *
  * @generated from message heddle.v1.Closed
  */
@@ -270,7 +270,7 @@ export type Closed = Message<"heddle.v1.Closed"> & {
   until?: Timestamp | undefined;
 
   /**
-   * Who has closed it, or what it has answered to a job. Empty if that is not known.
+   * Who closed the resource, or the provider's response that caused it to close. Empty if unknown.
    *
    * @generated from field: string cause = 3;
    */
@@ -294,7 +294,7 @@ export type LimitServiceCloseRequest = Message<"heddle.v1.LimitServiceCloseReque
   resource: string;
 
   /**
-   * For how long: up to 31 days.
+   * How long to close the resource, up to 31 days.
    *
    * @generated from field: google.protobuf.Duration for = 2;
    */
@@ -361,9 +361,9 @@ export type LimitServicePutRequest = Message<"heddle.v1.LimitServicePutRequest">
   limit?: Limit | undefined;
 
   /**
-   * The rule counts, whatever was put before, and stays until a program puts
-   * something else than it did last. The admin page and the command line set it.
-   * Programs leave it unset, so that a restart keeps what an operator has set.
+   * If true, the rule is a manual override: it always takes effect, and stays until an application sends a rule that
+   * differs from the application's previous one. The admin page and the CLI set this flag. Applications should leave it
+   * unset, so that a restart preserves an operator's changes.
    *
    * @generated from field: bool overwrite = 2;
    */
@@ -382,22 +382,21 @@ export const LimitServicePutRequestSchema: GenMessage<LimitServicePutRequest> = 
  */
 export type LimitServicePutResponse = Message<"heddle.v1.LimitServicePutResponse"> & {
   /**
-   * The request changed nothing: it is what a program put last, and somebody has
-   * overwritten that since.
+   * True if a manual override was kept, because the request only repeated the rule that an application last sent.
    *
    * @generated from field: bool kept = 1;
    */
   kept: boolean;
 
   /**
-   * The rule that counts now.
+   * The rule that is now in effect.
    *
    * @generated from field: heddle.v1.Limit limit = 2;
    */
   limit?: Limit | undefined;
 
   /**
-   * Why the rule may not do what its author expects, in sentences.
+   * Human-readable warnings that the rule may not behave as expected.
    *
    * @generated from field: repeated string warnings = 3;
    */
@@ -446,14 +445,14 @@ export const LimitServiceDeleteResponseSchema: GenMessage<LimitServiceDeleteResp
  */
 export type LimitServiceResourcesRequest = Message<"heddle.v1.LimitServiceResourcesRequest"> & {
   /**
-   * Only names that start with this; empty: all.
+   * If set, only resources whose names start with this prefix are returned.
    *
    * @generated from field: string prefix = 1;
    */
   prefix: string;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 limit = 2;
    */
@@ -485,13 +484,13 @@ export const LimitServiceResourcesResponseSchema: GenMessage<LimitServiceResourc
   messageDesc(file_heddle_v1_limit, 15);
 
 /**
- * LimitService has the rules about what jobs use together.
+ * LimitService manages concurrency limits, rate limits and fairness weights for the resources that jobs share.
  *
  * @generated from service heddle.v1.LimitService
  */
 export const LimitService: GenService<{
   /**
-   * List returns all rules, by match.
+   * List returns all rules, sorted by `match`.
    *
    * @generated from rpc heddle.v1.LimitService.List
    */
@@ -501,9 +500,9 @@ export const LimitService: GenService<{
     output: typeof LimitServiceListResponseSchema;
   },
   /**
-   * Put creates a rule, or replaces the whole rule of that match. It counts at
-   * once, and stops no running job. A program that puts the same as last time
-   * leaves alone what somebody has overwritten since.
+   * Put creates a rule, or replaces the entire rule with the same `match`. The rule takes effect immediately, but does
+   * not stop running jobs. If an application sends the same rule as last time, any manual override made since then is
+   * kept.
    *
    * @generated from rpc heddle.v1.LimitService.Put
    */
@@ -521,8 +520,8 @@ export const LimitService: GenService<{
     output: typeof LimitServiceDeleteResponseSchema;
   },
   /**
-   * Close lets no job start that uses a resource, until it opens. Then one may
-   * run, and one more for each that ends.
+   * Close temporarily prevents all jobs that use a resource from starting. When the resource reopens, its concurrency
+   * starts at one, and increases by one for each job that finishes.
    *
    * @generated from rpc heddle.v1.LimitService.Close
    */
@@ -532,7 +531,7 @@ export const LimitService: GenService<{
     output: typeof LimitServiceCloseResponseSchema;
   },
   /**
-   * Open ends that at once.
+   * Open reopens a closed resource immediately.
    *
    * @generated from rpc heddle.v1.LimitService.Open
    */
@@ -542,7 +541,7 @@ export const LimitService: GenService<{
     output: typeof LimitServiceOpenResponseSchema;
   },
   /**
-   * Resources returns what waiting and running jobs use, fullest first.
+   * Resources returns the resources that waiting and running jobs use, most heavily utilized first.
    *
    * @generated from rpc heddle.v1.LimitService.Resources
    */

@@ -21,35 +21,34 @@ export const file_heddle_v1_live: GenFile = /*@__PURE__*/
   fileDesc("ChRoZWRkbGUvdjEvbGl2ZS5wcm90bxIJaGVkZGxlLnYxIk8KBFZpZXcSEAoIb3ZlcnZpZXcYASABKAgSEwoLd29ya2Zsb3dfaWQYAiABKAkSEQoJbWF4X2NhcmRzGAMgASgFEg0KBXNpbmNlGAQgASgEIjgKF0xpdmVTZXJ2aWNlV2F0Y2hSZXF1ZXN0Eh0KBHZpZXcYASABKAsyDy5oZWRkbGUudjEuVmlldyI7ChhMaXZlU2VydmljZVdhdGNoUmVzcG9uc2USHwoFc2lnaHQYASABKAsyEC5oZWRkbGUudjEuU2lnaHQiNwoWTGl2ZVNlcnZpY2VMb29rUmVxdWVzdBIdCgR2aWV3GAEgASgLMg8uaGVkZGxlLnYxLlZpZXciOgoXTGl2ZVNlcnZpY2VMb29rUmVzcG9uc2USHwoFc2lnaHQYASABKAsyEC5oZWRkbGUudjEuU2lnaHQi2AEKBVNpZ2h0EiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZjdXJzb3IYAiABKAQSIQoGdG90YWxzGAMgASgLMhEuaGVkZGxlLnYxLlRvdGFscxIhCgZoZWFsdGgYBCABKAsyES5oZWRkbGUudjEuSGVhbHRoEiUKCG92ZXJ2aWV3GAUgASgLMhMuaGVkZGxlLnYxLk92ZXJ2aWV3EioKCHdvcmtmbG93GAYgASgLMhguaGVkZGxlLnYxLldvcmtmbG93U2lnaHQiIAoFQ291bnQSCQoBbhgBIAEoAxIMCgRtb3JlGAIgASgIIqwECgZUb3RhbHMSIQoHYmxvY2tlZBgBIAEoCzIQLmhlZGRsZS52MS5Db3VudBIjCglzY2hlZHVsZWQYAiABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJYXZhaWxhYmxlGAMgASgLMhAuaGVkZGxlLnYxLkNvdW50EiEKB3J1bm5pbmcYBCABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJcmV0cnlhYmxlGAUgASgLMhAuaGVkZGxlLnYxLkNvdW50EiMKCXN1Y2NlZWRlZBgGIAEoCzIQLmhlZGRsZS52MS5Db3VudBIgCgZmYWlsZWQYByABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJY2FuY2VsbGVkGAggASgLMhAuaGVkZGxlLnYxLkNvdW50EiEKB3NraXBwZWQYCSABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJd29ya2Zsb3dzGAogASgLMhAuaGVkZGxlLnYxLkNvdW50EiEKB2JhdGNoZXMYCyABKAsyEC5oZWRkbGUudjEuQ291bnQSDgoGcXVldWVzGAwgASgFEhUKDXBhdXNlZF9xdWV1ZXMYDSABKAUSDwoHd29ya2VycxgOIAEoBRIkCgp1bnJlc29sdmVkGA8gASgLMhAuaGVkZGxlLnYxLkNvdW50EiMKCWFwcHJvdmFscxgQIAEoCzIQLmhlZGRsZS52MS5Db3VudBITCgtsaW1pdHNfaGVsZBgRIAEoCCKjAQoGSGVhbHRoEgwKBG5vZGUYASABKAkSDwoHdmVyc2lvbhgCIAEoCRIOCgZsZWFkZXIYAyABKAkSEwoLZGlzcGF0Y2hpbmcYBCABKAgSDwoHbWVtYmVycxgFIAEoBRIRCglyZWFjaGFibGUYBiABKAUSDwoHdHJvdWJsZRgHIAEoCRIRCglyZWFkX29ubHkYCCABKAgSDQoFbW92ZWQYCSABKAkipAIKCE92ZXJ2aWV3Eh4KBXJhdGVzGAEgAygLMg8uaGVkZGxlLnYxLlJhdGUSIgoHbWludXRlcxgCIAMoCzIRLmhlZGRsZS52MS5NaW51dGUSKQoIZmFpbHVyZXMYAyADKAsyFy5oZWRkbGUudjEuRmFpbHVyZUdyb3VwEiEKB3Nsb3dlc3QYBCADKAsyEC5oZWRkbGUudjEuUXVldWUSJAoHcnVubmluZxgFIAMoCzITLmhlZGRsZS52MS5Xb3JrZmxvdxIjCgRvcGVuGAYgAygLMhUuaGVkZGxlLnYxLk9wZW5TYW1wbGUSJAoIcHJvYmxlbXMYByADKAsyEi5oZWRkbGUudjEuUHJvYmxlbRIVCg1tb3JlX3Byb2JsZW1zGAggASgFIugCCgdQcm9ibGVtEiQKBHR5cGUYASABKA4yFi5oZWRkbGUudjEuUHJvYmxlbVR5cGUSDwoHc3ViamVjdBgCIAEoCRINCgV0aXRsZRgDIAEoCRINCgVjYXVzZRgEIAEoCRIfCgVjb3VudBgFIAEoCzIQLmhlZGRsZS52MS5Db3VudBIpCgVmaXJzdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoEbGFzdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHb25nb2luZxgIIAEoCBIMCgRwYXRoGAkgASgJEikKCGZhaWx1cmVzGAogASgLMhcuaGVkZGxlLnYxLkZhaWx1cmVHcm91cBIpCgV1bnRpbBgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASHQoEbWFyaxgMIAEoDjIPLmhlZGRsZS52MS5NYXJrIm4KBFJhdGUSDgoGc2Vjb25kGAEgASgDEhEKCXN1Y2NlZWRlZBgCIAEoBRIOCgZmYWlsZWQYAyABKAUSDwoHcmV0cmllZBgEIAEoBRIRCgljYW5jZWxsZWQYBSABKAUSDwoHc3RhcnRlZBgGIAEoBSKYAQoGTWludXRlEiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglzdWNjZWVkZWQYAiABKAMSDgoGZmFpbGVkGAMgASgDEhEKCWNhbmNlbGxlZBgEIAEoAxIPCgdyZXRyaWVkGAUgASgDEg4KBnJ1bl91cxgGIAEoAxIPCgd3YWl0X3VzGAcgASgDIo8BCgpPcGVuU2FtcGxlEiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglhdmFpbGFibGUYAiABKAMSDwoHcnVubmluZxgDIAEoAxIRCglzY2hlZHVsZWQYBCABKAMSEQoJcmV0cnlhYmxlGAUgASgDEg8KB2Jsb2NrZWQYBiABKAMirQIKDEZhaWx1cmVHcm91cBIMCgRraW5kGAEgASgJEg0KBWVycm9yGAIgASgJEh4KBGpvYnMYAyABKAsyEC5oZWRkbGUudjEuQ291bnQSKQoFZmlyc3QYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEigKBGxhc3QYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB2V4YW1wbGUYBiABKAkSEAoIcmV0cnlpbmcYByABKAMSDAoEdXNlcxgIIAMoCRILCgNkdWUYCSABKAMSJAoGZmlsdGVyGAogASgLMhQuaGVkZGxlLnYxLkpvYkZpbHRlchIRCgl0b2xlcmF0ZWQYCyABKAMSFAoMY29tbW9uX2Vycm9yGAwgASgJInMKDVdvcmtmbG93U2lnaHQSJQoId29ya2Zsb3cYASABKAsyEy5oZWRkbGUudjEuV29ya2Zsb3cSJAoFY2FyZHMYAiADKAsyFS5oZWRkbGUudjEuQ2FyZENvdW50cxIVCg1ncmFwaF92ZXJzaW9uGAMgASgFIsABCgpDYXJkQ291bnRzEg0KBWdyb3VwGAEgASgFEiEKBmNvdW50cxgCIAEoCzIRLmhlZGRsZS52MS5Db3VudHMSHwoFc3RhdGUYAyABKA4yEC5oZWRkbGUudjEuU3RhdGUSLgoKc3RhcnRlZF9hdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wKssDCgtQcm9ibGVtVHlwZRIcChhQUk9CTEVNX1RZUEVfVU5TUEVDSUZJRUQQABIZChVQUk9CTEVNX1RZUEVfRkFJTFVSRVMQARIXChNQUk9CTEVNX1RZUEVfQ0xPU0VEEAISGgoWUFJPQkxFTV9UWVBFX05PX1dPUktFUhADEh8KG1BST0JMRU1fVFlQRV9TQ0hFRFVMRV9GQUlMUxAEEh8KG1BST0JMRU1fVFlQRV9TQ0hFRFVMRV9TS0lQUxAFEhoKFlBST0JMRU1fVFlQRV9IRUxEX0JBQ0sQBhIWChJQUk9CTEVNX1RZUEVfU1RVQ0sQBxIXChNQUk9CTEVNX1RZUEVfTUFSS0VEEAgSGAoUUFJPQkxFTV9UWVBFX01BSUxCT1gQCRIYChRQUk9CTEVNX1RZUEVfU1RBTExFRBAKEhcKE1BST0JMRU1fVFlQRV9DSVJDTEUQCxIfChtQUk9CTEVNX1RZUEVfVU5SRUFEX0ZBSUxVUkUQDBIXChNQUk9CTEVNX1RZUEVfRVhQSVJZEA0SHQoZUFJPQkxFTV9UWVBFX0xPU1RfQ09NTUlUUxAOEhkKFVBST0JMRU1fVFlQRV9ERUNMSU5FRBAPMrUBCgtMaXZlU2VydmljZRJSCgVXYXRjaBIiLmhlZGRsZS52MS5MaXZlU2VydmljZVdhdGNoUmVxdWVzdBojLmhlZGRsZS52MS5MaXZlU2VydmljZVdhdGNoUmVzcG9uc2UwARJSCgRMb29rEiEuaGVkZGxlLnYxLkxpdmVTZXJ2aWNlTG9va1JlcXVlc3QaIi5oZWRkbGUudjEuTGl2ZVNlcnZpY2VMb29rUmVzcG9uc2UiA5ACAUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_queue, file_heddle_v1_workflow]);
 
 /**
- * View says what someone looks at. Totals and health are always sent.
+ * View selects the data to watch. Totals and health are always included.
  *
  * @generated from message heddle.v1.View
  */
 export type View = Message<"heddle.v1.View"> & {
   /**
-   * What the overview page shows.
+   * If true, the data for the admin page's overview is included.
    *
    * @generated from field: bool overview = 1;
    */
   overview: boolean;
 
   /**
-   * A workflow, with the counts of its cards.
+   * If set, this workflow and the counts for its graph cards are included.
    *
    * @generated from field: string workflow_id = 2;
    */
   workflowId: string;
 
   /**
-   * As in GraphRequest; the cards of both answers agree.
+   * As in GraphRequest. Use the same value in both requests to get the same cards.
    *
    * @generated from field: int32 max_cards = 3;
    */
   maxCards: number;
 
   /**
-   * Cursor of the last answer got: only cards that changed since are sent.
-   * 0: all cards.
+   * The cursor from the previous response. Only cards that have changed since then are sent. If 0, all cards are sent.
    *
    * @generated from field: uint64 since = 4;
    */
@@ -132,13 +131,13 @@ export const LiveServiceLookResponseSchema: GenMessage<LiveServiceLookResponse> 
   messageDesc(file_heddle_v1_live, 4);
 
 /**
- * Sight is what a view shows at one moment.
+ * Sight is a snapshot of a view.
  *
  * @generated from message heddle.v1.Sight
  */
 export type Sight = Message<"heddle.v1.Sight"> & {
   /**
-   * When it was read, by the database's clock.
+   * When the snapshot was read, on the database's clock.
    *
    * @generated from field: google.protobuf.Timestamp at = 1;
    */
@@ -178,7 +177,7 @@ export const SightSchema: GenMessage<Sight> = /*@__PURE__*/
   messageDesc(file_heddle_v1_live, 5);
 
 /**
- * Count is exact unless more is set: then there are at least n.
+ * Count is an exact count, or a lower bound if `more` is true.
  *
  * @generated from message heddle.v1.Count
  */
@@ -202,7 +201,7 @@ export const CountSchema: GenMessage<Count> = /*@__PURE__*/
   messageDesc(file_heddle_v1_live, 6);
 
 /**
- * Totals stand in the rail of the page and on the tabs of lists.
+ * Totals holds the counts that the admin page shows in its sidebar and on list tabs.
  *
  * @generated from message heddle.v1.Totals
  */
@@ -233,8 +232,8 @@ export type Totals = Message<"heddle.v1.Totals"> & {
   retryable?: Count | undefined;
 
   /**
-   * Of the last 24 hours, from the statistics of each minute. The last few
-   * seconds may be missing.
+   * These four counts cover the last 24 hours, and come from the per-minute statistics. The last few seconds may be
+   * missing.
    *
    * @generated from field: heddle.v1.Count succeeded = 6;
    */
@@ -263,7 +262,7 @@ export type Totals = Message<"heddle.v1.Totals"> & {
   workflows?: Count | undefined;
 
   /**
-   * running, roots not counted
+   * running, excluding root batches
    *
    * @generated from field: heddle.v1.Count batches = 11;
    */
@@ -287,21 +286,22 @@ export type Totals = Message<"heddle.v1.Totals"> & {
   workers: number;
 
   /**
-   * Failed jobs that no one has dealt with: they stand in the history as failed.
+   * Jobs that are recorded as failed, and that nobody has resolved.
    *
    * @generated from field: heddle.v1.Count unresolved = 15;
    */
   unresolved?: Count | undefined;
 
   /**
-   * Questions that wait for somebody's decision.
+   * Pending approvals.
    *
    * @generated from field: heddle.v1.Count approvals = 16;
    */
   approvals?: Count | undefined;
 
   /**
-   * An engine was started with --paused, so the time limits of flows and waits are held until any queue is resumed.
+   * True if the time limits of flows and waits are suspended because an engine was started with --paused. They apply
+   * again once any queue is resumed.
    *
    * @generated from field: bool limits_held = 17;
    */
@@ -320,7 +320,7 @@ export const TotalsSchema: GenMessage<Totals> = /*@__PURE__*/
  */
 export type Health = Message<"heddle.v1.Health"> & {
   /**
-   * Node that answers, and its version.
+   * The responding node and its version.
    *
    * @generated from field: string node = 1;
    */
@@ -332,7 +332,7 @@ export type Health = Message<"heddle.v1.Health"> & {
   version: string;
 
   /**
-   * Id of the node that leads; empty: none.
+   * The leader's ID. Empty if there is no leader.
    *
    * @generated from field: string leader = 3;
    */
@@ -349,14 +349,14 @@ export type Health = Message<"heddle.v1.Health"> & {
   members: number;
 
   /**
-   * Voters that answer the leader; 0: not known here.
+   * The number of voters that respond to the leader, or 0 if this node does not know.
    *
    * @generated from field: int32 reachable = 6;
    */
   reachable: number;
 
   /**
-   * What is wrong, in a sentence; empty: nothing.
+   * A description of what is wrong. Empty if nothing is.
    *
    * @generated from field: string trouble = 7;
    */
@@ -368,7 +368,7 @@ export type Health = Message<"heddle.v1.Health"> & {
   readOnly: boolean;
 
   /**
-   * Says that the database was copied or restored within the last day; otherwise empty.
+   * A notice that the database was copied or restored within the last day. Otherwise empty.
    *
    * @generated from field: string moved = 9;
    */
@@ -387,16 +387,15 @@ export const HealthSchema: GenMessage<Health> = /*@__PURE__*/
  */
 export type Overview = Message<"heddle.v1.Overview"> & {
   /**
-   * Jobs ended per second, for the last 600 seconds, oldest first, as the
-   * leader counts them; seconds of which it knows nothing are left out at the
-   * front.
+   * Jobs finished per second over the last 600 seconds, oldest first, as counted by the leader. Leading seconds for
+   * which the leader has no data are omitted.
    *
    * @generated from field: repeated heddle.v1.Rate rates = 1;
    */
   rates: Rate[];
 
   /**
-   * Per minute, for the last 60 minutes, oldest first: sparklines of tiles.
+   * Per-minute statistics for the last 60 minutes, oldest first. The overview tiles show them as sparklines.
    *
    * @generated from field: repeated heddle.v1.Minute minutes = 2;
    */
@@ -424,22 +423,22 @@ export type Overview = Message<"heddle.v1.Overview"> & {
   running: Workflow[];
 
   /**
-   * The fold of what waits: open jobs by state, oldest first, a sample per minute.
+   * The backlog over time: counts of unfinished jobs by state, sampled once a minute, oldest first.
    *
    * @generated from field: repeated heddle.v1.OpenSample open = 6;
    */
   open: OpenSample[];
 
   /**
-   * What is wrong: first what goes on, by its beginning, the latest first; then
-   * the failures that have stopped. At most 100.
+   * The problems, at most 100. Ongoing problems come first, starting with the most recent, followed by failures that
+   * have stopped.
    *
    * @generated from field: repeated heddle.v1.Problem problems = 7;
    */
   problems: Problem[];
 
   /**
-   * How many more there are.
+   * The number of additional problems that were omitted.
    *
    * @generated from field: int32 more_problems = 8;
    */
@@ -454,7 +453,7 @@ export const OverviewSchema: GenMessage<Overview> = /*@__PURE__*/
   messageDesc(file_heddle_v1_live, 9);
 
 /**
- * Problem is one thing that is wrong.
+ * Problem is an entry in the overview's problem list.
  *
  * @generated from message heddle.v1.Problem
  */
@@ -465,58 +464,58 @@ export type Problem = Message<"heddle.v1.Problem"> & {
   type: ProblemType;
 
   /**
-   * The name of the kind, resource, queue, schedule or token, or the id of a run.
+   * The name of the kind, resource, queue, schedule or token, or the ID of a run.
    *
    * @generated from field: string subject = 2;
    */
   subject: string;
 
   /**
-   * What is wrong, in a few words.
+   * A short summary of the problem.
    *
    * @generated from field: string title = 3;
    */
   title: string;
 
   /**
-   * The error of the group, or what else is known of the cause. It may be empty.
+   * The failure group's error, or other information about the cause. It may be empty.
    *
    * @generated from field: string cause = 4;
    */
   cause: string;
 
   /**
-   * Of jobs, or of a schedule's times. Unset for a resource.
+   * The number of affected jobs or schedule occurrences. Unset for a resource.
    *
    * @generated from field: heddle.v1.Count count = 5;
    */
   count?: Count | undefined;
 
   /**
-   * When it began. Failures begin anew after an hour without one.
+   * When the problem started. For failures, this is reset after an hour without a failure.
    *
    * @generated from field: google.protobuf.Timestamp first = 6;
    */
   first?: Timestamp | undefined;
 
   /**
-   * When it last happened; unset for a resource and for a queue.
+   * When the problem last occurred. Unset for a resource or a queue.
    *
    * @generated from field: google.protobuf.Timestamp last = 7;
    */
   last?: Timestamp | undefined;
 
   /**
-   * Failures go on if a job waits for a retry, if one failed within five minutes,
-   * or if one failed within 36 hours and no job of the kind has succeeded since.
-   * All other problems are only listed while they go on.
+   * Whether the problem is ongoing. Failures are ongoing if a job is waiting for a retry, if a job failed within the
+   * last five minutes, or if a job failed within the last 36 hours and no job of its kind has succeeded since. Other
+   * problems are listed only while they are ongoing.
    *
    * @generated from field: bool ongoing = 8;
    */
   ongoing: boolean;
 
   /**
-   * Where the admin page shows it, such as "/limits?prefix=smtp".
+   * The admin page path that shows the problem, such as "/limits?prefix=smtp".
    *
    * @generated from field: string path = 9;
    */
@@ -530,14 +529,14 @@ export type Problem = Message<"heddle.v1.Problem"> & {
   failures?: FailureGroup | undefined;
 
   /**
-   * When a resource opens again.
+   * When a closed resource reopens.
    *
    * @generated from field: google.protobuf.Timestamp until = 11;
    */
   until?: Timestamp | undefined;
 
   /**
-   * Only for marked flows.
+   * The compensation status. Set only for PROBLEM_TYPE_MARKED.
    *
    * @generated from field: heddle.v1.Mark mark = 12;
    */
@@ -625,7 +624,7 @@ export type Minute = Message<"heddle.v1.Minute"> & {
   retried: bigint;
 
   /**
-   * Mean run and wait of the jobs that ended, in microseconds.
+   * The mean run time and wait time of the finished jobs, in microseconds.
    *
    * @generated from field: int64 run_us = 6;
    */
@@ -687,9 +686,9 @@ export const OpenSampleSchema: GenMessage<OpenSample> = /*@__PURE__*/
   messageDesc(file_heddle_v1_live, 13);
 
 /**
- * FailureGroup is jobs of one kind whose errors differ only in numbers, ids,
- * email addresses and quoted words. They have failed for good, or their last
- * attempt has failed and they have more. Status codes tell groups apart.
+ * FailureGroup describes jobs of one kind whose errors differ only in numbers, IDs, email addresses and quoted strings.
+ * Errors with different status codes form separate groups. A group includes both jobs that failed permanently and jobs
+ * that are retrying after a failed attempt.
  *
  * @generated from message heddle.v1.FailureGroup
  */
@@ -700,7 +699,7 @@ export type FailureGroup = Message<"heddle.v1.FailureGroup"> & {
   kind: string;
 
   /**
-   * The error with what differs replaced by "…".
+   * The error message, with its variable parts replaced by "…".
    *
    * @generated from field: string error = 2;
    */
@@ -722,7 +721,7 @@ export type FailureGroup = Message<"heddle.v1.FailureGroup"> & {
   last?: Timestamp | undefined;
 
   /**
-   * One of them, as "<workflow id>/<node>".
+   * The ID of an example job, as "<workflow id>/<node>".
    *
    * @generated from field: string example = 6;
    */
@@ -736,36 +735,36 @@ export type FailureGroup = Message<"heddle.v1.FailureGroup"> & {
   retrying: bigint;
 
   /**
-   * The resources that all of them use.
+   * The resources that every job in the group uses.
    *
    * @generated from field: repeated string uses = 8;
    */
   uses: string[];
 
   /**
-   * How many of the retrying jobs are due or running, so that running them now changes nothing.
+   * The number of retrying jobs that are already due or running, on which RunNow would have no effect.
    *
    * @generated from field: int64 due = 9;
    */
   due: bigint;
 
   /**
-   * Selects the counted jobs that have no attempts left, for an operation such as a retry. It omits resolved jobs.
-   * It is unset if there are none or their error is empty, and in the response of StatsService.Failures.
+   * A filter that selects the group's unresolved jobs with no attempts left, for use in a bulk operation such as a
+   * retry. Unset if there are no such jobs or their error is empty. StatsService.Failures never sets it.
    *
    * @generated from field: heddle.v1.JobFilter filter = 10;
    */
   filter?: JobFilter | undefined;
 
   /**
-   * How many of the jobs are in a batch or workflow that has succeeded in spite of them.
+   * The number of jobs whose batch or workflow succeeded despite their failure.
    *
    * @generated from field: int64 tolerated = 11;
    */
   tolerated: bigint;
 
   /**
-   * The first line of the error, if all of the jobs have the same.
+   * The first line of the error, if it is identical for all jobs in the group.
    *
    * @generated from field: string common_error = 12;
    */
@@ -796,7 +795,7 @@ export type WorkflowSight = Message<"heddle.v1.WorkflowSight"> & {
   cards: CardCounts[];
 
   /**
-   * If this value has changed, the graph has grown: fetch it again.
+   * Changes when nodes are added to the graph. Fetch the graph again when it does.
    *
    * @generated from field: int32 graph_version = 3;
    */
@@ -859,7 +858,7 @@ export enum ProblemType {
   UNSPECIFIED = 0,
 
   /**
-   * Jobs of a kind fail with one error.
+   * Jobs of one kind are failing with the same error.
    *
    * @generated from enum value: PROBLEM_TYPE_FAILURES = 1;
    */
@@ -873,42 +872,43 @@ export enum ProblemType {
   CLOSED = 2,
 
   /**
-   * Jobs are due in a queue, and no connected worker takes them.
+   * A queue has due jobs that no connected worker accepts.
    *
    * @generated from enum value: PROBLEM_TYPE_NO_WORKER = 3;
    */
   NO_WORKER = 3,
 
   /**
-   * The last run of a schedule has failed, or could not start.
+   * A schedule's last run failed or could not start.
    *
    * @generated from enum value: PROBLEM_TYPE_SCHEDULE_FAILS = 4;
    */
   SCHEDULE_FAILS = 4,
 
   /**
-   * A schedule has skipped or missed its last times, at least two.
+   * A schedule skipped or missed at least its last two occurrences.
    *
    * @generated from enum value: PROBLEM_TYPE_SCHEDULE_SKIPS = 5;
    */
   SCHEDULE_SKIPS = 5,
 
   /**
-   * A provider has turned away jobs of a kind, and they use no resource that could be closed. Or workers cannot decode their payloads.
+   * Jobs of one kind are being postponed. Either a provider throttled them and they use no resource that could be
+   * closed, or workers cannot decode their payloads.
    *
    * @generated from enum value: PROBLEM_TYPE_HELD_BACK = 6;
    */
   HELD_BACK = 6,
 
   /**
-   * Flows of a kind are stuck with one error.
+   * Flows of one kind are stuck with the same error.
    *
    * @generated from enum value: PROBLEM_TYPE_STUCK = 7;
    */
   STUCK = 7,
 
   /**
-   * Flows of a kind have ended with one mark, and nobody has dismissed it.
+   * Flows of one kind finished with the same incomplete compensation status, which has not been dismissed.
    *
    * @generated from enum value: PROBLEM_TYPE_MARKED = 8;
    */
@@ -922,21 +922,21 @@ export enum ProblemType {
   MAILBOX = 9,
 
   /**
-   * Jobs of a queue are due, but the handlers that take its workers' slots, or the places of a limit, do not return.
+   * A queue has due jobs, but its worker slots or a concurrency limit are occupied by handlers that do not return.
    *
    * @generated from enum value: PROBLEM_TYPE_STALLED = 10;
    */
   STALLED = 10,
 
   /**
-   * Runs wait for each other in a circle, without a time limit.
+   * Runs are deadlocked: they wait for each other in a cycle, without a time limit.
    *
    * @generated from enum value: PROBLEM_TYPE_CIRCLE = 11;
    */
   CIRCLE = 11,
 
   /**
-   * Flows of a kind have succeeded within the last day, although a call had failed that they never read.
+   * Within the last day, flows of one kind succeeded without reading the result of a failed call.
    *
    * @generated from enum value: PROBLEM_TYPE_UNREAD_FAILURE = 12;
    */
@@ -950,14 +950,15 @@ export enum ProblemType {
   EXPIRY = 13,
 
   /**
-   * Within the last day, a failover of Postgres has lost a commit that was acknowledged.
+   * Within the last day, a Postgres failover lost an acknowledged commit.
    *
    * @generated from enum value: PROBLEM_TYPE_LOST_COMMITS = 14;
    */
   LOST_COMMITS = 14,
 
   /**
-   * Jobs or flows of a kind wait for newer code, because they have a field or a change that their workers do not know.
+   * Jobs or flows of one kind are waiting for newer code, because their workers do not recognize a field or a Since
+   * change.
    *
    * @generated from enum value: PROBLEM_TYPE_DECLINED = 15;
    */
@@ -971,15 +972,14 @@ export const ProblemTypeSchema: GenEnum<ProblemType> = /*@__PURE__*/
   enumDesc(file_heddle_v1_live, 0);
 
 /**
- * LiveService shows what changes while someone looks. One reader per engine
- * serves all who look at the same thing.
+ * LiveService provides live updates. On each engine, all clients that watch the same data share one reader.
  *
  * @generated from service heddle.v1.LiveService
  */
 export const LiveService: GenService<{
   /**
-   * Watch sends what a view shows: at once, then after changes, at most four
-   * times a second, and at least every 10 s.
+   * Watch streams snapshots of a view. It sends one immediately and then after changes, at most four times a second and
+   * at least every 10 s.
    *
    * @generated from rpc heddle.v1.LiveService.Watch
    */
@@ -989,8 +989,7 @@ export const LiveService: GenService<{
     output: typeof LiveServiceWatchResponseSchema;
   },
   /**
-   * Look returns one message of Watch, for clients that cannot keep a stream
-   * open.
+   * Look returns a single snapshot, for clients that cannot keep a Watch stream open.
    *
    * @generated from rpc heddle.v1.LiveService.Look
    */

@@ -19,44 +19,46 @@ export const file_heddle_v1_operation: GenFile = /*@__PURE__*/
   fileDesc("ChloZWRkbGUvdjEvb3BlcmF0aW9uLnByb3RvEgloZWRkbGUudjEiegoJU2VsZWN0aW9uEgsKA2lkcxgBIAMoCRIkCgZmaWx0ZXIYAiABKAsyFC5oZWRkbGUudjEuSm9iRmlsdGVyEgsKA2FsbBgDIAEoCBITCgt3aG9sZV9mbG93cxgEIAEoCBIYChB0YWdnZWRfd29ya2Zsb3dzGAUgASgIIuADCglPcGVyYXRpb24SCgoCaWQYASABKAkSIQoGYWN0aW9uGAIgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAyABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEgwKBG5vdGUYBCABKAkSDgoGYXV0aG9yGAUgASgJEi4KCmNyZWF0ZWRfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgV0b3RhbBgIIAEoAxIMCgRtb3JlGAkgASgIEgwKBGRvbmUYCiABKAMSDwoHY2hhbmdlZBgLIAEoAxITCgtwYXNzZWRfb3ZlchgMIAEoAxIOCgZmYWlsZWQYDSABKAMSDQoFZXJyb3IYDiABKAkSFgoOc3RvcF9yZXF1ZXN0ZWQYDyABKAgSEgoKc3RvcHBlZF9ieRgQIAEoCRINCgV0cmllZBgRIAMoCRIOCgZ0cnlpbmcYEiABKAgSDQoFZm9yY2UYEyABKAgSDgoGc2lnbmFsGBQgASgJEhEKCWZyb21fY2FsbBgVIAEoCRIPCgdpbl90dXJuGBYgASgIIsgBChxPcGVyYXRpb25TZXJ2aWNlQ291bnRSZXF1ZXN0EiEKBmFjdGlvbhgBIAEoDjIRLmhlZGRsZS52MS5BY3Rpb24SJwoJc2VsZWN0aW9uGAIgASgLMhQuaGVkZGxlLnYxLlNlbGVjdGlvbhINCgVmb3JjZRgDIAEoCBIWCg5jYW5jZWxsZWRfbm9kZRgEIAEoBRISCgpkb3duc3RyZWFtGAUgASgIEhEKCWZyb21fY2FsbBgGIAEoCRIOCgZzaWduYWwYByABKAki7wEKHU9wZXJhdGlvblNlcnZpY2VDb3VudFJlc3BvbnNlEgwKBGpvYnMYASABKAMSDAoEbW9yZRgCIAEoCBIRCgl3b3JrZmxvd3MYAyABKAMSDgoGc3BhcmVkGAQgASgDEhIKCm9wZW5fbWFya3MYBSABKAMSDQoFbm90ZXMYBiADKAkSDwoHcmVwZWF0cxgHIAEoAxITCgtwYXNzZWRfb3ZlchgIIAEoAxIYChB0YWdnZWRfd29ya2Zsb3dzGBQgASgDEiwKDHN0YXJ0ZWRfcnVucxgVIAEoCzIWLmhlZGRsZS52MS5TdGFydGVkUnVucyJACgtTdGFydGVkUnVucxIjCgRydW5zGAEgAygLMhUuaGVkZGxlLnYxLlN0YXJ0ZWRSdW4SDAoEbW9yZRgCIAEoCCJECgpTdGFydGVkUnVuEgoKAmlkGAEgASgJEgwKBGtpbmQYAiABKAkSDgoGdW5pcXVlGAMgASgJEgwKBG9wZW4YBCABKAgi6AIKHE9wZXJhdGlvblNlcnZpY2VTdGFydFJlcXVlc3QSCgoCaWQYASABKAkSIQoGYWN0aW9uGAIgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAyABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEgwKBG5vdGUYBCABKAkSEgoKZG93bnN0cmVhbRgFIAEoCBINCgVmb3JjZRgGIAEoCBIRCgl0cnlfZmlyc3QYByABKAUSDgoGc2lnbmFsGAggASgJEhIKCnZhbHVlX2pzb24YCSABKAkSRQoHaGVhZGVycxg8IAMoCzI0LmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0LkhlYWRlcnNFbnRyeRIRCglmcm9tX2NhbGwYCiABKAkaLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiSAodT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVzcG9uc2USJwoJb3BlcmF0aW9uGAEgASgLMhQuaGVkZGxlLnYxLk9wZXJhdGlvbiIoChpPcGVyYXRpb25TZXJ2aWNlR2V0UmVxdWVzdBIKCgJpZBgBIAEoCSJGChtPcGVyYXRpb25TZXJ2aWNlR2V0UmVzcG9uc2USJwoJb3BlcmF0aW9uGAEgASgLMhQuaGVkZGxlLnYxLk9wZXJhdGlvbiJVChtPcGVyYXRpb25TZXJ2aWNlTGlzdFJlcXVlc3QSDwoHcnVubmluZxgBIAEoCBIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJhChxPcGVyYXRpb25TZXJ2aWNlTGlzdFJlc3BvbnNlEigKCm9wZXJhdGlvbnMYASADKAsyFC5oZWRkbGUudjEuT3BlcmF0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIpChtPcGVyYXRpb25TZXJ2aWNlU3RvcFJlcXVlc3QSCgoCaWQYASABKAkiHgocT3BlcmF0aW9uU2VydmljZVN0b3BSZXNwb25zZSJKChtPcGVyYXRpb25TZXJ2aWNlUGxhblJlcXVlc3QSKwoIY29tbWFuZHMYASADKAsyGS5oZWRkbGUudjEuUGxhbm5lZENvbW1hbmQizQMKDlBsYW5uZWRDb21tYW5kEioKBmNhbmNlbBgBIAEoCzIYLmhlZGRsZS52MS5DYW5jZWxSZXF1ZXN0SAASKAoFcmV0cnkYAiABKAsyFy5oZWRkbGUudjEuUmV0cnlSZXF1ZXN0SAASLAoHZGlzbWlzcxgDIAEoCzIZLmhlZGRsZS52MS5EaXNtaXNzUmVxdWVzdEgAEioKBmRlbGV0ZRgEIAEoCzIYLmhlZGRsZS52MS5EZWxldGVSZXF1ZXN0SAASNQoHcnVuX25vdxgFIAEoCzIiLmhlZGRsZS52MS5Kb2JTZXJ2aWNlUnVuTm93UmVxdWVzdEgAEjsKCnJldHJ5X3dpdGgYBiABKAsyJS5oZWRkbGUudjEuSm9iU2VydmljZVJldHJ5V2l0aFJlcXVlc3RIABI1CgxkaXNtaXNzX21hcmsYByABKAsyHS5oZWRkbGUudjEuRGlzbWlzc01hcmtSZXF1ZXN0SAASKwoHZ2l2ZV91cBgIIAEoCzIYLmhlZGRsZS52MS5HaXZlVXBSZXF1ZXN0SAASKAoFcmVydW4YCSABKAsyFy5oZWRkbGUudjEuUmVydW5SZXF1ZXN0SABCCQoHY29tbWFuZCI+ChxPcGVyYXRpb25TZXJ2aWNlUGxhblJlc3BvbnNlEh4KBXBsYW5zGAEgAygLMg8uaGVkZGxlLnYxLlBsYW4ixgEKBFBsYW4SDwoHcmVmdXNlZBgBIAEoCRIMCgRqb2JzGAIgASgDEgwKBG1vcmUYAyABKAgSDQoFbm90ZXMYBCADKAkSDwoHcmVwZWF0cxgFIAEoAxIsCgxzdGFydGVkX3J1bnMYFCABKAsyFi5oZWRkbGUudjEuU3RhcnRlZFJ1bnMSGgoSY2FuY2Vsc190YWtlbl9iYWNrGAYgASgDEhAKCHJlc29sdmVkGAcgASgDEhUKDXJldHJ5X3dhcm5pbmcYCCABKAkqwQEKBkFjdGlvbhIWChJBQ1RJT05fVU5TUEVDSUZJRUQQABIQCgxBQ1RJT05fUkVUUlkQARIRCg1BQ1RJT05fQ0FOQ0VMEAISEgoOQUNUSU9OX0RJU01JU1MQAxIRCg1BQ1RJT05fREVMRVRFEAQSEgoOQUNUSU9OX1JVTl9OT1cQBRIXChNBQ1RJT05fRElTTUlTU19NQVJLEAYSDwoLQUNUSU9OX1BPU1QQBxIVChFBQ1RJT05fUkVUUllfRlJPTRAIMroEChBPcGVyYXRpb25TZXJ2aWNlEl8KBUNvdW50EicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VDb3VudFJlcXVlc3QaKC5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUNvdW50UmVzcG9uc2UiA5ACARJXCgRQbGFuEiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VQbGFuUmVxdWVzdBonLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlUGxhblJlc3BvbnNlEloKBVN0YXJ0EicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdGFydFJlcXVlc3QaKC5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVzcG9uc2USWQoDR2V0EiUuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VHZXRSZXF1ZXN0GiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VHZXRSZXNwb25zZSIDkAIBElwKBExpc3QSJi5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUxpc3RSZXF1ZXN0GicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VMaXN0UmVzcG9uc2UiA5ACARJXCgRTdG9wEiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdG9wUmVxdWVzdBonLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RvcFJlc3BvbnNlQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_heddle_v1_queue, file_heddle_v1_workflow]);
 
 /**
- * Selection names jobs: a list of ids, a filter, or all.
+ * Selection specifies the jobs for an operation: a list of IDs, a filter, or all jobs.
  *
  * @generated from message heddle.v1.Selection
  */
 export type Selection = Message<"heddle.v1.Selection"> & {
   /**
-   * "<workflow id>/<node>", at most 10,000.
+   * Job IDs in the form "<workflow id>/<node>", at most 10,000.
    *
    * @generated from field: repeated string ids = 1;
    */
   ids: string[];
 
   /**
-   * A filter without any condition is refused; to select every job, set all.
+   * A filter without conditions is rejected. To select every job, set `all`.
    *
    * @generated from field: heddle.v1.JobFilter filter = 2;
    */
   filter?: JobFilter | undefined;
 
   /**
-   * Every job to which the action applies.
+   * Selects every job to which the action applies.
    *
    * @generated from field: bool all = 3;
    */
   all: boolean;
 
   /**
-   * For delete: the last run of a chain takes the earlier ones with it, and the id of any run stands for all of them.
-   * If the filter has only a unique key, tag, key, tenant or text in the arguments, and nothing fails, the engine erases
-   * those words in the end, in this operation and in those before it. After a failure, it passes over all chains.
+   * For ACTION_DELETE. If true, all runs of a flow that continued as new (a chain) are deleted together: selecting the
+   * last run, or the ID of any run, selects the whole chain. After any failure, the operation skips all chains.
+   *
+   * If the filter uses only `unique`, `tag`, `key`, `tenant` or `args`, and the operation finishes without failures,
+   * the engine redacts those search terms from the records of this operation and earlier ones.
    *
    * @generated from field: bool whole_flows = 4;
    */
   wholeFlows: boolean;
 
   /**
-   * For cancel and delete with filter.tag: the jobs of a workflow that has the tag count as having it too. If the filter has
-   * no other condition, such a workflow is cancelled as a whole.
+   * For ACTION_CANCEL and ACTION_DELETE with filter.tag. If true, a job also matches if its workflow has the tag. If
+   * the filter has no other condition, a cancellation applies to the whole tagged workflow.
    *
    * @generated from field: bool tagged_workflows = 5;
    */
@@ -95,7 +97,7 @@ export type Operation = Message<"heddle.v1.Operation"> & {
   note: string;
 
   /**
-   * Who started it: the token's name, or "anonymous".
+   * Who started the operation: the token's name, or "anonymous".
    *
    * @generated from field: string author = 5;
    */
@@ -112,8 +114,8 @@ export type Operation = Message<"heddle.v1.Operation"> & {
   finishedAt?: Timestamp | undefined;
 
   /**
-   * Number of jobs found when it started, for delete with all other jobs of
-   * their workflows. If more is set, there are at least this many.
+   * The number of jobs that matched when the operation started. For ACTION_DELETE, it includes all other jobs in their
+   * workflows. If `more` is true, this is a lower bound.
    *
    * @generated from field: int64 total = 8;
    */
@@ -125,8 +127,8 @@ export type Operation = Message<"heddle.v1.Operation"> & {
   more: boolean;
 
   /**
-   * Jobs processed, jobs changed, jobs to which it no longer applied, and
-   * failures.
+   * The numbers of jobs that were processed (`done`), changed (`changed`) and skipped because the action no longer
+   * applied (`passed_over`), and the number of failures (`failed`).
    *
    * @generated from field: int64 done = 10;
    */
@@ -148,7 +150,7 @@ export type Operation = Message<"heddle.v1.Operation"> & {
   failed: bigint;
 
   /**
-   * The text of the first failure.
+   * The error message of the first failure.
    *
    * @generated from field: string error = 14;
    */
@@ -160,15 +162,15 @@ export type Operation = Message<"heddle.v1.Operation"> & {
   stopRequested: boolean;
 
   /**
-   * Who stopped it.
+   * Who stopped the operation.
    *
    * @generated from field: string stopped_by = 16;
    */
   stoppedBy: string;
 
   /**
-   * The jobs that a retry has tried first, and whether it is waiting for them. If one of them does not
-   * succeed, stop_requested is set without stopped_by, and error says why.
+   * The jobs that were retried first as a trial (see try_first), and whether the operation is still waiting for them.
+   * If a trial job does not succeed, stop_requested is set without stopped_by, and `error` explains why.
    *
    * @generated from field: repeated string tried = 17;
    */
@@ -197,7 +199,8 @@ export type Operation = Message<"heddle.v1.Operation"> & {
   fromCall: string;
 
   /**
-   * The remaining jobs are in runs of schedules that must not overlap. They are retried in turn, the earliest time first.
+   * True if the remaining jobs belong to scheduled runs that must not overlap. The runs are retried one at a time,
+   * earliest occurrence first.
    *
    * @generated from field: bool in_turn = 22;
    */
@@ -226,15 +229,15 @@ export type OperationServiceCountRequest = Message<"heddle.v1.OperationServiceCo
   selection?: Selection | undefined;
 
   /**
-   * For cancel: as in OperationServiceStartRequest.
+   * For ACTION_CANCEL, as in OperationServiceStartRequest.
    *
    * @generated from field: bool force = 3;
    */
   force: boolean;
 
   /**
-   * For cancel: count as for WorkflowService/Cancel of this node, which spares only the cleanup nodes inside it.
-   * 0: count as for an operation.
+   * For ACTION_CANCEL. If set, jobs are counted as if WorkflowService.Cancel were called on this node, which spares
+   * only the cleanup nodes inside it. If 0, jobs are counted as for a bulk operation.
    *
    * @generated from field: int32 cancelled_node = 4;
    */
@@ -270,8 +273,8 @@ export const OperationServiceCountRequestSchema: GenMessage<OperationServiceCoun
  */
 export type OperationServiceCountResponse = Message<"heddle.v1.OperationServiceCountResponse"> & {
   /**
-   * Jobs that would change. Delete removes workflows as a whole, so it counts
-   * all of their jobs. If more is set, there are at least this many.
+   * The number of jobs that would change. ACTION_DELETE removes entire workflows, so it counts all of their jobs. If
+   * `more` is true, this is a lower bound.
    *
    * @generated from field: int64 jobs = 1;
    */
@@ -283,29 +286,29 @@ export type OperationServiceCountResponse = Message<"heddle.v1.OperationServiceC
   more: boolean;
 
   /**
-   * Workflows that these jobs are in; lone jobs are in none.
+   * The number of workflows that contain these jobs. Standalone jobs are not counted.
    *
    * @generated from field: int64 workflows = 3;
    */
   workflows: bigint;
 
   /**
-   * Jobs that a cancel leaves alone, because they clean up and force is not set.
+   * The number of cleanup jobs that would not be cancelled, because `force` is not set.
    *
    * @generated from field: int64 spared = 4;
    */
   spared: bigint;
 
   /**
-   * For delete: how many flows with a mark that is a problem it would remove.
+   * For ACTION_DELETE, the number of affected flows whose compensation status still needs attention.
    *
    * @generated from field: int64 open_marks = 5;
    */
   openMarks: bigint;
 
   /**
-   * What else to know before the operation starts, in sentences: which calls flows would repeat, what force would
-   * skip, and why jobs that match would be left alone.
+   * Human-readable notes to review before starting the operation: which calls flows would repeat, what `force` would
+   * skip, and why matching jobs would be skipped.
    *
    * @generated from field: repeated string notes = 6;
    */
@@ -319,21 +322,21 @@ export type OperationServiceCountResponse = Message<"heddle.v1.OperationServiceC
   repeats: bigint;
 
   /**
-   * Jobs that match, and that it would leave alone. They include the spared ones.
+   * The number of matching jobs that the operation would skip, including those in `spared`.
    *
    * @generated from field: int64 passed_over = 8;
    */
   passedOver: bigint;
 
   /**
-   * How many workflows it takes because of Selection.tagged_workflows. Their jobs are in jobs.
+   * The number of workflows selected through Selection.tagged_workflows. Their jobs are included in `jobs`.
    *
    * @generated from field: int64 tagged_workflows = 20;
    */
   taggedWorkflows: bigint;
 
   /**
-   * For cancel and delete.
+   * Set for ACTION_CANCEL and ACTION_DELETE.
    *
    * @generated from field: heddle.v1.StartedRuns started_runs = 21;
    */
@@ -348,8 +351,8 @@ export const OperationServiceCountResponseSchema: GenMessage<OperationServiceCou
   messageDesc(file_heddle_v1_operation, 3);
 
 /**
- * StartedRuns are runs that a cancel or delete leaves alone, although the runs that it is about have started them, directly
- * or through others. For a cancel, they are only the open ones.
+ * StartedRuns lists runs that the selected runs started, directly or indirectly, but that will not be cancelled or
+ * deleted with them. For a cancellation, only unfinished runs are listed.
  *
  * @generated from message heddle.v1.StartedRuns
  */
@@ -362,7 +365,7 @@ export type StartedRuns = Message<"heddle.v1.StartedRuns"> & {
   runs: StartedRun[];
 
   /**
-   * There may be others.
+   * True if the list may be incomplete.
    *
    * @generated from field: bool more = 2;
    */
@@ -381,28 +384,28 @@ export const StartedRunsSchema: GenMessage<StartedRuns> = /*@__PURE__*/
  */
 export type StartedRun = Message<"heddle.v1.StartedRun"> & {
   /**
-   * For a flow, the id of its live run.
+   * The run ID. For a flow, this is the ID of its current run.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * The kind of its first job.
+   * The kind of the run's first job.
    *
    * @generated from field: string kind = 2;
    */
   kind: string;
 
   /**
-   * Its unique key. If it has one, others may have joined it or sent messages to it.
+   * The run's unique key. If it has one, other callers may have joined the run or sent messages to it.
    *
    * @generated from field: string unique = 3;
    */
   unique: string;
 
   /**
-   * It has not ended.
+   * True if the run is unfinished.
    *
    * @generated from field: bool open = 4;
    */
@@ -421,7 +424,7 @@ export const StartedRunSchema: GenMessage<StartedRun> = /*@__PURE__*/
  */
 export type OperationServiceStartRequest = Message<"heddle.v1.OperationServiceStartRequest"> & {
   /**
-   * UUIDv7 chosen by the caller. A second call with the same id starts nothing.
+   * A UUIDv7 chosen by the caller. Repeating a request with the same ID does not start another operation.
    *
    * @generated from field: string id = 1;
    */
@@ -443,30 +446,32 @@ export type OperationServiceStartRequest = Message<"heddle.v1.OperationServiceSt
   note: string;
 
   /**
-   * For retry: also rerun what already ran after the jobs.
+   * For ACTION_RETRY. If true, downstream nodes that have already run are run again too.
    *
    * @generated from field: bool downstream = 5;
    */
   downstream: boolean;
 
   /**
-   * For cancel: also cancel nodes marked as cleanup, the calls of undo functions, and what is inside them. Flows then end
-   * without their undo functions. Without force, such jobs count as passed over.
+   * For ACTION_CANCEL. If true, the operation also cancels cleanup nodes, calls made by undo functions, and everything
+   * inside them. Flows then finish without running their undo functions. If false, those jobs are skipped, and counted
+   * in Operation.passed_over.
    *
    * @generated from field: bool force = 6;
    */
   force: boolean;
 
   /**
-   * For retry, without downstream: retry so many jobs first, at most 100, and wait for their ends. The
-   * others follow only if none of them fails or is cancelled. 0: retry all at once.
+   * For ACTION_RETRY without `downstream`. The number of jobs to retry first as a trial, at most 100. The operation
+   * waits for the trial jobs to finish, and retries the rest only if none of them failed or was cancelled. If 0, there
+   * is no trial.
    *
    * @generated from field: int32 try_first = 7;
    */
   tryFirst: number;
 
   /**
-   * For post: the signal, and the value as JSON text.
+   * For ACTION_POST, the signal name and the value as JSON text.
    *
    * @generated from field: string signal = 8;
    */
@@ -478,14 +483,15 @@ export type OperationServiceStartRequest = Message<"heddle.v1.OperationServiceSt
   valueJson: string;
 
   /**
-   * For post: as in PostRequest.
+   * For ACTION_POST, as in PostRequest.
    *
    * @generated from field: map<string, string> headers = 60;
    */
   headers: { [key: string]: string };
 
   /**
-   * For retry from: the name of the call, without its number. Each flow goes back to its last call of that name.
+   * For ACTION_RETRY_FROM, the call name without its number suffix. Each flow restarts from its last call with this
+   * name.
    *
    * @generated from field: string from_call = 10;
    */
@@ -560,7 +566,7 @@ export type OperationServiceListRequest = Message<"heddle.v1.OperationServiceLis
   running: boolean;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 2;
    */
@@ -636,7 +642,7 @@ export const OperationServiceStopResponseSchema: GenMessage<OperationServiceStop
  */
 export type OperationServicePlanRequest = Message<"heddle.v1.OperationServicePlanRequest"> & {
   /**
-   * 1 to 10. Each is planned by itself, as if the others were not there.
+   * 1 to 10 commands. Each is planned independently of the others.
    *
    * @generated from field: repeated heddle.v1.PlannedCommand commands = 1;
    */
@@ -651,7 +657,7 @@ export const OperationServicePlanRequestSchema: GenMessage<OperationServicePlanR
   messageDesc(file_heddle_v1_operation, 14);
 
 /**
- * PlannedCommand is the request of a command that is only to be planned.
+ * PlannedCommand is a request to evaluate without executing it.
  *
  * @generated from message heddle.v1.PlannedCommand
  */
@@ -728,7 +734,7 @@ export const PlannedCommandSchema: GenMessage<PlannedCommand> = /*@__PURE__*/
  */
 export type OperationServicePlanResponse = Message<"heddle.v1.OperationServicePlanResponse"> & {
   /**
-   * One for each command, in their order.
+   * One plan per command, in request order.
    *
    * @generated from field: repeated heddle.v1.Plan plans = 1;
    */
@@ -743,20 +749,21 @@ export const OperationServicePlanResponseSchema: GenMessage<OperationServicePlan
   messageDesc(file_heddle_v1_operation, 16);
 
 /**
- * Plan is what a command would do now.
+ * Plan describes what a command would do if it ran now.
  *
  * @generated from message heddle.v1.Plan
  */
 export type Plan = Message<"heddle.v1.Plan"> & {
   /**
-   * Why it would be refused or would change nothing. Empty: it would be carried out.
+   * Why the command would be rejected or have no effect. Empty if it would be executed.
    *
    * @generated from field: string refused = 1;
    */
   refused: string;
 
   /**
-   * How many jobs it would change. If more is set, there are at least this many, and the notes may be incomplete.
+   * The number of jobs that the command would change. If `more` is true, this is a lower bound, and `notes` may be
+   * incomplete.
    *
    * @generated from field: int64 jobs = 2;
    */
@@ -768,43 +775,44 @@ export type Plan = Message<"heddle.v1.Plan"> & {
   more: boolean;
 
   /**
-   * What else to know before the command, in sentences, as in OperationServiceCountResponse.
+   * Human-readable notes to review before running the command, as in OperationServiceCountResponse.
    *
    * @generated from field: repeated string notes = 4;
    */
   notes: string[];
 
   /**
-   * How many jobs, steps and calls that have succeeded would be done again. Ask before a command that repeats any.
+   * The number of succeeded jobs, steps and calls that would run again. If it is not 0, ask the user for confirmation.
    *
    * @generated from field: int64 repeats = 5;
    */
   repeats: bigint;
 
   /**
-   * For the cancel of a whole run, and for delete.
+   * Set when cancelling a whole run, and when deleting.
    *
    * @generated from field: heddle.v1.StartedRuns started_runs = 20;
    */
   startedRuns?: StartedRuns | undefined;
 
   /**
-   * How many cancelled jobs and flows would go on after all. Ask before a command that takes back a cancel.
+   * The number of cancelled jobs and flows that would resume. If it is not 0, ask the user for confirmation.
    *
    * @generated from field: int64 cancels_taken_back = 6;
    */
   cancelsTakenBack: bigint;
 
   /**
-   * How many of the jobs a person has resolved; see JobFilter.resolved. In a large batch, there may be more.
+   * The number of affected jobs that were manually resolved; see JobFilter.resolved. In a large batch, the actual
+   * number may be higher.
    *
    * @generated from field: int64 resolved = 7;
    */
   resolved: bigint;
 
   /**
-   * Set if other work, such as a refund, started after the failure being retried. It names that work, and is
-   * also among the notes. Do not recommend such a retry.
+   * Set if other work, such as a refund, started after the failure being retried. The warning names that work, and is
+   * also included in `notes`. Clients should not recommend a retry that has this warning.
    *
    * @generated from field: string retry_warning = 8;
    */
@@ -843,37 +851,38 @@ export enum Action {
   DISMISS = 3,
 
   /**
-   * Removes lone jobs and whole workflows that have ended.
+   * Deletes finished standalone jobs and entire finished workflows.
    *
    * @generated from enum value: ACTION_DELETE = 4;
    */
   DELETE = 4,
 
   /**
-   * Makes scheduled and retryable jobs due, as JobService.RunNow does. It takes parked flows too if they are named, if
-   * the filter asks for blocked jobs, or if it is about flows: by their kind, their key or where they stand.
+   * Makes scheduled and retryable jobs due, as JobService.RunNow does. It also wakes waiting flows if they are selected
+   * by ID, if the filter selects blocked jobs, or if the filter selects flows by kind, key or current position.
    *
    * @generated from enum value: ACTION_RUN_NOW = 5;
    */
   RUN_NOW = 5,
 
   /**
-   * Dismisses the marks of flows, as WorkflowService.DismissMark does.
+   * Dismisses the compensation statuses of flows, as WorkflowService.DismissMark does.
    *
    * @generated from enum value: ACTION_DISMISS_MARK = 6;
    */
   DISMISS_MARK = 6,
 
   /**
-   * Posts one message to each open flow. The id of the message is that of the operation, so no flow gets it twice.
+   * Posts one message to each unfinished flow. The operation ID is used as the message ID, so no flow gets the message
+   * twice.
    *
    * @generated from enum value: ACTION_POST = 7;
    */
   POST = 7,
 
   /**
-   * Lets flows forget a call and all later ones, and run again from there, as RetryRequest.from_call does. It takes
-   * open flows and ended ones, also those that have succeeded.
+   * Restarts flows from a given call, discarding that call and all later ones, as RetryRequest.from_call does. It
+   * applies to both unfinished and finished flows, including flows that succeeded.
    *
    * @generated from enum value: ACTION_RETRY_FROM = 8;
    */
@@ -887,10 +896,9 @@ export const ActionSchema: GenEnum<Action> = /*@__PURE__*/
   enumDesc(file_heddle_v1_operation, 0);
 
 /**
- * OperationService does the same thing to many jobs. The filter is fixed when
- * an operation starts: it applies to jobs that matched then and still match.
- * The leader works through them in chunks, and a new leader continues where the
- * old one stopped. Every operation leaves a record.
+ * OperationService runs bulk operations, which apply one action to many jobs. An operation affects only jobs that
+ * matched its filter when it started and that still match. The leader processes the jobs in chunks, and after a
+ * failover the new leader resumes the operation. Every operation is recorded.
  *
  * @generated from service heddle.v1.OperationService
  */
@@ -906,7 +914,8 @@ export const OperationService: GenService<{
     output: typeof OperationServiceCountResponseSchema;
   },
   /**
-   * Plan says what commands would do, or why they would be refused. It changes nothing and takes no locks.
+   * Plan is a dry run: it reports what commands would do, or why they would be rejected. It changes nothing and takes
+   * no locks.
    *
    * @generated from rpc heddle.v1.OperationService.Plan
    */
@@ -942,8 +951,7 @@ export const OperationService: GenService<{
     output: typeof OperationServiceListResponseSchema;
   },
   /**
-   * Stop ends an operation after the current chunk. What it has already changed
-   * stays changed.
+   * Stop halts an operation after the current chunk. Changes that were already made are not reverted.
    *
    * @generated from rpc heddle.v1.OperationService.Stop
    */

@@ -23,14 +23,14 @@ export const file_heddle_v1_progress: GenFile = /*@__PURE__*/
  */
 export type ProgressServiceGetRequest = Message<"heddle.v1.ProgressServiceGetRequest"> & {
   /**
-   * With a read token it may be empty: then it is the token's.
+   * Optional with a read token, in which case it defaults to the token's workflow.
    *
    * @generated from field: string workflow_id = 1;
    */
   workflowId: string;
 
   /**
-   * A node by its path or number. Neither: the whole workflow.
+   * Selects a node by path or number. If neither is set, the whole workflow is selected.
    *
    * @generated from field: string path = 2;
    */
@@ -42,15 +42,14 @@ export type ProgressServiceGetRequest = Message<"heddle.v1.ProgressServiceGetReq
   node: number;
 
   /**
-   * The value of the last answer: the next one comes once something has changed, or
-   * after wait.
+   * The `seen` value from the previous response. The request then blocks until something changes or `wait` expires.
    *
    * @generated from field: string seen = 4;
    */
   seen: string;
 
   /**
-   * At most 60 s. 0: answer at once.
+   * How long to wait for a change, at most 60 s. If 0, the engine responds immediately.
    *
    * @generated from field: google.protobuf.Duration wait = 5;
    */
@@ -74,8 +73,8 @@ export type ProgressServiceGetResponse = Message<"heddle.v1.ProgressServiceGetRe
   state: State;
 
   /**
-   * The sum of all jobs that have told of their progress. Unset: none has. The note is
-   * only there if it is one job.
+   * The total progress of all jobs that have reported progress. Unset if none has. The note is included only for a
+   * single job.
    *
    * @generated from field: heddle.v1.JobProgress progress = 2;
    */
@@ -111,7 +110,7 @@ export type ProgressServiceLogsRequest = Message<"heddle.v1.ProgressServiceLogsR
   workflowId: string;
 
   /**
-   * A job or batch by its path or number. Neither: all jobs of the workflow.
+   * Selects a job or batch by path or number. If neither is set, all jobs in the workflow are selected.
    *
    * @generated from field: string path = 2;
    */
@@ -123,15 +122,15 @@ export type ProgressServiceLogsRequest = Message<"heddle.v1.ProgressServiceLogsR
   node: number;
 
   /**
-   * Continue behind the last answer: its "next".
+   * To continue reading, set this to the `next` value of the previous response.
    *
    * @generated from field: int64 after = 4;
    */
   after: bigint;
 
   /**
-   * How long to wait if there are no lines, at most 60 s. 0: answer at once. The answer
-   * comes earlier if all has ended.
+   * How long to wait if there are no lines, at most 60 s. If 0, the engine responds immediately. The request returns
+   * early if all selected work has finished.
    *
    * @generated from field: google.protobuf.Duration wait = 5;
    */
@@ -160,14 +159,15 @@ export type ProgressServiceLogsResponse = Message<"heddle.v1.ProgressServiceLogs
   next: bigint;
 
   /**
-   * There are more lines already.
+   * True if more lines are already available.
    *
    * @generated from field: bool more = 3;
    */
   more: boolean;
 
   /**
-   * All has ended, and no line has come for two seconds. Only told to who waits.
+   * True if all selected work has finished, and no line has arrived for two seconds. Set only if the request has a
+   * `wait`.
    *
    * @generated from field: bool ended = 4;
    */
@@ -196,14 +196,14 @@ export type LogLine = Message<"heddle.v1.LogLine"> & {
   attempt: number;
 
   /**
-   * Tells attempts with the same number apart, such as those before and after a snooze.
+   * Distinguishes attempts that have the same number, such as those before and after a snooze.
    *
    * @generated from field: uint64 lease = 3;
    */
   lease: bigint;
 
   /**
-   * Counted from 1 in each attempt. Numbers that are missing were dropped.
+   * The line number, starting at 1 in each attempt. A gap means that lines were dropped.
    *
    * @generated from field: int64 number = 4;
    */
@@ -215,7 +215,7 @@ export type LogLine = Message<"heddle.v1.LogLine"> & {
   at?: Timestamp | undefined;
 
   /**
-   * debug, info, warn or error; with a distance, such as info+2, for levels between.
+   * The log level: debug, info, warn or error. Intermediate levels have an offset, as in info+2.
    *
    * @generated from field: string level = 6;
    */
@@ -239,14 +239,14 @@ export const LogLineSchema: GenMessage<LogLine> = /*@__PURE__*/
  */
 export type ProgressServicePublishedRequest = Message<"heddle.v1.ProgressServicePublishedRequest"> & {
   /**
-   * With a read token, these two may be empty: then they are the token's.
+   * With a read token, workflow_id and `path` are optional, and default to the token's values.
    *
    * @generated from field: string workflow_id = 1;
    */
   workflowId: string;
 
   /**
-   * Path of the flow in its run. Empty: the run itself.
+   * The path of the flow within its run. If empty, the run itself is the flow.
    *
    * @generated from field: string path = 2;
    */
@@ -284,7 +284,7 @@ export type ProgressServicePublishedResponse = Message<"heddle.v1.ProgressServic
   workflowId: string;
 
   /**
-   * False: the flow has not published anything yet.
+   * False if the flow has not published any state yet.
    *
    * @generated from field: bool published = 2;
    */
@@ -296,14 +296,14 @@ export type ProgressServicePublishedResponse = Message<"heddle.v1.ProgressServic
   state: Uint8Array;
 
   /**
-   * The state as text, where it is JSON; only in answers that are JSON themselves.
+   * `state` as text, if it is JSON. Set only in JSON responses.
    *
    * @generated from field: string state_json = 4;
    */
   stateJson: string;
 
   /**
-   * Set once the flow has ended. The state is then its last one.
+   * Set once the flow has finished. `state` is then final.
    *
    * @generated from field: heddle.v1.Outcome outcome = 5;
    */
@@ -332,15 +332,14 @@ export type ProgressServiceCreateTokenRequest = Message<"heddle.v1.ProgressServi
   workflowId: string;
 
   /**
-   * How long the token works, at most 30 days. 0: until an hour after the workflow has
-   * ended.
+   * How long the token is valid, at most 30 days. If 0, it expires one hour after the workflow finishes.
    *
    * @generated from field: google.protobuf.Duration valid_for = 2;
    */
   validFor?: Duration | undefined;
 
   /**
-   * The token can also call Published, for the flow at published_path. The empty path is the run itself.
+   * If true, the token can also call Published for the flow at published_path. An empty path refers to the run itself.
    *
    * @generated from field: bool published = 60;
    */
@@ -371,7 +370,7 @@ export type ProgressServiceCreateTokenResponse = Message<"heddle.v1.ProgressServ
   token: string;
 
   /**
-   * The token can call Published. An engine that does not know that method leaves this false.
+   * True if the token can call Published. Engines that do not support that method leave this false.
    *
    * @generated from field: bool published = 60;
    */
@@ -386,14 +385,14 @@ export const ProgressServiceCreateTokenResponseSchema: GenMessage<ProgressServic
   messageDesc(file_heddle_v1_progress, 8);
 
 /**
- * ProgressService shows what running jobs tell: how far they are, and what they log. Its
- * answers can wait for news, so a client follows a job by asking again and again.
+ * ProgressService reads the progress and logs that running jobs report. Its methods support long polling, so a client
+ * can follow a job by calling them in a loop.
  *
  * @generated from service heddle.v1.ProgressService
  */
 export const ProgressService: GenService<{
   /**
-   * Get returns how far a workflow, batch or job is. A read token is enough for it.
+   * Get returns the progress of a workflow, batch or job. It accepts a read token; see CreateToken.
    *
    * @generated from rpc heddle.v1.ProgressService.Get
    */
@@ -403,7 +402,7 @@ export const ProgressService: GenService<{
     output: typeof ProgressServiceGetResponseSchema;
   },
   /**
-   * Logs returns log lines in the order in which they came.
+   * Logs returns log lines in the order in which they arrived.
    *
    * @generated from rpc heddle.v1.ProgressService.Logs
    */
@@ -413,8 +412,8 @@ export const ProgressService: GenService<{
     output: typeof ProgressServiceLogsResponseSchema;
   },
   /**
-   * Published returns the state that a flow has published, and can wait for a change. It follows Again.
-   * A read token is enough for it, if that was made with published.
+   * Published returns the state that a flow has published, and can wait for a change. If the flow continued as new
+   * (Again), it reads the latest run. It accepts a read token that was created with `published` set.
    *
    * @generated from rpc heddle.v1.ProgressService.Published
    */
@@ -424,7 +423,7 @@ export const ProgressService: GenService<{
     output: typeof ProgressServicePublishedResponseSchema;
   },
   /**
-   * CreateToken makes a read token, with which anybody can call Get for one workflow.
+   * CreateToken creates a read token, which lets its holder call Get for one workflow.
    *
    * @generated from rpc heddle.v1.ProgressService.CreateToken
    */

@@ -31,8 +31,8 @@ export type Queue = Message<"heddle.v1.Queue"> & {
   paused: boolean;
 
   /**
-   * Number of jobs that are due and waiting. It is counted up to 10,000, or
-   * less if there are hundreds of queues; `more` says that there are more.
+   * The number of jobs that are due and waiting. The count is capped at 10,000, or lower if there are hundreds of
+   * queues. `more` is true if the actual number is higher.
    *
    * @generated from field: int64 available = 3;
    */
@@ -44,7 +44,7 @@ export type Queue = Message<"heddle.v1.Queue"> & {
   more: boolean;
 
   /**
-   * Leased jobs.
+   * The number of jobs that are leased to workers.
    *
    * @generated from field: int64 running = 5;
    */
@@ -58,7 +58,7 @@ export type Queue = Message<"heddle.v1.Queue"> & {
   oldest?: Timestamp | undefined;
 
   /**
-   * Jobs ended per second, over the minute before this one and this one so far.
+   * Jobs finished per second, averaged over the previous minute and the current partial minute.
    *
    * @generated from field: double rate = 7;
    */
@@ -167,7 +167,7 @@ export const QueueServiceResumeResponseSchema: GenMessage<QueueServiceResumeResp
  */
 export type JobServiceRetryWithRequest = Message<"heddle.v1.JobServiceRetryWithRequest"> & {
   /**
-   * "<workflow id>/<node>", or the workflow id alone for a lone job.
+   * The job ID, as "<workflow id>/<node>". For a standalone job, the workflow ID is enough.
    *
    * @generated from field: string id = 1;
    */
@@ -186,14 +186,14 @@ export type JobServiceRetryWithRequest = Message<"heddle.v1.JobServiceRetryWithR
   argsJson: string;
 
   /**
-   * The job forgets its steps. A flow needs this, and forgets its calls.
+   * If true, the job's stored steps are discarded. Required for a flow, whose call history is then discarded.
    *
    * @generated from field: bool fresh = 4;
    */
   fresh: boolean;
 
   /**
-   * Why, for the record.
+   * The reason to record for this action.
    *
    * @generated from field: string note = 5;
    */
@@ -225,7 +225,7 @@ export const JobServiceRetryWithResponseSchema: GenMessage<JobServiceRetryWithRe
  */
 export type JobServiceGetRequest = Message<"heddle.v1.JobServiceGetRequest"> & {
   /**
-   * "<workflow id>/<node>", or the workflow id alone for a lone job.
+   * The job ID, as "<workflow id>/<node>". For a standalone job, the workflow ID is enough.
    *
    * @generated from field: string id = 1;
    */
@@ -261,7 +261,7 @@ export const JobServiceGetResponseSchema: GenMessage<JobServiceGetResponse> = /*
  */
 export type JobServiceListRequest = Message<"heddle.v1.JobServiceListRequest"> & {
   /**
-   * Empty: all.
+   * If empty, this filter is not applied.
    *
    * @generated from field: repeated heddle.v1.State states = 1;
    */
@@ -285,7 +285,7 @@ export type JobServiceListRequest = Message<"heddle.v1.JobServiceListRequest"> &
   workflowId?: string | undefined;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 5;
    */
@@ -297,38 +297,38 @@ export type JobServiceListRequest = Message<"heddle.v1.JobServiceListRequest"> &
   pageToken: string;
 
   /**
-   * More conditions; those above hold as well.
+   * Additional conditions. Jobs must match both this filter and the fields above.
    *
    * @generated from field: heddle.v1.JobFilter filter = 7;
    */
   filter?: JobFilter | undefined;
 
   /**
-   * Return the whole arguments of the jobs. If they are large, the page is
-   * shorter.
+   * If true, each job's full arguments are returned. Large arguments reduce the number of jobs per page.
    *
    * @generated from field: bool with_args = 8;
    */
   withArgs: boolean;
 
   /**
-   * Return scheduled and retryable jobs in the order in which they are due. This holds if only those states and at most
-   * a kind and a queue are asked for, without with_args, and up to 50,000 jobs are waiting for their time.
+   * If true, scheduled and retryable jobs are sorted by due time. This applies only if the request selects just those
+   * states, has no other filters except kind and queue, and does not set with_args. It also does not apply if more than
+   * 50,000 jobs are waiting to become due.
    *
    * @generated from field: bool by_due = 9;
    */
   byDue: boolean;
 
   /**
-   * Leave out the jobs that Heddle makes for itself, such as those of locks, unless they have failed or are waiting for a worker.
-   * It has no effect if a kind, a name, a unique key or an id is asked for.
+   * If true, Heddle's internal jobs, such as lock jobs, are omitted unless they failed or are waiting for a worker.
+   * Ignored when filtering by kind, name, unique key or ID.
    *
    * @generated from field: bool hide_internals = 10;
    */
   hideInternals: boolean;
 
   /**
-   * Needs a workflow_id. Each page may read all jobs of that workflow.
+   * The sort order. Needs workflow_id. The engine may scan all of the workflow's jobs for each page.
    *
    * @generated from field: heddle.v1.JobOrder order = 11;
    */
@@ -343,14 +343,14 @@ export const JobServiceListRequestSchema: GenMessage<JobServiceListRequest> = /*
   messageDesc(file_heddle_v1_queue, 11);
 
 /**
- * JobFilter selects jobs. A job must match every field that is set. A field
- * that is set to an empty text is refused: it would select every job.
+ * JobFilter selects jobs. A job must match every field that is set. Setting a field to an empty string is an error,
+ * because it would select every job.
  *
  * @generated from message heddle.v1.JobFilter
  */
 export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   /**
-   * Empty: all.
+   * If empty, this filter is not applied.
    *
    * @generated from field: repeated heddle.v1.State states = 1;
    */
@@ -372,15 +372,15 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   workflowId?: string | undefined;
 
   /**
-   * Number of a batch of that workflow: its direct members. Needs workflow_id;
-   * -1 or unset: no condition; 0: the root.
+   * Matches the direct members of the batch with this node number, where 0 is the root. Needs workflow_id. Ignored if
+   * unset or -1.
    *
    * @generated from field: optional int32 batch = 5;
    */
   batch?: number | undefined;
 
   /**
-   * Words in the error with which the job ended, in upper or lower case.
+   * Text to search for in the job's final error, ignoring case.
    *
    * @generated from field: optional string error = 6;
    */
@@ -399,7 +399,7 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   name?: string | undefined;
 
   /**
-   * Created since, and before, by the time in the workflow's id.
+   * Filters by creation time, from `from` (inclusive) to `to` (exclusive). The time is taken from the workflow ID.
    *
    * @generated from field: google.protobuf.Timestamp from = 9;
    */
@@ -411,22 +411,22 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   to?: Timestamp | undefined;
 
   /**
-   * An error as in FailureGroup.error.
+   * Matches an error pattern, as returned in FailureGroup.error.
    *
    * @generated from field: optional string error_group = 11;
    */
   errorGroup?: string | undefined;
 
   /**
-   * One job: "<workflow id>/<node>". The workflow id alone finds a lone job, or
-   * all jobs of the workflow.
+   * Matches one job, given as "<workflow id>/<node>". A workflow ID on its own matches a standalone job, or all jobs in
+   * the workflow.
    *
    * @generated from field: optional string id = 12;
    */
   id?: string | undefined;
 
   /**
-   * Ended since, and before. Jobs that have not ended do not match.
+   * Filters by completion time, from ended_from (inclusive) to ended_to (exclusive). Unfinished jobs do not match.
    *
    * @generated from field: google.protobuf.Timestamp ended_from = 13;
    */
@@ -438,7 +438,7 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   endedTo?: Timestamp | undefined;
 
   /**
-   * The unique key with which a job or a flow was submitted on its own. It finds every run of a flow, but not its calls.
+   * Matches standalone jobs and flows with this unique key. It matches every run of a flow, but not the flow's calls.
    *
    * @generated from field: optional string unique = 15;
    */
@@ -462,50 +462,52 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   tenant?: string | undefined;
 
   /**
-   * A text in the first 64 KiB of the arguments, in upper or lower case. "customer: 33" also finds that field of JSON. Callers
-   * from whom payloads are hidden may not use it.
+   * Text to search for in the first 64 KiB of the arguments, ignoring case. A value such as "customer: 33" also matches
+   * the corresponding JSON field. Not available to callers who cannot view payloads.
    *
    * @generated from field: optional string args = 19;
    */
   args?: string | undefined;
 
   /**
-   * Only flows with this mark.
+   * Matches flows with this compensation status.
    *
    * @generated from field: optional heddle.v1.Mark mark = 20;
    */
   mark?: Mark | undefined;
 
   /**
-   * Only flows whose mark is a problem that nobody has dismissed.
+   * Matches flows whose compensation status needs attention and has not been dismissed.
    *
    * @generated from field: bool mark_open = 21;
    */
   markOpen: boolean;
 
   /**
-   * Only flows that are stuck.
+   * Matches stuck flows.
    *
    * @generated from field: bool stuck = 22;
    */
   stuck: boolean;
 
   /**
-   * Only open flows that stand at the call of this name, as in Standing. Empty: those that stand at no call.
+   * Matches unfinished flows whose current call has this name; see Standing.call. An empty string matches flows without
+   * a current call.
    *
    * @generated from field: optional string at = 23;
    */
   at?: string | undefined;
 
   /**
-   * Only open flows that are waiting for this.
+   * Matches unfinished flows by what they are waiting for.
    *
    * @generated from field: optional heddle.v1.WaitingFor waiting_for = 24;
    */
   waitingFor?: WaitingFor | undefined;
 
   /**
-   * Only open flows that have stood at their call since, and since before.
+   * Matches unfinished flows that reached their current call between standing_from (inclusive) and standing_to
+   * (exclusive).
    *
    * @generated from field: google.protobuf.Timestamp standing_from = 25;
    */
@@ -517,58 +519,62 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   standingTo?: Timestamp | undefined;
 
   /**
-   * Only open flows that are undoing their work, or only those that are not.
+   * If true, matches unfinished flows that are running their undo functions. If false, matches those that are not.
    *
    * @generated from field: optional bool undoing = 27;
    */
   undoing?: boolean | undefined;
 
   /**
-   * Only jobs and flows of which an attempt was cut off, so that work may have been done twice.
+   * Matches jobs and flows that had an interrupted attempt, and so may have done some work twice.
    *
    * @generated from field: bool cut_off = 28;
    */
   cutOff: boolean;
 
   /**
-   * Only jobs and flows whose run had been created at this time, and that had not ended.
+   * Matches jobs and flows that were unfinished at this time, in runs that already existed.
    *
    * @generated from field: google.protobuf.Timestamp open_at = 29;
    */
   openAt?: Timestamp | undefined;
 
   /**
-   * Only open flows whose mailbox is filling up.
+   * Matches unfinished flows whose mailbox is filling up.
    *
    * @generated from field: bool mailbox_filling = 30;
    */
   mailboxFilling: boolean;
 
   /**
-   * Only the failed and cancelled jobs that a person has resolved, or only other jobs. Resolved are those that somebody has
-   * given up or cancelled individually, or whose mark they have dismissed, and those inside such a batch or flow. A retry clears that.
+   * If true, matches failed and cancelled jobs that were manually resolved. If false, matches all other jobs.
+   *
+   * A job is resolved if someone gave up on it, cancelled it individually or dismissed its compensation status. Jobs
+   * inside a resolved batch or flow are also resolved. A retry clears the resolved status.
    *
    * @generated from field: optional bool resolved = 31;
    */
   resolved?: boolean | undefined;
 
   /**
-   * Number of a batch: its members and those of its inner batches, without the calls of flows. Needs workflow_id; 0 is the root.
+   * Matches the members of the batch with this node number and of its nested batches, but not flow calls. 0 is the
+   * root. Needs workflow_id.
    *
    * @generated from field: optional int32 within = 32;
    */
   within?: number | undefined;
 
   /**
-   * Number of a node: the jobs on the same card of the graph, with a max_cards of 1,000. Needs workflow_id.
+   * Matches the jobs on the same graph card as the node with this number, assuming a max_cards of 1,000. Needs
+   * workflow_id.
    *
    * @generated from field: optional int32 card = 33;
    */
   card?: number | undefined;
 
   /**
-   * Only the engine sets this, in a stored operation: the scope of the caller that
-   * has started it. An engine that does not know it refuses the filter.
+   * The scope of the caller that started a bulk operation. Only the engine sets this field, when it stores the
+   * operation. Engines that do not support the field reject the filter.
    *
    * @generated from field: string stored_scope = 70;
    */
@@ -592,14 +598,15 @@ export type JobServiceGroupsRequest = Message<"heddle.v1.JobServiceGroupsRequest
   filter?: JobFilter | undefined;
 
   /**
-   * "kind", "queue", "error", "state", or "call", which takes only open flows and groups them by where they stand.
+   * What to group by: "kind", "queue", "error", "state" or "call". "call" includes only unfinished flows, and groups
+   * them by their current call.
    *
    * @generated from field: string by = 2;
    */
   by: string;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 limit = 3;
    */
@@ -628,14 +635,14 @@ export type JobGroup = Message<"heddle.v1.JobGroup"> & {
   jobs: bigint;
 
   /**
-   * One of them, as "<workflow id>/<node>".
+   * The ID of an example job, as "<workflow id>/<node>".
    *
    * @generated from field: string example = 3;
    */
   example: string;
 
   /**
-   * By error or call: the kind.
+   * The job kind, when grouping by error or call.
    *
    * @generated from field: string kind = 4;
    */
@@ -659,7 +666,7 @@ export type JobServiceGroupsResponse = Message<"heddle.v1.JobServiceGroupsRespon
   groups: JobGroup[];
 
   /**
-   * How far back the search got, if it ran out of its budget.
+   * How far back the search reached, if it stopped at its scan limit.
    *
    * @generated from field: google.protobuf.Timestamp searched_back_to = 2;
    */
@@ -695,7 +702,8 @@ export const JobServiceRelativesRequestSchema: GenMessage<JobServiceRelativesReq
  */
 export type JobServiceRelativesResponse = Message<"heddle.v1.JobServiceRelativesResponse"> & {
   /**
-   * At most 100 each, by number; the totals tell how many there are.
+   * The node's dependencies (`before`) and dependents (`after`), ordered by node number, at most 100 each. before_total
+   * and after_total have the full counts.
    *
    * @generated from field: repeated heddle.v1.Relative before = 1;
    */
@@ -717,7 +725,7 @@ export type JobServiceRelativesResponse = Message<"heddle.v1.JobServiceRelatives
   afterTotal: number;
 
   /**
-   * The batches around it, from the root inwards; none around a lone job.
+   * The enclosing batches, outermost first. Empty for a standalone job.
    *
    * @generated from field: repeated heddle.v1.BatchName around = 5;
    */
@@ -751,7 +759,7 @@ export type BatchName = Message<"heddle.v1.BatchName"> & {
   state: State;
 
   /**
-   * It is not a batch, but the flow that has called the node.
+   * True if this entry is the flow that called the node, rather than a batch.
    *
    * @generated from field: bool flow = 4;
    */
@@ -801,7 +809,7 @@ export type Relative = Message<"heddle.v1.Relative"> & {
   on: number;
 
   /**
-   * Whether the edge has fired or died.
+   * Whether the edge's condition was met (`fired`), or can no longer be met (`died`).
    *
    * @generated from field: bool fired = 6;
    */
@@ -865,14 +873,14 @@ export type JobServiceListResponse = Message<"heddle.v1.JobServiceListResponse">
   nextPageToken: string;
 
   /**
-   * How far back the search got, if it ran out of its budget.
+   * How far back the search reached, if it stopped at its scan limit.
    *
    * @generated from field: google.protobuf.Timestamp searched_back_to = 3;
    */
   searchedBackTo?: Timestamp | undefined;
 
   /**
-   * The jobs are in the order in which they are due.
+   * True if the jobs are sorted by due time.
    *
    * @generated from field: bool by_due = 4;
    */
@@ -908,40 +916,44 @@ export const JobServiceExplainRequestSchema: GenMessage<JobServiceExplainRequest
  */
 export type Reason = Message<"heddle.v1.Reason"> & {
   /**
-   * "ended", "running", "parents", "batch", "time", "workflow paused",
-   * "queue paused", "no worker for this queue", "no worker for this kind",
-   * "limit", "no free slot", "no leader", "dispatching", "ahead", "overdue",
-   * "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits", "mark", "mailbox", "continued",
-   * "run" (it waits for another run), "circle" (runs wait for each other), "declined" (the job waits for newer code),
-   * "concurrency" (it waits for a place in its batch), "failed fast" (its batch has stopped it).
+   * A machine-readable reason. One of "ended", "running", "parents", "batch", "time", "workflow paused", "queue
+   * paused", "no worker for this queue", "no worker for this kind", "limit", "no free slot", "no leader",
+   * "dispatching", "ahead", "overdue", "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits",
+   * "mark", "mailbox", "continued", or one of these:
+   *
+   * - "run": the job is waiting for another run.
+   * - "circle": runs are waiting for each other.
+   * - "declined": the job is waiting for newer code.
+   * - "concurrency": the job's batch is at its concurrency limit.
+   * - "failed fast": the job was stopped because its batch failed fast.
    *
    * @generated from field: string code = 1;
    */
   code: string;
 
   /**
-   * The same in a sentence.
+   * A human-readable explanation.
    *
    * @generated from field: string text = 2;
    */
   text: string;
 
   /**
-   * Nodes it waits for ("parents", "batch", "flow"), at most 100.
+   * The nodes that the job is waiting for, at most 100. Set for the codes "parents", "batch" and "flow".
    *
    * @generated from field: repeated int32 nodes = 3;
    */
   nodes: number[];
 
   /**
-   * The other runs that the text names, such as the holders of a lock.
+   * Other runs mentioned in `text`, such as the holders of a lock.
    *
    * @generated from field: repeated heddle.v1.RunName runs = 4;
    */
   runs: RunName[];
 
   /**
-   * With "limit": the name of the resource, if it is closed. Engines before 0.7.0 do not set it.
+   * The resource name, if the code is "limit" and the resource is closed. Engines before 0.7.0 do not set it.
    *
    * @generated from field: string closed_resource = 5;
    */
@@ -982,14 +994,14 @@ export const JobServiceExplainResponseSchema: GenMessage<JobServiceExplainRespon
  */
 export type JobServiceKeysRequest = Message<"heddle.v1.JobServiceKeysRequest"> & {
   /**
-   * With cut_off, the answer has only the steps that are in doubt.
+   * If the filter sets cut_off, the response lists only the steps whose outcome is uncertain.
    *
    * @generated from field: heddle.v1.JobFilter filter = 1;
    */
   filter?: JobFilter | undefined;
 
   /**
-   * 1 to 500 jobs. 0: 50.
+   * The maximum number of jobs per page, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 2;
    */
@@ -1013,7 +1025,7 @@ export const JobServiceKeysRequestSchema: GenMessage<JobServiceKeysRequest> = /*
  */
 export type JobServiceKeysResponse = Message<"heddle.v1.JobServiceKeysResponse"> & {
   /**
-   * A page may be short or empty and still have a next one.
+   * A page may be short or empty even if more pages follow.
    *
    * @generated from field: repeated heddle.v1.KeyedWork work = 1;
    */
@@ -1044,7 +1056,7 @@ export type KeyedWork = Message<"heddle.v1.KeyedWork"> & {
   idempotencyKey: string;
 
   /**
-   * The id of the job or flow.
+   * The ID of the job or flow.
    *
    * @generated from field: string job_id = 2;
    */
@@ -1056,14 +1068,14 @@ export type KeyedWork = Message<"heddle.v1.KeyedWork"> & {
   kind: string;
 
   /**
-   * The name of the step. Empty: the job itself.
+   * The step name. Empty if the entry is for the job itself.
    *
    * @generated from field: string step = 4;
    */
   step: string;
 
   /**
-   * The unique key of the run, if that has one.
+   * The run's unique key, if it has one.
    *
    * @generated from field: string unique = 5;
    */
@@ -1075,7 +1087,7 @@ export type KeyedWork = Message<"heddle.v1.KeyedWork"> & {
   state: State;
 
   /**
-   * An attempt of the job was cut off, or this step may have been running when that happened.
+   * True if an attempt of this job was interrupted, or if this step may have been running during the interruption.
    *
    * @generated from field: bool cut_off = 7;
    */
@@ -1092,16 +1104,17 @@ export type KeyedWork = Message<"heddle.v1.KeyedWork"> & {
   finishedAt?: Timestamp | undefined;
 
   /**
-   * The flow was cut off and has stored no step since. This is the one that other flows of its kind have made next.
-   * If they have made none, step and idempotency_key are empty. With open_at, every open flow has such an entry.
+   * True if the step is a guess, because the flow was interrupted and has not stored a step since. The entry names the
+   * step that other flows of the same kind ran next. If they ran none, `step` and `idempotency_key` are empty. With
+   * open_at, every unfinished flow has a guessed entry.
    *
    * @generated from field: bool guessed = 10;
    */
   guessed: boolean;
 
   /**
-   * Set if this is a job of a schedule's time that has no run. created_at is that time, and job_id and state are not set.
-   * A flow has no idempotency_key.
+   * The schedule name, if this job belongs to a schedule occurrence that has no run. In that case, created_at is the
+   * time of the occurrence, and `job_id` and `state` are unset. For a flow, idempotency_key is also empty.
    *
    * @generated from field: string schedule = 11;
    */
@@ -1116,7 +1129,7 @@ export const KeyedWorkSchema: GenMessage<KeyedWork> = /*@__PURE__*/
   messageDesc(file_heddle_v1_queue, 28);
 
 /**
- * JobOrder is an order for the jobs of one workflow. Jobs that are equal in it follow their numbers.
+ * JobOrder is a sort order for the jobs of one workflow. Ties are broken by node number.
  *
  * @generated from enum heddle.v1.JobOrder
  */
@@ -1134,7 +1147,7 @@ export enum JobOrder {
   FAILED_FIRST = 1,
 
   /**
-   * By the duration of the last attempt. Flows and open jobs come last.
+   * Sorts by the duration of the last attempt. Flows and unfinished jobs come last.
    *
    * @generated from enum value: JOB_ORDER_SLOWEST_FIRST = 2;
    */
@@ -1148,7 +1161,7 @@ export const JobOrderSchema: GenEnum<JobOrder> = /*@__PURE__*/
   enumDesc(file_heddle_v1_queue, 0);
 
 /**
- * QueueService shows and pauses queues.
+ * QueueService lists, pauses and resumes queues.
  *
  * @generated from service heddle.v1.QueueService
  */
@@ -1162,7 +1175,7 @@ export const QueueService: GenService<{
     output: typeof QueueServiceListResponseSchema;
   },
   /**
-   * Pause keeps the jobs of a queue from starting; running jobs finish.
+   * Pause stops dispatching a queue's jobs. Jobs that are already running continue.
    *
    * @generated from rpc heddle.v1.QueueService.Pause
    */
@@ -1183,7 +1196,7 @@ export const QueueService: GenService<{
   serviceDesc(file_heddle_v1_queue, 0);
 
 /**
- * JobService shows jobs.
+ * JobService searches, inspects and controls individual jobs.
  *
  * @generated from service heddle.v1.JobService
  */
@@ -1197,10 +1210,9 @@ export const JobService: GenService<{
     output: typeof JobServiceGetResponseSchema;
   },
   /**
-   * List returns jobs page by page, newest workflow first. If you ask only for
-   * failed, cancelled or skipped jobs of any workflow, the last ones to end
-   * come first. A page may be short or even empty although there is another one
-   * after it, because each search has a budget.
+   * List pages through jobs, newest workflow first. A search across workflows for only failed, cancelled or skipped
+   * jobs returns the most recently finished jobs first. Each request scans a limited amount of data, so a page may be
+   * short or empty even if more pages follow.
    *
    * @generated from rpc heddle.v1.JobService.List
    */
@@ -1220,8 +1232,8 @@ export const JobService: GenService<{
     output: typeof JobServiceExplainResponseSchema;
   },
   /**
-   * Groups counts the jobs that match a filter by kind, queue, error or state,
-   * largest group first, within a budget.
+   * Groups counts the jobs that match a filter, grouped by kind, queue, error or state, largest group first. It scans a
+   * limited amount of data.
    *
    * @generated from rpc heddle.v1.JobService.Groups
    */
@@ -1231,9 +1243,12 @@ export const JobService: GenService<{
     output: typeof JobServiceGroupsResponseSchema;
   },
   /**
-   * Keys lists the idempotency keys of jobs and of their steps. A flow has keys only for its steps, and only for those that
-   * it has not forgotten. With open_at, it lists what a restore of a backup from that time may repeat. So it adds the runs that
-   * those jobs and that schedules have started since, and the times of schedules since then that have no run.
+   * Keys lists the idempotency keys of jobs and their steps. For a flow, it lists only the keys of steps that are still
+   * in the flow's history.
+   *
+   * With JobFilter.open_at, Keys lists the work that may be repeated if you restore a backup from that time. This
+   * includes runs started since then by the matching jobs or by schedules, and later schedule occurrences that have no
+   * run.
    *
    * @generated from rpc heddle.v1.JobService.Keys
    */
@@ -1243,7 +1258,7 @@ export const JobService: GenService<{
     output: typeof JobServiceKeysResponseSchema;
   },
   /**
-   * Relatives returns the nodes directly before and after a node.
+   * Relatives returns a node's direct dependencies and dependents.
    *
    * @generated from rpc heddle.v1.JobService.Relatives
    */
@@ -1253,8 +1268,8 @@ export const JobService: GenService<{
     output: typeof JobServiceRelativesResponseSchema;
   },
   /**
-   * RunNow makes a scheduled or retryable job due. It wakes a parked flow, and ends the retry delays of the jobs inside it,
-   * at any depth. It does not cut a sleep short.
+   * RunNow makes a scheduled or retryable job due immediately. For a waiting flow, it wakes the flow and skips the
+   * retry backoff of the jobs inside it, at any depth. It does not shorten a sleep.
    *
    * @generated from rpc heddle.v1.JobService.RunNow
    */
@@ -1264,8 +1279,8 @@ export const JobService: GenService<{
     output: typeof JobServiceRunNowResponseSchema;
   },
   /**
-   * RetryWith retries a job that has failed or was cancelled, with other arguments. Its stored steps stay.
-   * The job keeps the old arguments, and who changed them.
+   * RetryWith retries a failed or cancelled job with new arguments. Stored steps are kept. The job records its previous
+   * arguments and who changed them.
    *
    * @generated from rpc heddle.v1.JobService.RetryWith
    */

@@ -19,27 +19,28 @@ export const file_heddle_v1_schedule: GenFile = /*@__PURE__*/
   fileDesc("ChhoZWRkbGUvdjEvc2NoZWR1bGUucHJvdG8SCWhlZGRsZS52MSL7AgoIU2NoZWR1bGUSDAoEbmFtZRgBIAEoCRIMCgRjcm9uGAIgASgJEgwKBHpvbmUYAyABKAkSIwoHb3ZlcmxhcBgEIAEoDjISLmhlZGRsZS52MS5PdmVybGFwEhEKCXF1ZXVlX21heBgFIAEoBRIhCgZtaXNzZWQYBiABKA4yES5oZWRkbGUudjEuTWlzc2VkEikKBmppdHRlchgHIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIvCgxzdGFydF93aXRoaW4YCCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKQoFc3RhcnQYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEicKA2VuZBgKIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIwoEd29yaxgLIAEoCzIVLmhlZGRsZS52MS5TdWJtaXNzaW9uEhUKDXJ1bl9vbl9jcmVhdGUYDCABKAgipAIKBEZpcmUSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEh0KBGZhdGUYAiABKA4yDy5oZWRkbGUudjEuRmF0ZRITCgt3b3JrZmxvd19pZBgDIAEoCRIuCgpkZWNpZGVkX2F0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZyZWFzb24YBSABKAkSDQoFdGltZXMYBiABKAMSKQoFc2luY2UYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXRyaWdnZXJlZBgIIAEoCBISCgpiYWNrZmlsbGVkGAkgASgIEh8KBXN0YXRlGAogASgOMhAuaGVkZGxlLnYxLlN0YXRlIkEKCE5leHRUaW1lEiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVtb3ZlZBgCIAEoCCKfBAoMU2NoZWR1bGVWaWV3EiUKCHNjaGVkdWxlGAEgASgLMhMuaGVkZGxlLnYxLlNjaGVkdWxlEg0KBW93bmVyGAIgASgJEg0KBXdvcmRzGAMgASgJEi4KCmNyZWF0ZWRfYXQYBCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi4KCmNoYW5nZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi0KCXBhdXNlZF9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIQoEbmV4dBgHIAMoCzITLmhlZGRsZS52MS5OZXh0VGltZRIeCgVmaXJlcxgIIAMoCzIPLmhlZGRsZS52MS5GaXJlEg8KB3J1bm5pbmcYCSADKAkSDwoHd2FpdGluZxgKIAEoBRIRCglwYXVzZWRfYnkYCyABKAkSEgoKcGF1c2Vfbm90ZRgMIAEoCRIPCgd2ZXJzaW9uGA0gASgJEhAKCHdhcm5pbmdzGA4gAygJEg8KB2Jsb2NrZWQYDyABKAkSFQoNYmFja2ZpbGxfbGVmdBgQIAEoBRIxCg1iYWNrZmlsbF9uZXh0GBEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIxCg1iYWNrZmlsbF9sYXN0GBIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJmChlTY2hlZHVsZVNlcnZpY2VQdXRSZXF1ZXN0EiUKCHNjaGVkdWxlGAEgASgLMhMuaGVkZGxlLnYxLlNjaGVkdWxlEhEKCW92ZXJ3cml0ZRgCIAEoCBIPCgd2ZXJzaW9uGAMgASgJIlgKGlNjaGVkdWxlU2VydmljZVB1dFJlc3BvbnNlEg8KB2NoYW5nZWQYASABKAgSKQoIc2NoZWR1bGUYAiABKAsyFy5oZWRkbGUudjEuU2NoZWR1bGVWaWV3ImUKG1NjaGVkdWxlU2VydmljZUFwcGx5UmVxdWVzdBINCgVvd25lchgBIAEoCRImCglzY2hlZHVsZXMYAiADKAsyEy5oZWRkbGUudjEuU2NoZWR1bGUSDwoHZHJ5X3J1bhgDIAEoCCJ/ChxTY2hlZHVsZVNlcnZpY2VBcHBseVJlc3BvbnNlEg8KB2NyZWF0ZWQYASADKAkSDwoHY2hhbmdlZBgCIAMoCRIPCgdkZWxldGVkGAMgAygJEiwKCHdhcm5pbmdzGAQgAygLMhouaGVkZGxlLnYxLlNjaGVkdWxlV2FybmluZyItCg9TY2hlZHVsZVdhcm5pbmcSDAoEbmFtZRgBIAEoCRIMCgR0ZXh0GAIgASgJIikKGVNjaGVkdWxlU2VydmljZUdldFJlcXVlc3QSDAoEbmFtZRgBIAEoCSJHChpTY2hlZHVsZVNlcnZpY2VHZXRSZXNwb25zZRIpCghzY2hlZHVsZRgBIAEoCzIXLmhlZGRsZS52MS5TY2hlZHVsZVZpZXciYgoaU2NoZWR1bGVTZXJ2aWNlTGlzdFJlcXVlc3QSDgoGc2VhcmNoGAEgASgJEg0KBW93bmVyGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoBRISCgpwYWdlX3Rva2VuGAQgASgJImIKG1NjaGVkdWxlU2VydmljZUxpc3RSZXNwb25zZRIqCglzY2hlZHVsZXMYASADKAsyFy5oZWRkbGUudjEuU2NoZWR1bGVWaWV3EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSLDAQoaU2NoZWR1bGVTZXJ2aWNlUnVuc1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIeCgVmYXRlcxgCIAMoDjIPLmhlZGRsZS52MS5GYXRlEigKBGZyb20YAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKAnRvGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglwYWdlX3NpemUYBSABKAUSEgoKcGFnZV90b2tlbhgGIAEoCSJWChtTY2hlZHVsZVNlcnZpY2VSdW5zUmVzcG9uc2USHgoFZmlyZXMYASADKAsyDy5oZWRkbGUudjEuRmlyZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiVQodU2NoZWR1bGVTZXJ2aWNlUHJldmlld1JlcXVlc3QSJQoIc2NoZWR1bGUYASABKAsyEy5oZWRkbGUudjEuU2NoZWR1bGUSDQoFdGltZXMYAiABKAUiZAoeU2NoZWR1bGVTZXJ2aWNlUHJldmlld1Jlc3BvbnNlEg0KBXdvcmRzGAEgASgJEiEKBG5leHQYAiADKAsyEy5oZWRkbGUudjEuTmV4dFRpbWUSEAoId2FybmluZ3MYAyADKAkicgoeU2NoZWR1bGVTZXJ2aWNlQ2FsZW5kYXJSZXF1ZXN0EigKBGZyb20YASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKAnRvGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJUCg1DYWxlbmRhckVudHJ5EgwKBG5hbWUYASABKAkSJgoCYXQYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXRpbWVzGAMgASgFIloKH1NjaGVkdWxlU2VydmljZUNhbGVuZGFyUmVzcG9uc2USKQoHZW50cmllcxgBIAMoCzIYLmhlZGRsZS52MS5DYWxlbmRhckVudHJ5EgwKBG1vcmUYAiABKAgiQgodU2NoZWR1bGVTZXJ2aWNlVHJpZ2dlclJlcXVlc3QSDAoEbmFtZRgBIAEoCRITCgt3b3JrZmxvd19pZBgCIAEoCSJFCh5TY2hlZHVsZVNlcnZpY2VUcmlnZ2VyUmVzcG9uc2USEwoLd29ya2Zsb3dfaWQYASABKAkSDgoGam9pbmVkGAIgASgIIjkKG1NjaGVkdWxlU2VydmljZVBhdXNlUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBG5vdGUYAiABKAkiHgocU2NoZWR1bGVTZXJ2aWNlUGF1c2VSZXNwb25zZSI+ChxTY2hlZHVsZVNlcnZpY2VSZXN1bWVSZXF1ZXN0EgwKBG5hbWUYASABKAkSEAoIY2F0Y2hfdXAYAiABKAgiHwodU2NoZWR1bGVTZXJ2aWNlUmVzdW1lUmVzcG9uc2UiLAocU2NoZWR1bGVTZXJ2aWNlRGVsZXRlUmVxdWVzdBIMCgRuYW1lGAEgASgJIh8KHVNjaGVkdWxlU2VydmljZURlbGV0ZVJlc3BvbnNlIrYBCh5TY2hlZHVsZVNlcnZpY2VCYWNrZmlsbFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIoCgRmcm9tGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCgJ0bxgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIwoHb3ZlcmxhcBgEIAEoDjISLmhlZGRsZS52MS5PdmVybGFwEg8KB2RyeV9ydW4YBSABKAgiMAofU2NoZWR1bGVTZXJ2aWNlQmFja2ZpbGxSZXNwb25zZRINCgV0aW1lcxgBIAEoBSIyCiJTY2hlZHVsZVNlcnZpY2VTdG9wQmFja2ZpbGxSZXF1ZXN0EgwKBG5hbWUYASABKAkiNAojU2NoZWR1bGVTZXJ2aWNlU3RvcEJhY2tmaWxsUmVzcG9uc2USDQoFdGltZXMYASABKAUqbgoHT3ZlcmxhcBIXChNPVkVSTEFQX1VOU1BFQ0lGSUVEEAASEAoMT1ZFUkxBUF9TS0lQEAESEQoNT1ZFUkxBUF9RVUVVRRACEhEKDU9WRVJMQVBfQUxMT1cQAxISCg5PVkVSTEFQX0NBTkNFTBAEKlIKBk1pc3NlZBIWChJNSVNTRURfVU5TUEVDSUZJRUQQABIPCgtNSVNTRURfT05DRRABEg8KC01JU1NFRF9TS0lQEAISDgoKTUlTU0VEX0FMTBADKoUBCgRGYXRlEhQKEEZBVEVfVU5TUEVDSUZJRUQQABIQCgxGQVRFX1NUQVJURUQQARIQCgxGQVRFX1dBSVRJTkcQAhIQCgxGQVRFX1NLSVBQRUQQAxIPCgtGQVRFX0pPSU5FRBAEEg8KC0ZBVEVfTUlTU0VEEAUSDwoLRkFURV9GQUlMRUQQBjLjCQoPU2NoZWR1bGVTZXJ2aWNlElIKA1B1dBIkLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VQdXRSZXF1ZXN0GiUuaGVkZGxlLnYxLlNjaGVkdWxlU2VydmljZVB1dFJlc3BvbnNlElgKBUFwcGx5EiYuaGVkZGxlLnYxLlNjaGVkdWxlU2VydmljZUFwcGx5UmVxdWVzdBonLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VBcHBseVJlc3BvbnNlElcKA0dldBIkLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VHZXRSZXF1ZXN0GiUuaGVkZGxlLnYxLlNjaGVkdWxlU2VydmljZUdldFJlc3BvbnNlIgOQAgESWgoETGlzdBIlLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VMaXN0UmVxdWVzdBomLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VMaXN0UmVzcG9uc2UiA5ACARJaCgRSdW5zEiUuaGVkZGxlLnYxLlNjaGVkdWxlU2VydmljZVJ1bnNSZXF1ZXN0GiYuaGVkZGxlLnYxLlNjaGVkdWxlU2VydmljZVJ1bnNSZXNwb25zZSIDkAIBEmMKB1ByZXZpZXcSKC5oZWRkbGUudjEuU2NoZWR1bGVTZXJ2aWNlUHJldmlld1JlcXVlc3QaKS5oZWRkbGUudjEuU2NoZWR1bGVTZXJ2aWNlUHJldmlld1Jlc3BvbnNlIgOQAgESZgoIQ2FsZW5kYXISKS5oZWRkbGUudjEuU2NoZWR1bGVTZXJ2aWNlQ2FsZW5kYXJSZXF1ZXN0GiouaGVkZGxlLnYxLlNjaGVkdWxlU2VydmljZUNhbGVuZGFyUmVzcG9uc2UiA5ACARJeCgdUcmlnZ2VyEiguaGVkZGxlLnYxLlNjaGVkdWxlU2VydmljZVRyaWdnZXJSZXF1ZXN0GikuaGVkZGxlLnYxLlNjaGVkdWxlU2VydmljZVRyaWdnZXJSZXNwb25zZRJYCgVQYXVzZRImLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VQYXVzZVJlcXVlc3QaJy5oZWRkbGUudjEuU2NoZWR1bGVTZXJ2aWNlUGF1c2VSZXNwb25zZRJbCgZSZXN1bWUSJy5oZWRkbGUudjEuU2NoZWR1bGVTZXJ2aWNlUmVzdW1lUmVxdWVzdBooLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VSZXN1bWVSZXNwb25zZRJbCgZEZWxldGUSJy5oZWRkbGUudjEuU2NoZWR1bGVTZXJ2aWNlRGVsZXRlUmVxdWVzdBooLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VEZWxldGVSZXNwb25zZRJhCghCYWNrZmlsbBIpLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VCYWNrZmlsbFJlcXVlc3QaKi5oZWRkbGUudjEuU2NoZWR1bGVTZXJ2aWNlQmFja2ZpbGxSZXNwb25zZRJtCgxTdG9wQmFja2ZpbGwSLS5oZWRkbGUudjEuU2NoZWR1bGVTZXJ2aWNlU3RvcEJhY2tmaWxsUmVxdWVzdBouLmhlZGRsZS52MS5TY2hlZHVsZVNlcnZpY2VTdG9wQmFja2ZpbGxSZXNwb25zZUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_workflow]);
 
 /**
- * Schedule is what its owner sets.
+ * Schedule is the definition of a schedule.
  *
  * @generated from message heddle.v1.Schedule
  */
 export type Schedule = Message<"heddle.v1.Schedule"> & {
   /**
-   * 1 to 200 bytes.
+   * The schedule name, 1 to 200 bytes.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * Five fields, or six with seconds first; "@daily" and the like; "@every 90s".
+   * A cron expression with five fields, or six if the first is seconds. Shortcuts such as "@daily" and intervals such
+   * as "@every 90s" are also accepted.
    *
    * @generated from field: string cron = 2;
    */
   cron: string;
 
   /**
-   * Time zone as in "Europe/Berlin". Empty: UTC.
+   * The time zone, such as "Europe/Berlin". If empty, UTC is used.
    *
    * @generated from field: string zone = 3;
    */
@@ -51,8 +52,8 @@ export type Schedule = Message<"heddle.v1.Schedule"> & {
   overlap: Overlap;
 
   /**
-   * With OVERLAP_QUEUE: how many times may wait, 1 to 1,000. 0: 1, and with
-   * MISSED_ALL all missed times as well.
+   * The maximum number of waiting occurrences for OVERLAP_QUEUE, 1 to 1,000. If 0, one occurrence may wait, plus all
+   * missed occurrences if the schedule uses MISSED_ALL.
    *
    * @generated from field: int32 queue_max = 5;
    */
@@ -64,25 +65,25 @@ export type Schedule = Message<"heddle.v1.Schedule"> & {
   missed: Missed;
 
   /**
-   * Each time starts up to so much later, always by the same amount, and by less
-   * than half of the time until the next one.
+   * The maximum delay added to each occurrence. The delay is deterministic, and is less than half of the interval to
+   * the next occurrence.
    *
    * @generated from field: google.protobuf.Duration jitter = 7;
    */
   jitter?: Duration | undefined;
 
   /**
-   * A time is missed if its first job can only start later than this, counted from
-   * the end of the jitter and of the job's own delay. A run that exists by then is
-   * cancelled. Unset: no limit.
+   * How late an occurrence's first job may start, not counting the jitter and the job's own delay. If the job cannot
+   * start within this time, the occurrence is missed, and any run already created for it is cancelled. If unset, there
+   * is no limit.
    *
    * @generated from field: google.protobuf.Duration start_within = 8;
    */
   startWithin?: Duration | undefined;
 
   /**
-   * No time before start, and none from end on. "@every" counts from start.
-   * Unset: since it was created, and for ever.
+   * The period in which the schedule is active, from `start` (inclusive) to `end` (exclusive). "@every" intervals are
+   * counted from `start`. By default, the period starts when the schedule is created, and never ends.
    *
    * @generated from field: google.protobuf.Timestamp start = 9;
    */
@@ -94,17 +95,17 @@ export type Schedule = Message<"heddle.v1.Schedule"> & {
   end?: Timestamp | undefined;
 
   /**
-   * What each run does: a job or a graph of at most 10,000 nodes, without id,
-   * repeat and run_at.
+   * The work to submit for each occurrence: a job, or a graph of at most 10,000 nodes. Leave `id`, `repeat` and
+   * `run_at` unset.
    *
    * @generated from field: heddle.v1.Submission work = 11;
    */
   work?: Submission | undefined;
 
   /**
-   * The second in which the schedule is created is one of its times, without jitter, unless that is
-   * outside of start and end. It has no effect on a schedule that exists, or that Apply
-   * has deleted and brings back.
+   * If true, the schedule has an additional occurrence, without jitter, in the second when it is created, provided that
+   * this is between `start` and `end`. Ignored for an existing schedule, and for one that Apply deleted and now
+   * restores.
    *
    * @generated from field: bool run_on_create = 12;
    */
@@ -119,7 +120,7 @@ export const ScheduleSchema: GenMessage<Schedule> = /*@__PURE__*/
   messageDesc(file_heddle_v1_schedule, 0);
 
 /**
- * Fire is a time of a schedule, or several missed ones in a row.
+ * Fire records one schedule occurrence, or several consecutive missed occurrences.
  *
  * @generated from message heddle.v1.Fire
  */
@@ -142,21 +143,21 @@ export type Fire = Message<"heddle.v1.Fire"> & {
   workflowId: string;
 
   /**
-   * When it was decided: a run started so much later than `at`.
+   * When the engine determined the status. For a started run, the difference from `at` is the start delay.
    *
    * @generated from field: google.protobuf.Timestamp decided_at = 4;
    */
   decidedAt?: Timestamp | undefined;
 
   /**
-   * Why it did not start, or waits.
+   * Why the occurrence did not start, or is waiting.
    *
    * @generated from field: string reason = 5;
    */
   reason: string;
 
   /**
-   * Number of times, of which `at` is the last and `since` the first.
+   * The number of occurrences that this entry covers. The first was at `since`, and the last at `at`.
    *
    * @generated from field: int64 times = 6;
    */
@@ -168,22 +169,22 @@ export type Fire = Message<"heddle.v1.Fire"> & {
   since?: Timestamp | undefined;
 
   /**
-   * Started by Trigger: `at` is no time of the schedule.
+   * True if Trigger started the run. `at` is then not a scheduled time.
    *
    * @generated from field: bool triggered = 8;
    */
   triggered: boolean;
 
   /**
-   * Started by Backfill.
+   * True if Backfill started the run.
    *
    * @generated from field: bool backfilled = 9;
    */
   backfilled: boolean;
 
   /**
-   * Of the run that was started or joined: running, succeeded, failed or cancelled.
-   * Unset: there is none, or it is no longer kept.
+   * The state of the run that was started or joined: running, succeeded, failed or cancelled. Unset if there is no run,
+   * or the run is no longer retained.
    *
    * @generated from field: heddle.v1.State state = 10;
    */
@@ -198,7 +199,7 @@ export const FireSchema: GenMessage<Fire> = /*@__PURE__*/
   messageDesc(file_heddle_v1_schedule, 1);
 
 /**
- * NextTime is a time to come.
+ * NextTime is an upcoming occurrence.
  *
  * @generated from message heddle.v1.NextTime
  */
@@ -209,8 +210,7 @@ export type NextTime = Message<"heddle.v1.NextTime"> & {
   at?: Timestamp | undefined;
 
   /**
-   * A change of clocks moved it: the clock never shows the time that the
-   * expression names.
+   * True if the occurrence was moved because a clock change, such as daylight saving time, skips the scheduled time.
    *
    * @generated from field: bool moved = 2;
    */
@@ -225,7 +225,7 @@ export const NextTimeSchema: GenMessage<NextTime> = /*@__PURE__*/
   messageDesc(file_heddle_v1_schedule, 2);
 
 /**
- * ScheduleView is a schedule as people see it.
+ * ScheduleView holds a schedule's definition and current status.
  *
  * @generated from message heddle.v1.ScheduleView
  */
@@ -236,14 +236,14 @@ export type ScheduleView = Message<"heddle.v1.ScheduleView"> & {
   schedule?: Schedule | undefined;
 
   /**
-   * The owner that Apply named; empty: none.
+   * The owner that was passed to Apply, if any.
    *
    * @generated from field: string owner = 2;
    */
   owner: string;
 
   /**
-   * The expression in words, as in "every weekday at 02:30".
+   * A description of the cron expression, such as "every weekday at 02:30".
    *
    * @generated from field: string words = 3;
    */
@@ -260,7 +260,7 @@ export type ScheduleView = Message<"heddle.v1.ScheduleView"> & {
   changedAt?: Timestamp | undefined;
 
   /**
-   * Unset: not paused.
+   * Unset if the schedule is not paused.
    *
    * @generated from field: google.protobuf.Timestamp paused_at = 6;
    */
@@ -272,14 +272,14 @@ export type ScheduleView = Message<"heddle.v1.ScheduleView"> & {
   next: NextTime[];
 
   /**
-   * The latest ones, newest first, at most 20.
+   * The most recent occurrences, newest first, at most 20.
    *
    * @generated from field: repeated heddle.v1.Fire fires = 8;
    */
   fires: Fire[];
 
   /**
-   * Runs that go on, and times that wait.
+   * The IDs of the runs in progress, and the number of waiting occurrences.
    *
    * @generated from field: repeated string running = 9;
    */
@@ -291,7 +291,7 @@ export type ScheduleView = Message<"heddle.v1.ScheduleView"> & {
   waiting: number;
 
   /**
-   * Who paused it, and the note that they left.
+   * Who paused the schedule, and their note.
    *
    * @generated from field: string paused_by = 11;
    */
@@ -303,30 +303,28 @@ export type ScheduleView = Message<"heddle.v1.ScheduleView"> & {
   pauseNote: string;
 
   /**
-   * Every change of the schedule gives it another version. A pause does not.
+   * A version that changes whenever the schedule is modified. Pausing does not change it.
    *
    * @generated from field: string version = 13;
    */
   version: string;
 
   /**
-   * Where it does something else than it seems to say, as "field: problem; way out".
-   * List leaves them out.
+   * Warnings about settings that may not behave as expected, in the form "field: problem; remedy". Omitted by List.
    *
    * @generated from field: repeated string warnings = 14;
    */
   warnings: string[];
 
   /**
-   * Why no run can start although none is at work: an earlier one waits for the next
-   * attempt of a job. Empty: that is not so.
+   * An explanation, if no new run can start because an earlier run is idle, waiting to retry a job. Otherwise empty.
    *
    * @generated from field: string blocked = 15;
    */
   blocked: string;
 
   /**
-   * How many of the waiting times belong to a backfill, and the first and the last of those.
+   * The number of waiting occurrences that belong to a backfill, and the times of the first and the last of them.
    *
    * @generated from field: int32 backfill_left = 16;
    */
@@ -360,17 +358,17 @@ export type ScheduleServicePutRequest = Message<"heddle.v1.ScheduleServicePutReq
   schedule?: Schedule | undefined;
 
   /**
-   * What the caller put last does not count: its schedule replaces edits that
-   * others made since. Programs leave it unset, so that a restart keeps edits.
+   * If true, the schedule is replaced even if it is unchanged since the caller's last Put, which discards edits that
+   * others made in the meantime. Applications should leave this unset, so that a restart preserves those edits.
    *
    * @generated from field: bool overwrite = 2;
    */
   overwrite: boolean;
 
   /**
-   * The version that the change was made from. If the schedule has another one by
-   * now, the call is refused with aborted. "new": there was no schedule of this
-   * name; if there is one, already_exists. Empty: whatever there is.
+   * The expected version, for optimistic concurrency control. If the schedule has a different version, the request
+   * fails with the code aborted. Pass "new" to fail with already_exists if the schedule exists. If empty, the version
+   * is not checked.
    *
    * @generated from field: string version = 3;
    */
@@ -389,7 +387,7 @@ export const ScheduleServicePutRequestSchema: GenMessage<ScheduleServicePutReque
  */
 export type ScheduleServicePutResponse = Message<"heddle.v1.ScheduleServicePutResponse"> & {
   /**
-   * False: nothing had changed since the caller's last Put.
+   * False if nothing changed since the caller's last Put.
    *
    * @generated from field: bool changed = 1;
    */
@@ -413,21 +411,21 @@ export const ScheduleServicePutResponseSchema: GenMessage<ScheduleServicePutResp
  */
 export type ScheduleServiceApplyRequest = Message<"heddle.v1.ScheduleServiceApplyRequest"> & {
   /**
-   * 1 to 200 bytes.
+   * The name of the schedules' owner, 1 to 200 bytes.
    *
    * @generated from field: string owner = 1;
    */
   owner: string;
 
   /**
-   * At most 10,000.
+   * All of the owner's schedules, at most 10,000.
    *
    * @generated from field: repeated heddle.v1.Schedule schedules = 2;
    */
   schedules: Schedule[];
 
   /**
-   * Only say what would change.
+   * If true, the changes are reported but not applied.
    *
    * @generated from field: bool dry_run = 3;
    */
@@ -461,7 +459,7 @@ export type ScheduleServiceApplyResponse = Message<"heddle.v1.ScheduleServiceApp
   deleted: string[];
 
   /**
-   * About the schedules of the request, in their order.
+   * Warnings about the schedules, in request order.
    *
    * @generated from field: repeated heddle.v1.ScheduleWarning warnings = 4;
    */
@@ -538,7 +536,7 @@ export const ScheduleServiceGetResponseSchema: GenMessage<ScheduleServiceGetResp
  */
 export type ScheduleServiceListRequest = Message<"heddle.v1.ScheduleServiceListRequest"> & {
   /**
-   * Words in the name, in upper or lower case. Empty: all.
+   * Text to search for in schedule names, ignoring case. If empty, all names match.
    *
    * @generated from field: string search = 1;
    */
@@ -550,7 +548,7 @@ export type ScheduleServiceListRequest = Message<"heddle.v1.ScheduleServiceListR
   owner: string;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 3;
    */
@@ -574,7 +572,7 @@ export const ScheduleServiceListRequestSchema: GenMessage<ScheduleServiceListReq
  */
 export type ScheduleServiceListResponse = Message<"heddle.v1.ScheduleServiceListResponse"> & {
   /**
-   * Their work is left out.
+   * The schedules, without their `work` field.
    *
    * @generated from field: repeated heddle.v1.ScheduleView schedules = 1;
    */
@@ -603,7 +601,7 @@ export type ScheduleServiceRunsRequest = Message<"heddle.v1.ScheduleServiceRunsR
   name: string;
 
   /**
-   * Empty: all.
+   * If empty, this filter is not applied.
    *
    * @generated from field: repeated heddle.v1.Fate fates = 2;
    */
@@ -620,7 +618,7 @@ export type ScheduleServiceRunsRequest = Message<"heddle.v1.ScheduleServiceRunsR
   to?: Timestamp | undefined;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 5;
    */
@@ -666,14 +664,14 @@ export const ScheduleServiceRunsResponseSchema: GenMessage<ScheduleServiceRunsRe
  */
 export type ScheduleServicePreviewRequest = Message<"heddle.v1.ScheduleServicePreviewRequest"> & {
   /**
-   * Only cron, zone, start and end must be right. The rest counts for the warnings.
+   * Only `cron`, `zone`, `start` and `end` must be valid. The other fields affect only the warnings.
    *
    * @generated from field: heddle.v1.Schedule schedule = 1;
    */
   schedule?: Schedule | undefined;
 
   /**
-   * 1 to 100. 0: 10.
+   * The maximum number of results to return, 1 to 100. If 0, the default of 10 is used.
    *
    * @generated from field: int32 times = 2;
    */
@@ -721,7 +719,7 @@ export const ScheduleServicePreviewResponseSchema: GenMessage<ScheduleServicePre
  */
 export type ScheduleServiceCalendarRequest = Message<"heddle.v1.ScheduleServiceCalendarRequest"> & {
   /**
-   * Unset: now, and a week later. At most 31 days.
+   * The time range, at most 31 days. `from` defaults to now, and `to` defaults to one week later.
    *
    * @generated from field: google.protobuf.Timestamp from = 1;
    */
@@ -750,7 +748,7 @@ export type CalendarEntry = Message<"heddle.v1.CalendarEntry"> & {
   name: string;
 
   /**
-   * Times in a row of the same hour are one entry: the first, and how many.
+   * Consecutive occurrences in the same hour share one entry. `at` is the first occurrence, and `times` is their count.
    *
    * @generated from field: google.protobuf.Timestamp at = 2;
    */
@@ -774,14 +772,14 @@ export const CalendarEntrySchema: GenMessage<CalendarEntry> = /*@__PURE__*/
  */
 export type ScheduleServiceCalendarResponse = Message<"heddle.v1.ScheduleServiceCalendarResponse"> & {
   /**
-   * By time, at most 5,000.
+   * The entries in chronological order, at most 5,000.
    *
    * @generated from field: repeated heddle.v1.CalendarEntry entries = 1;
    */
   entries: CalendarEntry[];
 
   /**
-   * There are more entries than those given.
+   * True if `entries` was truncated.
    *
    * @generated from field: bool more = 2;
    */
@@ -805,8 +803,8 @@ export type ScheduleServiceTriggerRequest = Message<"heddle.v1.ScheduleServiceTr
   name: string;
 
   /**
-   * UUIDv7 of the run, chosen by the caller, which makes the call safe to
-   * repeat. Empty: the engine chooses.
+   * A UUIDv7 for the run, chosen by the caller, which makes the request idempotent. If empty, the engine generates an
+   * ID.
    *
    * @generated from field: string workflow_id = 2;
    */
@@ -830,7 +828,7 @@ export type ScheduleServiceTriggerResponse = Message<"heddle.v1.ScheduleServiceT
   workflowId: string;
 
   /**
-   * Another run held the unique key: this is that run.
+   * True if another run held the unique key. workflow_id then identifies that run.
    *
    * @generated from field: bool joined = 2;
    */
@@ -854,7 +852,7 @@ export type ScheduleServicePauseRequest = Message<"heddle.v1.ScheduleServicePaus
   name: string;
 
   /**
-   * Why, for the record.
+   * The reason to record for this action.
    *
    * @generated from field: string note = 2;
    */
@@ -891,7 +889,7 @@ export type ScheduleServiceResumeRequest = Message<"heddle.v1.ScheduleServiceRes
   name: string;
 
   /**
-   * Also start the newest time that passed in the pause.
+   * If true, the most recent occurrence during the pause is also started.
    *
    * @generated from field: bool catch_up = 2;
    */
@@ -958,7 +956,7 @@ export type ScheduleServiceBackfillRequest = Message<"heddle.v1.ScheduleServiceB
   name: string;
 
   /**
-   * Times from then on, and before then. Unset: until now.
+   * The time range to backfill, from `from` (inclusive) to `to` (exclusive). `to` defaults to now.
    *
    * @generated from field: google.protobuf.Timestamp from = 2;
    */
@@ -970,15 +968,15 @@ export type ScheduleServiceBackfillRequest = Message<"heddle.v1.ScheduleServiceB
   to?: Timestamp | undefined;
 
   /**
-   * How the runs go beside each other and beside others. Unset: one at a time,
-   * whatever the schedule says.
+   * Controls how the backfilled runs overlap with each other and with the schedule's other runs. If unset, they run one
+   * at a time, regardless of the schedule's own setting.
    *
    * @generated from field: heddle.v1.Overlap overlap = 4;
    */
   overlap: Overlap;
 
   /**
-   * Only count.
+   * If true, the occurrences are counted but not started.
    *
    * @generated from field: bool dry_run = 5;
    */
@@ -997,7 +995,7 @@ export const ScheduleServiceBackfillRequestSchema: GenMessage<ScheduleServiceBac
  */
 export type ScheduleServiceBackfillResponse = Message<"heddle.v1.ScheduleServiceBackfillResponse"> & {
   /**
-   * How many times will start.
+   * The number of occurrences that will start.
    *
    * @generated from field: int32 times = 1;
    */
@@ -1033,7 +1031,7 @@ export const ScheduleServiceStopBackfillRequestSchema: GenMessage<ScheduleServic
  */
 export type ScheduleServiceStopBackfillResponse = Message<"heddle.v1.ScheduleServiceStopBackfillResponse"> & {
   /**
-   * How many times were removed.
+   * The number of occurrences that were removed.
    *
    * @generated from field: int32 times = 1;
    */
@@ -1048,13 +1046,13 @@ export const ScheduleServiceStopBackfillResponseSchema: GenMessage<ScheduleServi
   messageDesc(file_heddle_v1_schedule, 31);
 
 /**
- * Overlap says what happens at a time at which an earlier run still goes on.
+ * Overlap controls what happens when an occurrence is due while an earlier run is still in progress.
  *
  * @generated from enum heddle.v1.Overlap
  */
 export enum Overlap {
   /**
-   * The time is skipped.
+   * The occurrence is skipped.
    *
    * @generated from enum value: OVERLAP_UNSPECIFIED = 0;
    */
@@ -1066,21 +1064,21 @@ export enum Overlap {
   SKIP = 1,
 
   /**
-   * It starts when the earlier runs have ended.
+   * The new run starts after the earlier runs finish.
    *
    * @generated from enum value: OVERLAP_QUEUE = 2;
    */
   QUEUE = 2,
 
   /**
-   * It starts beside them.
+   * The new run starts concurrently with the earlier runs.
    *
    * @generated from enum value: OVERLAP_ALLOW = 3;
    */
   ALLOW = 3,
 
   /**
-   * They are cancelled, and it starts when they have ended.
+   * The earlier runs are cancelled, and the new run starts once they have finished.
    *
    * @generated from enum value: OVERLAP_CANCEL = 4;
    */
@@ -1094,13 +1092,13 @@ export const OverlapSchema: GenEnum<Overlap> = /*@__PURE__*/
   enumDesc(file_heddle_v1_schedule, 0);
 
 /**
- * Missed says what happens to times at which no engine ran.
+ * Missed controls what happens to occurrences that were due while no engine was running.
  *
  * @generated from enum heddle.v1.Missed
  */
 export enum Missed {
   /**
-   * Only the newest one starts.
+   * Only the most recent missed occurrence runs.
    *
    * @generated from enum value: MISSED_UNSPECIFIED = 0;
    */
@@ -1117,7 +1115,7 @@ export enum Missed {
   SKIP = 2,
 
   /**
-   * All of them start, the oldest first, at most 1,000.
+   * All missed occurrences run, oldest first, up to 1,000.
    *
    * @generated from enum value: MISSED_ALL = 3;
    */
@@ -1131,7 +1129,7 @@ export const MissedSchema: GenEnum<Missed> = /*@__PURE__*/
   enumDesc(file_heddle_v1_schedule, 1);
 
 /**
- * Fate is what became of a time.
+ * Fate is the status of a schedule occurrence.
  *
  * @generated from enum heddle.v1.Fate
  */
@@ -1147,28 +1145,28 @@ export enum Fate {
   STARTED = 1,
 
   /**
-   * It starts when an earlier run ends.
+   * The occurrence is waiting for an earlier run to finish.
    *
    * @generated from enum value: FATE_WAITING = 2;
    */
   WAITING = 2,
 
   /**
-   * An earlier run was still going, or too many times waited.
+   * An earlier run was still in progress, or too many occurrences were waiting.
    *
    * @generated from enum value: FATE_SKIPPED = 3;
    */
   SKIPPED = 3,
 
   /**
-   * Another run held its unique key.
+   * No new run started, because another run held the unique key.
    *
    * @generated from enum value: FATE_JOINED = 4;
    */
   JOINED = 4,
 
   /**
-   * No engine ran then, it could only start too late, or the schedule was removed.
+   * No engine was running, the run could not start in time, or the schedule was removed.
    *
    * @generated from enum value: FATE_MISSED = 5;
    */
@@ -1189,15 +1187,15 @@ export const FateSchema: GenEnum<Fate> = /*@__PURE__*/
   enumDesc(file_heddle_v1_schedule, 2);
 
 /**
- * ScheduleService starts work at the times of a clock, and knows what became of
- * every one of them.
+ * ScheduleService manages schedules, which start runs at recurring times. Each time at which a schedule is due is
+ * called an occurrence, and the engine records the status of each occurrence.
  *
  * @generated from service heddle.v1.ScheduleService
  */
 export const ScheduleService: GenService<{
   /**
-   * Put creates a schedule or changes it. All fields are replaced. A change
-   * counts from now on; a pause stays.
+   * Put creates a schedule, or replaces all fields of an existing one. Changes apply to future occurrences. A paused
+   * schedule stays paused.
    *
    * @generated from rpc heddle.v1.ScheduleService.Put
    */
@@ -1207,9 +1205,8 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServicePutResponseSchema;
   },
   /**
-   * Apply makes the schedules of an owner those given: it creates, changes and
-   * deletes, all or nothing. A schedule that it deletes has its pause, runs and
-   * fates again if it is put within 30 days.
+   * Apply atomically creates, updates and deletes an owner's schedules to match the given list. If a schedule that
+   * Apply deleted is recreated within 30 days, its paused state, runs and occurrence history are restored.
    *
    * @generated from rpc heddle.v1.ScheduleService.Apply
    */
@@ -1227,7 +1224,7 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceGetResponseSchema;
   },
   /**
-   * List pages through schedules, by name.
+   * List pages through schedules, sorted by name.
    *
    * @generated from rpc heddle.v1.ScheduleService.List
    */
@@ -1237,7 +1234,7 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceListResponseSchema;
   },
   /**
-   * Runs pages through what became of a schedule's times, newest first.
+   * Runs pages through a schedule's occurrences and their statuses, newest first.
    *
    * @generated from rpc heddle.v1.ScheduleService.Runs
    */
@@ -1247,7 +1244,7 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceRunsResponseSchema;
   },
   /**
-   * Preview returns the coming times of a schedule that need not exist.
+   * Preview returns the upcoming occurrences of a schedule definition. The schedule does not have to exist.
    *
    * @generated from rpc heddle.v1.ScheduleService.Preview
    */
@@ -1257,7 +1254,7 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServicePreviewResponseSchema;
   },
   /**
-   * Calendar returns the coming times of all schedules.
+   * Calendar returns the upcoming occurrences of all schedules.
    *
    * @generated from rpc heddle.v1.ScheduleService.Calendar
    */
@@ -1267,8 +1264,8 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceCalendarResponseSchema;
   },
   /**
-   * Trigger starts a run now, even beside another run and in a pause. It is refused
-   * while a backfilled run holds the unique key of the work.
+   * Trigger starts a run immediately, even if another run is in progress or the schedule is paused. It fails while a
+   * backfilled run holds the unique key of the schedule's work.
    *
    * @generated from rpc heddle.v1.ScheduleService.Trigger
    */
@@ -1278,7 +1275,7 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceTriggerResponseSchema;
   },
   /**
-   * Pause lets the times pass. They have no fate and are not missed.
+   * Pause stops a schedule from starting runs. Occurrences during the pause get no status, and do not count as missed.
    *
    * @generated from rpc heddle.v1.ScheduleService.Pause
    */
@@ -1296,7 +1293,7 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceResumeResponseSchema;
   },
   /**
-   * Delete removes a schedule and what is known of its times. Its runs go on.
+   * Delete removes a schedule and its occurrence history. Runs that have already started continue.
    *
    * @generated from rpc heddle.v1.ScheduleService.Delete
    */
@@ -1306,8 +1303,11 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceDeleteResponseSchema;
   },
   /**
-   * Backfill starts past times that did not run, the oldest first. It refuses several times
-   * if one of them is the nearest to a run that an earlier expression or zone has started.
+   * Backfill starts runs for past occurrences that did not run, oldest first.
+   *
+   * A run that was started under a previous cron expression or time zone covers the nearest occurrence of the current
+   * schedule. Backfill rejects a range that includes a covered occurrence, unless it is the only occurrence in the
+   * range.
    *
    * @generated from rpc heddle.v1.ScheduleService.Backfill
    */
@@ -1317,8 +1317,8 @@ export const ScheduleService: GenService<{
     output: typeof ScheduleServiceBackfillResponseSchema;
   },
   /**
-   * StopBackfill removes the backfilled times that have not started. They count as missed.
-   * Runs that have started continue.
+   * StopBackfill removes the backfilled occurrences that have not started, which then count as missed. Runs that have
+   * already started continue.
    *
    * @generated from rpc heddle.v1.ScheduleService.StopBackfill
    */

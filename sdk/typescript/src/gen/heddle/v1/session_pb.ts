@@ -38,7 +38,7 @@ export type Session = Message<"heddle.v1.Session"> & {
   process: string;
 
   /**
-   * Lost: its jobs are being handed to others.
+   * True if the session was lost, and its jobs are being reassigned to other workers.
    *
    * @generated from field: bool closing = 4;
    */
@@ -50,14 +50,14 @@ export type Session = Message<"heddle.v1.Session"> & {
   draining: boolean;
 
   /**
-   * Jobs it runs now.
+   * The number of jobs that the worker is running.
    *
    * @generated from field: int32 running = 6;
    */
   running: number;
 
   /**
-   * Jobs it takes at once; 0: not known.
+   * The number of jobs that the worker can run concurrently, or 0 if unknown.
    *
    * @generated from field: int32 slots = 7;
    */
@@ -74,7 +74,7 @@ export type Session = Message<"heddle.v1.Session"> & {
   kinds: string[];
 
   /**
-   * Unset if this node is not the leader, or has heard none.
+   * The time since the last heartbeat. Unset if this node is not the leader, or has not received a heartbeat.
    *
    * @generated from field: google.protobuf.Duration heartbeat_age = 10;
    */
@@ -91,7 +91,7 @@ export type Session = Message<"heddle.v1.Session"> & {
   version: string;
 
   /**
-   * Jobs it runs, oldest first, at most 20.
+   * The worker's running jobs, oldest first, at most 20.
    *
    * @generated from field: repeated heddle.v1.Job jobs = 13;
    */
@@ -110,7 +110,7 @@ export const SessionSchema: GenMessage<Session> = /*@__PURE__*/
  */
 export type SessionServiceListRequest = Message<"heddle.v1.SessionServiceListRequest"> & {
   /**
-   * Only this session, with all the jobs it runs (at most 1,000).
+   * If set, only this session is returned, with up to 1,000 of its running jobs.
    *
    * @generated from field: uint64 session = 1;
    */
@@ -172,7 +172,7 @@ export const SessionServiceDrainResponseSchema: GenMessage<SessionServiceDrainRe
   messageDesc(file_heddle_v1_session, 4);
 
 /**
- * SessionService shows the workers.
+ * SessionService lists and drains worker sessions.
  *
  * @generated from service heddle.v1.SessionService
  */
@@ -186,8 +186,7 @@ export const SessionService: GenService<{
     output: typeof SessionServiceListResponseSchema;
   },
   /**
-   * Drain tells a worker to take no more jobs and to stop when those it runs
-   * have ended.
+   * Drain tells a worker to stop accepting jobs, and to shut down once its running jobs finish.
    *
    * @generated from rpc heddle.v1.SessionService.Drain
    */

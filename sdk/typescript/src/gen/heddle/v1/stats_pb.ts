@@ -21,28 +21,28 @@ export const file_heddle_v1_stats: GenFile = /*@__PURE__*/
  */
 export type StatsServiceKindsRequest = Message<"heddle.v1.StatsServiceKindsRequest"> & {
   /**
-   * Length of the periods, 1 to 60. 0: 5. The present minute is added.
+   * The length of each period in minutes, 1 to 60. If 0, the default of 5 is used. The current partial minute is added.
    *
    * @generated from field: int32 minutes = 1;
    */
   minutes: number;
 
   /**
-   * Only the jobs of this queue. Empty: all.
+   * If set, only jobs in this queue are counted.
    *
    * @generated from field: string queue = 2;
    */
   queue: string;
 
   /**
-   * Only the kinds whose names contain this, in any case.
+   * Filters kinds by a case-insensitive substring of their name.
    *
    * @generated from field: string search = 3;
    */
   search: string;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 limit = 4;
    */
@@ -61,14 +61,14 @@ export const StatsServiceKindsRequestSchema: GenMessage<StatsServiceKindsRequest
  */
 export type StatsServiceKindsResponse = Message<"heddle.v1.StatsServiceKindsResponse"> & {
   /**
-   * Those that got slower first, then by their failed attempts, then by all.
+   * Kinds that have slowed down come first. The list is then sorted by failed attempts, and then by total attempts.
    *
    * @generated from field: repeated heddle.v1.KindStats kinds = 1;
    */
   kinds: KindStats[];
 
   /**
-   * How many more there are.
+   * The number of additional kinds that were omitted.
    *
    * @generated from field: int32 more = 2;
    */
@@ -83,7 +83,7 @@ export const StatsServiceKindsResponseSchema: GenMessage<StatsServiceKindsRespon
   messageDesc(file_heddle_v1_stats, 1);
 
 /**
- * KindStats has no period in which no attempt of the kind ended.
+ * KindStats holds the statistics for one job kind. A period is unset if no attempt finished in it.
  *
  * @generated from message heddle.v1.KindStats
  */
@@ -99,8 +99,8 @@ export type KindStats = Message<"heddle.v1.KindStats"> & {
   now?: KindPeriod | undefined;
 
   /**
-   * An hour earlier. If no attempt ended then, it begins with the first one
-   * that has ended since, and may be shorter.
+   * The period one hour earlier. If no attempt finished then, the period instead starts at the next finished attempt,
+   * and may be shorter.
    *
    * @generated from field: heddle.v1.KindPeriod hour_earlier = 3;
    */
@@ -112,9 +112,9 @@ export type KindStats = Message<"heddle.v1.KindStats"> & {
   dayEarlier?: KindPeriod | undefined;
 
   /**
-   * How many times as long the attempts run as in an earlier period, if that is
-   * at least twice as long and 10 ms more. Otherwise 0. Medians count from 3
-   * attempts in both periods, the 95th percentiles from 20.
+   * The factor by which attempts have slowed down compared with an earlier period. It is 0 unless they take at least
+   * twice as long and at least 10 ms longer. Medians are compared if both periods have at least 3 attempts, and 95th
+   * percentiles if both have at least 20.
    *
    * @generated from field: double slower = 5;
    */
@@ -133,14 +133,14 @@ export const KindStatsSchema: GenMessage<KindStats> = /*@__PURE__*/
  */
 export type KindPeriod = Message<"heddle.v1.KindPeriod"> & {
   /**
-   * The first minute in which an attempt ended.
+   * The first minute in which an attempt finished.
    *
    * @generated from field: google.protobuf.Timestamp from = 1;
    */
   from?: Timestamp | undefined;
 
   /**
-   * Attempts. A failed one was its job's last; a retried one failed, and was not.
+   * Attempt counts. A failure counts as `failed` if it was the job's last attempt, and otherwise as `retried`.
    *
    * @generated from field: int64 succeeded = 2;
    */
@@ -162,8 +162,8 @@ export type KindPeriod = Message<"heddle.v1.KindPeriod"> & {
   cancelled: bigint;
 
   /**
-   * The median and the 95th percentile of how long attempts waited once they
-   * were due, and of how long they ran. They may be 6% off. Unset: not known.
+   * The median and 95th percentile of the attempts' queue wait time (measured from when they were due) and run time.
+   * The values are accurate to within 6%, and are unset if unknown.
    *
    * @generated from field: google.protobuf.Duration wait_p50 = 6;
    */
@@ -197,7 +197,7 @@ export const KindPeriodSchema: GenMessage<KindPeriod> = /*@__PURE__*/
  */
 export type StatsServiceHistoryRequest = Message<"heddle.v1.StatsServiceHistoryRequest"> & {
   /**
-   * Both unset: the last 24 hours. At most 366 days.
+   * The time range, at most 366 days. If both fields are unset, it is the last 24 hours.
    *
    * @generated from field: google.protobuf.Timestamp from = 1;
    */
@@ -209,7 +209,7 @@ export type StatsServiceHistoryRequest = Message<"heddle.v1.StatsServiceHistoryR
   to?: Timestamp | undefined;
 
   /**
-   * Largest number of points to return, 1 to 2000. 0: 300.
+   * The maximum number of points to return, 1 to 2000. If 0, the default of 300 is used.
    *
    * @generated from field: int32 points = 3;
    */
@@ -246,8 +246,7 @@ export type StatsServiceHistoryResponse = Message<"heddle.v1.StatsServiceHistory
   points: Minute[];
 
   /**
-   * Width of a point in minutes. Points that begin more than two days ago are
-   * of whole hours.
+   * The width of each point in minutes. Points that start more than two days ago cover whole hours.
    *
    * @generated from field: int32 width_minutes = 2;
    */
@@ -276,7 +275,7 @@ export type StatsServiceFailuresRequest = Message<"heddle.v1.StatsServiceFailure
   queue: string;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 limit = 3;
    */
@@ -300,7 +299,7 @@ export type StatsServiceFailuresResponse = Message<"heddle.v1.StatsServiceFailur
   groups: FailureGroup[];
 
   /**
-   * How far back the search got, if it ran out of its budget.
+   * How far back the search reached, if it stopped at its scan limit.
    *
    * @generated from field: google.protobuf.Timestamp searched_back_to = 2;
    */
@@ -337,14 +336,14 @@ export type DatabaseTable = Message<"heddle.v1.DatabaseTable"> & {
   name: string;
 
   /**
-   * With its indexes, of all days.
+   * The table's size, including its indexes and all daily partitions.
    *
    * @generated from field: int64 bytes = 2;
    */
   bytes: bigint;
 
   /**
-   * Estimated.
+   * The estimated row count.
    *
    * @generated from field: int64 rows = 3;
    */
@@ -383,9 +382,8 @@ export type StatsServiceDatabaseResponse = Message<"heddle.v1.StatsServiceDataba
   bytes: bigint;
 
   /**
-   * Age of the oldest open transaction of this database, and what it runs or ran
-   * last; unset: there is none. It keeps dead rows from being cleared away.
-   * Prepared transactions count too.
+   * The age of the oldest open transaction in this database, and its current or last statement. Unset if there is none.
+   * Prepared transactions are included. An open transaction prevents Postgres from vacuuming dead rows.
    *
    * @generated from field: google.protobuf.Duration oldest_transaction = 5;
    */
@@ -420,8 +418,7 @@ export const StatsServiceDatabaseResponseSchema: GenMessage<StatsServiceDatabase
   messageDesc(file_heddle_v1_stats, 10);
 
 /**
- * StatsService answers from the minutely statistics, which cost the engine a
- * row per minute, queue and kind.
+ * StatsService serves per-minute statistics. The engine stores one row per minute, queue and job kind.
  *
  * @generated from service heddle.v1.StatsService
  */
@@ -445,8 +442,8 @@ export const StatsService: GenService<{
     output: typeof StatsServiceDatabaseResponseSchema;
   },
   /**
-   * Failures groups the failed jobs by kind and error, most frequent first. Jobs
-   * that wait for a retry after a failed attempt count too.
+   * Failures groups failed jobs by kind and error, most frequent first. It includes jobs that are waiting to retry a
+   * failed attempt.
    *
    * @generated from rpc heddle.v1.StatsService.Failures
    */
@@ -456,8 +453,8 @@ export const StatsService: GenService<{
     output: typeof StatsServiceFailuresResponseSchema;
   },
   /**
-   * Kinds tells for each kind how many attempts ended in the last minutes and
-   * how long they took, beside an hour and a day earlier.
+   * Kinds returns the number and duration of recently finished attempts for each job kind, along with the same figures
+   * from an hour and a day earlier.
    *
    * @generated from rpc heddle.v1.StatsService.Kinds
    */

@@ -35,22 +35,21 @@ export type OpenSessionRequest = Message<"heddle.v1.OpenSessionRequest"> & {
   version: string;
 
   /**
-   * Jobs it takes at once, at least 1.
+   * The number of jobs that the worker runs concurrently, at least 1.
    *
    * @generated from field: int32 slots = 3;
    */
   slots: number;
 
   /**
-   * Random id of the worker process, by which the engine recognizes a process
-   * that opens another session.
+   * A random ID for the worker process, which lets the engine recognize the process if it opens another session.
    *
    * @generated from field: string process = 4;
    */
   process: string;
 
   /**
-   * Asks for a longer ttl than the engine's, of at most an hour. The answer says which one counts.
+   * Requests a session TTL longer than the engine's default, up to one hour. The response has the effective TTL.
    *
    * @generated from field: google.protobuf.Duration ttl = 75;
    */
@@ -74,7 +73,7 @@ export type OpenSessionResponse = Message<"heddle.v1.OpenSessionResponse"> & {
   session: bigint;
 
   /**
-   * A session whose last answered heartbeat is older is closed.
+   * The session's time to live. The session is closed if its last acknowledged heartbeat is older than this.
    *
    * @generated from field: google.protobuf.Duration ttl = 2;
    */
@@ -86,7 +85,7 @@ export type OpenSessionResponse = Message<"heddle.v1.OpenSessionResponse"> & {
   epoch: bigint;
 
   /**
-   * API address of the leader; empty: this one.
+   * The leader's API address. Empty if the responding engine is the leader.
    *
    * @generated from field: string leader = 4;
    */
@@ -110,7 +109,8 @@ export type QueueWeight = Message<"heddle.v1.QueueWeight"> & {
   queue: string;
 
   /**
-   * 0 on all: strictly in order. Else at least 1.
+   * The queue's relative weight. If all weights are 0, the queues are polled in strict order. Otherwise, each weight
+   * must be at least 1.
    *
    * @generated from field: int32 weight = 2;
    */
@@ -158,15 +158,15 @@ export type PollRequest = Message<"heddle.v1.PollRequest"> & {
   kinds: string[];
 
   /**
-   * How long to wait for the first job. 0: 30 s; at most 60 s.
+   * How long to wait for the first job, at most 60 s. If 0, the poll waits for 30 s.
    *
    * @generated from field: google.protobuf.Duration wait = 6;
    */
   wait?: Duration | undefined;
 
   /**
-   * Narrows the poll to some of its kinds. Polls for rounds and for jobs can be open side by side.
-   * An older engine refuses this field in JSON, and ignores it in binary protobuf.
+   * Restricts the poll to jobs or to flow replays. A worker can have polls of both types open concurrently. Older
+   * engines reject this field in JSON, and ignore it in binary protobuf.
    *
    * @generated from field: heddle.v1.PollFor only = 7;
    */
@@ -195,7 +195,7 @@ export type PollResponse = Message<"heddle.v1.PollResponse"> & {
   leases: Lease[];
 
   /**
-   * For flows that need not call ReadCalls: as in FlowState.
+   * The same values as in FlowState, for replays that can skip ReadCalls.
    *
    * @generated from field: int64 now_us = 3;
    */
@@ -217,22 +217,24 @@ export type PollResponse = Message<"heddle.v1.PollResponse"> & {
   together: boolean;
 
   /**
-   * The engine hides payloads from viewers, who do see errors. So the errors of these jobs should quote no payload.
+   * True if the engine hides payloads from viewers. Viewers can still see errors, so job errors should not include
+   * payload data.
    *
    * @generated from field: bool hides_payloads = 6;
    */
   hidesPayloads: boolean;
 
   /**
-   * The revision of this protocol that all engines which may lead know. Some fields say which revision they need.
-   * An older engine refuses such a field in JSON, and ignores it in binary protobuf.
+   * The protocol revision supported by every engine that can become the leader. Some fields document a minimum
+   * revision. Older engines reject those fields in JSON, and ignore them in binary protobuf.
    *
    * @generated from field: int32 revision = 75;
    */
   revision: number;
 
   /**
-   * For some of the flows whose last reports in this session had next_read, in the order of their leases.
+   * Prefetched flow states, in lease order. The engine may include a flow's state if the flow's last report in this
+   * session set next_read.
    *
    * @generated from field: repeated heddle.v1.LeasedState states = 8;
    */
@@ -247,7 +249,8 @@ export const PollResponseSchema: GenMessage<PollResponse> = /*@__PURE__*/
   messageDesc(file_heddle_v1_worker, 4);
 
 /**
- * LeasedState saves a round its first ReadCalls, if that would have asked for the same calls.
+ * LeasedState is a prefetched flow state. A replay can skip its first ReadCalls request if that request would match
+ * `read`.
  *
  * @generated from message heddle.v1.LeasedState
  */
@@ -278,7 +281,7 @@ export const LeasedStateSchema: GenMessage<LeasedState> = /*@__PURE__*/
   messageDesc(file_heddle_v1_worker, 5);
 
 /**
- * Lease is a granted job.
+ * Lease is a job that the engine has assigned to a worker.
  *
  * @generated from message heddle.v1.Lease
  */
@@ -348,7 +351,7 @@ export type Lease = Message<"heddle.v1.Lease"> & {
   createdUs: bigint;
 
   /**
-   * Whether the job is alone in its workflow.
+   * Whether the job is the only node in its workflow.
    *
    * @generated from field: bool lone = 13;
    */
@@ -360,7 +363,7 @@ export type Lease = Message<"heddle.v1.Lease"> & {
   priority: number;
 
   /**
-   * Time left until the deadline over all attempts. Unset: none.
+   * The time remaining until the job's deadline, which covers all attempts. Unset if there is no deadline.
    *
    * @generated from field: google.protobuf.Duration deadline_in = 15;
    */
@@ -374,22 +377,22 @@ export type Lease = Message<"heddle.v1.Lease"> & {
   runAtUs: bigint;
 
   /**
-   * What the job names that it uses.
+   * The resources that the job declares; see JobSpec.uses.
    *
    * @generated from field: repeated string uses = 19;
    */
   uses: string[];
 
   /**
-   * The job is a flow. Its timeouts apply to each step, and the engine watches its deadline.
+   * True if the job is a flow. A flow's timeouts apply to each step, and the engine enforces its deadline.
    *
    * @generated from field: bool flow = 20;
    */
   flow: boolean;
 
   /**
-   * The job has never run, so ReadSteps and ReadCalls would find no steps and no calls. A flow may have mail.
-   * If unset, nothing is known.
+   * True if the job has never run, so it has no steps or calls to load with ReadSteps or ReadCalls. A flow may already
+   * have messages. If false, the job may or may not have run.
    *
    * @generated from field: bool first = 21;
    */
@@ -438,23 +441,23 @@ export type AttemptReport = Message<"heddle.v1.AttemptReport"> & {
   error: string;
 
   /**
-   * What programs recognize the error by: up to 16 codes, each of 1 to 200 bytes without control characters.
-   * The engine adds "heddle.timeout" if a time limit has ended the work. Needs PollResponse.together.
+   * Machine-readable codes that identify the error: up to 16 codes, each of 1 to 200 bytes without control characters.
+   * The engine adds "heddle.timeout" if the work exceeded a time limit. Needs PollResponse.together.
    *
    * @generated from field: repeated string error_codes = 55;
    */
   errorCodes: string[];
 
   /**
-   * Delay before the next attempt (failed: overrides the policy; snoozed).
+   * The delay before the next attempt of a snoozed or failed job. For a failed job, it overrides the retry policy's
+   * backoff.
    *
    * @generated from field: google.protobuf.Duration after = 7;
    */
   after?: Duration | undefined;
 
   /**
-   * How long the handler ran, and how long ago it ended, by the worker's
-   * monotonic clock.
+   * How long the handler ran, and how long ago it returned, in microseconds on the worker's monotonic clock.
    *
    * @generated from field: int64 ran_us = 8;
    */
@@ -466,107 +469,113 @@ export type AttemptReport = Message<"heddle.v1.AttemptReport"> & {
   endedUsAgo: bigint;
 
   /**
-   * Graph that continues the workflow, committed with the success. Its nodes may wait
-   * for nodes of the workflow, by their path from the root.
+   * A graph to append to the workflow, committed atomically with the job's success. Its nodes can depend on existing
+   * nodes, identified by their paths from the root.
    *
    * @generated from field: heddle.v1.Graph then = 10;
    */
   then?: Graph | undefined;
 
   /**
-   * With ENDING_SNOOZED: a resource that turned the job away. If the job uses it, it is
-   * closed to all jobs for as long as `after` says, and this job goes behind the others.
+   * The resource that throttled the job, for ENDING_SNOOZED. If the job uses this resource, the engine closes the
+   * resource to all jobs for the duration in `after`, and requeues this job behind the others.
    *
    * @generated from field: string throttled = 11;
    */
   throttled: string;
 
   /**
-   * The attempt has read or stored steps.
+   * True if the attempt read or stored steps.
    *
    * @generated from field: bool steps = 12;
    */
   steps: boolean;
 
   /**
-   * The attempt has tried to finish the job in a transaction of its own. If that has
-   * committed, the job ends with the result from there, whatever this report says.
+   * True if the handler tried to complete the job in its own database transaction. If that transaction committed, the
+   * job finishes with the committed result, regardless of this report.
    *
    * @generated from field: bool done = 13;
    */
   done: boolean;
 
   /**
-   * What the round of a flow stores with its end. Without it, a failure never ends a flow.
+   * The changes to store at the end of a flow's replay. A failure that is reported without `round` never makes the flow
+   * fail.
    *
    * @generated from field: heddle.v1.Round round = 14;
    */
   round?: Round | undefined;
 
   /**
-   * Work was under way, and nobody knows how it ended: the stop of its worker has interrupted
-   * the handler, or the answer of a flow's step was not stored.
+   * True if work was interrupted and its outcome is unknown: either a worker shutdown interrupted the handler, or a
+   * flow step's result was not stored.
    *
    * @generated from field: bool cut_off = 15;
    */
   cutOff: boolean;
 
   /**
-   * With a failure of a flow that has no round: how many undo functions the function had registered.
+   * The number of undo functions that the flow function had registered. Set it when reporting a flow failure without
+   * `round`.
    *
    * @generated from field: optional int32 undos = 16;
    */
   undos?: number | undefined;
 
   /**
-   * The result as JSON text, instead of result. This and the next three need PollResponse.revision 1.
+   * The result as JSON text, as an alternative to `result`. This field and the next three need PollResponse.revision 1.
    *
    * @generated from field: string result_json = 75;
    */
   resultJson: string;
 
   /**
-   * If the result is too large, the engine stores {"heddle_no_result": "<why>"} instead of refusing the report.
+   * If true and the result is too large, the engine stores {"heddle_no_result": "<why>"} instead of rejecting the
+   * report.
    *
    * @generated from field: bool replace_large_result = 76;
    */
   replaceLargeResult: boolean;
 
   /**
-   * With ENDING_SUCCEEDED, instead of a result: why the worker cannot send it. The engine stores that in the same form.
+   * The reason why the worker cannot send the result. Use it with ENDING_SUCCEEDED, instead of a result. The engine
+   * stores it as {"heddle_no_result": "<why>"}.
    *
    * @generated from field: string no_result = 77;
    */
   noResult: string;
 
   /**
-   * With ENDING_FAILED and a round: Call.tries of the step that has failed. Unless after is set, the flow
-   * waits as long as its retry policy says for that many failures.
+   * The failed step's Call.tries, for ENDING_FAILED with `round`. Unless `after` is set, the engine computes the
+   * backoff from this count and the flow's retry policy.
    *
    * @generated from field: int32 step_tries = 78;
    */
   stepTries: number;
 
   /**
-   * With ENDING_PARKED: the calls that this worker will read if it gets the next round; the lease stays unset. The engine
-   * may then send the state with that lease. It implies knows_since and knows_error_codes. An older engine refuses this
-   * field in JSON, and ignores it in binary protobuf.
+   * The calls that this worker will need if it runs the flow's next replay, for ENDING_PARKED. The engine may then send
+   * the flow's state along with the next lease. Leave FlowRead.lease unset. This field implies knows_since and
+   * knows_error_codes. Older engines reject this field in JSON, and ignore it in binary protobuf.
    *
    * @generated from field: heddle.v1.FlowRead next_read = 79;
    */
   nextRead?: FlowRead | undefined;
 
   /**
-   * With ENDING_SUCCEEDED and a round: a call has failed, and the function has never read its answer. The engine lists
-   * that as a problem. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+   * True if a call failed and the flow function never read its result. Use it with ENDING_SUCCEEDED and `round`. The
+   * engine lists the unread failure as a problem. Older engines reject this field in JSON, and ignore it in binary
+   * protobuf.
    *
    * @generated from field: bool has_unread_failure = 80;
    */
   hasUnreadFailure: boolean;
 
   /**
-   * error_codes has every "heddle." code that applies (see docs/protocol.md). If false, the engine infers them from the
-   * phrases that workers before 0.7.0 put in the error. An older engine refuses this field in JSON, and ignores it in binary protobuf.
+   * True if error_codes includes every applicable "heddle." code; see docs/protocol.md. If false, the engine infers
+   * these codes from the phrases that workers before 0.7.0 put in the error message. Older engines reject this field in
+   * JSON, and ignore it in binary protobuf.
    *
    * @generated from field: bool error_codes_complete = 81;
    */
@@ -607,7 +616,7 @@ export const ReportRequestSchema: GenMessage<ReportRequest> = /*@__PURE__*/
  */
 export type ReportResponse = Message<"heddle.v1.ReportResponse"> & {
   /**
-   * One for each report, in their order.
+   * One status per report, in request order.
    *
    * @generated from field: repeated heddle.v1.ReportStatus statuses = 3;
    */
@@ -619,7 +628,7 @@ export type ReportResponse = Message<"heddle.v1.ReportResponse"> & {
   epoch: bigint;
 
   /**
-   * Why, for reports that are not done.
+   * The reasons for statuses other than REPORT_STATUS_DONE.
    *
    * @generated from field: repeated heddle.v1.ReportReason reasons = 4;
    */
@@ -638,7 +647,7 @@ export const ReportResponseSchema: GenMessage<ReportResponse> = /*@__PURE__*/
  */
 export type ReportReason = Message<"heddle.v1.ReportReason"> & {
   /**
-   * The place of the report in the request, from 0.
+   * The zero-based index of the report in the request.
    *
    * @generated from field: int32 report = 1;
    */
@@ -694,28 +703,28 @@ export type HeartbeatRequest = Message<"heddle.v1.HeartbeatRequest"> & {
   session: bigint;
 
   /**
-   * All polls up to this number are closed on the worker's side.
+   * The worker has closed all polls up to this number, and will accept no more jobs from them.
    *
    * @generated from field: uint64 polls_closed = 2;
    */
   pollsClosed: bigint;
 
   /**
-   * Leases held: running, or with a report not yet acknowledged.
+   * The leases that the worker holds, for jobs that are running or whose reports are not yet acknowledged.
    *
    * @generated from field: repeated heddle.v1.HeldLease held = 3;
    */
   held: HeldLease[];
 
   /**
-   * How long to wait for commands. 0: answer at once.
+   * How long to wait for commands. If 0, the engine responds immediately.
    *
    * @generated from field: google.protobuf.Duration wait = 4;
    */
   wait?: Duration | undefined;
 
   /**
-   * Number of the newest command batch the worker has carried out.
+   * The sequence number of the latest commands that the worker has applied; see HeartbeatResponse.commands.
    *
    * @generated from field: uint64 commands_seen = 5;
    */
@@ -746,28 +755,29 @@ export type HeartbeatResponse = Message<"heddle.v1.HeartbeatResponse"> & {
   cancel: HeldLease[];
 
   /**
-   * Leases that the engine no longer knows: cancel with ErrLeaseLost.
+   * Leases that the engine no longer recognizes. Cancel their handlers with ErrLeaseLost.
    *
    * @generated from field: repeated heddle.v1.HeldLease lost = 3;
    */
   lost: HeldLease[];
 
   /**
-   * Take no more jobs; stop when the running ones have ended.
+   * If true, the worker must stop polling, and shut down once its running jobs finish.
    *
    * @generated from field: bool drain = 4;
    */
   drain: boolean;
 
   /**
-   * The session is gone: open a new one. A heartbeat that waits during CloseSession gets this too.
+   * If true, the session no longer exists, and the worker must open a new one. Also set for a heartbeat that is pending
+   * when CloseSession is called.
    *
    * @generated from field: bool reopen = 5;
    */
   reopen: boolean;
 
   /**
-   * Number of this answer's commands, for commands_seen.
+   * The sequence number of the commands in this response. Acknowledge it in commands_seen.
    *
    * @generated from field: uint64 commands = 6;
    */
@@ -779,7 +789,8 @@ export type HeartbeatResponse = Message<"heddle.v1.HeartbeatResponse"> & {
   ttl?: Duration | undefined;
 
   /**
-   * What is wrong with entries of held. Such a heartbeat keeps the session alive, but closes no polls.
+   * Errors for invalid entries in `held`. A heartbeat with invalid entries keeps the session alive, but does not close
+   * any polls.
    *
    * @generated from field: repeated heddle.v1.ReportReason reasons = 75;
    */
@@ -843,7 +854,7 @@ export type ReadStepsRequest = Message<"heddle.v1.ReadStepsRequest"> & {
   lease?: HeldLease | undefined;
 
   /**
-   * Continue behind the step of this name.
+   * For pagination, the name of the last step on the previous page.
    *
    * @generated from field: string after = 3;
    */
@@ -862,22 +873,22 @@ export const ReadStepsRequestSchema: GenMessage<ReadStepsRequest> = /*@__PURE__*
  */
 export type ReadStepsResponse = Message<"heddle.v1.ReadStepsResponse"> & {
   /**
-   * In the order of their names.
+   * The steps, sorted by name.
    *
    * @generated from field: repeated heddle.v1.StoredStep steps = 1;
    */
   steps: StoredStep[];
 
   /**
-   * There are more: ask again, after the last name.
+   * True if there are more steps. To get them, repeat the request with `after` set to the last step's name.
    *
    * @generated from field: bool more = 2;
    */
   more: boolean;
 
   /**
-   * How often the job has begun anew. It is part of the key under which a handler
-   * finishes the job in its own transaction.
+   * The number of times that the job has been restarted. It is part of the key that a handler uses to complete the job
+   * in its own transaction.
    *
    * @generated from field: int32 life = 3;
    */
@@ -896,8 +907,8 @@ export const ReadStepsResponseSchema: GenMessage<ReadStepsResponse> = /*@__PURE_
  */
 export type StoredStep = Message<"heddle.v1.StoredStep"> & {
   /**
-   * 1 to 200 bytes, unique in the job. U+0015 before the name marks a step that has
-   * failed for good. A retry by hand forgets it, unless a later step has succeeded.
+   * The step name, 1 to 200 bytes and unique within the job. The prefix U+0015 marks a step that failed permanently. A
+   * manual retry discards a failed step, unless a later step succeeded.
    *
    * @generated from field: string name = 1;
    */
@@ -926,7 +937,7 @@ export type StoreStepsRequest = Message<"heddle.v1.StoreStepsRequest"> & {
   session: bigint;
 
   /**
-   * At most 10,000 in one job, with 16 MiB in all.
+   * The steps to store. A job can have at most 10,000 steps, totaling 16 MiB.
    *
    * @generated from field: repeated heddle.v1.StepResult steps = 2;
    */
@@ -962,7 +973,7 @@ export type StepResult = Message<"heddle.v1.StepResult"> & {
   ranUs: bigint;
 
   /**
-   * As in AttemptReport. The answer then has the replacement in earlier.
+   * As in AttemptReport. The replacement value is returned in StoreStepsResponse.earlier.
    *
    * @generated from field: bool replace_large_result = 75;
    */
@@ -981,22 +992,22 @@ export const StepResultSchema: GenMessage<StepResult> = /*@__PURE__*/
  */
 export type StoreStepsResponse = Message<"heddle.v1.StoreStepsResponse"> & {
   /**
-   * One for each step, in their order.
+   * One status per step, in request order.
    *
    * @generated from field: repeated heddle.v1.ReportStatus statuses = 1;
    */
   statuses: ReportStatus[];
 
   /**
-   * Why, for steps that are not done. The place in "report" is that of the step.
+   * The reasons for statuses other than REPORT_STATUS_DONE. ReportReason.report is the step's index.
    *
    * @generated from field: repeated heddle.v1.ReportReason reasons = 2;
    */
   reasons: ReportReason[];
 
   /**
-   * Steps that another attempt has stored with another result, which counts. It was
-   * given up before it learned that.
+   * Steps for which another attempt already stored a different result. The stored result takes precedence. This happens
+   * if the other attempt was abandoned before it learned that its write succeeded.
    *
    * @generated from field: repeated heddle.v1.EarlierStep earlier = 3;
    */
@@ -1015,7 +1026,7 @@ export const StoreStepsResponseSchema: GenMessage<StoreStepsResponse> = /*@__PUR
  */
 export type EarlierStep = Message<"heddle.v1.EarlierStep"> & {
   /**
-   * The place of the step in the request, from 0.
+   * The zero-based index of the step in the request.
    *
    * @generated from field: int32 step = 1;
    */
@@ -1049,7 +1060,7 @@ export type ReadCallsRequest = Message<"heddle.v1.ReadCallsRequest"> & {
   lease?: HeldLease | undefined;
 
   /**
-   * The place of the first call to return.
+   * The index (Call.place) of the first call to return.
    *
    * @generated from field: int32 from = 3;
    */
@@ -1063,30 +1074,32 @@ export type ReadCallsRequest = Message<"heddle.v1.ReadCallsRequest"> & {
   path: boolean;
 
   /**
-   * The worker knows CALL_TYPE_SINCE. Otherwise it does not get the calls of a flow that has one.
+   * True if the worker supports CALL_TYPE_SINCE. If false, the worker cannot read a history that contains such a call.
    *
    * @generated from field: bool knows_since = 5;
    */
   knowsSince: boolean;
 
   /**
-   * The worker knows the codes of errors. Otherwise it does not get the calls of a flow that has CallNotes.found_timeout.
+   * True if the worker supports error codes. If false, the worker cannot read a history that contains
+   * CallNotes.found_timeout.
    *
    * @generated from field: bool knows_error_codes = 55;
    */
   knowsErrorCodes: boolean;
 
   /**
-   * Places before from, in rising order, whose calls are returned too. They come first. If this is set, even without
-   * places, FlowState.rejected and unbound leave out the calls that were not asked for. An older engine ignores it.
+   * The indexes of additional calls to return, in ascending order and less than `from`. These calls come first in the
+   * response. If this field is set, even to an empty list, FlowState.rejected and FlowState.unbound cover only the
+   * requested calls. Older engines ignore this field.
    *
    * @generated from field: heddle.v1.Places earlier = 70;
    */
   earlier?: Places | undefined;
 
   /**
-   * More flows of this session to read in the same call, at most 1,000. They need knows_since and knows_error_codes.
-   * An older engine ignores them.
+   * Additional flows leased by this session to read in the same request, at most 1,000. Needs knows_since and
+   * knows_error_codes. Older engines ignore this field.
    *
    * @generated from field: repeated heddle.v1.FlowRead others = 75;
    */
@@ -1163,14 +1176,15 @@ export type ReadCallsResponse = Message<"heddle.v1.ReadCallsResponse"> & {
   state?: FlowState | undefined;
 
   /**
-   * Unset: the flow or a batch around it has no name.
+   * The flow's path. Unset if the flow or an enclosing batch has no name.
    *
    * @generated from field: optional string path = 2;
    */
   path?: string | undefined;
 
   /**
-   * Of several flows, the engine may leave out any, even the first. The worker then reads that one alone.
+   * The states of the additional flows. When a request reads several flows, the engine may omit any of them, including
+   * the first. Read each omitted flow in a separate request.
    *
    * @generated from field: repeated heddle.v1.OtherFlowState others = 75;
    */
@@ -1233,7 +1247,7 @@ export const LeasedRoundSchema: GenMessage<LeasedRound> = /*@__PURE__*/
  */
 export type StoreCallsResponse = Message<"heddle.v1.StoreCallsResponse"> & {
   /**
-   * One for each round, in their order.
+   * One entry per round, in request order.
    *
    * @generated from field: repeated heddle.v1.StoredRound rounds = 1;
    */
@@ -1257,23 +1271,23 @@ export type StoredRound = Message<"heddle.v1.StoredRound"> & {
   status: ReportStatus;
 
   /**
-   * Why, if it is not done.
+   * The reason, if the status is not REPORT_STATUS_DONE.
    *
    * @generated from field: string reason = 2;
    */
   reason: string;
 
   /**
-   * Nothing was stored, because the flow has had other writes than the round knows of.
-   * The round has to start again. This is also set after a cancel with force. It is not set if the
-   * round repeats the last write, and that has a step or a new child.
+   * True if nothing was stored because the flow's history changed since the replay read it, or the flow was
+   * force-cancelled. The replay must restart. Resending the last write does not set this flag, provided that the write
+   * contains a step or a new child.
    *
    * @generated from field: bool outdated = 3;
    */
   outdated: boolean;
 
   /**
-   * The numbers of the nodes that the calls have got, by their places.
+   * The node numbers assigned to the calls, keyed by call index (Call.place).
    *
    * @generated from field: map<int32, int32> nodes = 4;
    */
@@ -1359,14 +1373,15 @@ export const TellRequestSchema: GenMessage<TellRequest> = /*@__PURE__*/
  */
 export type TellResponse = Message<"heddle.v1.TellResponse"> & {
   /**
-   * All workflows that somebody follows: send what is new of them soon.
+   * The IDs of all workflows that a client is watching. Send their progress and logs promptly.
    *
    * @generated from field: repeated bytes followed = 1;
    */
   followed: Uint8Array[];
 
   /**
-   * Why news were refused. The others are stored. If all are refused, the call fails instead.
+   * The reasons for any rejected `news` entries. The other entries are stored. If all entries are rejected, the request
+   * fails instead.
    *
    * @generated from field: repeated heddle.v1.ReportReason reasons = 75;
    */
@@ -1381,7 +1396,7 @@ export const TellResponseSchema: GenMessage<TellResponse> = /*@__PURE__*/
   messageDesc(file_heddle_v1_worker, 34);
 
 /**
- * JobNews is what one attempt has told since the last time.
+ * JobNews holds an attempt's progress and log lines since its previous update.
  *
  * @generated from message heddle.v1.JobNews
  */
@@ -1404,14 +1419,14 @@ export type JobNews = Message<"heddle.v1.JobNews"> & {
   attempt: number;
 
   /**
-   * Unset: as before.
+   * If unset, the previous value is kept.
    *
    * @generated from field: heddle.v1.JobProgress progress = 4;
    */
   progress?: JobProgress | undefined;
 
   /**
-   * The handler has returned: there is no more progress.
+   * True if the handler has returned, so no more progress updates will follow.
    *
    * @generated from field: bool ended = 5;
    */
@@ -1423,7 +1438,7 @@ export type JobNews = Message<"heddle.v1.JobNews"> & {
   chunks: LogChunk[];
 
   /**
-   * The job may have had attempts before this one.
+   * True if the job may have had earlier attempts.
    *
    * @generated from field: bool again = 7;
    */
@@ -1438,7 +1453,7 @@ export const JobNewsSchema: GenMessage<JobNews> = /*@__PURE__*/
   messageDesc(file_heddle_v1_worker, 35);
 
 /**
- * JobProgress is how far a handler is: done out of total, which is 0 if unknown.
+ * JobProgress reports a handler's progress as `done` out of `total`. `total` is 0 if unknown.
  *
  * @generated from message heddle.v1.JobProgress
  */
@@ -1469,8 +1484,8 @@ export const JobProgressSchema: GenMessage<JobProgress> = /*@__PURE__*/
   messageDesc(file_heddle_v1_worker, 36);
 
 /**
- * LogChunk is lines that an attempt has logged one after the other. An engine keeps the
- * first 100 and the last 900 lines of an attempt.
+ * LogChunk holds consecutive log lines from one attempt. The engine keeps the first 100 and the last 900 lines of each
+ * attempt.
  *
  * @generated from message heddle.v1.LogChunk
  */
@@ -1488,15 +1503,15 @@ export type LogChunk = Message<"heddle.v1.LogChunk"> & {
   last: bigint;
 
   /**
-   * A LogLines message. Engines store it as it is.
+   * An encoded LogLines message, which the engine stores unchanged.
    *
    * @generated from field: bytes lines = 3;
    */
   lines: Uint8Array;
 
   /**
-   * The lines as messages, instead of lines. They are numbered from first, and last may be left out.
-   * Needs PollResponse.revision 1.
+   * The log lines as structured messages, as an alternative to `lines`. They are numbered starting at `first`, and
+   * `last` may be omitted. Needs PollResponse.revision 1.
    *
    * @generated from field: repeated heddle.v1.LogEntry entries = 75;
    */
@@ -1517,7 +1532,7 @@ export const LogChunkSchema: GenMessage<LogChunk> = /*@__PURE__*/
  */
 export type LogEntry = Message<"heddle.v1.LogEntry"> & {
   /**
-   * The engine cuts it to 4 KiB.
+   * The log text, which the engine truncates to 4 KiB.
    *
    * @generated from field: string text = 1;
    */
@@ -1531,7 +1546,7 @@ export type LogEntry = Message<"heddle.v1.LogEntry"> & {
   level: number;
 
   /**
-   * As in StoredLine. 0: when the line arrives.
+   * As in StoredLine. If 0, the line's arrival time is used.
    *
    * @generated from field: int64 at_us = 3;
    */
@@ -1572,7 +1587,7 @@ export type StoredLine = Message<"heddle.v1.StoredLine"> & {
   number: bigint;
 
   /**
-   * When, in microseconds since the Unix epoch, by the worker's clock.
+   * When the line was logged, in microseconds since the Unix epoch on the worker's clock.
    *
    * @generated from field: int64 at_us = 2;
    */
@@ -1615,14 +1630,14 @@ export type LastResultRequest = Message<"heddle.v1.LastResultRequest"> & {
   lease?: HeldLease | undefined;
 
   /**
-   * The kind of the job whose result is wanted. That of a flow begins with "flow:".
+   * The kind of the job whose result to return. Flow kinds start with "flow:".
    *
    * @generated from field: string kind = 3;
    */
   kind: string;
 
   /**
-   * The name of that job. Empty: any.
+   * The name of the job whose result to return. If empty, any name matches.
    *
    * @generated from field: string name = 4;
    */
@@ -1641,14 +1656,14 @@ export const LastResultRequestSchema: GenMessage<LastResultRequest> = /*@__PURE_
  */
 export type LastResultResponse = Message<"heddle.v1.LastResultResponse"> & {
   /**
-   * False: no schedule has started the run, or the schedule was deleted.
+   * False if the run was not started by a schedule, or the schedule was deleted.
    *
    * @generated from field: bool scheduled = 1;
    */
   scheduled: boolean;
 
   /**
-   * The run that has the result. Empty: there is none yet.
+   * The ID of the run that produced the result. Empty if there is no such run yet.
    *
    * @generated from field: string workflow_id = 2;
    */
@@ -1660,7 +1675,7 @@ export type LastResultResponse = Message<"heddle.v1.LastResultResponse"> & {
   result: Uint8Array;
 
   /**
-   * Several jobs of that run fit the request, so there is no result.
+   * True if no result is returned because several jobs in the run match the request.
    *
    * @generated from field: bool ambiguous = 4;
    */
@@ -1679,21 +1694,21 @@ export const LastResultResponseSchema: GenMessage<LastResultResponse> = /*@__PUR
  */
 export enum PollFor {
   /**
-   * All kinds of the poll.
+   * All kinds listed in the poll.
    *
    * @generated from enum value: POLL_FOR_UNSPECIFIED = 0;
    */
   UNSPECIFIED = 0,
 
   /**
-   * The kinds that do not begin with "flow:".
+   * Only job kinds, which do not start with "flow:".
    *
    * @generated from enum value: POLL_FOR_JOBS = 1;
    */
   JOBS = 1,
 
   /**
-   * The kinds that do.
+   * Only flow kinds, which start with "flow:".
    *
    * @generated from enum value: POLL_FOR_ROUNDS = 2;
    */
@@ -1721,21 +1736,21 @@ export enum Ending {
   SUCCEEDED = 1,
 
   /**
-   * Failed; the policy decides on another attempt.
+   * The attempt failed. The retry policy determines whether the job is retried.
    *
    * @generated from enum value: ENDING_FAILED = 2;
    */
   FAILED = 2,
 
   /**
-   * Failed for good.
+   * The job failed permanently.
    *
    * @generated from enum value: ENDING_FAILED_NO_RETRY = 3;
    */
   FAILED_NO_RETRY = 3,
 
   /**
-   * Run again after `after`, uncounted.
+   * The job runs again after the delay in `after`. The attempt is not counted.
    *
    * @generated from enum value: ENDING_SNOOZED = 4;
    */
@@ -1749,28 +1764,29 @@ export enum Ending {
   CANCELLED = 5,
 
   /**
-   * Given back at a graceful stop, uncounted, front of its queue. With cut_off, a job whose policy has one attempt fails instead.
+   * The worker returned the job during a graceful shutdown. The job goes to the front of its queue, and the attempt is
+   * not counted. If cut_off is set and the retry policy allows only one attempt, the job fails instead.
    *
    * @generated from enum value: ENDING_RELEASED = 6;
    */
   RELEASED = 6,
 
   /**
-   * The attempt ran into its timeout; counted like a failure.
+   * The attempt timed out. It counts as a failed attempt.
    *
    * @generated from enum value: ENDING_TIMEOUT = 7;
    */
   TIMEOUT = 7,
 
   /**
-   * The round of a flow is over, and the flow waits. Not counted.
+   * The replay finished, and the flow is suspended while it waits. The attempt is not counted.
    *
    * @generated from enum value: ENDING_PARKED = 8;
    */
   PARKED = 8,
 
   /**
-   * The handler has skipped its job, and error has the reason. Not for a flow. Needs PollResponse.revision 2.
+   * The handler skipped its job, and `error` has the reason. Not allowed for flows. Needs PollResponse.revision 2.
    *
    * @generated from enum value: ENDING_SKIPPED = 9;
    */
@@ -1793,29 +1809,29 @@ export enum ReportStatus {
   UNSPECIFIED = 0,
 
   /**
-   * Durable.
+   * The report is stored durably.
    *
    * @generated from enum value: REPORT_STATUS_DONE = 1;
    */
   DONE = 1,
 
   /**
-   * The lease is gone: drop the result.
+   * The lease is no longer valid. Discard the result.
    *
    * @generated from enum value: REPORT_STATUS_STALE = 2;
    */
   STALE = 2,
 
   /**
-   * Not stored, or not known to be stored yet: send the report again.
+   * The report was not stored, or its storage is not confirmed yet. Resend it.
    *
    * @generated from enum value: REPORT_STATUS_RETRY = 3;
    */
   RETRY = 3,
 
   /**
-   * The report itself is at fault (result too large, graph refused): the
-   * message says why; send another one.
+   * The report is invalid, for example because its result is too large or its graph was rejected. The response has the
+   * reason. Send a corrected report.
    *
    * @generated from enum value: REPORT_STATUS_INVALID = 4;
    */
@@ -1829,8 +1845,8 @@ export const ReportStatusSchema: GenEnum<ReportStatus> = /*@__PURE__*/
   enumDesc(file_heddle_v1_worker, 2);
 
 /**
- * WorkerService is the protocol of worker processes. Here, workflow ids are
- * sent as their 16 bytes.
+ * WorkerService is the protocol between workers and the engine. In this service, workflow IDs are sent as 16-byte
+ * UUIDs.
  *
  * @generated from service heddle.v1.WorkerService
  */
@@ -1844,13 +1860,12 @@ export const WorkerService: GenService<{
     output: typeof OpenSessionResponseSchema;
   },
   /**
-   * Poll waits for jobs. Polls of a session are numbered from 1; an answer
-   * whose number the worker has closed is dropped.
+   * Poll waits for jobs (long polling). The worker numbers a session's polls from 1, and discards the response to any
+   * poll that it has already closed; see HeartbeatRequest.polls_closed.
    *
-   * An answer has at most 4 MiB (4,194,304 bytes) as protobuf, which is what gRPC
-   * clients take by default. So it may have fewer jobs than max_jobs although more
-   * are ready. A single job that is larger comes alone: if you raise the engine's
-   * --max-body above 1 MiB, raise the limit of your client by as much.
+   * A response is limited to 4 MiB (4,194,304 bytes) as protobuf, which is the default receive limit of gRPC clients.
+   * It may therefore have fewer than max_jobs jobs even if more are ready. A job that exceeds this limit is returned on
+   * its own. If you raise the engine's --max-body above 1 MiB, raise your client's limit by the same amount.
    *
    * @generated from rpc heddle.v1.WorkerService.Poll
    */
@@ -1860,8 +1875,7 @@ export const WorkerService: GenService<{
     output: typeof PollResponseSchema;
   },
   /**
-   * Report tells the engine how attempts ended. The answer comes once that is
-   * stored durably.
+   * Report sends the outcomes of attempts to the engine. It returns once they are stored durably.
    *
    * @generated from rpc heddle.v1.WorkerService.Report
    */
@@ -1871,8 +1885,7 @@ export const WorkerService: GenService<{
     output: typeof ReportResponseSchema;
   },
   /**
-   * Heartbeat is one atomic snapshot of what the worker holds. It waits for
-   * commands.
+   * Heartbeat sends an atomic snapshot of the leases that the worker holds, and waits for commands from the engine.
    *
    * @generated from rpc heddle.v1.WorkerService.Heartbeat
    */
@@ -1882,8 +1895,8 @@ export const WorkerService: GenService<{
     output: typeof HeartbeatResponseSchema;
   },
   /**
-   * CloseSession ends the session; leases it still holds go back to the
-   * front of their queues, uncounted.
+   * CloseSession closes a session. Jobs that are still leased return to the front of their queues, and their attempts
+   * are not counted.
    *
    * @generated from rpc heddle.v1.WorkerService.CloseSession
    */
@@ -1893,8 +1906,7 @@ export const WorkerService: GenService<{
     output: typeof CloseSessionResponseSchema;
   },
   /**
-   * ReadSteps returns what earlier attempts of a job have stored. A handler asks
-   * before its first step.
+   * ReadSteps returns the steps that a job's earlier attempts stored. Call it before running a handler's first step.
    *
    * @generated from rpc heddle.v1.WorkerService.ReadSteps
    */
@@ -1904,7 +1916,7 @@ export const WorkerService: GenService<{
     output: typeof ReadStepsResponseSchema;
   },
   /**
-   * LastResult returns a result of the last successful run of the schedule that has started a job's run.
+   * LastResult lets a job in a scheduled run read a result from the same schedule's last successful run.
    *
    * @generated from rpc heddle.v1.WorkerService.LastResult
    */
@@ -1914,8 +1926,7 @@ export const WorkerService: GenService<{
     output: typeof LastResultResponseSchema;
   },
   /**
-   * StoreSteps stores the results of steps, so that the next attempt finds them. The
-   * answer comes once that is durable. Each step may be sent again.
+   * StoreSteps stores step results for later attempts. It returns once they are durable. Resending a step is safe.
    *
    * @generated from rpc heddle.v1.WorkerService.StoreSteps
    */
@@ -1925,7 +1936,7 @@ export const WorkerService: GenService<{
     output: typeof StoreStepsResponseSchema;
   },
   /**
-   * ReadCalls returns the calls and the unread messages of a flow. Each round begins with it.
+   * ReadCalls returns a flow's call history and unread messages. Call it at the start of each replay.
    *
    * @generated from rpc heddle.v1.WorkerService.ReadCalls
    */
@@ -1935,8 +1946,8 @@ export const WorkerService: GenService<{
     output: typeof ReadCallsResponseSchema;
   },
   /**
-   * StoreCalls stores what rounds have gathered, before and after a step. The answer comes
-   * once that is durable.
+   * StoreCalls stores the changes that replays have buffered. Call it before and after a step. It returns once the
+   * changes are durable.
    *
    * @generated from rpc heddle.v1.WorkerService.StoreCalls
    */
@@ -1956,9 +1967,8 @@ export const WorkerService: GenService<{
     output: typeof CancelCallsResponseSchema;
   },
   /**
-   * Tell passes on how far handlers are, and what they have logged. The answer comes
-   * once log lines and the last progress of ended handlers are durable. It may be
-   * repeated.
+   * Tell sends handlers' progress and log lines to the engine. It returns once the log lines and the final progress of
+   * finished handlers are durable. It is safe to retry.
    *
    * @generated from rpc heddle.v1.WorkerService.Tell
    */

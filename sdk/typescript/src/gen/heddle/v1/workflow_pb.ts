@@ -19,14 +19,14 @@ export const file_heddle_v1_workflow: GenFile = /*@__PURE__*/
   fileDesc("ChhoZWRkbGUvdjEvd29ya2Zsb3cucHJvdG8SCWhlZGRsZS52MSKHBAoKU3VibWlzc2lvbhIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEiEKA2pvYhgDIAEoCzISLmhlZGRsZS52MS5Kb2JTcGVjSAASIQoFZ3JhcGgYBCABKAsyEC5oZWRkbGUudjEuR3JhcGhIABIiCgRmbG93GA0gASgLMhIuaGVkZGxlLnYxLkpvYlNwZWNIABIiCgRyb290GAUgASgLMhQuaGVkZGxlLnYxLkJhdGNoU3BlYxIzCgdoZWFkZXJzGAYgAygLMiIuaGVkZGxlLnYxLlN1Ym1pc3Npb24uSGVhZGVyc0VudHJ5Eg4KBnJlcGVhdBgHIAEoCBIqCgZydW5fYXQYCCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg4KBnVuaXF1ZRgJIAEoCRItCgp1bmlxdWVfZm9yGAogASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEioKC29uX2NvbmZsaWN0GAsgASgOMhUuaGVkZGxlLnYxLk9uQ29uZmxpY3QSFwoPZnJlZV9vbl9mYWlsdXJlGAwgASgIEgwKBHRhZ3MYDiADKAkSFgoOdW5pcXVlX2J5X2FyZ3MYRiABKAgaLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCBgoEd29yayI7Cg1TdWJtaXRSZXF1ZXN0EioKC3N1Ym1pc3Npb25zGAEgAygLMhUuaGVkZGxlLnYxLlN1Ym1pc3Npb24iewoMU3VibWl0UmVzdWx0EgoKAmlkGAEgASgJEg8KB2NyZWF0ZWQYAiABKAgSDAoEY29kZRgDIAEoCRIPCgdtZXNzYWdlGAQgASgJEhEKCXN1Ym1pdHRlZBgFIAEoCRIOCgZ1bmlxdWUYBiABKAkSDAoEb3BlbhgHIAEoCCI6Cg5TdWJtaXRSZXNwb25zZRIoCgdyZXN1bHRzGAEgAygLMhcuaGVkZGxlLnYxLlN1Ym1pdFJlc3VsdCJ3ChNTdWJtaXRTdHJlYW1SZXF1ZXN0EicKBmhlYWRlchgBIAEoCzIVLmhlZGRsZS52MS5TdWJtaXNzaW9uSAASIQoFY2h1bmsYAiABKAsyEC5oZWRkbGUudjEuR3JhcGhIABIMCgRsYXN0GAMgASgIQgYKBHBhcnQiZQoUU3VibWl0U3RyZWFtUmVzcG9uc2USCgoCaWQYASABKAkSDwoHY3JlYXRlZBgCIAEoCBINCgVub2RlcxgDIAEoAxIRCglzdWJtaXR0ZWQYBCABKAkSDgoGdW5pcXVlGAUgASgJIoUBCg1BcHBlbmRSZXF1ZXN0EhMKC3dvcmtmbG93X2lkGAEgASgJEg0KBWJhdGNoGAIgASgJEh8KBWdyYXBoGAMgASgLMhAuaGVkZGxlLnYxLkdyYXBoEgsKA2tleRgEIAEoCRIiCgVsZWFzZRgFIAEoCzITLmhlZGRsZS52MS5MZWFzZVJlZiKRAQoRQXBwZW5kUGFydFJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSEQoJdXBsb2FkX2lkGAIgASgJEgwKBHBhcnQYAyABKAUSIgoFbm9kZXMYBCADKAsyEy5oZWRkbGUudjEuTm9kZVNwZWMSIgoFbGVhc2UYBSABKAsyEy5oZWRkbGUudjEuTGVhc2VSZWYiFAoSQXBwZW5kUGFydFJlc3BvbnNlIk0KCExlYXNlUmVmEhMKC3dvcmtmbG93X2lkGAEgASgMEgwKBG5vZGUYAiABKAUSDQoFbGVhc2UYAyABKAQSDwoHc2Vzc2lvbhgEIAEoBCJECg5BcHBlbmRSZXNwb25zZRISCgpmaXJzdF9ub2RlGAEgASgFEg0KBW5vZGVzGAIgASgFEg8KB2NyZWF0ZWQYAyABKAgipAYKCFdvcmtmbG93EgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSHwoFc3RhdGUYAyABKA4yEC5oZWRkbGUudjEuU3RhdGUSDgoGcGF1c2VkGAQgASgIEi4KCmNyZWF0ZWRfYXQYBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVub2RlcxgHIAEoBRIfCgRqb2JzGAggASgLMhEuaGVkZGxlLnYxLkNvdW50cxIiCgdtZW1iZXJzGAkgASgLMhEuaGVkZGxlLnYxLkNvdW50cxIhCgdiYXRjaGVzGAogAygLMhAuaGVkZGxlLnYxLkJhdGNoEgwKBG9wZW4YCyABKAgSDgoGdW5pcXVlGAwgASgJEgwKBGZsb3cYDSABKAgSFAoMY2FuY2VsbGVkX2J5GBQgASgJEhMKC2NhbmNlbF9ub3RlGBUgASgJEgwKBHRhZ3MYDiADKAkSHQoEbWFyaxgWIAEoDjIPLmhlZGRsZS52MS5NYXJrEhMKC21hcmtfcmVhc29uGBcgASgJEhEKCW1hcmtfb3BlbhgYIAEoCBIfCgVzdHVjaxgZIAEoCzIQLmhlZGRsZS52MS5TdHVjaxITCgtzdHVja19mbG93cxgaIAEoBRISCgpvcGVuX21hcmtzGBsgASgFEiUKCHN0YW5kaW5nGBwgASgLMhMuaGVkZGxlLnYxLlN0YW5kaW5nEhEKCWZpcnN0X3J1bhgdIAEoCRIQCghsaXZlX3J1bhgeIAEoCRIOCgZmb3JjZWQYHyABKAgSDQoFZXJyb3IYICABKAkSEQoJZXJyb3Jfam9iGCEgASgJEhAKCGluY29taW5nGCIgASgFEhMKC291dF9vZl9kYXRlGCMgAygFEhkKEW1lbWJlcnNfdG9fdXBkYXRlGCQgASgFEhAKCHNjaGVkdWxlGCUgASgJEi0KCWZpcmVfdGltZRgmIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiiwQKBUJhdGNoEgwKBG5vZGUYASABKAUSDgoGcGFyZW50GAIgASgFEgwKBG5hbWUYAyABKAkSDAoEcGF0aBgEIAEoCRIfCgVzdGF0ZRgFIAEoDjIQLmhlZGRsZS52MS5TdGF0ZRIiCgdtZW1iZXJzGAYgASgLMhEuaGVkZGxlLnYxLkNvdW50cxIMCgRvcGVuGAcgASgIEgwKBGhvbGQYCCABKAgSGQoRdG9sZXJhbmNlX3BlcmNlbnQYCSABKAESFwoPdG9sZXJhbmNlX2NvdW50GAogASgFEi4KCnN0YXJ0ZWRfYXQYCyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglmYWlsX2Zhc3QYDSABKAgSEwoLY29uY3VycmVuY3kYDiABKAUSEwoLZmFpbGVkX2Zhc3QYDyABKAgSDwoHc3RvcHBlZBgQIAEoBRIZChF3YWl0aW5nX2Zvcl9wbGFjZRgRIAEoBRIQCghpbmNvbWluZxgSIAEoBRIRCglwcm9kdWNlcnMYEyABKAUSGAoQZmFpbGVkX3Byb2R1Y2VycxgUIAEoBRIQCghyZXBsYWNlZBgVIAEoBRIYChBhbGxvd2VkX2ZhaWx1cmVzGBYgASgFIjcKCkdldFJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSFAoMd2l0aF93YWl0ZXJzGCggASgIIm4KC0dldFJlc3BvbnNlEiUKCHdvcmtmbG93GAEgASgLMhMuaGVkZGxlLnYxLldvcmtmbG93EiIKB3dhaXRlcnMYKCADKAsyES5oZWRkbGUudjEuV2FpdGVyEhQKDG1vcmVfd2FpdGVycxgpIAEoCCKPAQoGV2FpdGVyEhMKC3dvcmtmbG93X2lkGAEgASgJEhAKCHdvcmtmbG93GAIgASgJEgwKBG5vZGUYAyABKAUSDAoEbmFtZRgEIAEoCRIPCgdibG9ja2VkGAUgASgIEiEKBnRhcmdldBgGIAEoCzIRLmhlZGRsZS52MS5UYXJnZXQSDgoGdW5pcXVlGAcgASgJIh0KC0ZpbmRSZXF1ZXN0Eg4KBnVuaXF1ZRgBIAEoCSIyCgxGaW5kUmVzcG9uc2USEwoLd29ya2Zsb3dfaWQYASABKAkSDQoFaG9sZHMYAiABKAgiQwoPRmluZFJvd3NSZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEcm93cxgCIAMoCRIUCgx3aXRoX2hpc3RvcnkYAyABKAgiYgoQRmluZFJvd3NSZXNwb25zZRIQCghuZXdfcm93cxgBIAMoCRIRCgloYXNfYmVndW4YAiABKAgSEwoLYnVzaWVzdF9kYXkYAyABKAUSFAoMZnJlZWRfZ3JvdXBzGAQgAygJIjsKD0hvbGRSb3dzUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBHJvd3MYAiADKAkSDAoEZnJlZRgDIAEoCCIjChBIb2xkUm93c1Jlc3BvbnNlEg8KB2NoYW5nZWQYASABKAUiLwoORmluZElkc1JlcXVlc3QSDgoGcHJlZml4GAEgASgJEg0KBWxpbWl0GAIgASgFIh4KD0ZpbmRJZHNSZXNwb25zZRILCgNpZHMYASADKAkilAIKC0xpc3RSZXF1ZXN0EiAKBnN0YXRlcxgBIAMoDjIQLmhlZGRsZS52MS5TdGF0ZRIMCgRuYW1lGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoBRISCgpwYWdlX3Rva2VuGAQgASgJEigKBGZyb20YBSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEiYKAnRvGAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ1bmlxdWUYByABKAkSCwoDdGFnGAggASgJEhIKCm5hbWVfc3RhcnQYCSABKAkSEwoLd2hvbGVfZmxvd3MYCiABKAgSFgoOaGlkZV9pbnRlcm5hbHMYHiABKAgihQEKDExpc3RSZXNwb25zZRImCgl3b3JrZmxvd3MYASADKAsyEy5oZWRkbGUudjEuV29ya2Zsb3cSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEjQKEHNlYXJjaGVkX2JhY2tfdG8YAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wInsKDE5vZGVzUmVxdWVzdBITCgt3b3JrZmxvd19pZBgBIAEoCRINCgViYXRjaBgCIAEoCRIgCgZzdGF0ZXMYAyADKA4yEC5oZWRkbGUudjEuU3RhdGUSEQoJcGFnZV9zaXplGAQgASgFEhIKCnBhZ2VfdG9rZW4YBSABKAkiiQEKDU5vZGVzUmVzcG9uc2USHAoEam9icxgBIAMoCzIOLmhlZGRsZS52MS5Kb2ISIQoHYmF0Y2hlcxgCIAMoCzIQLmhlZGRsZS52MS5CYXRjaBIeCgVlZGdlcxgDIAMoCzIPLmhlZGRsZS52MS5FZGdlEhcKD25leHRfcGFnZV90b2tlbhgEIAEoCSIjCgxXYXRjaFJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkiNgoNV2F0Y2hSZXNwb25zZRIlCgh3b3JrZmxvdxgBIAEoCzITLmhlZGRsZS52MS5Xb3JrZmxvdyKAAQoLV2FpdFJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEcGF0aBgCIAEoCRIqCgd0aW1lb3V0GAMgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiIKBWxlYXNlGAQgASgLMhMuaGVkZGxlLnYxLkxlYXNlUmVmIsQBCgxXYWl0UmVzcG9uc2USDQoFZW5kZWQYASABKAgSHwoFc3RhdGUYAiABKA4yEC5oZWRkbGUudjEuU3RhdGUSDgoGcmVzdWx0GAMgASgMEg0KBWVycm9yGAQgASgJEhMKC2Vycm9yX2NvZGVzGDcgAygJEhMKC3Jlc3VsdF9qc29uGAUgASgJEg8KB3JlZnVzZWQYBiABKAgSFAoMY29udGludWVkX2J5GAcgASgJEhQKDG1heV9oYXZlX3J1bhgIIAEoCCJiCg9XYWl0TWFueVJlcXVlc3QSIwoEcnVucxgBIAMoCzIVLmhlZGRsZS52MS5Bd2FpdGVkUnVuEioKB3RpbWVvdXQYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24iMQoKQXdhaXRlZFJ1bhITCgt3b3JrZmxvd19pZBgBIAEoDBIOCgZhZ2VfdXMYAiABKAMiMwoQV2FpdE1hbnlSZXNwb25zZRIfCgRlbmRzGAEgAygLMhEuaGVkZGxlLnYxLlJ1bkVuZCJOCgZSdW5FbmQSDQoFcGxhY2UYASABKAUSEQoJc3VjY2VlZGVkGAIgASgIEhIKCmhhc19yZXN1bHQYAyABKAgSDgoGcmVzdWx0GAQgASgMIlQKDlJlc3VsdHNSZXF1ZXN0EhMKC3dvcmtmbG93X2lkGAEgASgJEhEKCWZyb21fbm9kZRgCIAEoBRIMCgRwYXRoGAMgASgJEgwKBGtpbmQYBCABKAkizwEKBlJlc3VsdBIMCgRub2RlGAEgASgFEgwKBG5hbWUYAiABKAkSIwoHb3V0Y29tZRgDIAEoDjISLmhlZGRsZS52MS5PdXRjb21lEg4KBnJlc3VsdBgEIAEoDBINCgVlcnJvchgFIAEoCRITCgtlcnJvcl9jb2Rlcxg3IAMoCRIMCgRhcmdzGAYgASgMEhMKC3Jlc3VsdF9qc29uGEsgASgJEhEKCWFyZ3NfanNvbhhMIAEoCRIMCgRraW5kGAcgASgJEgwKBHBhdGgYCCABKAkibQoPUmVzdWx0c1Jlc3BvbnNlEiIKB3Jlc3VsdHMYASADKAsyES5oZWRkbGUudjEuUmVzdWx0Eg0KBWJhdGNoGAIgASgIEgwKBGtpbmQYAyABKAkSGQoRaGFzX2lubmVyX2JhdGNoZXMYBCABKAgiZwoSTGlzdFJlc3VsdHNSZXF1ZXN0EhMKC3dvcmtmbG93X2lkGAEgASgJEhEKCWZyb21fbm9kZRgCIAEoBRIMCgRwYXRoGAMgASgJEg0KBWFmdGVyGAQgASgFEgwKBGtpbmQYBSABKAkifwoTTGlzdFJlc3VsdHNSZXNwb25zZRIiCgdyZXN1bHRzGAEgAygLMhEuaGVkZGxlLnYxLlJlc3VsdBINCgViYXRjaBgCIAEoCBIMCgRuZXh0GAMgASgFEgwKBGtpbmQYBCABKAkSGQoRaGFzX2lubmVyX2JhdGNoZXMYBSABKAgiXQoNQ2FuY2VsUmVxdWVzdBITCgt3b3JrZmxvd19pZBgBIAEoCRIMCgRwYXRoGAIgASgJEg0KBWZvcmNlGAMgASgIEgwKBG5vZGUYBCABKAUSDAoEbm90ZRgFIAEoCSI5Cg5DYW5jZWxSZXNwb25zZRIWCg5zdG9wcGluZ19mbG93cxgBIAEoBRIPCgd3YWl0aW5nGAIgASgJIpMBCgxSZXRyeVJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEcGF0aBgCIAEoCRISCgpkb3duc3RyZWFtGAMgASgIEgwKBG5vZGUYBCABKAUSDAoEbm90ZRgFIAEoCRINCgVmcmVzaBgGIAEoCBIRCglmcm9tX2NhbGwYByABKAkSDgoGZXhjZXB0GAggAygFIoMBCgxSZXJ1blJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEcGF0aBgCIAEoCRIMCgRub2RlGAMgASgFEgwKBG5vdGUYBCABKAkSDAoEYXJncxgFIAEoDBIRCglhcmdzX2pzb24YBiABKAkSEwoLb3RoZXJfbm9kZXMYByADKAUiLAoNUmVydW5SZXNwb25zZRIMCgRqb2JzGAEgASgFEg0KBW5vdGVzGAIgAygJIiwKDVJldHJ5UmVzcG9uc2USDAoEam9icxgBIAEoBRINCgVub3RlcxgCIAMoCSKCAQoORGlzbWlzc1JlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEcGF0aBgCIAEoCRIOCgZyZXN1bHQYAyABKAwSDAoEbm90ZRgEIAEoCRIMCgRub2RlGAUgASgFEhMKC3Jlc3VsdF9qc29uGAYgASgJEgwKBHN0ZXAYByABKAkiEQoPRGlzbWlzc1Jlc3BvbnNlIlMKEkRpc21pc3NNYXJrUmVxdWVzdBITCgt3b3JrZmxvd19pZBgBIAEoCRIMCgRwYXRoGAIgASgJEgwKBG5vZGUYAyABKAUSDAoEbm90ZRgEIAEoCSIVChNEaXNtaXNzTWFya1Jlc3BvbnNlIoMBCg1TaWduYWxSZXF1ZXN0EhMKC3dvcmtmbG93X2lkGAEgASgJEgwKBHBhdGgYAiABKAkSDAoEbm9kZRgDIAEoBRIOCgZzaWduYWwYBCABKAkSDQoFdmFsdWUYBSABKAwSEgoKdmFsdWVfanNvbhgGIAEoCRIOCgZyZWplY3QYByABKAkiUwoOU2lnbmFsUmVzcG9uc2USHwoFc3RhdGUYASABKA4yEC5oZWRkbGUudjEuU3RhdGUSDQoFZXJyb3IYAiABKAkSEQoJbm90X3Rha2VuGAMgASgIIsICCgtQb3N0UmVxdWVzdBITCgt3b3JrZmxvd19pZBgBIAEoCRIOCgZ1bmlxdWUYAiABKAkSJAoFc3RhcnQYAyABKAsyFS5oZWRkbGUudjEuU3VibWlzc2lvbhIMCgRwYXRoGAQgASgJEgwKBG5vZGUYCiABKAUSDgoGc2lnbmFsGAUgASgJEg0KBXZhbHVlGAYgASgMEhIKCnZhbHVlX2pzb24YByABKAkSCgoCaWQYCCABKAkSNAoHaGVhZGVycxg8IAMoCzIjLmhlZGRsZS52MS5Qb3N0UmVxdWVzdC5IZWFkZXJzRW50cnkSJwoEd2FpdBgJIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASLdAQoMUG9zdFJlc3BvbnNlEhMKC3dvcmtmbG93X2lkGAEgASgJEg4KBnBvc3RlZBgCIAEoCBIPCgdzdGFydGVkGAMgASgIEiYKBXN0YXRlGAQgASgOMhcuaGVkZGxlLnYxLk1lc3NhZ2VTdGF0ZRINCgVyZXBseRgFIAEoDBISCgpyZXBseV9qc29uGAYgASgJEg0KBWVycm9yGAcgASgJEhMKC2Vycm9yX2NvZGVzGDcgAygJEhIKCmF3YWl0ZWRfYXQYCCABKAkSFAoMYXdhaXRlZF9ub2RlGAkgASgFIkUKEFB1Ymxpc2hlZFJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDgoGdW5pcXVlGAIgASgJEgwKBHBhdGgYAyABKAkiXgoRUHVibGlzaGVkUmVzcG9uc2USEwoLd29ya2Zsb3dfaWQYASABKAkSEQoJcHVibGlzaGVkGAIgASgIEg0KBXN0YXRlGAMgASgMEhIKCnN0YXRlX2pzb24YBCABKAkiTgoNR2l2ZVVwUmVxdWVzdBITCgt3b3JrZmxvd19pZBgBIAEoCRIMCgRwYXRoGAIgASgJEgwKBG5vZGUYAyABKAUSDAoEbm90ZRgEIAEoCSIQCg5HaXZlVXBSZXNwb25zZSJzCg9MZWF2ZU91dFJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDQoFbm9kZXMYAiADKAUSDAoEa2V5cxgDIAMoCRIOCgZyZWFzb24YBCABKAkSDAoEbm90ZRgFIAEoCRIQCghvbmx5X2FzaxgGIAEoCCJKChBMZWF2ZU91dFJlc3BvbnNlEhEKCXN1Y2NlZWRlZBgBIAMoBRIPCgdydW5uaW5nGAIgAygFEhIKCnJlbWVtYmVyZWQYAyADKAkiPgoLU2VhbFJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEcGF0aBgCIAEoCRIMCgRub2RlGAMgASgFIg4KDFNlYWxSZXNwb25zZSIjCgxQYXVzZVJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkiDwoNUGF1c2VSZXNwb25zZSIkCg1SZXN1bWVSZXF1ZXN0EhMKC3dvcmtmbG93X2lkGAEgASgJIhAKDlJlc3VtZVJlc3BvbnNlIjgKDURlbGV0ZVJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSEgoKd2hvbGVfZmxvdxgCIAEoCCIeCg5EZWxldGVSZXNwb25zZRIMCgRydW5zGAEgASgFIpABCg5NZW1iZXJzUmVxdWVzdBITCgt3b3JrZmxvd19pZBgBIAEoCRIRCgltYXhfY2FyZHMYAiABKAUSDQoFZ3JvdXAYAyABKAUSIAoGc3RhdGVzGAQgAygOMhAuaGVkZGxlLnYxLlN0YXRlEhEKCXBhZ2Vfc2l6ZRgFIAEoBRISCgpwYWdlX3Rva2VuGAYgASgJImsKD01lbWJlcnNSZXNwb25zZRIcCgRqb2JzGAEgAygLMg4uaGVkZGxlLnYxLkpvYhIhCgdiYXRjaGVzGAIgAygLMhAuaGVkZGxlLnYxLkJhdGNoEhcKD25leHRfcGFnZV90b2tlbhgDIAEoCSqLAQoKT25Db25mbGljdBIbChdPTl9DT05GTElDVF9VTlNQRUNJRklFRBAAEhQKEE9OX0NPTkZMSUNUX0pPSU4QARIWChJPTl9DT05GTElDVF9SRUZVU0UQAhIXChNPTl9DT05GTElDVF9SRVBMQUNFEAMSGQoVT05fQ09ORkxJQ1RfUlVOX0FHQUlOEAQq0QEKDE1lc3NhZ2VTdGF0ZRIdChlNRVNTQUdFX1NUQVRFX1VOU1BFQ0lGSUVEEAASGQoVTUVTU0FHRV9TVEFURV9XQUlUSU5HEAESGgoWTUVTU0FHRV9TVEFURV9SRUNFSVZFRBACEhkKFU1FU1NBR0VfU1RBVEVfUkVQTElFRBADEhoKFk1FU1NBR0VfU1RBVEVfUkVKRUNURUQQBBIaChZNRVNTQUdFX1NUQVRFX05PX1JFUExZEAUSGAoUTUVTU0FHRV9TVEFURV9VTlJFQUQQBjLIEwoPV29ya2Zsb3dTZXJ2aWNlEj0KBlN1Ym1pdBIYLmhlZGRsZS52MS5TdWJtaXRSZXF1ZXN0GhkuaGVkZGxlLnYxLlN1Ym1pdFJlc3BvbnNlElEKDFN1Ym1pdFN0cmVhbRIeLmhlZGRsZS52MS5TdWJtaXRTdHJlYW1SZXF1ZXN0Gh8uaGVkZGxlLnYxLlN1Ym1pdFN0cmVhbVJlc3BvbnNlKAESPQoGQXBwZW5kEhguaGVkZGxlLnYxLkFwcGVuZFJlcXVlc3QaGS5oZWRkbGUudjEuQXBwZW5kUmVzcG9uc2USSQoKQXBwZW5kUGFydBIcLmhlZGRsZS52MS5BcHBlbmRQYXJ0UmVxdWVzdBodLmhlZGRsZS52MS5BcHBlbmRQYXJ0UmVzcG9uc2USOQoDR2V0EhUuaGVkZGxlLnYxLkdldFJlcXVlc3QaFi5oZWRkbGUudjEuR2V0UmVzcG9uc2UiA5ACARI8CgRGaW5kEhYuaGVkZGxlLnYxLkZpbmRSZXF1ZXN0GhcuaGVkZGxlLnYxLkZpbmRSZXNwb25zZSIDkAIBEkgKCEZpbmRSb3dzEhouaGVkZGxlLnYxLkZpbmRSb3dzUmVxdWVzdBobLmhlZGRsZS52MS5GaW5kUm93c1Jlc3BvbnNlIgOQAgESQwoISG9sZFJvd3MSGi5oZWRkbGUudjEuSG9sZFJvd3NSZXF1ZXN0GhsuaGVkZGxlLnYxLkhvbGRSb3dzUmVzcG9uc2USRQoHRmluZElkcxIZLmhlZGRsZS52MS5GaW5kSWRzUmVxdWVzdBoaLmhlZGRsZS52MS5GaW5kSWRzUmVzcG9uc2UiA5ACARI8CgRMaXN0EhYuaGVkZGxlLnYxLkxpc3RSZXF1ZXN0GhcuaGVkZGxlLnYxLkxpc3RSZXNwb25zZSIDkAIBEj8KBUdyYXBoEhcuaGVkZGxlLnYxLkdyYXBoUmVxdWVzdBoYLmhlZGRsZS52MS5HcmFwaFJlc3BvbnNlIgOQAgESPwoFTm9kZXMSFy5oZWRkbGUudjEuTm9kZXNSZXF1ZXN0GhguaGVkZGxlLnYxLk5vZGVzUmVzcG9uc2UiA5ACARI8CgVXYXRjaBIXLmhlZGRsZS52MS5XYXRjaFJlcXVlc3QaGC5oZWRkbGUudjEuV2F0Y2hSZXNwb25zZTABEjcKBFdhaXQSFi5oZWRkbGUudjEuV2FpdFJlcXVlc3QaFy5oZWRkbGUudjEuV2FpdFJlc3BvbnNlEkMKCFdhaXRNYW55EhouaGVkZGxlLnYxLldhaXRNYW55UmVxdWVzdBobLmhlZGRsZS52MS5XYWl0TWFueVJlc3BvbnNlEkIKB1Jlc3VsdHMSGS5oZWRkbGUudjEuUmVzdWx0c1JlcXVlc3QaGi5oZWRkbGUudjEuUmVzdWx0c1Jlc3BvbnNlMAESUQoLTGlzdFJlc3VsdHMSHS5oZWRkbGUudjEuTGlzdFJlc3VsdHNSZXF1ZXN0Gh4uaGVkZGxlLnYxLkxpc3RSZXN1bHRzUmVzcG9uc2UiA5ACARI9CgZDYW5jZWwSGC5oZWRkbGUudjEuQ2FuY2VsUmVxdWVzdBoZLmhlZGRsZS52MS5DYW5jZWxSZXNwb25zZRI6CgVSZXRyeRIXLmhlZGRsZS52MS5SZXRyeVJlcXVlc3QaGC5oZWRkbGUudjEuUmV0cnlSZXNwb25zZRI6CgVSZXJ1bhIXLmhlZGRsZS52MS5SZXJ1blJlcXVlc3QaGC5oZWRkbGUudjEuUmVydW5SZXNwb25zZRJACgdEaXNtaXNzEhkuaGVkZGxlLnYxLkRpc21pc3NSZXF1ZXN0GhouaGVkZGxlLnYxLkRpc21pc3NSZXNwb25zZRJMCgtEaXNtaXNzTWFyaxIdLmhlZGRsZS52MS5EaXNtaXNzTWFya1JlcXVlc3QaHi5oZWRkbGUudjEuRGlzbWlzc01hcmtSZXNwb25zZRI9CgZTaWduYWwSGC5oZWRkbGUudjEuU2lnbmFsUmVxdWVzdBoZLmhlZGRsZS52MS5TaWduYWxSZXNwb25zZRI3CgRQb3N0EhYuaGVkZGxlLnYxLlBvc3RSZXF1ZXN0GhcuaGVkZGxlLnYxLlBvc3RSZXNwb25zZRJLCglQdWJsaXNoZWQSGy5oZWRkbGUudjEuUHVibGlzaGVkUmVxdWVzdBocLmhlZGRsZS52MS5QdWJsaXNoZWRSZXNwb25zZSIDkAIBEj0KBkdpdmVVcBIYLmhlZGRsZS52MS5HaXZlVXBSZXF1ZXN0GhkuaGVkZGxlLnYxLkdpdmVVcFJlc3BvbnNlEkMKCExlYXZlT3V0EhouaGVkZGxlLnYxLkxlYXZlT3V0UmVxdWVzdBobLmhlZGRsZS52MS5MZWF2ZU91dFJlc3BvbnNlEjcKBFNlYWwSFi5oZWRkbGUudjEuU2VhbFJlcXVlc3QaFy5oZWRkbGUudjEuU2VhbFJlc3BvbnNlEjoKBVBhdXNlEhcuaGVkZGxlLnYxLlBhdXNlUmVxdWVzdBoYLmhlZGRsZS52MS5QYXVzZVJlc3BvbnNlEj0KBlJlc3VtZRIYLmhlZGRsZS52MS5SZXN1bWVSZXF1ZXN0GhkuaGVkZGxlLnYxLlJlc3VtZVJlc3BvbnNlEj0KBkRlbGV0ZRIYLmhlZGRsZS52MS5EZWxldGVSZXF1ZXN0GhkuaGVkZGxlLnYxLkRlbGV0ZVJlc3BvbnNlEkIKBk1vc2FpYxIYLmhlZGRsZS52MS5Nb3NhaWNSZXF1ZXN0GhkuaGVkZGxlLnYxLk1vc2FpY1Jlc3BvbnNlIgOQAgESRQoHTWVtYmVycxIZLmhlZGRsZS52MS5NZW1iZXJzUmVxdWVzdBoaLmhlZGRsZS52MS5NZW1iZXJzUmVzcG9uc2UiA5ACARJFCgdMaW5lYWdlEhkuaGVkZGxlLnYxLkxpbmVhZ2VSZXF1ZXN0GhouaGVkZGxlLnYxLkxpbmVhZ2VSZXNwb25zZSIDkAIBElQKDENyaXRpY2FsUGF0aBIeLmhlZGRsZS52MS5Dcml0aWNhbFBhdGhSZXF1ZXN0Gh8uaGVkZGxlLnYxLkNyaXRpY2FsUGF0aFJlc3BvbnNlIgOQAgESSAoIVGltZWxpbmUSGi5oZWRkbGUudjEuVGltZWxpbmVSZXF1ZXN0GhsuaGVkZGxlLnYxLlRpbWVsaW5lUmVzcG9uc2UiA5ACARJCCgZFdmVudHMSGC5oZWRkbGUudjEuRXZlbnRzUmVxdWVzdBoZLmhlZGRsZS52MS5FdmVudHNSZXNwb25zZSIDkAIBQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_picture]);
 
 /**
- * Submission is one workflow: either a lone job or a graph.
+ * Submission describes one run to create: a standalone job, a graph or a flow.
  *
  * @generated from message heddle.v1.Submission
  */
 export type Submission = Message<"heddle.v1.Submission"> & {
   /**
-   * UUIDv7 chosen by the caller, which makes Submit safe to repeat. If empty,
-   * the engine creates an id, and a repeated Submit creates another workflow.
+   * A UUIDv7 chosen by the caller, which makes Submit idempotent. If empty, the engine generates an ID, and repeating
+   * the request creates another workflow.
    *
    * @generated from field: string id = 1;
    */
@@ -65,7 +65,7 @@ export type Submission = Message<"heddle.v1.Submission"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Options of the root batch: tolerance, open, priority.
+   * The options of the root batch: its tolerance, `open` and `priority`.
    *
    * @generated from field: heddle.v1.BatchSpec root = 5;
    */
@@ -79,31 +79,32 @@ export type Submission = Message<"heddle.v1.Submission"> & {
   headers: { [key: string]: string };
 
   /**
-   * The sender has sent this submission before.
+   * True if the client is resending this submission.
    *
    * @generated from field: bool repeat = 7;
    */
   repeat: boolean;
 
   /**
-   * Earliest start of every job in it; a job's own run_at may be later. Unset:
-   * at once.
+   * The earliest start time for all jobs in the submission. A job's own run_at may be later. If unset, jobs can start
+   * immediately.
    *
    * @generated from field: google.protobuf.Timestamp run_at = 8;
    */
   runAt?: Timestamp | undefined;
 
   /**
-   * While a run holds this key, no second one of it starts: at most 200 bytes.
-   * Empty: none. Only work of the same name or kind joins the holder.
+   * An optional deduplication key of at most 200 bytes. While one run holds the key, no other run with that key starts.
+   * A submission can join the existing run only if it has the same name or kind.
    *
    * @generated from field: string unique = 9;
    */
   unique: string;
 
   /**
-   * How long the key is held at least, from the run's creation. Unset: until its
-   * last job has stopped. From 100 years on: until the run is deleted by hand.
+   * The minimum time for which the run holds its unique key, measured from the run's creation. If unset, the key is
+   * held until the run's last job stops. A duration of 100 years or more holds the key until the run is deleted
+   * manually.
    *
    * @generated from field: google.protobuf.Duration unique_for = 10;
    */
@@ -115,24 +116,27 @@ export type Submission = Message<"heddle.v1.Submission"> & {
   onConflict: OnConflict;
 
   /**
-   * If the run fails or is cancelled, its key is free at once, in spite of unique_for.
+   * If true, the unique key is released as soon as the run fails or is cancelled, regardless of unique_for.
    *
    * @generated from field: bool free_on_failure = 12;
    */
   freeOnFailure: boolean;
 
   /**
-   * Labels by which people find the workflow: at most 50, of at most 200 bytes.
-   * The jobs of a graph do not get them. A single job or flow gets them as its own.
+   * Searchable labels for the workflow: at most 50, each of at most 200 bytes. Jobs in a graph do not inherit these
+   * tags, but a standalone job or flow does.
    *
    * @generated from field: repeated string tags = 14;
    */
   tags: string[];
 
   /**
-   * The engine makes the unique key from the kind and the values of the arguments, which must be plain JSON. The key is the
-   * same from any language: see docs/kinds.md. Only for a job or a flow. Set unique or unique_by_args, not both.
-   * A field that is empty, 0 or false counts as left out, so {"apples": 0} joins {"pears": 0}. If those are different jobs, set unique.
+   * If true, the engine derives the unique key from the job kind and the argument values, which must be plain JSON.
+   * Clients in every language get the same key; see docs/kinds.md. Allowed only for a job or flow. Set `unique` or
+   * `unique_by_args`, not both.
+   *
+   * Fields that are empty, 0 or false are ignored, so {"apples": 0} is a duplicate of {"pears": 0}. To keep such jobs
+   * distinct, set `unique` instead.
    *
    * @generated from field: bool unique_by_args = 70;
    */
@@ -168,21 +172,21 @@ export const SubmitRequestSchema: GenMessage<SubmitRequest> = /*@__PURE__*/
  */
 export type SubmitResult = Message<"heddle.v1.SubmitResult"> & {
   /**
-   * Of the run that does the work: with a unique key, it may be an earlier one.
+   * The ID of the run that does the work. If the submission has a unique key, this may be an existing run.
    *
    * @generated from field: string id = 1;
    */
   id: string;
 
   /**
-   * Whether this call created it; false for a repeat.
+   * True if this request created the run. False for a duplicate request.
    *
    * @generated from field: bool created = 2;
    */
   created: boolean;
 
   /**
-   * Connect code name ("already_exists") and message; empty: submitted.
+   * The Connect error code, such as "already_exists", and the error message. Both are empty on success.
    *
    * @generated from field: string code = 3;
    */
@@ -194,8 +198,8 @@ export type SubmitResult = Message<"heddle.v1.SubmitResult"> & {
   message: string;
 
   /**
-   * With a unique key: "created", "joined", "replaced" or "waits" (for the end of
-   * the run that holds the key), and the key.
+   * Set if the submission has a unique key. `submitted` is "created", "joined", "replaced" or "waits" (the run starts
+   * after the key's current holder finishes). `unique` is the key.
    *
    * @generated from field: string submitted = 5;
    */
@@ -207,7 +211,8 @@ export type SubmitResult = Message<"heddle.v1.SubmitResult"> & {
   unique: string;
 
   /**
-   * This call has created the run, and it has not ended at once: WaitMany can wait for it.
+   * True if this request created the run, and the run did not finish immediately. The run can then be passed to
+   * WaitMany.
    *
    * @generated from field: bool open = 7;
    */
@@ -247,7 +252,7 @@ export type SubmitStreamRequest = Message<"heddle.v1.SubmitStreamRequest"> & {
    */
   part: {
     /**
-     * First message: everything but the graph.
+     * The first message, which holds everything except the graph.
      *
      * @generated from field: heddle.v1.Submission header = 1;
      */
@@ -255,7 +260,7 @@ export type SubmitStreamRequest = Message<"heddle.v1.SubmitStreamRequest"> & {
     case: "header";
   } | {
     /**
-     * Then all nodes, depth first, then all edges.
+     * The remaining messages, which hold all nodes in depth-first order, followed by all edges.
      *
      * @generated from field: heddle.v1.Graph chunk = 2;
      */
@@ -264,8 +269,8 @@ export type SubmitStreamRequest = Message<"heddle.v1.SubmitStreamRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Set on the last chunk. If a stream ends without it, it was cut off, and
-   * nothing is stored.
+   * Must be set on the last chunk. If the stream closes without it, the engine treats the stream as truncated and
+   * stores nothing.
    *
    * @generated from field: bool last = 3;
    */
@@ -328,31 +333,30 @@ export type AppendRequest = Message<"heddle.v1.AppendRequest"> & {
   workflowId: string;
 
   /**
-   * Path of the batch that gets the nodes; empty: the root or, under a lease,
-   * the batch of the leased job.
+   * The path of the batch to add the nodes to. If empty, they are added to the root batch or, if `lease` is set, to the
+   * leased job's batch.
    *
    * @generated from field: string batch = 2;
    */
   batch: string;
 
   /**
-   * The new nodes are -1, -2, ... in order; container 0 is the batch that
-   * grows.
+   * The nodes to add, numbered -1, -2, ... in order. A `container` of 0 refers to the target batch.
    *
    * @generated from field: heddle.v1.Graph graph = 3;
    */
   graph?: Graph | undefined;
 
   /**
-   * If two calls have the same key, the second one changes nothing and returns
-   * the nodes of the first. Under a lease, it belongs to that job.
+   * An idempotency key. A second request with the same key changes nothing, and returns the nodes that the first
+   * request added. If `lease` is set, the key is scoped to the leased job.
    *
    * @generated from field: string key = 4;
    */
   key: string;
 
   /**
-   * AddNow of a running handler: its lease, checked by the leader.
+   * The job's lease, if a running handler is adding the nodes (AddNow). The leader validates the lease.
    *
    * @generated from field: heddle.v1.LeaseRef lease = 5;
    */
@@ -376,7 +380,7 @@ export type AppendPartRequest = Message<"heddle.v1.AppendPartRequest"> & {
   workflowId: string;
 
   /**
-   * A new UUID for each graph, which the caller chooses.
+   * Identifies the upload. The caller chooses a new UUID for each graph.
    *
    * @generated from field: string upload_id = 2;
    */
@@ -390,8 +394,9 @@ export type AppendPartRequest = Message<"heddle.v1.AppendPartRequest"> & {
   part: number;
 
   /**
-   * 1 to 10,000 jobs or flows without edges. Each may set name and container, and nothing else of NodeSpec. container
-   * is 0 for the batch that grows, or the number (-1, -2, ...) of a batch in the graph that will name this upload.
+   * 1 to 10,000 jobs or flows, without edges. The only other NodeSpec fields allowed are `name` and `container`.
+   * `container` is 0 for the target batch, or the number (-1, -2, ...) of a batch in the graph that will refer to this
+   * upload.
    *
    * @generated from field: repeated heddle.v1.NodeSpec nodes = 4;
    */
@@ -426,7 +431,7 @@ export const AppendPartResponseSchema: GenMessage<AppendPartResponse> = /*@__PUR
   messageDesc(file_heddle_v1_workflow, 8);
 
 /**
- * LeaseRef names a lease: a job, a session's grant of it.
+ * LeaseRef identifies a lease, which is the assignment of a job to a worker session.
  *
  * @generated from message heddle.v1.LeaseRef
  */
@@ -442,7 +447,7 @@ export type LeaseRef = Message<"heddle.v1.LeaseRef"> & {
   node: number;
 
   /**
-   * Raft index of the grant.
+   * The Raft index at which the lease was granted.
    *
    * @generated from field: uint64 lease = 3;
    */
@@ -466,7 +471,8 @@ export const LeaseRefSchema: GenMessage<LeaseRef> = /*@__PURE__*/
  */
 export type AppendResponse = Message<"heddle.v1.AppendResponse"> & {
   /**
-   * Number of the first new node; the others follow in order. Neither field covers the jobs of Graph.parts.
+   * The node number of the first new node, and the count of new nodes, which are numbered consecutively. Neither field
+   * includes the jobs in Graph.parts.
    *
    * @generated from field: int32 first_node = 1;
    */
@@ -491,7 +497,7 @@ export const AppendResponseSchema: GenMessage<AppendResponse> = /*@__PURE__*/
   messageDesc(file_heddle_v1_workflow, 10);
 
 /**
- * Workflow as people see it.
+ * Workflow describes a run and its current state.
  *
  * @generated from message heddle.v1.Workflow
  */
@@ -527,56 +533,56 @@ export type Workflow = Message<"heddle.v1.Workflow"> & {
   finishedAt?: Timestamp | undefined;
 
   /**
-   * Jobs and batches in all.
+   * The total number of jobs and batches.
    *
    * @generated from field: int32 nodes = 7;
    */
   nodes: number;
 
   /**
-   * Jobs of the workflow by state. A flow is one job, whatever it has called.
+   * The workflow's job counts by state. A flow counts as one job, regardless of its calls.
    *
    * @generated from field: heddle.v1.Counts jobs = 8;
    */
   jobs?: Counts | undefined;
 
   /**
-   * Direct members of the root by state.
+   * The root batch's direct members, counted by state.
    *
    * @generated from field: heddle.v1.Counts members = 9;
    */
   members?: Counts | undefined;
 
   /**
-   * Batches, depth first, at most 1,000.
+   * The workflow's batches in depth-first order, at most 1,000.
    *
    * @generated from field: repeated heddle.v1.Batch batches = 10;
    */
   batches: Batch[];
 
   /**
-   * Does not end until it is sealed.
+   * If true, the workflow does not finish until it is sealed.
    *
    * @generated from field: bool open = 11;
    */
   open: boolean;
 
   /**
-   * The unique key with which it was submitted.
+   * The unique key that the run was submitted with.
    *
    * @generated from field: string unique = 12;
    */
   unique: string;
 
   /**
-   * It is a flow that was submitted alone. Node 1 is its job.
+   * True if the run is a standalone flow. The flow's job is node 1.
    *
    * @generated from field: bool flow = 13;
    */
   flow: boolean;
 
   /**
-   * Of a workflow that somebody has cancelled: who, and their note. Lists leave these out.
+   * Who cancelled the workflow, and their note. Omitted in lists.
    *
    * @generated from field: string cancelled_by = 20;
    */
@@ -593,7 +599,7 @@ export type Workflow = Message<"heddle.v1.Workflow"> & {
   tags: string[];
 
   /**
-   * Of a flow that was submitted alone: as in Job.
+   * As in Job. Set only for a standalone flow.
    *
    * @generated from field: heddle.v1.Mark mark = 22;
    */
@@ -615,7 +621,8 @@ export type Workflow = Message<"heddle.v1.Workflow"> & {
   stuck?: Stuck | undefined;
 
   /**
-   * How many of its flows are stuck, and how many have a mark that is a problem. Each is counted up to 1,000.
+   * The number of stuck flows in the workflow, and the number of flows whose compensation status needs attention. Each
+   * count is capped at 1,000.
    *
    * @generated from field: int32 stuck_flows = 26;
    */
@@ -627,14 +634,15 @@ export type Workflow = Message<"heddle.v1.Workflow"> & {
   openMarks: number;
 
   /**
-   * Of a flow that was submitted alone and has not ended.
+   * The current position of an unfinished standalone flow.
    *
    * @generated from field: heddle.v1.Standing standing = 28;
    */
   standing?: Standing | undefined;
 
   /**
-   * Of a run in a chain: its first run, and the run in which the flow goes on. Empty: that is this run.
+   * The IDs of the first run and the current run of a flow that continued as new. Each is empty if it would refer to
+   * this run.
    *
    * @generated from field: string first_run = 29;
    */
@@ -646,15 +654,15 @@ export type Workflow = Message<"heddle.v1.Workflow"> & {
   liveRun: string;
 
   /**
-   * The cancel was forced, so it has skipped cleanup jobs and undo functions. Lists leave it out.
+   * True if the run was force-cancelled, which skips cleanup jobs and undo functions. Omitted in lists.
    *
    * @generated from field: bool forced = 31;
    */
   forced: boolean;
 
   /**
-   * Of a run that has failed: the first 2,000 bytes of the error at its cause, and the id of the job that had it.
-   * Lists leave these out, except for flows.
+   * The first 2,000 bytes of the error that caused the run to fail, and the ID of the job that had the error. Omitted
+   * in lists, except for flows.
    *
    * @generated from field: string error = 32;
    */
@@ -666,28 +674,29 @@ export type Workflow = Message<"heddle.v1.Workflow"> & {
   errorJob: string;
 
   /**
-   * How many jobs of large additions have yet to join the root batch.
+   * The number of jobs from large appends that are still being added to the root batch.
    *
    * @generated from field: int32 incoming = 34;
    */
   incoming: number;
 
   /**
-   * The numbers of the continuations that are out of date, at most 100; see Job.out_of_date. Lists leave it out.
+   * The node numbers of out-of-date continuations, at most 100; see Job.out_of_date. Omitted in lists.
    *
    * @generated from field: repeated int32 out_of_date = 35;
    */
   outOfDate: number[];
 
   /**
-   * About how many members of large batches a cancel, a retry or the like has yet to reach. Lists leave it out.
+   * The approximate number of members of large batches that an action, such as a cancellation or retry, has not yet
+   * been applied to. Omitted in lists.
    *
    * @generated from field: int32 members_to_update = 36;
    */
   membersToUpdate: number;
 
   /**
-   * The schedule that has started the run, and the time for which it did.
+   * The schedule that started the run, and the time of the scheduled occurrence.
    *
    * @generated from field: string schedule = 37;
    */
@@ -783,35 +792,36 @@ export type Batch = Message<"heddle.v1.Batch"> & {
   concurrency: number;
 
   /**
-   * The batch has failed fast. It fails when its running members have ended, unless a repair lets it continue.
+   * True if fail_fast stopped the batch. The batch fails once its running members finish, unless a repair lets it
+   * continue.
    *
    * @generated from field: bool failed_fast = 15;
    */
   failedFast: boolean;
 
   /**
-   * How many direct members it has stopped for that reason.
+   * The number of direct members that were stopped because the batch failed fast.
    *
    * @generated from field: int32 stopped = 16;
    */
   stopped: number;
 
   /**
-   * How many direct members are ready, and are waiting for a place under the concurrency.
+   * The number of direct members that are ready, but are waiting because of the batch's concurrency limit.
    *
    * @generated from field: int32 waiting_for_place = 17;
    */
   waitingForPlace: number;
 
   /**
-   * How many jobs of large additions have yet to join it.
+   * The number of jobs from large appends that are still being added to the batch.
    *
    * @generated from field: int32 incoming = 18;
    */
   incoming: number;
 
   /**
-   * How many of the members are producers, and how many of those have failed or were cancelled.
+   * The number of producer jobs among the members, and the number of producers that failed or were cancelled.
    *
    * @generated from field: int32 producers = 19;
    */
@@ -823,14 +833,15 @@ export type Batch = Message<"heddle.v1.Batch"> & {
   failedProducers: number;
 
   /**
-   * How many of the members were replaced, because the job that added them has run again. They count in no tolerance.
+   * The number of members that were replaced because the job that added them ran again. They do not count toward the
+   * tolerance.
    *
    * @generated from field: int32 replaced = 21;
    */
   replaced: number;
 
   /**
-   * How many direct members may fail, given the tolerance and the present number of members.
+   * The number of direct members that may fail, given the tolerance and the current member count.
    *
    * @generated from field: int32 allowed_failures = 22;
    */
@@ -854,7 +865,7 @@ export type GetRequest = Message<"heddle.v1.GetRequest"> & {
   workflowId: string;
 
   /**
-   * Also list the open waits for this run and its nodes.
+   * If true, the response also lists the unfinished waits that target this run or its nodes.
    *
    * @generated from field: bool with_waiters = 40;
    */
@@ -878,7 +889,7 @@ export type GetResponse = Message<"heddle.v1.GetResponse"> & {
   workflow?: Workflow | undefined;
 
   /**
-   * At most 100. A restricted caller gets only those in its reach.
+   * The waits that target this run, at most 100. A restricted caller sees only the waits that it has access to.
    *
    * @generated from field: repeated heddle.v1.Waiter waiters = 40;
    */
@@ -898,13 +909,13 @@ export const GetResponseSchema: GenMessage<GetResponse> = /*@__PURE__*/
   messageDesc(file_heddle_v1_workflow, 14);
 
 /**
- * Waiter is an open wait for a run, or for one of its nodes.
+ * Waiter describes an unfinished wait that targets a run or one of its nodes.
  *
  * @generated from message heddle.v1.Waiter
  */
 export type Waiter = Message<"heddle.v1.Waiter"> & {
   /**
-   * The run that has the wait, and its name.
+   * The ID and name of the waiting run.
    *
    * @generated from field: string workflow_id = 1;
    */
@@ -916,7 +927,7 @@ export type Waiter = Message<"heddle.v1.Waiter"> & {
   workflow: string;
 
   /**
-   * The wait, and its name.
+   * The node number and name of the wait.
    *
    * @generated from field: int32 node = 3;
    */
@@ -928,7 +939,7 @@ export type Waiter = Message<"heddle.v1.Waiter"> & {
   name: string;
 
   /**
-   * The wait has not been reached yet.
+   * True if the waiting run has not reached the wait yet.
    *
    * @generated from field: bool blocked = 5;
    */
@@ -940,7 +951,7 @@ export type Waiter = Message<"heddle.v1.Waiter"> & {
   target?: Target | undefined;
 
   /**
-   * The unique key of the run that has the wait.
+   * The unique key of the waiting run.
    *
    * @generated from field: string unique = 7;
    */
@@ -981,7 +992,7 @@ export type FindResponse = Message<"heddle.v1.FindResponse"> & {
   workflowId: string;
 
   /**
-   * It holds the key still.
+   * True if the run still holds the key.
    *
    * @generated from field: bool holds = 2;
    */
@@ -1007,14 +1018,14 @@ export type FindRowsRequest = Message<"heddle.v1.FindRowsRequest"> & {
   name: string;
 
   /**
-   * The hashes of rows, of 24 hexadecimal digits each. At most 20,000.
+   * The row hashes, at most 20,000. Each has 24 hexadecimal digits.
    *
    * @generated from field: repeated string rows = 2;
    */
   rows: string[];
 
   /**
-   * Also say what the series has done so far. That reads all its keys.
+   * If true, the response also describes the series' past activity. This reads all of the series' keys.
    *
    * @generated from field: bool with_history = 3;
    */
@@ -1033,28 +1044,28 @@ export const FindRowsRequestSchema: GenMessage<FindRowsRequest> = /*@__PURE__*/
  */
 export type FindRowsResponse = Message<"heddle.v1.FindRowsResponse"> & {
   /**
-   * Those of the rows that the series does not remember, in the order of the request.
+   * The requested rows that the series has no record of, in request order.
    *
    * @generated from field: repeated string new_rows = 1;
    */
   newRows: string[];
 
   /**
-   * The series remembers a row, or has done so.
+   * True if the series has ever recorded a row.
    *
    * @generated from field: bool has_begun = 2;
    */
   hasBegun: boolean;
 
   /**
-   * With with_history: the most runs that it has started on one of the last 35 days.
+   * The largest number of runs that the series started on any one of the last 35 days. Needs with_history.
    *
    * @generated from field: int32 busiest_day = 3;
    */
   busiestDay: number;
 
   /**
-   * The first four digits of each row that was freed.
+   * The first four digits of the hash of each row that was freed with HoldRows.
    *
    * @generated from field: repeated string freed_groups = 4;
    */
@@ -1085,7 +1096,7 @@ export type HoldRowsRequest = Message<"heddle.v1.HoldRowsRequest"> & {
   rows: string[];
 
   /**
-   * Make the rows new again, apart from those whose runs are open. It needs the role operator without a scope.
+   * If true, the rows count as new again, except those with unfinished runs. Needs the operator role without a scope.
    *
    * @generated from field: bool free = 3;
    */
@@ -1104,7 +1115,7 @@ export const HoldRowsRequestSchema: GenMessage<HoldRowsRequest> = /*@__PURE__*/
  */
 export type HoldRowsResponse = Message<"heddle.v1.HoldRowsResponse"> & {
   /**
-   * How many of the rows this call has changed.
+   * The number of rows that this request changed.
    *
    * @generated from field: int32 changed = 1;
    */
@@ -1123,17 +1134,19 @@ export const HoldRowsResponseSchema: GenMessage<HoldRowsResponse> = /*@__PURE__*
  */
 export type FindIdsRequest = Message<"heddle.v1.FindIdsRequest"> & {
   /**
-   * At least 4 hexadecimal digits, with or without the hyphens of an id. They may
-   * be followed by a slash and the number or the path of a node, as in
-   * "01a28863-1f0e/emails/letter". If no id begins with 8 digits without a hyphen, they are taken as the end of an id,
-   * as the admin page shows it. That finds the newest 100,000 workflows, open flows, open jobs, failed jobs and ended jobs.
+   * The start of an ID: at least 4 hexadecimal digits, with or without hyphens. It may be followed by a slash and a
+   * node number or path, as in "01a28863-1f0e/emails/welcome".
+   *
+   * If the value is 8 digits without a hyphen and no ID starts with it, it is matched as an ID suffix, which is how the
+   * admin page abbreviates IDs. The suffix search covers the newest 100,000 workflows, unfinished flows, unfinished
+   * jobs, failed jobs and finished jobs.
    *
    * @generated from field: string prefix = 1;
    */
   prefix: string;
 
   /**
-   * 1 to 100. 0: 10.
+   * The maximum number of results to return, 1 to 100. If 0, the default of 10 is used.
    *
    * @generated from field: int32 limit = 2;
    */
@@ -1152,8 +1165,8 @@ export const FindIdsRequestSchema: GenMessage<FindIdsRequest> = /*@__PURE__*/
  */
 export type FindIdsResponse = Message<"heddle.v1.FindIdsResponse"> & {
   /**
-   * Newest first. If there is only one workflow, the id of the node follows, as in
-   * "<workflow id>/<node>"; the path of a batch leads to its number, too.
+   * The matching IDs, newest first. If the prefix includes a node and only one workflow matches, the ID has the form
+   * "<workflow id>/<node>". Batch paths are also resolved to node numbers.
    *
    * @generated from field: repeated string ids = 1;
    */
@@ -1172,7 +1185,7 @@ export const FindIdsResponseSchema: GenMessage<FindIdsResponse> = /*@__PURE__*/
  */
 export type ListRequest = Message<"heddle.v1.ListRequest"> & {
   /**
-   * Empty: all.
+   * If empty, this filter is not applied.
    *
    * @generated from field: repeated heddle.v1.State states = 1;
    */
@@ -1184,7 +1197,7 @@ export type ListRequest = Message<"heddle.v1.ListRequest"> & {
   name: string;
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 3;
    */
@@ -1196,7 +1209,7 @@ export type ListRequest = Message<"heddle.v1.ListRequest"> & {
   pageToken: string;
 
   /**
-   * Created from then on, and before then, by the time in the workflow's id.
+   * Filters by creation time, from `from` (inclusive) to `to` (exclusive). The time is taken from the workflow ID.
    *
    * @generated from field: google.protobuf.Timestamp from = 5;
    */
@@ -1208,35 +1221,36 @@ export type ListRequest = Message<"heddle.v1.ListRequest"> & {
   to?: Timestamp | undefined;
 
   /**
-   * The unique key with which they were submitted. Empty: any or none.
+   * If set, only runs that were submitted with this unique key are listed.
    *
    * @generated from field: string unique = 7;
    */
   unique: string;
 
   /**
-   * One of their tags. Empty: any or none.
+   * If set, only runs with this tag are listed.
    *
    * @generated from field: string tag = 8;
    */
   tag: string;
 
   /**
-   * What their name begins with, in upper or lower case.
+   * Filters by a case-insensitive name prefix.
    *
    * @generated from field: string name_start = 9;
    */
   nameStart: string;
 
   /**
-   * List each flow once, from its start: also one that has no child, and of a chain only the last run.
+   * If true, each flow is listed exactly once, even if it has not started a child. For a flow that continued as new,
+   * only the last run is listed.
    *
    * @generated from field: bool whole_flows = 10;
    */
   wholeFlows: boolean;
 
   /**
-   * Leave out the flows that keep locks. It has no effect if a name or a unique key is asked for.
+   * If true, the internal flows that manage locks are omitted. Ignored when filtering by name or unique key.
    *
    * @generated from field: bool hide_internals = 30;
    */
@@ -1265,7 +1279,7 @@ export type ListResponse = Message<"heddle.v1.ListResponse"> & {
   nextPageToken: string;
 
   /**
-   * How far back the search went, if its budget ended it.
+   * How far back the search reached, if it stopped at its scan limit.
    *
    * @generated from field: google.protobuf.Timestamp searched_back_to = 3;
    */
@@ -1289,7 +1303,7 @@ export type NodesRequest = Message<"heddle.v1.NodesRequest"> & {
   workflowId: string;
 
   /**
-   * Only direct members of this batch; empty: all nodes.
+   * If set, only the direct members of this batch are listed. If empty, all nodes are listed.
    *
    * @generated from field: string batch = 2;
    */
@@ -1323,7 +1337,7 @@ export const NodesRequestSchema: GenMessage<NodesRequest> = /*@__PURE__*/
  */
 export type NodesResponse = Message<"heddle.v1.NodesResponse"> & {
   /**
-   * Jobs and batches, merged by number by the reader.
+   * Jobs and batches are returned separately. To get a single list, merge them by node number.
    *
    * @generated from field: repeated heddle.v1.Job jobs = 1;
    */
@@ -1396,22 +1410,22 @@ export type WaitRequest = Message<"heddle.v1.WaitRequest"> & {
   workflowId: string;
 
   /**
-   * Path of a node; empty: the workflow.
+   * The path of the node to wait for. If empty, the request waits for the whole workflow.
    *
    * @generated from field: string path = 2;
    */
   path: string;
 
   /**
-   * 0: 30 s; at most 10 minutes.
+   * How long to wait, at most 10 minutes. If 0, the timeout is 30 s.
    *
    * @generated from field: google.protobuf.Duration timeout = 3;
    */
   timeout?: Duration | undefined;
 
   /**
-   * The lease of the handler that waits, if one does: waiting for its own
-   * workflow or batch is refused.
+   * The job's lease, if the caller is a running handler. The engine rejects a handler's attempt to wait for its own
+   * workflow or batch.
    *
    * @generated from field: heddle.v1.LeaseRef lease = 4;
    */
@@ -1440,7 +1454,7 @@ export type WaitResponse = Message<"heddle.v1.WaitResponse"> & {
   state: State;
 
   /**
-   * Result and error of a job, also of a single one to which nodes were added.
+   * The job's result and error. They are also set for a standalone job that later had nodes appended to its run.
    *
    * @generated from field: bytes result = 3;
    */
@@ -1459,30 +1473,30 @@ export type WaitResponse = Message<"heddle.v1.WaitResponse"> & {
   errorCodes: string[];
 
   /**
-   * The result as text, where it is JSON; only in answers that are JSON
-   * themselves.
+   * `result` as text, if it is JSON. Set only in JSON responses.
    *
    * @generated from field: string result_json = 5;
    */
   resultJson: string;
 
   /**
-   * The workflow was written in the user's own transaction, and the engine has
-   * refused it after the commit: error says why.
+   * True if the workflow was enqueued in the application's own transaction, and the engine rejected it after the
+   * commit. `error` has the reason.
    *
    * @generated from field: bool refused = 6;
    */
   refused: boolean;
 
   /**
-   * The run is a flow that has begun anew with Again, and the answer is that of this later run.
+   * If the flow continued as new (Again), this is the ID of the later run that the response describes.
    *
    * @generated from field: string continued_by = 7;
    */
   continuedBy: string;
 
   /**
-   * The job has not succeeded, but its work may have been done: an attempt was lost, has timed out or was interrupted by its worker's stop.
+   * True if the job did not succeed but may have done its work, because an attempt was lost, timed out or was
+   * interrupted by a worker shutdown.
    *
    * @generated from field: bool may_have_run = 8;
    */
@@ -1501,14 +1515,14 @@ export const WaitResponseSchema: GenMessage<WaitResponse> = /*@__PURE__*/
  */
 export type WaitManyRequest = Message<"heddle.v1.WaitManyRequest"> & {
   /**
-   * 1 to 10,000.
+   * The runs to wait for, 1 to 10,000.
    *
    * @generated from field: repeated heddle.v1.AwaitedRun runs = 1;
    */
   runs: AwaitedRun[];
 
   /**
-   * 0: 30 s; at most 60 s.
+   * How long to wait, at most 60 s. If 0, the timeout is 30 s.
    *
    * @generated from field: google.protobuf.Duration timeout = 2;
    */
@@ -1527,14 +1541,14 @@ export const WaitManyRequestSchema: GenMessage<WaitManyRequest> = /*@__PURE__*/
  */
 export type AwaitedRun = Message<"heddle.v1.AwaitedRun"> & {
   /**
-   * The 16 bytes of the id of a run whose SubmitResult says open.
+   * The 16-byte ID of a run for which SubmitResult.open was true.
    *
    * @generated from field: bytes workflow_id = 1;
    */
   workflowId: Uint8Array;
 
   /**
-   * Microseconds since the caller began to submit it.
+   * The time since the caller started submitting the run, in microseconds.
    *
    * @generated from field: int64 age_us = 2;
    */
@@ -1553,7 +1567,8 @@ export const AwaitedRunSchema: GenMessage<AwaitedRun> = /*@__PURE__*/
  */
 export type WaitManyResponse = Message<"heddle.v1.WaitManyResponse"> & {
   /**
-   * Empty after the timeout. Runs that are not listed have not ended, unless the answer lists one that Wait would refuse.
+   * Empty if the timeout expired. Unlisted runs are still unfinished, except that the list may be incomplete if it
+   * includes a run that Wait would reject.
    *
    * @generated from field: repeated heddle.v1.RunEnd ends = 1;
    */
@@ -1572,21 +1587,21 @@ export const WaitManyResponseSchema: GenMessage<WaitManyResponse> = /*@__PURE__*
  */
 export type RunEnd = Message<"heddle.v1.RunEnd"> & {
   /**
-   * The place of the run in the request, from 0.
+   * The zero-based index of the run in the request.
    *
    * @generated from field: int32 place = 1;
    */
   place: number;
 
   /**
-   * If unset, the run has ended in another way, or the engine does not know: call Wait.
+   * If false, the run either finished unsuccessfully or its outcome is unknown. Call Wait to find out.
    *
    * @generated from field: bool succeeded = 2;
    */
   succeeded: boolean;
 
   /**
-   * The run is a single job or flow, and this is its result. If unset, Wait has the result.
+   * True if the run is a standalone job or flow, and `result` holds its result. If false, call Wait to get the result.
    *
    * @generated from field: bool has_result = 3;
    */
@@ -1615,24 +1630,26 @@ export type ResultsRequest = Message<"heddle.v1.ResultsRequest"> & {
   workflowId: string;
 
   /**
-   * The node whose scope resolves the path: its batch first, then outwards.
-   * 0: the root.
+   * The node from which `path` is resolved. The engine searches this node's batch first, and then the enclosing
+   * batches. If 0, the path is resolved from the root.
    *
    * @generated from field: int32 from_node = 2;
    */
   fromNode: number;
 
   /**
-   * "/" is the job of a run that was submitted as a single job, also after nodes were added.
+   * The path of the job or batch. In a run that was submitted as a standalone job, "/" refers to that job, even if
+   * nodes were appended later.
    *
    * @generated from field: string path = 3;
    */
   path: string;
 
   /**
-   * If set, and the path names a batch, the results are those of all jobs of this kind in it, also in inner batches,
-   * but not in flows. The kind of a flow begins with "flow:". An older engine refuses this field in JSON. In binary
-   * protobuf it ignores the field, and its responses lack ResultsResponse.kind.
+   * If set and `path` names a batch, the results cover all jobs of this kind in the batch and its nested batches,
+   * except jobs inside flows. Flow kinds start with "flow:".
+   *
+   * Older engines reject this field in JSON. In binary protobuf, they ignore it and leave ResultsResponse.kind empty.
    *
    * @generated from field: string kind = 4;
    */
@@ -1688,7 +1705,7 @@ export type Result = Message<"heddle.v1.Result"> & {
   args: Uint8Array;
 
   /**
-   * The same as text, where they are JSON; only in answers of ListResults that are JSON themselves.
+   * `result` and `args` as text, if they are JSON. Set only in JSON responses from ListResults.
    *
    * @generated from field: string result_json = 75;
    */
@@ -1731,21 +1748,21 @@ export type ResultsResponse = Message<"heddle.v1.ResultsResponse"> & {
   results: Result[];
 
   /**
-   * The path names a batch.
+   * True if the requested path names a batch.
    *
    * @generated from field: bool batch = 2;
    */
   batch: boolean;
 
   /**
-   * The kind of the request.
+   * Echoes the request's `kind`.
    *
    * @generated from field: string kind = 3;
    */
   kind: string;
 
   /**
-   * The request has no kind, and the batch has inner batches, whose jobs are omitted.
+   * True if the batch has nested batches whose jobs were omitted because the request did not set `kind`.
    *
    * @generated from field: bool has_inner_batches = 4;
    */
@@ -1781,7 +1798,7 @@ export type ListResultsRequest = Message<"heddle.v1.ListResultsRequest"> & {
   path: string;
 
   /**
-   * To get the following page, pass the next of the previous answer.
+   * To get the next page, set this to the `next` value of the previous response.
    *
    * @generated from field: int32 after = 4;
    */
@@ -1807,21 +1824,21 @@ export const ListResultsRequestSchema: GenMessage<ListResultsRequest> = /*@__PUR
  */
 export type ListResultsResponse = Message<"heddle.v1.ListResultsResponse"> & {
   /**
-   * The jobs that have ended, in node order, and at most 1,000.
+   * The results of finished jobs in node order, at most 1,000.
    *
    * @generated from field: repeated heddle.v1.Result results = 1;
    */
   results: Result[];
 
   /**
-   * The path names a batch.
+   * True if the requested path names a batch.
    *
    * @generated from field: bool batch = 2;
    */
   batch: boolean;
 
   /**
-   * If not 0, there are more results: ask again, with this as after.
+   * If not 0, there are more results. Pass this value as `after` to get the next page.
    *
    * @generated from field: int32 next = 3;
    */
@@ -1857,29 +1874,29 @@ export type CancelRequest = Message<"heddle.v1.CancelRequest"> & {
   workflowId: string;
 
   /**
-   * Path of a node; empty: the workflow.
+   * The path of the node to cancel. If empty, the whole workflow is cancelled.
    *
    * @generated from field: string path = 2;
    */
   path: string;
 
   /**
-   * Also cancel cleanup nodes, and end flows without their undo functions, also those inside a workflow: their work is
-   * not taken back. The audit records it as "force cancel".
+   * If true, cleanup nodes are also cancelled, and flows stop without running their undo functions, so their work is
+   * not reverted. This includes flows inside a workflow. The audit log records the action as "force cancel".
    *
    * @generated from field: bool force = 3;
    */
   force: boolean;
 
   /**
-   * Number of the node, instead of the path.
+   * The node number, as an alternative to `path`.
    *
    * @generated from field: int32 node = 4;
    */
   node: number;
 
   /**
-   * Why, for the record.
+   * The reason to record for this action.
    *
    * @generated from field: string note = 5;
    */
@@ -1898,15 +1915,15 @@ export const CancelRequestSchema: GenMessage<CancelRequest> = /*@__PURE__*/
  */
 export type CancelResponse = Message<"heddle.v1.CancelResponse"> & {
   /**
-   * How many of the cancelled flows have not ended, because they have yet to undo their work. It is counted up to 100.
+   * The number of cancelled flows that still have to complete their compensation, capped at 100.
    *
    * @generated from field: int32 stopping_flows = 1;
    */
   stoppingFlows: number;
 
   /**
-   * If the cancel is waiting for a stuck flow: why, and what force would skip. A flow can also become stuck after the
-   * cancel; JobService.Explain then says so.
+   * Set if a stuck flow is blocking the cancellation. It explains why, and what `force` would skip. If a flow becomes
+   * stuck after this request, JobService.Explain reports it.
    *
    * @generated from field: string waiting = 2;
    */
@@ -1938,45 +1955,47 @@ export type RetryRequest = Message<"heddle.v1.RetryRequest"> & {
   path: string;
 
   /**
-   * Also rerun what already ran after it.
+   * If true, downstream nodes that have already run are run again too.
    *
    * @generated from field: bool downstream = 3;
    */
   downstream: boolean;
 
   /**
-   * Number of the node, instead of the path.
+   * The node number, as an alternative to `path`.
    *
    * @generated from field: int32 node = 4;
    */
   node: number;
 
   /**
-   * Why, for the record.
+   * The reason to record for this action.
    *
    * @generated from field: string note = 5;
    */
   note: string;
 
   /**
-   * The jobs forget their steps, flows forget their calls, and they repeat all of their work.
+   * If true, stored job steps and flow calls are discarded, so that all work is repeated.
    *
    * @generated from field: bool fresh = 6;
    */
   fresh: boolean;
 
   /**
-   * The name of a call of the flow at path or node. The flow forgets that call and all later ones, and runs again
-   * from there; nothing is undone. If it is open, its open calls among those are cancelled, and must be able to end at once.
-   * The path of a call with downstream does the same for a flow that has ended.
+   * The name of a call from which to restart the flow at `path` or `node`. That call and all later calls are discarded,
+   * and the flow runs again from there. No undo functions run.
+   *
+   * If the flow is unfinished, the discarded calls that are still in progress are cancelled, and must be able to finish
+   * immediately. For a finished flow, passing the call's path with `downstream` has the same effect as this field.
    *
    * @generated from field: string from_call = 7;
    */
   fromCall: string;
 
   /**
-   * Numbers of failed or cancelled jobs inside the batch or workflow that must not run again, at most 10,000.
-   * They end as cancelled. Not with downstream, fresh or from_call.
+   * The node numbers of failed or cancelled jobs to exclude from the batch or workflow retry, at most 10,000. These
+   * jobs finish as cancelled. Cannot be combined with `downstream`, `fresh` or `from_call`.
    *
    * @generated from field: repeated int32 except = 8;
    */
@@ -2007,14 +2026,14 @@ export type RerunRequest = Message<"heddle.v1.RerunRequest"> & {
   path: string;
 
   /**
-   * Number of the node, instead of the path.
+   * The node number, as an alternative to `path`.
    *
    * @generated from field: int32 node = 3;
    */
   node: number;
 
   /**
-   * Why, for the record.
+   * The reason to record for this action.
    *
    * @generated from field: string note = 4;
    */
@@ -2033,7 +2052,8 @@ export type RerunRequest = Message<"heddle.v1.RerunRequest"> & {
   argsJson: string;
 
   /**
-   * Numbers of further nodes of the run, at most 10,000. They are reset in the same transaction, so what follows them runs once.
+   * The numbers of additional nodes to rerun, at most 10,000. All nodes are reset in one transaction, so shared
+   * downstream nodes run only once.
    *
    * @generated from field: repeated int32 other_nodes = 7;
    */
@@ -2052,7 +2072,7 @@ export const RerunRequestSchema: GenMessage<RerunRequest> = /*@__PURE__*/
  */
 export type RerunResponse = Message<"heddle.v1.RerunResponse"> & {
   /**
-   * Jobs that will run again, without those that they will add.
+   * The number of jobs that will run again, not counting any jobs that they will add.
    *
    * @generated from field: int32 jobs = 1;
    */
@@ -2078,14 +2098,15 @@ export const RerunResponseSchema: GenMessage<RerunResponse> = /*@__PURE__*/
  */
 export type RetryResponse = Message<"heddle.v1.RetryResponse"> & {
   /**
-   * Jobs that will run again.
+   * The number of jobs that will run again.
    *
    * @generated from field: int32 jobs = 1;
    */
   jobs: number;
 
   /**
-   * What may come as a surprise, in sentences: that the retry takes back a cancel, or repeats no call of a flow.
+   * Human-readable warnings, for example that the retry reverts a cancellation, or does not repeat any of a flow's
+   * calls.
    *
    * @generated from field: repeated string notes = 2;
    */
@@ -2109,8 +2130,8 @@ export type DismissRequest = Message<"heddle.v1.DismissRequest"> & {
   workflowId: string;
 
   /**
-   * It may also lead to a step of a flow, as in "order/invoice", or to a job of a Map by its number from 1, as in
-   * "order/resize/3". Empty, with node 0: a flow that was submitted alone.
+   * The path of the job. It can also name a flow step, as in "order/invoice", or a job in a Map by its 1-based index,
+   * as in "order/resize/3". For a standalone flow, leave `path` empty and `node` 0.
    *
    * @generated from field: string path = 2;
    */
@@ -2132,14 +2153,14 @@ export type DismissRequest = Message<"heddle.v1.DismissRequest"> & {
   node: number;
 
   /**
-   * The result as JSON text. Exclusive with result.
+   * The result as JSON text. Set `result` or `result_json`, not both.
    *
    * @generated from field: string result_json = 6;
    */
   resultJson: string;
 
   /**
-   * The name of a step of the flow at path or node. It reaches the steps of a flow that has no path.
+   * The name of a step in the flow at `path` or `node`. Use it to select a step in a flow that has no path.
    *
    * @generated from field: string step = 7;
    */
@@ -2176,21 +2197,21 @@ export type DismissMarkRequest = Message<"heddle.v1.DismissMarkRequest"> & {
   workflowId: string;
 
   /**
-   * Path of the flow. Empty: a flow that was submitted alone.
+   * The path of the flow. Leave it empty for a standalone flow.
    *
    * @generated from field: string path = 2;
    */
   path: string;
 
   /**
-   * Number of the flow's node, instead of the path.
+   * The flow's node number, as an alternative to `path`.
    *
    * @generated from field: int32 node = 3;
    */
   node: number;
 
   /**
-   * Why, for the record.
+   * The reason to record for this action.
    *
    * @generated from field: string note = 4;
    */
@@ -2239,28 +2260,29 @@ export type SignalRequest = Message<"heddle.v1.SignalRequest"> & {
   node: number;
 
   /**
-   * The signal, such as "order.paid". Set: a node that waits for another one refuses it.
+   * The signal name, such as "order.paid". If set, the request is rejected if the node is waiting for a different
+   * signal.
    *
    * @generated from field: string signal = 4;
    */
   signal: string;
 
   /**
-   * What is sent: the result of the node.
+   * The signal's value, which becomes the node's result.
    *
    * @generated from field: bytes value = 5;
    */
   value: Uint8Array;
 
   /**
-   * The same as JSON text. Exclusive with value.
+   * The value as JSON text. Set `value` or `value_json`, not both.
    *
    * @generated from field: string value_json = 6;
    */
   valueJson: string;
 
   /**
-   * Makes the node fail instead, with this reason. Exclusive with value.
+   * If set, the node fails with this reason instead of succeeding. Cannot be combined with a value.
    *
    * @generated from field: string reject = 7;
    */
@@ -2279,9 +2301,8 @@ export const SignalRequestSchema: GenMessage<SignalRequest> = /*@__PURE__*/
  */
 export type SignalResponse = Message<"heddle.v1.SignalResponse"> & {
   /**
-   * What has become of the node: succeeded, or failed after a rejection. Blocked: it has
-   * not been reached yet and will take the signal then. A node takes the first signal
-   * that is sent to it; a later one gets the outcome of the first.
+   * The node's resulting state: succeeded, failed after a rejection, or blocked if the signal is buffered until the
+   * node is reached. A node accepts only its first signal. Later requests return the outcome of that first signal.
    *
    * @generated from field: heddle.v1.State state = 1;
    */
@@ -2295,9 +2316,10 @@ export type SignalResponse = Message<"heddle.v1.SignalResponse"> & {
   error: string;
 
   /**
-   * This signal does not count: the node has taken or keeps another one, or has ended
-   * without one. A repeat of the signal that counts is not marked. Once the workflow has
-   * ended, another value for a node that has succeeded is refused with failed_precondition.
+   * True if this signal was ignored, because the node already accepted or buffered a different signal, or finished
+   * without one. False for a duplicate of the accepted signal.
+   *
+   * After the workflow has finished, sending a different value to a succeeded node fails with failed_precondition.
    *
    * @generated from field: bool not_taken = 3;
    */
@@ -2316,35 +2338,36 @@ export const SignalResponseSchema: GenMessage<SignalResponse> = /*@__PURE__*/
  */
 export type PostRequest = Message<"heddle.v1.PostRequest"> & {
   /**
-   * Set one of workflow_id, unique and start.
+   * Set one of `workflow_id`, `unique` and `start`.
    *
    * @generated from field: string workflow_id = 1;
    */
   workflowId: string;
 
   /**
-   * The run that holds this unique key.
+   * Sends the message to the run that holds this unique key.
    *
    * @generated from field: string unique = 2;
    */
   unique: string;
 
   /**
-   * A flow with a unique key. It is started unless a run holds the key.
+   * A flow to start before sending the message. It must have a unique key. If a run already holds the key, that run
+   * gets the message instead.
    *
    * @generated from field: heddle.v1.Submission start = 3;
    */
   start?: Submission | undefined;
 
   /**
-   * Path of the flow in its run. Empty: the run itself.
+   * The path of the flow within its run. If empty, the run itself is the flow.
    *
    * @generated from field: string path = 4;
    */
   path: string;
 
   /**
-   * The number of the flow's node, instead of the path.
+   * The flow's node number, as an alternative to `path`.
    *
    * @generated from field: int32 node = 10;
    */
@@ -2363,29 +2386,29 @@ export type PostRequest = Message<"heddle.v1.PostRequest"> & {
   value: Uint8Array;
 
   /**
-   * The same as JSON text. Exclusive with value.
+   * The value as JSON text. Set `value` or `value_json`, not both.
    *
    * @generated from field: string value_json = 7;
    */
   valueJson: string;
 
   /**
-   * At most 200 bytes. A message with the same id and signal counts once, in all runs of a unique
-   * key that the engine still has. If empty, a repeated call posts another message.
+   * A deduplication ID of at most 200 bytes. Messages with the same ID and signal are delivered only once, across all
+   * retained runs that share a unique key. If empty, repeating the request posts another message.
    *
    * @generated from field: string id = 8;
    */
   id: string;
 
   /**
-   * Text that travels with the message, such as a trace context: at most 64 headers, with 32 KiB in all.
+   * Message metadata, such as a trace context. The limit is 64 headers and 32 KiB in total.
    *
    * @generated from field: map<string, string> headers = 60;
    */
   headers: { [key: string]: string };
 
   /**
-   * How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same id.
+   * How long to wait for the flow's reply, at most 10 minutes. To wait longer, post again with the same ID.
    *
    * @generated from field: google.protobuf.Duration wait = 9;
    */
@@ -2404,28 +2427,28 @@ export const PostRequestSchema: GenMessage<PostRequest> = /*@__PURE__*/
  */
 export type PostResponse = Message<"heddle.v1.PostResponse"> & {
   /**
-   * The run that has the message.
+   * The ID of the run that the message was posted to.
    *
    * @generated from field: string workflow_id = 1;
    */
   workflowId: string;
 
   /**
-   * This call has stored the message; false for a repeat.
+   * True if this request stored the message. False for a duplicate.
    *
    * @generated from field: bool posted = 2;
    */
   posted: boolean;
 
   /**
-   * This call has started the run.
+   * True if this request started the run.
    *
    * @generated from field: bool started = 3;
    */
   started: boolean;
 
   /**
-   * What has become of the message, if the call has waited.
+   * The message's state, if the request set `wait`.
    *
    * @generated from field: heddle.v1.MessageState state = 4;
    */
@@ -2437,14 +2460,14 @@ export type PostResponse = Message<"heddle.v1.PostResponse"> & {
   reply: Uint8Array;
 
   /**
-   * The reply as text, where it is JSON; only in answers that are JSON themselves.
+   * `reply` as text, if it is JSON. Set only in JSON responses.
    *
    * @generated from field: string reply_json = 6;
    */
   replyJson: string;
 
   /**
-   * Why the flow has rejected the message.
+   * The reason, if the flow rejected the message.
    *
    * @generated from field: string error = 7;
    */
@@ -2458,14 +2481,15 @@ export type PostResponse = Message<"heddle.v1.PostResponse"> & {
   errorCodes: string[];
 
   /**
-   * The flow is not waiting for this signal, but a flow inside it is: the path of that one.
+   * The path of a nested flow that is waiting for this signal. Set only if the addressed flow is not waiting for the
+   * signal itself.
    *
    * @generated from field: string awaited_at = 8;
    */
   awaitedAt: string;
 
   /**
-   * The number of that flow's node. It is also set if the flow has no path.
+   * The node number of the nested flow described under awaited_at. It is set even if that flow has no path.
    *
    * @generated from field: int32 awaited_node = 9;
    */
@@ -2484,21 +2508,21 @@ export const PostResponseSchema: GenMessage<PostResponse> = /*@__PURE__*/
  */
 export type PublishedRequest = Message<"heddle.v1.PublishedRequest"> & {
   /**
-   * Set one of workflow_id and unique.
+   * Set either `workflow_id` or `unique`.
    *
    * @generated from field: string workflow_id = 1;
    */
   workflowId: string;
 
   /**
-   * The run that holds this unique key, else the newest one that had it.
+   * Selects the run that holds this unique key or, if no run holds it, the newest run that had it.
    *
    * @generated from field: string unique = 2;
    */
   unique: string;
 
   /**
-   * Path of the flow in its run. Empty: the run itself.
+   * The path of the flow within its run. If empty, the run itself is the flow.
    *
    * @generated from field: string path = 3;
    */
@@ -2524,7 +2548,7 @@ export type PublishedResponse = Message<"heddle.v1.PublishedResponse"> & {
   workflowId: string;
 
   /**
-   * False: the flow has not published anything yet.
+   * False if the flow has not published any state yet.
    *
    * @generated from field: bool published = 2;
    */
@@ -2536,7 +2560,7 @@ export type PublishedResponse = Message<"heddle.v1.PublishedResponse"> & {
   state: Uint8Array;
 
   /**
-   * The state as text, where it is JSON; only in answers that are JSON themselves.
+   * `state` as text, if it is JSON. Set only in JSON responses.
    *
    * @generated from field: string state_json = 4;
    */
@@ -2570,7 +2594,7 @@ export type GiveUpRequest = Message<"heddle.v1.GiveUpRequest"> & {
   node: number;
 
   /**
-   * Why, for the record.
+   * The reason to record for this action.
    *
    * @generated from field: string note = 4;
    */
@@ -2607,36 +2631,37 @@ export type LeaveOutRequest = Message<"heddle.v1.LeaveOutRequest"> & {
   workflowId: string;
 
   /**
-   * Numbers of jobs, at most 2,000. Not batches, waits, flows or calls of flows.
+   * The node numbers of the jobs to exclude, at most 2,000. Batches, waits, flows and flow calls cannot be excluded.
    *
    * @generated from field: repeated int32 nodes = 2;
    */
   nodes: number[];
 
   /**
-   * The workflow remembers these keys, and leaves out each job that is added later with one of them in its header
-   * heddle-leave-out-keys, where spaces separate them. At most 10,000, of at most 64 bytes each.
+   * Keys that exclude jobs added later. The workflow stores the keys, and excludes any new job that lists one of them
+   * in its space-separated heddle-leave-out-keys header. The limit is 10,000 keys of at most 64 bytes each.
    *
    * @generated from field: repeated string keys = 3;
    */
   keys: string[];
 
   /**
-   * A few words, which the jobs get as their header heddle-left-out.
+   * A short reason, which is stored in each excluded job's heddle-left-out header.
    *
    * @generated from field: string reason = 4;
    */
   reason: string;
 
   /**
-   * Why, for the record.
+   * The reason to record for this action.
    *
    * @generated from field: string note = 5;
    */
   note: string;
 
   /**
-   * Change nothing, and say what the workflow remembers. Not with nodes.
+   * If true, the request changes nothing, and only reports which keys the workflow has stored. Cannot be combined with
+   * `nodes`.
    *
    * @generated from field: bool only_ask = 6;
    */
@@ -2655,7 +2680,7 @@ export const LeaveOutRequestSchema: GenMessage<LeaveOutRequest> = /*@__PURE__*/
  */
 export type LeaveOutResponse = Message<"heddle.v1.LeaveOutResponse"> & {
   /**
-   * Those of the jobs that have succeeded, and those that are running. The others will not do their work.
+   * The requested jobs that already succeeded, and those that are currently running. The remaining jobs will not run.
    *
    * @generated from field: repeated int32 succeeded = 1;
    */
@@ -2667,7 +2692,8 @@ export type LeaveOutResponse = Message<"heddle.v1.LeaveOutResponse"> & {
   running: number[];
 
   /**
-   * With only_ask: those of the keys that the workflow remembers or, if none were given, any one that it does.
+   * The requested keys that the workflow has stored. If the request had no keys, this is one arbitrary stored key, if
+   * any exists. Set only with only_ask.
    *
    * @generated from field: repeated string remembered = 3;
    */
@@ -2791,7 +2817,8 @@ export type DeleteRequest = Message<"heddle.v1.DeleteRequest"> & {
   workflowId: string;
 
   /**
-   * If the run is part of a chain, remove all runs of that, with their messages. The last one must have ended.
+   * If true and the flow continued as new, all of its runs and their messages are deleted. The last run must have
+   * finished.
    *
    * @generated from field: bool whole_flow = 2;
    */
@@ -2849,7 +2876,7 @@ export type MembersRequest = Message<"heddle.v1.MembersRequest"> & {
   states: State[];
 
   /**
-   * 1 to 500. 0: 50.
+   * The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
    *
    * @generated from field: int32 page_size = 5;
    */
@@ -2873,7 +2900,7 @@ export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
  */
 export type MembersResponse = Message<"heddle.v1.MembersResponse"> & {
   /**
-   * Without args, results and attempts.
+   * The jobs, without `args`, `result` and `attempts`.
    *
    * @generated from field: repeated heddle.v1.Job jobs = 1;
    */
@@ -2898,17 +2925,19 @@ export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
   messageDesc(file_heddle_v1_workflow, 70);
 
 /**
- * OnConflict says what a submission does whose unique key is taken.
+ * OnConflict controls what happens when another run already holds a submission's unique key.
  *
- * A holder that is being cancelled is not joined, unless unique_for keeps its key: the
- * submission starts after it. So does, with every value, a submission whose header
- * "heddle-submitted-by" has the id of the holder. Jobs submit their successors that way.
+ * If the existing run is being cancelled, the submission starts after that run instead of joining it, unless unique_for
+ * keeps the key held.
+ *
+ * If the submission's "heddle-submitted-by" header is the ID of the existing run, the submission always starts after
+ * that run, regardless of this setting. This lets a job enqueue its own successor.
  *
  * @generated from enum heddle.v1.OnConflict
  */
 export enum OnConflict {
   /**
-   * Nothing is created; the answer names the run that holds the key.
+   * The submission joins the existing run: nothing is created, and the response has the existing run's ID.
    *
    * @generated from enum value: ON_CONFLICT_UNSPECIFIED = 0;
    */
@@ -2920,21 +2949,21 @@ export enum OnConflict {
   JOIN = 1,
 
   /**
-   * It is refused with already_exists, which names the holder.
+   * The submission is rejected with an already_exists error that identifies the existing run.
    *
    * @generated from enum value: ON_CONFLICT_REFUSE = 2;
    */
   REFUSE = 2,
 
   /**
-   * A holder that has not started is cancelled and replaced; any other is joined.
+   * If the existing run has not started, it is cancelled and replaced. Otherwise, the submission joins it.
    *
    * @generated from enum value: ON_CONFLICT_REPLACE = 3;
    */
   REPLACE = 3,
 
   /**
-   * When the holder has ended, one more run starts, with the newest submission.
+   * After the existing run finishes, one more run starts, using the newest submission.
    *
    * @generated from enum value: ON_CONFLICT_RUN_AGAIN = 4;
    */
@@ -2957,14 +2986,14 @@ export enum MessageState {
   UNSPECIFIED = 0,
 
   /**
-   * In the mailbox of a flow that has not ended.
+   * The message is in the mailbox of an unfinished flow.
    *
    * @generated from enum value: MESSAGE_STATE_WAITING = 1;
    */
   WAITING = 1,
 
   /**
-   * Received; a reply may still come.
+   * The flow received the message, and may still reply.
    *
    * @generated from enum value: MESSAGE_STATE_RECEIVED = 2;
    */
@@ -2981,14 +3010,14 @@ export enum MessageState {
   REJECTED = 4,
 
   /**
-   * Received, and the flow has gone on to another message or has ended.
+   * The flow received the message, but moved on to another message or finished without replying.
    *
    * @generated from enum value: MESSAGE_STATE_NO_REPLY = 5;
    */
   NO_REPLY = 5,
 
   /**
-   * The flow has ended without receiving it.
+   * The flow finished without receiving the message.
    *
    * @generated from enum value: MESSAGE_STATE_UNREAD = 6;
    */
@@ -3002,14 +3031,14 @@ export const MessageStateSchema: GenEnum<MessageState> = /*@__PURE__*/
   enumDesc(file_heddle_v1_workflow, 1);
 
 /**
- * WorkflowService submits, shows and controls workflows.
+ * WorkflowService submits, inspects and controls workflows.
  *
  * @generated from service heddle.v1.WorkflowService
  */
 export const WorkflowService: GenService<{
   /**
-   * Submit stores workflows, each of them completely or not at all. The answer
-   * has one result per submission, in order.
+   * Submit enqueues workflows. Each workflow is stored atomically. The response has one result per submission, in
+   * request order.
    *
    * @generated from rpc heddle.v1.WorkflowService.Submit
    */
@@ -3040,8 +3069,9 @@ export const WorkflowService: GenService<{
     output: typeof AppendResponseSchema;
   },
   /**
-   * AppendPart stores some jobs of a graph that is too large for one request. They have no effect until an Append or
-   * a report names them in Graph.parts. An upload that nothing names is removed a day after its last part.
+   * AppendPart uploads some of the jobs of a graph that is too large for one request. The jobs have no effect until an
+   * Append request or an attempt report refers to the upload in Graph.parts. An unused upload is deleted one day after
+   * its last part arrived.
    *
    * @generated from rpc heddle.v1.WorkflowService.AppendPart
    */
@@ -3059,7 +3089,7 @@ export const WorkflowService: GenService<{
     output: typeof GetResponseSchema;
   },
   /**
-   * Find returns the run that holds a unique key, else the newest one that had it.
+   * Find returns the run that holds a unique key. If no run holds the key, it returns the newest run that had it.
    *
    * @generated from rpc heddle.v1.WorkflowService.Find
    */
@@ -3069,7 +3099,8 @@ export const WorkflowService: GenService<{
     output: typeof FindResponseSchema;
   },
   /**
-   * FindRows says which rows are new to a series. The job that reads the list of a workflow file calls it.
+   * FindRows reports which rows a series has not seen before. It is called by the job that scans a workflow file's
+   * list.
    *
    * @generated from rpc heddle.v1.WorkflowService.FindRows
    */
@@ -3079,7 +3110,8 @@ export const WorkflowService: GenService<{
     output: typeof FindRowsResponseSchema;
   },
   /**
-   * HoldRows lets a series remember rows without starting runs for them, or frees rows. A repeat changes nothing.
+   * HoldRows marks rows as seen by a series without starting runs for them, or frees rows so that they count as new
+   * again. It is idempotent.
    *
    * @generated from rpc heddle.v1.WorkflowService.HoldRows
    */
@@ -3089,7 +3121,7 @@ export const WorkflowService: GenService<{
     output: typeof HoldRowsResponseSchema;
   },
   /**
-   * FindIds returns the ids of workflows and lone jobs that begin with a text.
+   * FindIds returns the workflow and standalone job IDs that start with a given prefix.
    *
    * @generated from rpc heddle.v1.WorkflowService.FindIds
    */
@@ -3109,7 +3141,7 @@ export const WorkflowService: GenService<{
     output: typeof ListResponseSchema;
   },
   /**
-   * Graph returns the cards of the graph view with their counts.
+   * Graph returns the cards (groups of nodes) that the graph view shows, with their counts.
    *
    * @generated from rpc heddle.v1.WorkflowService.Graph
    */
@@ -3119,7 +3151,7 @@ export const WorkflowService: GenService<{
     output: typeof GraphResponseSchema;
   },
   /**
-   * Nodes pages through the nodes of one workflow, by number.
+   * Nodes pages through the nodes of one workflow, ordered by node number.
    *
    * @generated from rpc heddle.v1.WorkflowService.Nodes
    */
@@ -3129,8 +3161,8 @@ export const WorkflowService: GenService<{
     output: typeof NodesResponseSchema;
   },
   /**
-   * Watch sends the workflow at once and after changes, at most four times a
-   * second, and ends after its outcome.
+   * Watch streams a workflow's state. It sends the state immediately and after changes, at most four times a second.
+   * The stream closes after it has sent the outcome.
    *
    * @generated from rpc heddle.v1.WorkflowService.Watch
    */
@@ -3140,8 +3172,7 @@ export const WorkflowService: GenService<{
     output: typeof WatchResponseSchema;
   },
   /**
-   * Wait answers when the node has ended, or after the timeout with its current
-   * state.
+   * Wait blocks until a node finishes. If the timeout expires first, it returns the node's current state.
    *
    * @generated from rpc heddle.v1.WorkflowService.Wait
    */
@@ -3151,9 +3182,9 @@ export const WorkflowService: GenService<{
     output: typeof WaitResponseSchema;
   },
   /**
-   * WaitMany waits for several runs that the caller has just submitted, and answers when one of them has ended.
-   * It is much cheaper than Wait, because the leader answers from memory. Where that does not
-   * know enough, the answer says so, and the caller continues with Wait.
+   * WaitMany blocks until any of several runs finishes. It is for runs that the caller has just submitted, and is much
+   * cheaper than Wait because the leader responds from memory. If the leader lacks information about a run, the
+   * response says so, and the caller should fall back to Wait.
    *
    * @generated from rpc heddle.v1.WorkflowService.WaitMany
    */
@@ -3163,8 +3194,8 @@ export const WorkflowService: GenService<{
     output: typeof WaitManyResponseSchema;
   },
   /**
-   * Results streams the results of a job or of the jobs directly in a batch,
-   * in node order, as of its start. It omits the producers of the batch.
+   * Results streams the result of a job, or the results of the jobs directly in a batch, in node order. The results are
+   * a snapshot from the start of the call. The batch's producer jobs are omitted.
    *
    * @generated from rpc heddle.v1.WorkflowService.Results
    */
@@ -3174,7 +3205,7 @@ export const WorkflowService: GenService<{
     output: typeof ResultsResponseSchema;
   },
   /**
-   * ListResults is Results as a plain call. It returns one page.
+   * ListResults is the unary version of Results. It returns one page.
    *
    * @generated from rpc heddle.v1.WorkflowService.ListResults
    */
@@ -3192,8 +3223,8 @@ export const WorkflowService: GenService<{
     output: typeof CancelResponseSchema;
   },
   /**
-   * Retry runs failed and cancelled jobs again. If it names a batch of a flow, or a member of one, it also works
-   * after the flow has gone on. The flow then keeps the answer that it had.
+   * Retry runs failed and cancelled jobs again. A flow's batch, or a member of that batch, can be retried even after
+   * the flow has continued past it. In that case, the flow keeps the batch's original result.
    *
    * @generated from rpc heddle.v1.WorkflowService.Retry
    */
@@ -3203,7 +3234,8 @@ export const WorkflowService: GenService<{
     output: typeof RetryResponseSchema;
   },
   /**
-   * Rerun repeats a job or batch that has run, with everything inside and after it, under new idempotency keys.
+   * Rerun repeats a job or batch that has already run, along with everything inside it and downstream of it. The jobs
+   * get new idempotency keys.
    *
    * @generated from rpc heddle.v1.WorkflowService.Rerun
    */
@@ -3213,8 +3245,8 @@ export const WorkflowService: GenService<{
     output: typeof RerunResponseSchema;
   },
   /**
-   * Dismiss marks a failed or cancelled job as succeeded. It also replaces an answer that a flow cannot read, and
-   * lets a flow that is stuck on its undo functions go on with those that it has.
+   * Dismiss marks a failed or cancelled job as succeeded. It can also replace a call result that a flow cannot decode.
+   * If a flow is stuck because undo functions are missing, Dismiss lets it continue with the remaining ones.
    *
    * @generated from rpc heddle.v1.WorkflowService.Dismiss
    */
@@ -3224,8 +3256,8 @@ export const WorkflowService: GenService<{
     output: typeof DismissResponseSchema;
   },
   /**
-   * DismissMark says that somebody has dealt with the mark of a flow, so that it is no longer a problem.
-   * The flow keeps its outcome and its mark.
+   * DismissMark records that a flow's incomplete compensation has been handled, which removes the flow from the problem
+   * list. The flow keeps its outcome and its compensation status (mark).
    *
    * @generated from rpc heddle.v1.WorkflowService.DismissMark
    */
@@ -3235,8 +3267,8 @@ export const WorkflowService: GenService<{
     output: typeof DismissMarkResponseSchema;
   },
   /**
-   * Signal ends a node that waits for a signal. If the node has not been reached yet,
-   * the signal is kept for it.
+   * Signal completes a node that is waiting for a signal. If the workflow has not reached the node yet, the signal is
+   * buffered.
    *
    * @generated from rpc heddle.v1.WorkflowService.Signal
    */
@@ -3246,7 +3278,7 @@ export const WorkflowService: GenService<{
     output: typeof SignalResponseSchema;
   },
   /**
-   * Post puts a message into the mailbox of a flow.
+   * Post sends a message to a flow's mailbox.
    *
    * @generated from rpc heddle.v1.WorkflowService.Post
    */
@@ -3266,7 +3298,8 @@ export const WorkflowService: GenService<{
     output: typeof PublishedResponseSchema;
   },
   /**
-   * GiveUp ends the hold of a failed node: the edges that it kept open die.
+   * GiveUp accepts a node's failure as final. Dependents that NodeSpec.hold kept waiting no longer wait for the node to
+   * be retried.
    *
    * @generated from rpc heddle.v1.WorkflowService.GiveUp
    */
@@ -3276,10 +3309,13 @@ export const WorkflowService: GenService<{
     output: typeof GiveUpResponseSchema;
   },
   /**
-   * LeaveOut keeps jobs from ever starting again, whatever is retried. They end as skipped, but count as succeeded for
-   * their batch and their continuations. One that has continuations ends when it would have started. A running one is
-   * told to stop, and may still succeed. A failure or a cancel stays in place until the next retry if something may have
-   * been skipped for it. A repeat changes nothing.
+   * LeaveOut permanently excludes jobs, so that they never start again, even after a retry. It is idempotent. Excluded
+   * jobs finish as skipped, but their batch and their continuations treat them as succeeded.
+   *
+   * - A job with continuations finishes at the point when it would have started.
+   * - A running job is told to stop, but may still succeed.
+   * - A failed or cancelled job keeps its outcome until the next retry, if that outcome may have caused other nodes to
+   *   be skipped.
    *
    * @generated from rpc heddle.v1.WorkflowService.LeaveOut
    */
@@ -3289,7 +3325,7 @@ export const WorkflowService: GenService<{
     output: typeof LeaveOutResponseSchema;
   },
   /**
-   * Seal lets an open batch end once its members have ended.
+   * Seal closes an open batch, so that it finishes once its members have finished.
    *
    * @generated from rpc heddle.v1.WorkflowService.Seal
    */
@@ -3315,7 +3351,7 @@ export const WorkflowService: GenService<{
     output: typeof ResumeResponseSchema;
   },
   /**
-   * Delete removes an ended workflow.
+   * Delete removes a finished workflow.
    *
    * @generated from rpc heddle.v1.WorkflowService.Delete
    */
@@ -3325,7 +3361,7 @@ export const WorkflowService: GenService<{
     output: typeof DeleteResponseSchema;
   },
   /**
-   * Mosaic returns the states of the members of a card, one byte each.
+   * Mosaic returns the state of each node on a graph card, as one byte per node.
    *
    * @generated from rpc heddle.v1.WorkflowService.Mosaic
    */
@@ -3335,7 +3371,7 @@ export const WorkflowService: GenService<{
     output: typeof MosaicResponseSchema;
   },
   /**
-   * Members pages through the members of a card, by number.
+   * Members pages through the nodes on a graph card, ordered by node number.
    *
    * @generated from rpc heddle.v1.WorkflowService.Members
    */
@@ -3356,8 +3392,8 @@ export const WorkflowService: GenService<{
     output: typeof LineageResponseSchema;
   },
   /**
-   * CriticalPath returns the chain of nodes that released each other, up to the
-   * node that ended last or, in a running workflow, the one released last.
+   * CriticalPath returns the chain of nodes in which each node unblocked the next. The chain leads to the node that
+   * finished last or, in a running workflow, to the node that was unblocked last.
    *
    * @generated from rpc heddle.v1.WorkflowService.CriticalPath
    */
@@ -3367,7 +3403,7 @@ export const WorkflowService: GenService<{
     output: typeof CriticalPathResponseSchema;
   },
   /**
-   * Timeline returns when the nodes of each card ran.
+   * Timeline returns the times at which the nodes on each graph card ran.
    *
    * @generated from rpc heddle.v1.WorkflowService.Timeline
    */
@@ -3377,7 +3413,7 @@ export const WorkflowService: GenService<{
     output: typeof TimelineResponseSchema;
   },
   /**
-   * Events pages through what happened to a workflow, newest first.
+   * Events pages through a workflow's event history, newest first.
    *
    * @generated from rpc heddle.v1.WorkflowService.Events
    */
