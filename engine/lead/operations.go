@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/access"
@@ -17,7 +16,6 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/uid"
-	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 const (
@@ -121,10 +119,12 @@ func (o operations) Stop(ctx context.Context, id uid.Workflow) error {
 // runOperations carries out the running operations, page by page, until ctx ends.
 func (l *Leader) runOperations(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "work on operations")
+	holds := retryHolds{}
+	defer holds.releaseExcept(nil)
 	for {
 		var more bool
 		failed, stop := loop.try(ctx, func() (err error) {
-			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress))
+			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress), holds)
 			return err
 		})
 		switch {
@@ -148,13 +148,18 @@ func (l *Leader) operationsPause(ctx context.Context) time.Duration {
 }
 
 // advanceOperations does one page of each active operation. more is true if there was such an operation.
-func (l *Leader) advanceOperations(ctx context.Context) (more bool, err error) {
+func (l *Leader) advanceOperations(ctx context.Context, holds retryHolds) (more bool, err error) {
 	ops, err := l.views.RunningOperations(ctx, maxActiveOperations)
 	if err != nil {
 		return false, err
 	}
+	holds.releaseExcept(ops)
 	for _, op := range ops { // the failure of one must not stop the others
-		err = errors.Join(err, l.runOperationPage(ctx, op))
+		pageErr := l.runOperationPage(ctx, op, holds)
+		if pageErr != nil && !isTemporary(pageErr) { // the operation may never finish
+			holds.release(op.ID)
+		}
+		err = errors.Join(err, pageErr)
 		if op.Request.GetValueJson() != "" {
 			err = errors.Join(err, l.store.ErasePostedValue(ctx, op.ID))
 		}
@@ -164,7 +169,7 @@ func (l *Leader) advanceOperations(ctx context.Context) (more bool, err error) {
 
 // runOperationPage applies an operation to its next page of jobs. It ends the operation instead if somebody has
 // stopped it, or if the jobs that it has tried first have failed.
-func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation) error {
+func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation, holds retryHolds) error {
 	if op.StopRequested {
 		return l.runOperationTx(ctx, op, nil, nil)
 	}
@@ -181,6 +186,11 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	}
 	if len(page.WorkflowsToCancel) > 0 {
 		return l.cancelWorkflows(ctx, op, page)
+	}
+	if op.Request.GetAction() == heddlev1.Action_ACTION_RETRY {
+		if err := l.holdRuns(ctx, holds, op.ID, page.Jobs); err != nil {
+			return err
+		}
 	}
 	parts := [][]model.OperationJob{page.Jobs}
 	if op.Request.GetAction() != heddlev1.Action_ACTION_POST { // posts have their own transactions, and are counted with the cursor
@@ -297,46 +307,4 @@ func (l *Leader) planStep(ctx context.Context, plan *model.Plan, req *heddlev1.O
 		}
 	}
 	return l.store.PlanStep(ctx, plan, &model.Operation{Request: req}, step)
-}
-
-// jobHolds keeps the dispatcher from granting the jobs of one transaction, until release is called.
-type jobHolds struct {
-	mu       sync.Mutex
-	releases []func()
-	leased   map[uid.Workflow]store.Leases // the leases that existed before the holds
-	err      error                         // not nil if a hold has failed
-}
-
-// holdJobs holds each lone job, and the whole workflow of each other job. It does so concurrently, because each hold
-// waits for the entry of the Raft log that is being committed. Call release even if err is set.
-func (l *Leader) holdJobs(ctx context.Context, jobs []model.OperationJob) *jobHolds {
-	holds := &jobHolds{leased: make(map[uid.Workflow]store.Leases)}
-	var wg sync.WaitGroup
-	held := map[uid.Workflow]bool{}
-	for _, j := range jobs {
-		if held[j.ID.Workflow] {
-			continue
-		}
-		held[j.ID.Workflow] = true
-		wg.Go(func() {
-			hold := func() (func(), []fsm.Lease, error) { return l.node.HoldWorkflow(ctx, j.ID.Workflow) }
-			if j.Lone {
-				hold = func() (func(), []fsm.Lease, error) { return l.node.HoldJob(ctx, j.ID) }
-			}
-			release, leases, err := hold()
-			holds.mu.Lock()
-			defer holds.mu.Unlock()
-			holds.releases = append(holds.releases, release)
-			holds.leased[j.ID.Workflow] = leases
-			holds.err = errors.Join(holds.err, err)
-		})
-	}
-	wg.Wait()
-	return holds
-}
-
-func (h *jobHolds) release() {
-	for _, release := range h.releases {
-		release()
-	}
 }

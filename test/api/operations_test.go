@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -109,6 +110,40 @@ func TestRetryTenThousand(t *testing.T) {
 	c.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
 	if all := authors(t, dsn); len(all) != jobs || all[0] != "retry by anonymous" {
 		t.Errorf("%d rows of audit, the first %q", len(all), all[:1])
+	}
+}
+
+// If the jobs of one page could finish before the next page is retried, their batch would finish too early.
+func TestABulkRetryStartsNoJobOfARunUntilItHasRetriedAll(t *testing.T) {
+	t.Parallel()
+	t.Cleanup(http.DefaultClient.CloseIdleConnections)
+	const jobsPerRun = 800 // more than a page
+	e, c := harness.NewEngine(t, nil)
+	s := steers(t, e)
+	var startedEarly atomic.Int32
+	var retryFinished atomic.Bool
+	c.Work(16, map[string]Handler{"k": func(ctx context.Context, l *heddlev1.Lease) *heddlev1.AttemptReport {
+		if l.GetAttempt() > 1 && !retryFinished.Load() {
+			running, err := s.List(ctx, connect.NewRequest(&heddlev1.OperationServiceListRequest{Running: true}))
+			switch {
+			case err != nil:
+				return Fail(err.Error())
+			case len(running.Msg.GetOperations()) > 0:
+				startedEarly.Add(1)
+			default:
+				retryFinished.Store(true)
+			}
+		}
+		return failOnce(ctx, l)
+	}})
+	runs := []string{failing(t, c, jobsPerRun), failing(t, c, jobsPerRun)}
+
+	op := s.ended(s.start(heddlev1.Action_ACTION_RETRY, &heddlev1.Selection{Filter: &heddlev1.JobFilter{Kind: new("k")}}))
+	for _, run := range runs {
+		c.Want(run, "", heddlev1.State_STATE_SUCCEEDED)
+	}
+	if early := startedEarly.Load(); early > 0 || op.GetChanged() != 2*jobsPerRun {
+		t.Errorf("%d jobs started before the operation finished: %v", early, op)
 	}
 }
 
