@@ -118,7 +118,7 @@ type Decision struct {
 	// Dropped are the positions of the Append and Call events whose nodes were not added,
 	// because the batch that they were to go into is cancelled.
 	Dropped []int
-	// Repairs are the batches of flows that a Retry has repaired. The caller must refuse the decision if a flow
+	// Repairs are the batches of flows that a Retry or Rerun has repaired. The caller must refuse the decision if a flow
 	// around one of them has begun to undo its work, or has forgotten the call.
 	Repairs []ID
 }

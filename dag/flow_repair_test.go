@@ -41,8 +41,15 @@ func repairEvent(intn intn, sim *dagtest.Sim) (e dag.Event, start dag.ID, err er
 		return dag.Event{Kind: dag.Retry, Node: node.ID, Repair: true, Downstream: !node.Call && intn(4) == 0}, 0, nil
 	case n == 4:
 		return dag.Event{Kind: oneOf(intn, dag.StopRepairs, dag.Rerun), Node: node.ID}, 0, nil
-	case n < 10 && node.Flow && node.Running && len(sim.Members(node.ID)) < 2:
+	case n == 5:
+		continuations := slices.DeleteFunc(slices.Clone(sim.Nodes()), func(c dag.Node) bool { return c.ReleasedBy == 0 })
+		others := []dag.ID{node.ID}[:intn(2)]
+		return dag.Event{Kind: dag.Rerun, Node: oneOf(intn, append(continuations, node)...).ID, Members: others}, 0, nil
+	case n < 11 && node.Flow && node.Running && len(sim.Members(node.ID)) < 2:
 		batch := dag.Graph{Nodes: []dag.Def{{Batch: node.ID, IsBatch: true, Tolerance: dag.Tolerance{Count: int32(intn(3))}}, {Batch: -1}, {Batch: -1}}}
+		if intn(2) == 0 {
+			batch.Edges = []dag.Edge{{Parent: -2, Child: -3, On: dag.Always}}
+		}
 		e, err = callEvent(sim, node.ID, &batch, false)
 		return e, 0, err
 	}
@@ -68,7 +75,7 @@ func repairMove(intn intn, sim *dagtest.Sim, log *[]string) error {
 		return nil
 	}
 	*log = append(*log, logged(e, start), fmt.Sprint(e.Kind, e.Repair))
-	if len(decision.Repairs) > 0 {
+	if len(decision.Repairs) > 0 && (e.Kind != dag.Rerun || len(e.Members) == 0) {
 		err = errors.Join(err, checkRepair(sim, was, &e, decision.Repairs[0]))
 	}
 	return errors.Join(err, checkAnswersStay(sim, was, &e), sim.Check())
@@ -81,7 +88,7 @@ func checkRepair(sim *dagtest.Sim, was []dag.Node, e *dag.Event, batch dag.ID) e
 		switch {
 		case n.ID != batch && !lies(sim, n.ID, batch) && n != old:
 			return fmt.Errorf("the repair of batch %d has changed node %d", batch, n.ID)
-		case !n.IsBatch && old.Outcome == dag.Succeeded && n.Life != old.Life && !e.Downstream:
+		case !n.IsBatch && old.Outcome == dag.Succeeded && n.Life != old.Life && !e.Downstream && e.Kind != dag.Rerun:
 			return fmt.Errorf("the repair of batch %d repeats job %d, which has succeeded", batch, n.ID)
 		}
 	}

@@ -29,6 +29,9 @@ func (d *decider) applyRerun(e *Event) error {
 		if err := d.checkCanRerun(node); err != nil {
 			return err
 		}
+		if err := d.repairEnclosingCall(node); err != nil {
+			return err
+		}
 	}
 	d.resetFlows = d.resetFlows[:0]
 	d.markResetLater(e.WithReplaced)
@@ -101,7 +104,7 @@ func (d *decider) checkCanRerun(node nodeIndex) error {
 	switch {
 	case !loaded:
 		return nil
-	case d.nodes[call].Call:
+	case d.nodes[call].Call && (call == node || n.ReleasedBy == 0):
 		return refused("%s is inside flow %d, which may have acted on its outcome; rerun the flow, or retry the flow from one of its calls", label(n), d.nodes[call].Batch)
 	case n.Replaced || n.skippedByDrop():
 		return refused("%s was replaced when the job that added it ran again; rerun its replacement instead", label(n))
@@ -115,6 +118,20 @@ func (d *decider) checkCanRerun(node nodeIndex) error {
 		return refused("%s was skipped, so there is nothing to repeat; rerun or retry its dependencies instead", label(n))
 	}
 	return d.checkNotAwaitingRestart(node)
+}
+
+// repairEnclosingCall makes the rerun of a continuation inside a flow's batch a repair of that batch. A retry there may have
+// left the continuation out of date, and the only other way to repeat it is to repeat the whole batch.
+func (d *decider) repairEnclosingCall(node nodeIndex) error {
+	call, loaded := d.enclosingCall(node)
+	batch := &d.nodes[call]
+	switch {
+	case !loaded || !batch.Call || slices.Contains(d.repairs, batch.ID):
+		return nil
+	case batch.State != Ended && !batch.isDetached():
+		return refused("%s is inside %s, for which flow %d is still waiting; rerun it when that batch has finished", label(&d.nodes[node]), label(batch), batch.Batch)
+	}
+	return d.detach(call)
 }
 
 // isChangedByRerun reports whether a rerun resets a node that it reaches. The others only go on waiting, or stay out.

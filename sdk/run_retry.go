@@ -72,8 +72,12 @@ type RerunOptions struct {
 // discarded, and nodes that were added with [Then] or [AddNow] are replaced. Excluded ("left out") jobs remain
 // excluded.
 //
-// Rerun returns ErrRefused if the node has not run, if it is inside a flow, or if any affected job (or a job that it
-// added) is in progress. As with [Run.Retry], the client does not resend the request if the response is lost.
+// Inside a flow, you can rerun only a node of a [Flow.Batch] that ran after another node of that batch, such as a
+// subtotal. The flow keeps the batch's original result.
+//
+// Rerun returns ErrRefused for any other node inside a flow, if the node has not run, or if any affected job (or a job
+// that it added) is in progress. As with [Run.Retry], the client does not resend the request if the response
+// is lost.
 func (r *Run) Rerun(ctx context.Context, path string, opts ...RerunOptions) (int, error) {
 	c, err := r.client()
 	if err != nil {

@@ -60,6 +60,8 @@ type Plan struct {
 
 	// KeepsKeys is true if a retry would repeat jobs under their old idempotency keys.
 	KeepsKeys bool
+	// AddsJobsAgain is true if repeated jobs would add their jobs again, which then get new idempotency keys.
+	AddsJobsAgain bool
 	// ReplacesAdditions is true if a rerun would replace jobs that other jobs have added.
 	ReplacesAdditions bool
 	// ReadersOfZero are the continuations, flows and other runs that can read the result of a job which is dismissed without one.
@@ -215,7 +217,11 @@ func (p *Plan) Notes() []string {
 	} else {
 		noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
 	}
-	if p.KeepsKeys {
+	switch getsNewKeys := p.RepeatedCalls > 0 || p.HasUncountedRepeats || p.AddsJobsAgain; {
+	case p.KeepsKeys && getsNewKeys:
+		notes = append(notes, "Work that a flow or another job starts again gets new idempotency keys, so its effects happen a second time. "+
+			"The other jobs keep their idempotency keys, so a service that deduplicates by key will ignore their repeated requests.")
+	case p.KeepsKeys:
 		notes = append(notes, "Jobs keep their idempotency keys in a retry, so a service that deduplicates by key will ignore the repeated request. To get new keys, use heddle rerun.")
 	}
 	if p.ReplacesAdditions {

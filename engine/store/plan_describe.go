@@ -135,7 +135,22 @@ func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
 			return err
 		}
 	}
+	d.markReached()
 	return addRetryFindings(ctx, d.tx, d.writer, &d.tx.plan.Retry, graphs...)
+}
+
+// markReached records the nodes that the decisions end or reset, so that later pages of an operation do not count them again.
+func (d *planDescriber) markReached() {
+	if d.tx.plan.Reached == nil {
+		return
+	}
+	for _, g := range d.graphs {
+		for i := range g.decision.Changes {
+			if change := &g.decision.Changes[i]; change.Reset || change.Ended {
+				d.tx.plan.Reached[uid.Job{Workflow: g.id, Node: int32(change.Node.ID)}] = true
+			}
+		}
+	}
 }
 
 // describeChange counts what the decision does to one node.
@@ -145,9 +160,6 @@ func (d *planDescriber) describeChange(g *graph, change *dag.Change) {
 	row := g.rows[node.ID]
 	was := &row.before
 	job := uid.Job{Workflow: g.id, Node: int32(node.ID)}
-	if plan.Reached != nil && (change.Reset || change.Ended) {
-		plan.Reached[job] = true
-	}
 	getsCancel := node.Outcome == dag.Cancelled || node.Cancelled != was.Cancelled || node.Stopping != was.Stopping
 	switch {
 	case node.IsBatch:

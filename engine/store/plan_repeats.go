@@ -26,10 +26,11 @@ func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
 		}
 	}
 	for _, g := range d.graphs {
-		ranges, batches := g.repeatedNodes()
 		plan := d.tx.plan
+		ranges, batches := g.repeatedNodes(plan.Reached)
 		plan.KeepsKeys = plan.KeepsKeys || g.retriesDownstream() && (len(ranges) > 0 || len(batches) > 0)
 		plan.ReplacesAdditions = plan.ReplacesAdditions || g.isRerun() && len(g.replaced.ranges) > 0
+		plan.AddsJobsAgain = plan.AddsJobsAgain || len(g.replaced.ranges) > 0
 		batches = append(batches, batchesOf[g.id]...)
 		if len(batches) == 0 && !g.isRerun() {
 			plan.RepeatedJobs += ranges.size()
@@ -52,11 +53,14 @@ func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
 }
 
 // repeatedNodes returns the succeeded jobs that the decision resets, and the large batches whose members later steps restart.
-// A flow is not among the jobs, since it repeats only the calls that it forgets.
-func (g *graph) repeatedNodes() (jobs nodeRanges, batches []dag.Node) {
+// A flow is not among the jobs, since it repeats only the calls that it forgets. It omits the nodes that were already counted.
+func (g *graph) repeatedNodes(counted map[uid.Job]bool) (jobs nodeRanges, batches []dag.Node) {
 	for i := range g.decision.Changes {
 		change := &g.decision.Changes[i]
 		node := &change.Node
+		if counted[uid.Job{Workflow: g.id, Node: int32(node.ID)}] {
+			continue
+		}
 		isPlainJob := !node.IsBatch && !node.Wait && !node.Flow
 		if change.RestartsLater {
 			batches = append(batches, *node)

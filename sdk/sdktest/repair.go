@@ -68,9 +68,9 @@ func (r *Run) rerun(path string, args []byte) error {
 	return nil
 }
 
-// prepareRepairs checks the repairs that a retry would make in the batches of flows, and keeps the answers that the flows have.
-func (r *Run) prepareRepairs(retry dag.Event) error {
-	d, err := r.sim.Decide(retry)
+// prepareRepairs checks the repairs that a retry or rerun would make in the batches of flows, and keeps the answers that the flows have.
+func (r *Run) prepareRepairs(event dag.Event) error {
+	d, err := r.sim.Decide(event)
 	if err != nil {
 		return err
 	}

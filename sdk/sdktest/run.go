@@ -504,8 +504,8 @@ func (r *Run) commandAt(event dag.Event, paths ...string) {
 // command carries out what somebody asks for. After a retry, jobs and flows forget what no longer holds.
 func (r *Run) command(event dag.Event) error {
 	was, marks := slices.Clone(r.sim.Nodes()), r.marks()
-	if event.Kind == dag.Retry && !event.Force {
-		event.Repair = true
+	event.Repair = event.Kind == dag.Retry && !event.Force
+	if event.Repair || event.Kind == dag.Rerun {
 		if err := r.prepareRepairs(event); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -80,6 +81,46 @@ func (s *partsScene) wantTotal(run *heddle.Run, want int, isOutOfDate bool) {
 	}
 }
 
+// wantOutOfDate waits for the end of a run, and compares how many of its nodes are out of date.
+func (s *partsScene) wantOutOfDate(run *heddle.Run, want int) {
+	s.t.Helper()
+	must(run.Wait(s.ctx))
+	nodes := must(s.rawAPI().Get(s.ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: run.ID()}))).Msg.GetWorkflow().GetOutOfDate()
+	if len(nodes) != want {
+		s.t.Errorf("the nodes %v are out of date, want %d nodes", nodes, want)
+	}
+}
+
+// repair waits for the end of a run, removes the cause of its failures, and retries a path.
+func (s *partsScene) repair(run *heddle.Run, path string) {
+	must(run.Wait(s.ctx))
+	s.limit.Store(math.MaxInt32)
+	must(run.Retry(s.ctx, heddle.RetryOptions{Path: path}))
+}
+
+// addSubtotal adds three parts, of which one may fail, and their report.
+func (s *partsScene) addSubtotal(g *heddle.Group) {
+	parts := g.Batch("parts", heddle.BatchOptions{Tolerance: heddle.Count(1)})
+	parts.AddFrom(s.list.Job(3))
+	g.Add(s.report.Job(heddle.None{}, heddle.JobOptions{Name: "report"})).After(parts)
+}
+
+// repairFlowWithSubtotal runs a flow that returns the subtotal in its batch, and then retries the failed part.
+func (s *partsScene) repairFlowWithSubtotal() *heddle.Run {
+	s.serve(func(f *heddle.Flow, _ int) (int, error) {
+		region := f.Batch("region", func(_ context.Context, g *heddle.Group) { s.addSubtotal(g) })
+		if _, err := region.Get(); err != nil {
+			return 0, err
+		}
+		path := region.Path() + "/report"
+		return heddle.RunStep(f, "total", func(ctx context.Context) (int, error) { return s.report.Result(ctx, path) })
+	})
+	run := s.submit(s.flow.Job(0))
+	s.repair(run, "region")
+	s.wantOutOfDate(run, 1)
+	return run
+}
+
 func (s *partsScene) namesOf(filter heddle.JobFilter) (names []string) {
 	for _, job := range s.jobs(filter) {
 		names = append(names, job.Name)
@@ -98,6 +139,66 @@ func TestRerun(t *testing.T) {
 			s.wantTotal(run, 36, true)
 			must(run.Rerun(s.ctx, "report"))
 			s.wantTotal(run, 55, false)
+		},
+		"a failure branch is not out of date": func(host *scene) {
+			s := beginParts(host, 1)
+			wf := heddle.NewWorkflow(s.name)
+			wf.Add(s.part.Job(0)).After(wf.Add(s.part.Job(2)).On(heddle.Failed))
+			run := s.submit(wf)
+			s.repair(run, "")
+			s.wantOutOfDate(run, 0)
+		},
+		"a subtotal in a flow's batch is rerun, and then read by the flow": func(host *scene) {
+			s := beginParts(host, 2)
+			run := s.repairFlowWithSubtotal()
+			must(run.Rerun(s.ctx, "region/report"))
+			s.wantOutOfDate(run, 0)
+			kept := must(s.flow.ResultOf(s.ctx, run, ""))
+			must(run.Retry(s.ctx, heddle.RetryOptions{Path: "total", Downstream: true}))
+			s.wantOutOfDate(run, 0)
+			if total := must(s.flow.ResultOf(s.ctx, run, "")); kept != 3 || total != 6 {
+				s.t.Errorf("the flow's total is %d after the rerun and %d after its restart, want 3 and 6", kept, total)
+			}
+		},
+		"a subtotal in a batch that its flow has discarded is not out of date": func(host *scene) {
+			s := beginParts(host, 2)
+			run := s.repairFlowWithSubtotal()
+			must(run.Retry(s.ctx, heddle.RetryOptions{Path: "region", Downstream: true}))
+			s.wantOutOfDate(run, 0)
+		},
+		"the plan of a retry says that added jobs get new keys": func(host *scene) {
+			s := beginParts(host, 1)
+			wf := heddle.NewWorkflow(s.name)
+			wf.Add(s.list.Job(1)).After(wf.Add(s.part.Job(2)).On(heddle.Finished))
+			run := s.submit(wf)
+			must(run.Wait(s.ctx))
+			s.planSays(&heddlev1.RetryRequest{WorkflowId: run.ID(), Downstream: true}, "gets new idempotency keys")
+		},
+		"the plan of a bulk retry counts a continuation once": func(host *scene) {
+			s := beginParts(host, 0)
+			run := s.addUp(501, heddle.BatchOptions{}) // two pages
+			count := must(s.operationAPI().Count(s.ctx, connect.NewRequest(&heddlev1.OperationServiceCountRequest{
+				Action: heddlev1.Action_ACTION_RETRY, Downstream: true, Selection: &heddlev1.Selection{Filter: &heddlev1.JobFilter{WorkflowId: new(run.ID())}},
+			}))).Msg
+			if count.GetRepeats() > 1 {
+				s.t.Errorf("only the report would be repeated, but the plan is %v", count)
+			}
+		},
+		"continuations are found behind 10,000 other edges": func(host *scene) {
+			s := beginParts(host, 2)
+			wf := heddle.NewWorkflow(s.name)
+			var firstLayer []heddle.Parent
+			for range 101 {
+				firstLayer = append(firstLayer, wf.Add(s.part.Job(0)))
+			}
+			for range 100 {
+				wf.Add(s.part.Job(0)).After(firstLayer...)
+			}
+			s.addSubtotal(&wf.Batch("region").Group)
+			wf.Add(s.part.Job(0)).After(wf.Add(s.part.Job(3)).On(heddle.Finished))
+			run := s.submit(wf)
+			s.repair(run, "")
+			s.wantOutOfDate(run, 2) // one follows a batch, and one a job
 		},
 		"the plan counts the repeated jobs by kind": func(host *scene) {
 			s := beginParts(host, 3)
