@@ -53,7 +53,7 @@ func (c Config) validateAccess(fault func(string, ...any)) {
 		fault("PublicURL: %q is not a URL such as https://heddle.example.com", c.PublicURL)
 	}
 	if c.Tokens != "" && c.Authorize != nil {
-		fault("Tokens: %q is set, but so is Authorize; set only one of them", c.Tokens)
+		fault("Tokens: %q cannot be combined with Authorize; set only one of them", c.Tokens)
 	}
 	c.validateOIDC(fault)
 	if c.Anonymous > access.Admin {

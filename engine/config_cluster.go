@@ -154,11 +154,11 @@ func (c Config) validateDiscover(fault func(format string, args ...any)) {
 		{"Peers", c.Peers, len(c.Peers) > 0}, {"ClusterExpect", c.ClusterExpect, c.ClusterExpect != 0},
 	} {
 		if f.given {
-			fault("%s: %v is set, but so is Discover; in discovery mode, engines keep all state in the database, so omit %s", f.name, f.value, f.name)
+			fault("%s: %v cannot be combined with Discover; in discovery mode, engines keep all state in the database, so omit %s", f.name, f.value, f.name)
 		}
 	}
 	if c.TLSCA != "" {
-		fault("TLSCA: %q is set, but so is Discover; in discovery mode, an engine gets a new name at each start, which no certificate can match, so omit TLSCA", c.TLSCA)
+		fault("TLSCA: %q cannot be combined with Discover; in discovery mode, an engine gets a new name at each start, which no certificate can match, so omit TLSCA", c.TLSCA)
 	}
 	if c.DiscoverListen != "" {
 		if _, _, err := splitAddr(c.DiscoverListen); err != nil {

@@ -292,7 +292,7 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 		cure:      "let them finish, or cancel them, while the engines are running",
 	},
 	addsFlows: {
-		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE flags & 4096 <> 0`,
+		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE flags & 4096 <> 0`, // tables.FlagFlow, which this package cannot import
 		what:      "flows have not finished, and the earlier release cannot run them",
 		cure:      "cancel them, or wait until they finish, while the engines are running",
 	},

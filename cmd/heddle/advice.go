@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -155,12 +156,16 @@ func (p *program) outOfDateText(ctx context.Context, e *dial.Engine, w *heddlev1
 	if len(nodes) == 0 {
 		return ""
 	}
+	batchPaths := map[int32]string{}
+	for _, b := range w.GetBatches() {
+		batchPaths[b.GetNode()] = b.GetPath()
+	}
 	names := mapped(nodes[:min(len(nodes), maxNamed)], func(number int32) string {
-		if i := slices.IndexFunc(w.GetBatches(), func(b *heddlev1.Batch) bool { return b.GetNode() == number }); i >= 0 {
-			return cmp.Or(w.GetBatches()[i].GetPath(), decimal(number))
+		if batchPath, isBatch := batchPaths[number]; isBatch {
+			return cmp.Or(batchPath, decimal(number))
 		}
 		j, _ := getJob(ctx, e, node{w.GetId(), number}) // without it, the number will do
-		return cmp.Or(j.GetName(), j.GetKind(), decimal(number))
+		return path.Join(batchPaths[j.GetBatch()], cmp.Or(j.GetName(), j.GetKind(), decimal(number)))
 	})
 	if len(nodes) > maxNamed {
 		names = append(names, "and others")

@@ -25,7 +25,7 @@ is temporarily closed.
 
 For a flow, it shows which calls (such as steps and sleeps) the flow is waiting for, and why.`,
 		Example: `heddle explain 01a28863-1f0e
-heddle explain 01a28863-1f0e/emails/letter`,
+heddle explain 01a28863-1f0e/emails/welcome`,
 		SuggestFor:        []string{"why"},
 		Args:              namedArgs("ID"),
 		ValidArgsFunction: p.completeIDs(),

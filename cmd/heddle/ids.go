@@ -66,7 +66,7 @@ func findNode(ctx context.Context, e *dial.Engine, word string) (node, error) {
 // A word that looks like the beginning of an id is tried as one first, and any other word as a key first.
 func withWholeID(ctx context.Context, e *dial.Engine, word string) (string, error) {
 	if strings.TrimSpace(word) == "" {
-		return "", usageErrorf("%q is not an ID such as 01a28863-1f0e or 01a28863-1f0e/emails/letter", word)
+		return "", usageErrorf("%q is not an ID such as 01a28863-1f0e or 01a28863-1f0e/emails/welcome", word)
 	}
 	run, _, _ := strings.Cut(word, "/")
 	asID := func() (string, error) {

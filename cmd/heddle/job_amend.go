@@ -215,6 +215,33 @@ func (r *retryChange) otherArgs(ctx context.Context, s snapshot) (string, error)
 	return args, r.refuseLeftOut(ctx, s.node, args)
 }
 
+// reviewOtherArgs checks what --set or --args would give to a job.
+func (r *retryChange) reviewOtherArgs(ctx context.Context, s snapshot) error {
+	job, err := getJob(ctx, r.e, s.node)
+	switch {
+	case err != nil:
+		return err
+	case job.GetKind() == "smtp":
+		return r.reviewRecipients(ctx, s, job)
+	case !placeholder.Ready(job.GetKind()) && job.GetKind() != placeholder.RunKind: // the built-in worker rejects unknown fields
+		r.warnOfNewFields(job.GetArgs())
+	}
+	return nil
+}
+
+// warnOfNewFields names the fields of --set that a job's arguments lack. They may be optional, or misspelt.
+func (r *retryChange) warnOfNewFields(args []byte) {
+	var fields map[string]json.RawMessage
+	_ = json.Unmarshal(args, &fields) // withFields reports arguments that are not an object
+	for _, pair := range r.set {
+		key, _, _ := strings.Cut(pair, "=")
+		key = strings.TrimSuffix(key, ":")
+		if len(fields) > 0 && fields[key] == nil {
+			r.p.say(fmt.Sprintf("warning: --set adds the new field %q, which the handler may ignore; the existing fields are %q", key, slices.Sorted(maps.Keys(fields))))
+		}
+	}
+}
+
 // requestWithOtherArgs returns the command that retries one job with those arguments.
 func (r *retryChange) requestWithOtherArgs(ctx context.Context, s snapshot) (*heddlev1.PlannedCommand, error) {
 	args, err := r.otherArgs(ctx, s)

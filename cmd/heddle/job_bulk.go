@@ -63,6 +63,8 @@ type change struct {
 	repeatsOnPurpose bool
 	// idsCameFromSearch is set if the user has not typed the ids, and so has to confirm them.
 	idsCameFromSearch bool
+	// otherNodes has, by run, the nodes that a rerun changes together with the first one that was named.
+	otherNodes map[string][]int32
 	// awaitedRuns are the runs for whose end awaitTurn has waited.
 	awaitedRuns []string
 }
@@ -341,15 +343,21 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 	if c.isRetry() && len(named) > 1 {
 		c.sortByFireTimes(ctx, named, order)
 	}
-	for _, i := range order {
+	var interruption error
+	for position, i := range order {
 		s := named[i]
 		answer, text, err := c.changeNamed(ctx, pl, s)
 		for hasChanged && c.isRetry() && c.awaitTurn(ctx, s, err) {
 			answer, text, err = c.changeNamed(ctx, pl, s)
 		}
 		hasChanged = hasChanged || err == nil
+		if err != nil && len(named) > 1 && (dial.NoAnswer(err) || ctx.Err() != nil) {
+			c.sayWhatRemains(faults, mapped(order[position:], func(i int) snapshot { return named[i] }))
+			interruption = err
+			break
+		}
 		switch {
-		case err != nil && (len(named) == 1 || dial.NoAnswer(err) || ctx.Err() != nil):
+		case err != nil && len(named) == 1:
 			return err
 		case err != nil:
 			faults = append(faults, fmt.Errorf("%s: %s", cmp.Or(s.typedKey, s.node.String()), c.p.engine.Explain(err).Error())) // of several wrapped errors, only one would be shown
@@ -363,7 +371,24 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 		answers = slices.DeleteFunc(answers, func(answer proto.Message) bool { return answer == nil })
 		faults = append(faults, c.p.out.Messages(answers))
 	}
-	return errors.Join(faults...)
+	return cmp.Or(interruption, errors.Join(faults...))
+}
+
+// sayWhatRemains reports where an interrupted list of IDs stopped, because repeating all of it could do work twice.
+// The first of remaining is the one whose request got no response.
+func (c *change) sayWhatRemains(earlierErrors []error, remaining []snapshot) {
+	if err := errors.Join(earlierErrors...); err != nil {
+		c.p.say(strings.Split(err.Error(), "\n")...)
+	}
+	idsOf := func(s snapshot) string {
+		others := mapped(c.otherNodes[s.node.workflow], func(number int32) string { return node{s.node.workflow, number}.String() })
+		return strings.Join(slices.Insert(others, 0, path.Join(s.node.String(), s.callPath)), " ")
+	}
+	c.p.say(fmt.Sprintf("%s may or may not have been %s; to check: %s", idsOf(remaining[0]), c.pastTense, c.p.commandLine("show", remaining[0].node.String())))
+	if len(remaining) > 1 {
+		c.p.say("the command stopped before it reached the following IDs; repeat it with only these:")
+		c.p.say(mapped(remaining[1:], idsOf)...)
+	}
 }
 
 // orderOfChanges returns the indexes of n things in the order in which to change them. A retry takes the older run first,

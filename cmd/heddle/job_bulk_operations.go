@@ -21,10 +21,10 @@ func (c *change) runOperations(ctx context.Context, selections []*heddlev1.Selec
 			Id: newID(), Action: c.action, Selection: selections[i], Note: c.note, Downstream: c.downstream, Force: c.force, TryFirst: c.tryFirst,
 			FromCall: c.fromCall, Signal: c.signal, ValueJson: c.valueJSON,
 		}
-		res, err := c.e.Operations.Start(ctx, connect.NewRequest(req))
+		op, err := c.startOperation(ctx, req)
 		if selections[i].GetTaggedWorkflows() && connect.CodeOf(err) == connect.CodeFailedPrecondition { // an engine may be too old for them
 			selections[i].TaggedWorkflows = false
-			res, err = c.e.Operations.Start(ctx, connect.NewRequest(req))
+			op, err = c.startOperation(ctx, req)
 			if err == nil {
 				c.sayTaggedWorkflowsStay(selections[i])
 			}
@@ -32,7 +32,7 @@ func (c *change) runOperations(ctx context.Context, selections []*heddlev1.Selec
 		if err != nil {
 			return err
 		}
-		op, err := c.awaitOperation(ctx, res.Msg.GetOperation())
+		op, err = c.awaitOperation(ctx, op)
 		if err != nil {
 			c.p.say("the operation continues in the engine; to stop it: " + c.p.commandLine("operation", "stop", req.GetId()))
 			return err
@@ -43,6 +43,19 @@ func (c *change) runOperations(ctx context.Context, selections []*heddlev1.Selec
 		}
 	}
 	return c.reportOperations(all)
+}
+
+func (c *change) startOperation(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error) {
+	return callWithID(ctx, c.p, func(repeat bool) (*heddlev1.Operation, error) {
+		res, err := c.e.Operations.Start(ctx, connect.NewRequest(req))
+		switch {
+		case repeat && connect.CodeOf(err) == connect.CodeAlreadyExists: // an encrypted message differs in each request
+			return &heddlev1.Operation{Id: req.GetId()}, nil
+		case err != nil:
+			return nil, err
+		}
+		return res.Msg.GetOperation(), nil
+	})
 }
 
 func (c *change) awaitOperation(ctx context.Context, op *heddlev1.Operation) (*heddlev1.Operation, error) {

@@ -50,7 +50,7 @@ The command can also unblock a stuck flow. If the flow cannot decode the stored 
 child or Map job, pass the path of that call and a new result in --result. If the flow is stuck
 because undo functions are missing from its code, pass the flow's ID. The flow then runs only the
 undo functions that it still has.`,
-		Example: `heddle dismiss 01a28975-77c2/letter --note 'sent by hand'
+		Example: `heddle dismiss 01a28975-77c2/welcome --note 'sent by hand'
 heddle dismiss kind:smtp 'error:no such user'
 heddle dismiss 01a28975-6c14/invoice --result '"invoices/17.pdf"'`,
 		SuggestFor: []string{"skip", "ignore", "resolve", "waive"},

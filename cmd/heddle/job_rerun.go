@@ -23,8 +23,6 @@ const maxRerunsBySearch = 1000
 // rerunChange is one run of heddle rerun. It shares the flags for arguments and for waiting with heddle retry.
 type rerunChange struct {
 	retryChange
-	// otherNodes has, by run, the nodes that are rerun together with the first one that was named.
-	otherNodes map[string][]int32
 }
 
 func (p *program) rerunCommand() *cobra.Command {
@@ -46,14 +44,14 @@ excluded. The rows of a list keep their template, and the suppression list ("exc
 again.
 
 The command shows how many jobs of each kind would be repeated and, in a terminal, asks for
-confirmation. You cannot rerun part of a flow, or rerun while one of the affected jobs is in
-progress.
+confirmation. You cannot rerun while one of the affected jobs is in progress. Inside a flow, you can
+rerun only a job that ran after another job of the same batch, such as a subtotal.
 
 If you select several runs of a schedule that does not allow overlap, they are repeated one at a
 time, oldest first. Keep the command running until the last run has started.`,
-		Example: `heddle rerun 01a28975-77c2/letter
+		Example: `heddle rerun 01a28975-77c2/welcome
 heddle rerun 01a28975-d9e4 --args '{"file": "fixed.csv"}' --wait
-heddle rerun workflow:01a28975-77c2 name:letter --dry-run`,
+heddle rerun workflow:01a28975-77c2 name:welcome --dry-run`,
 		SuggestFor: []string{"redo", "clear", "repeat"},
 	})
 	flags := cmd.Flags()
@@ -117,7 +115,7 @@ func (r *rerunChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	r.followsRun = true
 	r.groupByRun(pl)
 	if changesArgs {
-		if err := r.reviewRecipients(ctx, pl.named[0]); err != nil {
+		if err := r.reviewOtherArgs(ctx, pl.named[0]); err != nil {
 			return err
 		}
 	}

@@ -163,7 +163,7 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 		return nil // the plan names the calls that would be repeated
 	}
 	if changesArgs {
-		if err := r.reviewRecipients(ctx, pl.named[0]); err != nil {
+		if err := r.reviewOtherArgs(ctx, pl.named[0]); err != nil {
 			return err
 		}
 	}

@@ -8,15 +8,12 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
 // reviewRecipients compares the addresses that --set or --args give to a row with the other rows of its run. It refuses one
 // that the row's list has left out. It warns of one that may not be meant and, on a terminal, asks.
-func (r *retryChange) reviewRecipients(ctx context.Context, s snapshot) error {
-	job, err := getJob(ctx, r.e, s.node)
-	if err != nil || job.GetKind() != "smtp" {
-		return err
-	}
+func (r *retryChange) reviewRecipients(ctx context.Context, s snapshot, job *heddlev1.Job) error {
 	command, err := r.requestWithOtherArgs(ctx, s)
 	if err != nil {
 		return err

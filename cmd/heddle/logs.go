@@ -33,7 +33,7 @@ func (p *program) logsCommand() *cobra.Command {
 		Long: `Prints the logs of all attempts of a job. For a batch or workflow, prints the logs of all its jobs.
 With --follow, keeps printing new lines until all jobs have finished, including jobs that have not
 started yet.`,
-		Example: `heddle logs 01a28863-1f0e/emails/letter
+		Example: `heddle logs 01a28863-1f0e/emails/welcome
 heddle logs -f 01a28863-1f0e
 heddle logs 01a28863-1f0e/412 -o json`,
 		SuggestFor:        []string{"log", "tail"},

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -42,6 +43,27 @@ func (p *program) repeatUntilAnswered(ctx context.Context, call func(repeat bool
 			return err
 		}
 	}
+}
+
+// resendTime is how long callWithID keeps trying after a response was lost. It covers a failover.
+const resendTime = 20 * time.Second
+
+// callWithID makes a call that the engine deduplicates by an ID in the request, and resends it if the response is lost.
+// A user who repeated the command instead would send a new ID, and so do the work twice.
+func callWithID[Response any](ctx context.Context, p *program, call func(repeat bool) (Response, error)) (Response, error) {
+	res, err := call(false)
+	if !dial.MayHaveArrived(err) {
+		return res, err
+	}
+	var o outage
+	line := p.progressLine()
+	for deadline := time.Now().Add(resendTime); time.Now().Before(deadline) && o.pauseIfUnanswered(ctx, line, err); {
+		res, err = call(true)
+	}
+	if dial.NoAnswer(err) {
+		p.say("the request may have taken effect; check that before you repeat the command")
+	}
+	return res, err
 }
 
 // hasRetryAfter reports whether an error says to try again later. Without that, the request is too large to ever fit.

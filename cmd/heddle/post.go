@@ -79,7 +79,7 @@ heddle post 01a28863-1f0e/order withdraw '"too late"' --id ticket-412`,
 					req.WorkflowId, req.Unique = "", args[0]
 				}
 			}
-			res, err := postMessage(cmd.Context(), e, &req, wait)
+			res, err := p.postMessage(cmd.Context(), e, &req, wait)
 			if err != nil {
 				return err
 			}
@@ -107,7 +107,7 @@ func holdsKey(ctx context.Context, e *dial.Engine, n node, word string) bool {
 }
 
 // postMessage posts a message, and asks again under the same id until it has the reply or the time is over.
-func postMessage(ctx context.Context, e *dial.Engine, req *heddlev1.PostRequest, wait time.Duration) (*heddlev1.PostResponse, error) {
+func (p *program) postMessage(ctx context.Context, e *dial.Engine, req *heddlev1.PostRequest, wait time.Duration) (*heddlev1.PostResponse, error) {
 	if req.Id == "" {
 		req.Id = uuid.NewString()
 	}
@@ -116,7 +116,9 @@ func postMessage(ctx context.Context, e *dial.Engine, req *heddlev1.PostRequest,
 		if wait > 0 {
 			req.Wait = durationpb.New(min(wait, replyPollTimeout))
 		}
-		res, err := e.Workflows.Post(ctx, connect.NewRequest(req))
+		res, err := callWithID(ctx, p, func(bool) (*connect.Response[heddlev1.PostResponse], error) {
+			return e.Workflows.Post(ctx, connect.NewRequest(req))
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ func (p *program) rootCommand() *cobra.Command {
 		Example: `heddle dev
 heddle status
 heddle explain 01a28863-1f0e
-heddle -e prod show 01a28863-1f0e/emails/letter`,
+heddle -e prod show 01a28863-1f0e/emails/welcome`,
 		Version:       release.Version(version),
 		SilenceErrors: true, SilenceUsage: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {

@@ -20,7 +20,10 @@ func (p *program) scheduleTriggerCommand() *cobra.Command {
 		Example:    "heddle schedule trigger close-books",
 		SuggestFor: []string{"run", "start", "fire"},
 	}, func(ctx context.Context, e *dial.Engine, name string) error {
-		res, err := e.Schedules.Trigger(ctx, connect.NewRequest(&heddlev1.ScheduleServiceTriggerRequest{Name: name, WorkflowId: newID()}))
+		req := &heddlev1.ScheduleServiceTriggerRequest{Name: name, WorkflowId: newID()}
+		res, err := callWithID(ctx, p, func(bool) (*connect.Response[heddlev1.ScheduleServiceTriggerResponse], error) {
+			return e.Schedules.Trigger(ctx, connect.NewRequest(req))
+		})
 		if err != nil {
 			return err
 		}

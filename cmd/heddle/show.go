@@ -30,7 +30,7 @@ func (p *program) showCommand() *cobra.Command {
 ID can be a full ID, an unambiguous prefix, the last eight digits of an ID, a unique key, a workflow
 name or a tag. For a job or batch inside a workflow, append a slash and its path or number.`,
 		Example: `heddle show 01a28863-1f0e
-heddle show 01a28863-1f0e/emails/letter
+heddle show 01a28863-1f0e/emails/welcome
 heddle show 01a28863-1f0e/412 -o json`,
 		SuggestFor:        []string{"describe", "get", "inspect"},
 		Args:              namedArgs("ID"),
@@ -204,6 +204,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"ways out", j.GetStuck().GetWaysOut()},
 		{"advice", advised},
 		{"batches", repair},
+		{"out of date", p.outOfDateText(ctx, e, run)},
 		{"cancelled by", cancelledByText(j)},
 		{"given up by", givenUpByText(j)},
 		{"schedule", p.scheduleText(run)},

@@ -63,7 +63,7 @@ heddle submit resize width:=800 --queue images --unique photo-7 -q`,
 			return err
 		}
 		p.warnOfTime("at", atText, "the job may start immediately")
-		res, err := submitOne(ctx, e, sub)
+		res, err := p.submitOne(ctx, e, sub)
 		if err != nil {
 			return err
 		}
@@ -127,9 +127,12 @@ func (p *program) setKindAndArgs(job *heddlev1.JobSpec, args []string) (err erro
 }
 
 // submitOne returns an answer with one result, or why the submission was refused.
-func submitOne(ctx context.Context, e *dial.Engine, sub *heddlev1.Submission) (*heddlev1.SubmitResponse, error) {
+func (p *program) submitOne(ctx context.Context, e *dial.Engine, sub *heddlev1.Submission) (*heddlev1.SubmitResponse, error) {
 	sub.Id = newID()
-	res, err := e.Workflows.Submit(ctx, connect.NewRequest(&heddlev1.SubmitRequest{Submissions: []*heddlev1.Submission{sub}}))
+	res, err := callWithID(ctx, p, func(repeat bool) (*connect.Response[heddlev1.SubmitResponse], error) {
+		sub.Repeat = repeat
+		return e.Workflows.Submit(ctx, connect.NewRequest(&heddlev1.SubmitRequest{Submissions: []*heddlev1.Submission{sub}}))
+	})
 	if err != nil {
 		return nil, err
 	}

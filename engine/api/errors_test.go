@@ -22,6 +22,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/test/logtest"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // sentinels of the packages whose errors reach the handlers, by name. The test
@@ -163,6 +164,14 @@ func TestRetryDelayTravels(t *testing.T) {
 		if !errors.As(err, &e) || e.Code() != connect.CodeResourceExhausted || retryDelay(t, e) != time.Second || e.Meta().Get("Retry-After") != "1" {
 			t.Errorf("%s: got %v", name, err)
 		}
+	}
+}
+
+func TestARefusalNamesTheBlockingRunInAHeader(t *testing.T) {
+	run := uid.Workflow{7}
+	err := toConnectError(fmt.Errorf("retry: %w", &model.BlockedByRunError{Run: run, Err: model.ErrRefused}))
+	if got := err.Meta().Get("Heddle-Blocked-By"); got != run.String() || err.Code() != connect.CodeFailedPrecondition {
+		t.Errorf("got %v with the header %q, want a refusal with %q", err, got, run)
 	}
 }
 

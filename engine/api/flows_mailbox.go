@@ -40,7 +40,7 @@ func (s *flowService) RedirectMessages(ctx context.Context, req *connect.Request
 		return nil, err
 	}
 	if m.GetToId() == "" && m.GetToSignal() == "" {
-		return nil, wire.Invalid("to_id", "is empty, and so is to_signal; specify the flow or the signal to redirect the messages to")
+		return nil, wire.Invalid("to_id", "is required unless to_signal is set; specify the flow or the signal to redirect the messages to")
 	}
 	move, err := convertUnreadSelection(m.GetMessages())
 	if err != nil {
@@ -71,7 +71,7 @@ func convertUnreadSelection(m *heddlev1.UnreadSelection) (model.UnreadMove, erro
 	case err != nil:
 		return move, err
 	case move.Signal == "" && len(move.Numbers) == 0:
-		return move, wire.Invalid("messages.signal", "is empty, and so is numbers; set one of them")
+		return move, wire.Invalid("messages.signal", "is required unless messages.numbers is set; select the messages by signal or by number")
 	case move.Signal != "" && len(move.Numbers) > 0:
 		return move, wire.Invalid("messages.signal", "is %q; set signal or numbers, not both", move.Signal)
 	case len(move.Numbers) > maxMessageNumbers:

@@ -30,7 +30,7 @@ func (s *workflowService) Cancel(ctx context.Context, req *connect.Request[heddl
 	}
 	res, err := s.reader.Stopping(ctx, id, node)
 	if err != nil { // the cancel is stored all the same
-		s.errors.log.WarnContext(ctx, "cannot read which work is still stopping after a cancellation", "workflow", id, "error", err)
+		s.errors.log.WarnContext(ctx, "cannot list the jobs that are still stopping after a cancellation", "workflow", id, "error", err)
 		res = &heddlev1.CancelResponse{}
 	}
 	return connect.NewResponse(res), nil

@@ -78,7 +78,7 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 	namesInnerFlow := m.GetPath() != "" || m.GetNode() != 0
 	switch start := m.GetStart(); {
 	case start != nil && (m.GetWorkflowId() != "" || post.Key != "" || namesInnerFlow):
-		return wire.Invalid("start", "is set, but so is workflow_id, unique, path or node; omit those fields, because the unique key in start already identifies the flow")
+		return wire.Invalid("start", "cannot be combined with workflow_id, unique, path or node; omit those fields, because the unique key in start already identifies the flow")
 	case start != nil:
 		if err := scopedCallerOf(ctx, s.limits).confineSubmission(start); err != nil {
 			return err
@@ -87,7 +87,7 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 		post.Key = start.GetUnique()
 		return wire.Within("start", err)
 	case post.Key != "" && m.GetWorkflowId() != "":
-		return wire.Invalid("unique", "%q is set, but so is workflow_id; set only one of them", post.Key)
+		return wire.Invalid("unique", "%q cannot be combined with workflow_id; set only one of them", post.Key)
 	case post.Key != "" && !namesInnerFlow:
 		return nil // the store finds the run when it stores the message
 	case post.Key != "":
@@ -99,7 +99,7 @@ func (s *workflowService) setRecipient(ctx context.Context, m *heddlev1.PostRequ
 		post.Key = ""
 		m.WorkflowId = run.String()
 	case m.GetWorkflowId() == "":
-		return wire.Invalid("workflow_id", "is empty, and so are unique and start; set one of them")
+		return wire.Invalid("workflow_id", "is required unless the field \"unique\" or \"start\" is set")
 	}
 	id, node, err := s.resolveTargetInReach(ctx, forOperatorsAndSubmitters, m)
 	if errors.Is(err, model.ErrNotFound) {
@@ -118,7 +118,7 @@ func (s *workflowService) Published(ctx context.Context, req *connect.Request[he
 			return nil, err
 		}
 		if m.GetWorkflowId() != "" {
-			return nil, wire.Invalid("unique", "%q is set, but so is workflow_id; set only one of them", key)
+			return nil, wire.Invalid("unique", "%q cannot be combined with workflow_id; set only one of them", key)
 		}
 		run, _, err := s.reach.findRun(ctx, key)
 		if err != nil {

@@ -44,9 +44,9 @@ func convertLeaveOut(m *heddlev1.LeaveOutRequest) (model.LeaveOut, error) {
 	leaveOut := model.LeaveOut{Keys: m.GetKeys(), Reason: m.GetReason()}
 	switch nodes, keys := len(m.GetNodes()), len(m.GetKeys()); {
 	case m.GetOnlyAsk() && nodes > 0:
-		return leaveOut, wire.Invalid("only_ask", "is set, but so is nodes; set only one of them")
+		return leaveOut, wire.Invalid("only_ask", "cannot be combined with nodes; set only one of them")
 	case nodes+keys == 0 && !m.GetOnlyAsk():
-		return leaveOut, wire.Invalid("nodes", "is empty, and so is keys; set at least one of them")
+		return leaveOut, wire.Invalid("nodes", "is required unless the keys field is set")
 	case nodes > leftout.MostJobs:
 		return leaveOut, wire.Invalid("nodes", "has %d jobs, but at most %d are allowed; make several calls", nodes, leftout.MostJobs)
 	case keys > leftout.MostKeys:

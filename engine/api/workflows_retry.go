@@ -42,7 +42,7 @@ func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddle
 	case len(others) > 0 && slices.Min(others) < 1:
 		return nil, wire.Invalid("other_nodes", "has %d, but node numbers start at 1", slices.Min(others))
 	case len(others) > 0 && len(args) > 0:
-		return nil, wire.Invalid("other_nodes", "is set, but so are the arguments, which can only be changed when rerunning a single job; set only one of them")
+		return nil, wire.Invalid("other_nodes", "cannot be combined with new arguments; to change arguments, rerun a single job")
 	}
 	ctx, err = withAuditNote(ctx, m)
 	if err != nil {
@@ -94,7 +94,7 @@ const maxExceptedJobs = 10_000
 func (s *workflowService) retryExcept(ctx context.Context, id uid.Workflow, node dag.ID, m *heddlev1.RetryRequest) (jobs int, err error) {
 	switch n := len(m.GetExcept()); {
 	case m.GetDownstream() || m.GetFresh() || m.GetFromCall() != "":
-		return 0, wire.Invalid("except", "is set, but so is downstream, fresh or from_call; set only one of them")
+		return 0, wire.Invalid("except", "cannot be combined with downstream, fresh or from_call; set only one of them")
 	case n > maxExceptedJobs:
 		return 0, wire.Invalid("except", "has %d jobs, but at most %d are allowed", n, maxExceptedJobs)
 	}

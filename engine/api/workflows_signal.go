@@ -28,7 +28,7 @@ func (s *workflowService) Signal(ctx context.Context, req *connect.Request[heddl
 	}
 	id, node, err := s.resolveTarget(ctx, m)
 	if err == nil && node == dag.Root {
-		err = wire.Invalid("path", "is empty, and node is 0; set one of them, or use Post to send a message to a flow")
+		err = wire.Invalid("path", "is required unless the node field is set; to send a message to a flow, use Post instead")
 	}
 	if err != nil {
 		return nil, s.explainSignalError(ctx, m, err)
@@ -68,7 +68,7 @@ func (s *workflowService) convertSignal(m *heddlev1.SignalRequest) (model.Signal
 		return model.Signal{}, err
 	}
 	if len(value) > 0 && m.GetReject() != "" {
-		return model.Signal{}, wire.Invalid("reject", "is set, but so is the value; set only one of them")
+		return model.Signal{}, wire.Invalid("reject", "cannot be combined with a value; set only one of them")
 	}
 	err = errors.Join(wire.Note("reject", m.GetReject()), wire.OptionalText("signal", m.GetSignal()))
 	return model.Signal{Name: m.GetSignal(), Value: value, Reject: m.GetReject()}, err

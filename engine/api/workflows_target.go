@@ -29,7 +29,7 @@ func (s *workflowService) resolveTarget(ctx context.Context, m nodeRequest) (uid
 		return id, node, err
 	}
 	if node != dag.Root {
-		return id, 0, wire.Invalid("node", "%d is set, but so is path, %q; set only one of them", node, m.GetPath())
+		return id, 0, wire.Invalid("node", "%d cannot be combined with the path %q; set only one of them", node, m.GetPath())
 	}
 	if err := wire.Path("path", m.GetPath()); err != nil {
 		return id, 0, err
@@ -51,7 +51,7 @@ func (s *workflowService) resolveTargetInReach(ctx context.Context, required per
 	return s.resolveTarget(ctx, m)
 }
 
-var errNoNode = wire.Invalid("path", "is empty, and node is 0; set one of them")
+var errNoNode = wire.Invalid("path", "is required unless the node field is set")
 
 // resolveSingleNode is like resolveTarget, but refuses the whole workflow. A lone job must be named as node 1.
 func (s *workflowService) resolveSingleNode(ctx context.Context, m nodeRequest) (uid.Workflow, dag.ID, error) {

@@ -106,7 +106,7 @@ func (p *Planner) checkJob(n *model.NewNode) error {
 	case j.Priority < 0 || j.Priority > 4:
 		return tables.Invalid("priority is %d, must be 1 to 4", j.Priority)
 	case j.MaxAttempts < 0:
-		return tables.Invalid("attempts are %d, must be at least 1", j.MaxAttempts)
+		return tables.Invalid("attempts is %d, must be at least 1", j.MaxAttempts)
 	}
 	return nil
 }

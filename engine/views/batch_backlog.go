@@ -144,7 +144,7 @@ func (v *Views) addToBacklog(ctx context.Context, b *forecast.Backlog, id int32,
 		return nil
 	}
 	if model.AwaitsSignal(id) {
-		b.Unknown = cmp.Or(b.Unknown, "it waits for a signal or an approval")
+		b.Unknown = cmp.Or(b.Unknown, "it contains a wait for a signal or an approval")
 		return nil
 	}
 	if last.After(now) {

@@ -120,7 +120,7 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, a *audience, b
 		}
 		ended[last]++
 	}
-	fmt.Fprintf(out, "drip finished: mails=%d tips=%d reminders=%d unsubscribed=%d\n",
+	fmt.Fprintf(out, "drip finished: emails=%d tips=%d reminders=%d unsubscribed=%d\n",
 		box.Tally().Emails, ended[tips], ended[reminder], ended[welcome])
 	return nil
 }

@@ -14,7 +14,7 @@ func TestDrip(t *testing.T) {
 	if err := run(t.Context(), rounds.Of([]string{"-readers", "50", "-day", "300ms"}, nil), &out); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
-	if !strings.Contains(out.String(), "drip finished: mails=") {
+	if !strings.Contains(out.String(), "drip finished: emails=") {
 		t.Errorf("no last line in:\n%s", &out)
 	}
 }

@@ -1,7 +1,7 @@
 # offer.yaml runs this file after its sleep, so the list of buyers is read at that time.
 name: tea-invoice
 jobs:
-  mails:
+  emails:
     each: {file: bought.csv, id: order, empty: ok}
     uses: smtp/shop
     kind: smtp

@@ -40,4 +40,4 @@ jobs:
     args:
       to: team@example.com
       subject: ${run.name} has failed
-      text: Some mails were not sent. See ${run.url}
+      text: Some emails were not sent. See ${run.url}

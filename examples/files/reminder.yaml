@@ -1,7 +1,7 @@
 # offer.yaml runs this file after its sleep, so the recipient and suppression lists are read at that time.
 name: tea-reminder
 jobs:
-  mails:
+  emails:
     each: {file: people.xlsx, id: email, except: [bought.csv, unsubscribed.csv], recheck: true, empty: ok}
     tolerance: 2%
     uses: smtp/shop

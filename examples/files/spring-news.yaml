@@ -5,9 +5,9 @@ limits:
   smtp/shop: {running: 3, rate: 30/1m}
 jobs:
   ok:
-    ask: Send the spring letter to ${mails.rows} people?
+    ask: Send the spring newsletter to ${emails.rows} people?
     within: 2d
-  mails:
+  emails:
     after: ok
     each: {file: people.xlsx, id: email, except: unsubscribed.csv, recheck: true}
     stages: {sizes: [100, 5000], pause: 1h}
@@ -19,16 +19,16 @@ jobs:
       from: Tea Shop <news@example.com>
       to: ${row.first name|or ""} <${row.email}>
       subject: Hello ${row.first name|or "there"}
-      html: !file letter.html
-      text: !file letter.txt
+      html: !file newsletter.html
+      text: !file newsletter.txt
       headers:
         List-Id: Tea Shop news <news.shop.example.com>
         List-Unsubscribe: <https://shop.example.com/leave/${row.token}>
         List-Unsubscribe-Post: List-Unsubscribe=One-Click
   report:
-    after: {mails: finished}
+    after: {emails: finished}
     kind: smtp
     args:
       to: team@example.com
       subject: ${run.name} has ended
-      text: ${mails.succeeded} sent, ${mails.failed} failed. ${run.url}
+      text: ${emails.succeeded} sent, ${emails.failed} failed. ${run.url}

@@ -8,7 +8,7 @@ jobs:
   hello:
     uses: smtp/shop
     kind: smtp
-    args: &letter
+    args: &email
       from: Tea Shop <news@shop.example.com>
       to: ${row.email}
       subject: Welcome to the Tea Shop
@@ -26,7 +26,7 @@ jobs:
     uses: smtp/shop
     kind: smtp
     args:
-      <<: *letter # reuses the sender, recipient and headers of the first email
+      <<: *email # reuses the sender, recipient and headers of the first email
       subject: How to brew green tea
       text: |
         Take water of 75 degrees, and wait two minutes.
@@ -38,7 +38,7 @@ jobs:
     uses: smtp/shop
     kind: smtp
     args:
-      <<: *letter
+      <<: *email
       subject: What our customers like best
       text: |
         Most begin with Sencha.

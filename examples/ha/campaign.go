@@ -21,19 +21,19 @@ var (
 	countKind = heddle.NewKind[heddle.None, int]("count")
 )
 
-// mails is the number of emails in one campaign.
-const mails = 50
+// emails is the number of emails in one campaign.
+const emails = 50
 
 // build returns a campaign's workflow: prepare the text, email every recipient, and count the sent emails.
 func build() (wf *heddle.Workflow, jobs int) {
 	wf = heddle.NewWorkflow("campaign")
-	letter := wf.Add(renderKind.Job("the new looms are here", heddle.JobOptions{Name: "letter"}))
-	batch := wf.Batch("mails").After(letter)
-	for i := range mails {
+	newsletter := wf.Add(renderKind.Job("the new looms are here", heddle.JobOptions{Name: "newsletter"}))
+	batch := wf.Batch("emails").After(newsletter)
+	for i := range emails {
 		batch.Add(sendKind.Job(i))
 	}
 	wf.Add(countKind.Job(heddle.None{})).After(batch)
-	return wf, mails + 2
+	return wf, emails + 2
 }
 
 // submit keeps several campaigns running until ctx is done, and then waits for the remaining ones to finish. It
@@ -119,7 +119,7 @@ func send(ctx context.Context, mail int) (string, error) {
 // count counts the emails that were sent.
 func count(ctx context.Context, _ heddle.None) (int, error) {
 	sent := 0
-	for m, err := range sendKind.AllResults(ctx, "mails") {
+	for m, err := range sendKind.AllResults(ctx, "emails") {
 		if err != nil {
 			return 0, err
 		}

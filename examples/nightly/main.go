@@ -24,8 +24,8 @@ var (
 // campaign is the workflow for each scheduled run: prepare the text, and then email every recipient.
 func campaign() *heddle.Workflow {
 	wf := heddle.NewWorkflow("nightly campaign")
-	letter := wf.Add(write.Job("what happened", heddle.JobOptions{Name: "letter"}))
-	emails := wf.Batch("emails").After(letter)
+	newsletter := wf.Add(write.Job("what happened", heddle.JobOptions{Name: "newsletter"}))
+	emails := wf.Batch("emails").After(newsletter)
 	for _, to := range []string{"ada@example.com", "grace@example.com", "mary@example.com"} {
 		emails.Add(send.Job(to))
 	}
@@ -70,9 +70,9 @@ func run(ctx context.Context) (err error) {
 		return fmt.Sprintf("%s from %s to %s", subject, before.Format(time.DateTime), night.Format(time.DateTime)), nil
 	})
 	send.Do(w, func(ctx context.Context, to string) error {
-		letter, err := write.Result(ctx, "letter")
+		newsletter, err := write.Result(ctx, "newsletter")
 		if err == nil {
-			fmt.Printf("to %s: %s\n", to, letter)
+			fmt.Printf("to %s: %s\n", to, newsletter)
 		}
 		return err
 	})

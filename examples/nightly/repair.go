@@ -23,8 +23,8 @@ func repair(ctx context.Context, c *heddle.Client) error {
 		return err
 	}
 
-	// The "letter" job succeeded, so a retry would skip it. A rerun repeats that job and the emails that depend on it.
-	jobs, err := run.Rerun(ctx, "letter", heddle.RerunOptions{Args: "what really happened"})
+	// The "newsletter" job succeeded, so a retry would skip it. A rerun repeats that job and the emails that depend on it.
+	jobs, err := run.Rerun(ctx, "newsletter", heddle.RerunOptions{Args: "what really happened"})
 	if err != nil {
 		return fmt.Errorf("rerun: %w", err)
 	}

@@ -83,6 +83,7 @@ func TestApprovals(t *testing.T) {
 	q.accessible()
 	q.picture("approval-link-narrow")
 	q.click("Reject…")
+	q.until(`document.activeElement.labels?.[0]?.innerText.startsWith("Why not?") === true`)
 	q.click("Reject")
 	q.sees("Say why")
 	q.writes("Why not?", "too expensive")

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -81,6 +82,10 @@ func TestThrottled(t *testing.T) {
 	text := enginetest.AwaitLimitReason(t, c, first)
 	if !strings.HasPrefix(text, "smtp/a is closed until ") || !strings.HasSuffix(text, "; then jobs start one by one; the cause: 429") {
 		t.Errorf("explained: %s", text)
+	}
+	explained, err := c.Jobs.Explain(t.Context(), connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: first}))
+	if err != nil || !slices.ContainsFunc(explained.Msg.GetReasons(), func(r *heddlev1.Reason) bool { return r.GetClosedResource() == "smtp/a" }) {
+		t.Errorf("no reason has smtp/a as its closed resource: %v, %v", explained, err)
 	}
 	second := c.Put(mailTo("a"))[0]
 	c.Put(mailTo("b"))

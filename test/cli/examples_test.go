@@ -55,8 +55,8 @@ func exampleWork(t *testing.T, c *Client, address string) func(example string) s
 	}
 	work := map[string]func() string{
 		"01a28975-d9e4":             func() string { return ended(Lone("good", "", nil)) },
-		"01a28975-77c2":             func() string { return ended(Graph(Job("letter", "bad"), Job("report", "good", After("letter")))) },
-		"01a28975-0b31":             func() string { return c.Put(inQueue("bulk", Graph(Job("letter", "good"))))[0] },
+		"01a28975-77c2":             func() string { return ended(Graph(Job("welcome", "bad"), Job("report", "good", After("welcome")))) },
+		"01a28975-0b31":             func() string { return c.Put(inQueue("bulk", Graph(Job("welcome", "good"))))[0] },
 		"01a28975-5e08":             func() string { return inAnHour(c) },
 		"01a28975-3a9f":             func() string { return held(c) },
 		"01a28975-6c14":             func() string { return sales.stuck("invoice") },

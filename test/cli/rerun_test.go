@@ -108,6 +108,7 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	if shown := run("show RUN").out; strings.Contains(shown, "out of date") {
 		t.Errorf("the report is still out of date:\n%s", shown)
 	}
+	s.want(run("rerun RUN/parts/part4 --set nubmer:=1 --dry-run"), exitDone, `adds the new field "nubmer"`)
 	s.want(run("rerun RUN/parts/part4 --set number:=1 --wait"), exitDone, "running 2 jobs again")
 	s.want(run("watch RUN/report"), exitDone, "7")
 	if calls := s.calls.Load(); calls != 6 {

@@ -356,7 +356,7 @@ func TestRunTheExampleChain(t *testing.T) {
 	o.write("bought.csv", "order,email\n1001,ada@example.com\n1003,Grace@example.com\n")
 	o.want(o.heddle("", "queue", "resume", "default"), exitDone)
 
-	o.want(o.heddle("", "run", file), exitDone, "remind/mails: 8 rows read = 3 left out + 5 succeeded", "bill/mails: 2 rows read = 0 left out + 2 succeeded")
+	o.want(o.heddle("", "run", file), exitDone, "remind/emails: 8 rows read = 3 left out + 5 succeeded", "bill/emails: 2 rows read = 0 left out + 2 succeeded")
 	mails := o.wantMails("Grace", "ada", "ada", "anne", "anne", "barbara", "barbara", "grace", "info", "info", "ken", "ken", "team", "zoe", "zoe")
 	o.wantIn(mails, "Grace", "1003.pdf")
 	o.wantIn(mails, "team", "7 offers, 5 reminders, 2 invoices")
@@ -364,6 +364,6 @@ func TestRunTheExampleChain(t *testing.T) {
 
 	// The lists have the columns Email and email.
 	o.write("account.csv", o.heddle("", "export", id).out)
-	next := o.write("next.yaml", "once: next\n"+letter("Next", "{file: account.csv, id: email, where: {heddle_list: bill/mails}}"))
+	next := o.write("next.yaml", "once: next\n"+letter("Next", "{file: account.csv, id: email, where: {heddle_list: bill/emails}}"))
 	o.want(o.heddle("", "run", next, "--check"), exitDone, "+ 2 jobs")
 }

@@ -139,13 +139,13 @@ func TestRunTheExampleCampaign(t *testing.T) {
 	o, file := newOffice(t, "--allow-run", examplesFolder), "../../examples/files/spring-news.yaml"
 	o.want(call(t, nil, "run", file, "--check"), exitDone, "people.xlsx has 8 rows = 1 left out (1 by except) + 7 jobs", "is valid")
 	o.want(o.heddle("", "run", file, "--dry-run"), exitDone,
-		"asks: Send the spring letter to 7 people?", `"Zoë" <zoe@example.com>`, "$19.90", "[mails.succeeded] sent", "smtp/shop would be created", "nothing was submitted")
+		"asks: Send the spring newsletter to 7 people?", `"Zoë" <zoe@example.com>`, "$19.90", "[emails.succeeded] sent", "smtp/shop would be created", "nothing was submitted")
 	o.wantMails()
 	o.want(o.heddle("", "run", file, "--try", "me@example.com"), exitDone, "sending 3 emails")
 	o.wantMails("me", "me", "me")
 
-	o.want(o.heddle("maybe\nyes\n", "run", file), exitDone, "Send the spring letter to 7 people? [yes/no]", "type yes or no",
-		"mails: 8 rows read = 1 left out + 7 succeeded + 0 failed + 0 cancelled + 0 skipped + 0 open")
+	o.want(o.heddle("maybe\nyes\n", "run", file), exitDone, "Send the spring newsletter to 7 people? [yes/no]", "type yes or no",
+		"emails: 8 rows read = 1 left out + 7 succeeded + 0 failed + 0 cancelled + 0 skipped + 0 open")
 	mails, id := o.wantMails("ada", "anne", "barbara", "grace", "info", "ken", "team", "zoe"), o.id(file)
 	header, parts := opened(t, mails["barbara@example.com"][0])
 	if header.Get("Subject") != "Hello Barbara" || header.Get("List-Unsubscribe") != "<https://shop.example.com/leave/t6117>" || !strings.Contains(parts["text/html"], "have $1,250.00 of") {

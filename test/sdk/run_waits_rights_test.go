@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -80,6 +81,12 @@ func TestRunWaitsKeepToTheReachOfSubmitters(t *testing.T) {
 	early := shop.submitWait(heddle.EndedKey("later", asOther))
 	ops.submit(gatedWorkflow(heddle.WorkflowOptions{Unique: "later"}))
 	shop.waitEnds(early, heddle.Failed, "not allowed to access")
+	getWait := connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: early.ID() + "/1"})
+	getWait.Header().Set("Authorization", "Bearer "+secrets["ops"])
+	denied := must(heddlev1connect.NewJobServiceClient(http.DefaultClient, ops.addr).Get(ops.ctx, getWait)).Msg.GetJob()
+	if !slices.Contains(denied.GetErrorCodes(), "heddle.denied") {
+		t.Errorf("the denied wait lacks the error code heddle.denied: %v", denied)
+	}
 
 	nightly := heddle.Schedule{Name: "nightly", Cron: "0 0 29 2 *", Work: workflowOfJobs(heddle.WorkflowOptions{}, heddle.EndedKey("foreign", asOther))}
 	team.refuses(heddle.ErrDenied, team.c.PutSchedule(team.ctx, nightly))

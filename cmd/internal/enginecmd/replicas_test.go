@@ -45,8 +45,8 @@ func TestDiscoverFlags(t *testing.T) {
 		says string
 	}{
 		{nil, "--discover (or HEDDLE_DISCOVER) or --data-dir (or HEDDLE_DATA_DIR) is required"},
-		{[]string{"--discover", "--data-dir", "data"}, `--data-dir: data is set, but so is --discover; in discovery mode, engines keep all state in the database, so omit --data-dir`},
-		{[]string{"--discover", "--peers", "127.0.0.1:1", "--cluster-expect", "1"}, "--cluster-expect: 1 is set, but so is --discover"},
+		{[]string{"--discover", "--data-dir", "data"}, `--data-dir: data cannot be combined with --discover; in discovery mode, engines keep all state in the database, so omit --data-dir`},
+		{[]string{"--discover", "--peers", "127.0.0.1:1", "--cluster-expect", "1"}, "--cluster-expect: 1 cannot be combined with --discover"},
 		{[]string{"--data-dir", "data", "--discover-listen", ":1"}, `--discover-listen: ":1" is set, but --discover is not`},
 		{[]string{"--discover", "--discover-listen", "here"}, `--discover-listen: "here": missing port in address; use host:port`},
 	} {

@@ -43,7 +43,7 @@ func (r *reader) checkTarget(n *yaml.Node, t *heddlev1.Target) {
 	case t.GetId() != "" && !isID && !isUnfilled:
 		r.fault(n, "ended: %.200q is not a full run ID; for a unique key, such as the once key of another file, write ended: {unique: KEY}", t.GetId())
 	case len(t.GetUnique()) > bounds.Text:
-		r.fault(n, "ended: unique has %d bytes; the limit is %d", len(t.GetUnique()), bounds.Text)
+		r.fault(n, "ended: the unique key has %d bytes; the limit is %d", len(t.GetUnique()), bounds.Text)
 	case t.GetPath() == "":
 	case node.Node != 0:
 		r.fault(n, "ended: the ID %s already identifies a job; remove either the job number from the ID, or the \"path\" key", t.GetId())

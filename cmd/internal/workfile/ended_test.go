@@ -13,7 +13,7 @@ func TestCheckOfEnded(t *testing.T) {
 		"a: {ended: {unique: o}}":                                               "which is this file's own once key",
 		"a: {ended: {unique: u, path: /b}}":                                     `"/b" is not a path`,
 		"a: {ended: {id: " + otherRun + "/2, path: b}}":                         "already identifies a job",
-		"a: {ended: {unique: " + strings.Repeat("u", 201) + "}}":                "unique has 201 bytes",
+		"a: {ended: {unique: " + strings.Repeat("u", 201) + "}}":                "the unique key has 201 bytes",
 		"a: {ended: {unique: '${run.time}'}}":                                   "unique can use only inputs",
 		"a: {ended: {unique: u}}, b: {kind: k}":                                 "nothing waits for a",
 		"a: {ended: {unique: u}}, b: {kind: k, each: p.csv, after: a}":          "b waits for a, but Heddle reads p.csv now",

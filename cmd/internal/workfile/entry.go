@@ -171,7 +171,7 @@ func (r *reader) after(e *Entry, n, need *yaml.Node) {
 				parent.On, parent.Words = parent.On|outcomes[word], append(parent.Words, word)
 			}
 			if parent.Words == nil {
-				r.fault(p.key, "after %s has no outcome; add one of %s", p.name, strings.Join(outcomeWords, ", "))
+				r.fault(p.key, "after: the dependency on %s lists no outcome to wait for; add one of %s", p.name, strings.Join(outcomeWords, ", "))
 			}
 			e.After = append(e.After, parent)
 		}

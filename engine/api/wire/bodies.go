@@ -31,7 +31,7 @@ func (l Limits) bytesOrJSON(name string, raw []byte, text string) ([]byte, error
 	}
 	field := name + "_json"
 	if len(raw) > 0 {
-		return nil, Invalid(field, "is set, but so is %s; set only one of them", name)
+		return nil, Invalid(field, "cannot be combined with %s; set only one of them", name)
 	}
 	if err := l.checkBodySize(field, len(text)); err != nil {
 		return nil, err

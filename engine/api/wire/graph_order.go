@@ -53,7 +53,7 @@ func orderNodes(nodes []*heddlev1.NodeSpec, kind graphKind) (*graphOrder, error)
 func containerPosition(spec *heddlev1.NodeSpec, nodeCount int32, kind graphKind) (int32, error) {
 	container := spec.GetContainer()
 	if spec.GetIn() != "" && container != 0 {
-		return 0, Invalid("in", "%q is set, but so is container, %d; set only one of them", spec.GetIn(), container)
+		return 0, Invalid("in", "%q cannot be combined with container %d; set only one of them", spec.GetIn(), container)
 	}
 	if kind == appendedGraph {
 		if container > 0 || container < -nodeCount {

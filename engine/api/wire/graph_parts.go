@@ -53,7 +53,7 @@ func (l Limits) convertJobOfPart(spec *heddlev1.NodeSpec, defaults *jobDefaults,
 	case spec.GetBatch() != nil || spec.GetWait() != nil || hasEdges || hasOptions:
 		return Invalid("", "is a batch or a wait, or sets after, join, hold, cleanup or producer; an uploaded part can contain only plain jobs, so send this node in the main graph")
 	case spec.GetIn() != "":
-		return Invalid("in", "%q is set; in a part, set container to the number of the batch instead", clipForError(spec.GetIn()))
+		return Invalid("in", "the path %q cannot be used in an uploaded part; set the container field to the batch's node number instead", clipForError(spec.GetIn()))
 	case spec.GetContainer() > 0:
 		return Invalid("container", "%d is positive; use 0 for the batch that you are appending to, or -1, -2 and so on for a new batch", spec.GetContainer())
 	}

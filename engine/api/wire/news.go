@@ -49,7 +49,7 @@ func encodeLogEntries(chunk *heddlev1.LogChunk, nowUs int64) error {
 	case len(entries) == 0:
 		return nil
 	case len(chunk.GetLines()) > 0:
-		return Invalid("entries", "is set, but so is lines; set only one of them")
+		return Invalid("entries", "cannot be combined with lines; set only one of them")
 	case chunk.GetLast() != 0 && chunk.GetLast() != last:
 		return Invalid("last", "is %d, but the entries end at line %d; omit it", chunk.GetLast(), last)
 	}

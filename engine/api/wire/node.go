@@ -50,7 +50,7 @@ func convertBatch(spec *heddlev1.BatchSpec) (model.NewBatch, error) {
 		return model.NewBatch{}, err
 	}
 	if spec.GetToleranceCount() > 0 && spec.GetTolerancePercent() > 0 {
-		return model.NewBatch{}, Invalid("tolerance_percent", "%v is set, but so is tolerance_count, %d; set only one of them",
+		return model.NewBatch{}, Invalid("tolerance_percent", "%v cannot be combined with tolerance_count %d; set only one of them",
 			spec.GetTolerancePercent(), spec.GetToleranceCount())
 	}
 	if err := Between("priority", spec.GetPriority(), 0, 4); err != nil {

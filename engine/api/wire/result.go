@@ -15,7 +15,7 @@ func (l Limits) ResultOf(m *heddlev1.AttemptReport) ([]byte, error) {
 	size := len(m.GetResult()) + len(m.GetResultJson())
 	switch {
 	case m.GetNoResult() != "" && size > 0:
-		return nil, Invalid("no_result", "is set, but so is a result; set only one of them")
+		return nil, Invalid("no_result", "cannot be combined with a result; set only one of them")
 	case m.GetNoResult() != "":
 		return noresult.Marker(sanitizeText(m.GetNoResult(), maxNoResultBytes)), nil
 	case m.GetReplaceLargeResult() && size > l.MaxBody:

@@ -248,7 +248,7 @@ func checkOwnNode(nodes []model.NewNode, callName string) error {
 // checkReply checks what a flow sends back to the sender of a message.
 func (l Limits) checkReply(reply *heddlev1.Reply) error {
 	if len(reply.GetValue()) > 0 && reply.GetError() != "" {
-		return Invalid("error", "is set, but so is the value; set only one of them")
+		return Invalid("error", "cannot be combined with a value; set only one of them")
 	}
 	if err := checkText("error", reply.GetError(), maxErrorBytes); err != nil {
 		return err

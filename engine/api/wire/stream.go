@@ -80,10 +80,10 @@ func (d *SubmissionDecoder) addNodes(specs []*heddlev1.NodeSpec) ([]model.NewNod
 // addNode converts the next node, and checks that it continues the depth-first order.
 func (d *SubmissionDecoder) addNode(spec *heddlev1.NodeSpec, job *model.Job, out *model.NewNode) error {
 	if spec.GetIn() != "" {
-		return Invalid("in", "%q is set; in a stream, set container to the number of the batch instead", clipForError(spec.GetIn()))
+		return Invalid("in", "the path %q cannot be used in a streamed submission; set the container field to the batch's node number instead", clipForError(spec.GetIn()))
 	}
 	if len(spec.GetAfter()) > 0 {
-		return Invalid("after", "is set; in a stream, send edges instead")
+		return Invalid("after", "cannot be used in a streamed submission; send the dependencies as edges instead")
 	}
 	if spec.GetParents() < 0 {
 		return Invalid("parents", "%d is negative", spec.GetParents())

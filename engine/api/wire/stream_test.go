@@ -37,8 +37,8 @@ func TestStreamRefuses(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	for _, c := range []struct{ in, want string }{
-		{`{"nodes":[{"in":"b","job":{"kind":"a"}}]}`, `nodes[3].in: "b" is set; in a stream, set container to the number of the batch instead`},
-		{`{"nodes":[{"after":[{}],"job":{"kind":"a"}}]}`, `nodes[3].after: is set; in a stream, send edges instead`},
+		{`{"nodes":[{"in":"b","job":{"kind":"a"}}]}`, `nodes[3].in: the path "b" cannot be used in a streamed submission; set the container field to the batch's node number instead`},
+		{`{"nodes":[{"after":[{}],"job":{"kind":"a"}}]}`, `nodes[3].after: cannot be used in a streamed submission; send the dependencies as edges instead`},
 		{`{"nodes":[{"parents":-1,"job":{"kind":"a"}}]}`, `nodes[3].parents: -1 is negative`},
 		{`{"nodes":[{"children":-1,"job":{"kind":"a"}}]}`, `nodes[3].children: -1 is negative`},
 		{`{"nodes":[{"container":1,"job":{"kind":"a"}}]}`, `nodes[3].container: 1 is not a batch that can contain a node at this position: the members of a batch must follow it directly`},

@@ -43,7 +43,7 @@ func convertWait(spec *heddlev1.WaitSpec, defaults *jobDefaults, out *model.Job)
 	hasTime := length != 0 || !until.IsZero()
 	switch {
 	case spec.GetSignal() != "" && spec.GetQuestion() != nil:
-		return Invalid("question", "is set, but so is signal, %q; set only one of them", spec.GetSignal())
+		return Invalid("question", "cannot be combined with the signal %q; set only one of them", spec.GetSignal())
 	case awaitsSignal && target != nil:
 		return Invalid("ended", "is set, but so is signal or question; set only one of them")
 	case !awaitsEvent && !hasTime:

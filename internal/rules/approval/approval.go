@@ -114,7 +114,7 @@ func field(f *heddlev1.Field) error {
 		return invalid("choices", "%d choices are over the limit of %d", n, maxChoices)
 	}
 	if len(f.GetChoices()) > 0 && f.GetType() != heddlev1.FieldType_FIELD_TYPE_UNSPECIFIED {
-		return invalid("choices", "are set, but only a text field can have choices; omit the type")
+		return invalid("choices", "only a text field can have choices; remove the choices, or remove the field's type")
 	}
 	for i, c := range f.GetChoices() {
 		if err := needed(fmt.Sprintf("choices[%d]", i), c); err != nil {

@@ -36,14 +36,14 @@ func TestQuestionStays(t *testing.T) {
 func TestWrongQuestions(t *testing.T) {
 	for want, change := range map[string]func(q *heddlev1.Question){
 		"title: is empty": func(q *heddlev1.Question) { q.Title = " " },
-		"title: 201 bytes are over the limit of 200":                               func(q *heddlev1.Question) { q.Title = strings.Repeat("x", 201) },
-		`fields[1].name: "people" is already the name of an earlier field`:         func(q *heddlev1.Question) { q.Fields[1].Name = "people" },
-		`fields[0].value: "fifty" is not a number`:                                 func(q *heddlev1.Question) { q.Fields[0].Value = "fifty" },
-		`fields[1].value: "soon" is not one of now, tonight`:                       func(q *heddlev1.Question) { q.Fields[1].Value = "soon" },
-		"fields[0].choices: are set, but only a text field can have choices; omit": func(q *heddlev1.Question) { q.Fields[0].Choices = []string{"1"} },
-		"fields[3].type: 9 is not a field type":                                    func(q *heddlev1.Question) { q.Fields[3].Type = 9 },
-		"fields: 51 fields are over the limit of 50":                               func(q *heddlev1.Question) { q.Fields = make([]*heddlev1.Field, 51) },
-		"fields[3].label: \"a\\x00\" is not valid UTF-8, or contains a zero byte":  func(q *heddlev1.Question) { q.Fields[3].Label = "a\x00" },
+		"title: 201 bytes are over the limit of 200":                                func(q *heddlev1.Question) { q.Title = strings.Repeat("x", 201) },
+		`fields[1].name: "people" is already the name of an earlier field`:          func(q *heddlev1.Question) { q.Fields[1].Name = "people" },
+		`fields[0].value: "fifty" is not a number`:                                  func(q *heddlev1.Question) { q.Fields[0].Value = "fifty" },
+		`fields[1].value: "soon" is not one of now, tonight`:                        func(q *heddlev1.Question) { q.Fields[1].Value = "soon" },
+		"fields[0].choices: only a text field can have choices; remove the choices": func(q *heddlev1.Question) { q.Fields[0].Choices = []string{"1"} },
+		"fields[3].type: 9 is not a field type":                                     func(q *heddlev1.Question) { q.Fields[3].Type = 9 },
+		"fields: 51 fields are over the limit of 50":                                func(q *heddlev1.Question) { q.Fields = make([]*heddlev1.Field, 51) },
+		"fields[3].label: \"a\\x00\" is not valid UTF-8, or contains a zero byte":   func(q *heddlev1.Question) { q.Fields[3].Label = "a\x00" },
 	} {
 		q := proto.CloneOf(form)
 		change(q)

@@ -117,7 +117,7 @@ func (r *Rules) between(start, end *timestamppb.Timestamp) error {
 func span(field string, given *durationpb.Duration) (time.Duration, error) {
 	d := given.AsDuration()
 	if given != nil && (given.CheckValid() != nil || d < 0 || d > maxSpan) {
-		return 0, fault(field, "%v is not from 0 to 366 days", d)
+		return 0, fault(field, "%v is not between 0 and 366 days", d)
 	}
 	return d, nil
 }
@@ -146,7 +146,7 @@ func (r *Rules) settle() error {
 	case r.queueMax != 0 && r.overlap != heddlev1.Overlap_OVERLAP_QUEUE:
 		return fault("queue_max", "applies only if the overlap policy is \"queue\"")
 	case r.queueMax < 0 || r.queueMax > maxQueue:
-		return fault("queue_max", "%d is not from 1 to %d", r.queueMax, maxQueue)
+		return fault("queue_max", "%d is not between 1 and %d", r.queueMax, maxQueue)
 	case r.queueMax == 0:
 		r.queueMax, r.catchesUp = 1, r.missed == heddlev1.Missed_MISSED_ALL
 	}

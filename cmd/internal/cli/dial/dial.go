@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode"
 
@@ -126,7 +127,8 @@ func (e *Engine) Connection() (addr string, caller *http.Client, interceptors []
 }
 
 const (
-	dialTime = 5 * time.Second // for an address to accept a connection
+	dialTime  = 5 * time.Second // for an address to accept a connection
+	probeTime = 2 * time.Second // for one of several engines to respond to a health check
 	// idleTime is how long a connection is kept. Calls in quick succession share one. A later call opens a new one,
 	// and so finds out whether another address has to be tried.
 	idleTime   = 200 * time.Millisecond
@@ -199,12 +201,18 @@ type firstReached struct {
 	urls []*url.URL
 	next http.RoundTripper
 	good int // the one that accepted the last request
+	// responded is true if the last request got a response.
+	responded atomic.Bool
 }
 
 func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 	path := strings.TrimPrefix(req.URL.Path, f.urls[0].Path)
 	for tried := 1; ; tried++ {
 		u := f.urls[f.good]
+		if tried < len(f.urls) && (tried > 1 || !f.responded.Load()) && f.isFrozen(req.Context(), u) {
+			f.good = (f.good + 1) % len(f.urls)
+			continue
+		}
 		to := req.Clone(req.Context())
 		to.URL.Scheme, to.URL.Host, to.URL.Path, to.Host = u.Scheme, u.Host, u.Path+path, ""
 		if tried > 1 && req.GetBody != nil {
@@ -215,6 +223,7 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 			}
 		}
 		res, err := f.next.RoundTrip(to)
+		f.responded.Store(err == nil)
 		if tried == len(f.urls) || req.Context().Err() != nil {
 			return res, err
 		}
@@ -226,6 +235,23 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		f.good = (f.good + 1) % len(f.urls)
 	}
+}
+
+// isFrozen reports whether an engine's health check times out. A frozen process still accepts connections, and a request
+// that was sent to it cannot be sent elsewhere, because it may yet take effect.
+func (f *firstReached) isFrozen(ctx context.Context, engine *url.URL) bool {
+	probeCtx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	probe, err := http.NewRequestWithContext(probeCtx, http.MethodGet, engine.JoinPath("healthz").String(), nil)
+	if err != nil {
+		return false
+	}
+	res, err := f.next.RoundTrip(probe)
+	if err != nil {
+		return probeCtx.Err() != nil && ctx.Err() == nil // the request itself reports any other error
+	}
+	_ = res.Body.Close()
+	return false
 }
 
 // notRunning reports whether an engine has refused a call because it is starting or has stopped.

@@ -55,3 +55,25 @@ func TestFirstReached(t *testing.T) {
 		t.Errorf("nobody there: %v", err)
 	}
 }
+
+func TestAFrozenEngineIsSkipped(t *testing.T) {
+	frozen := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/healthz" {
+			t.Errorf("the frozen engine was sent %s", r.URL.Path)
+			return
+		}
+		<-r.Context().Done()
+	}))
+	defer frozen.Close()
+	_, handler := heddlev1connect.NewClusterServiceHandler(echo{})
+	running := httptest.NewServer(handler)
+	defer running.Close()
+	e, err := Target{Addrs: []string{frozen.URL, running.URL}}.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := e.Cluster.Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: "b"}))
+	if err != nil || res.Msg.GetLeader() != "b " {
+		t.Errorf("got %v, %v; want the response of the second engine", res, err)
+	}
+}

@@ -30,6 +30,21 @@ func NoAnswer(err error) bool {
 	return code == connect.CodeUnavailable || code == connect.CodeDeadlineExceeded
 }
 
+// MayHaveArrived reports whether a call got no answer although it may have reached an engine. It is false for errors
+// that point to a wrong address or certificate.
+func MayHaveArrived(err error) bool {
+	e, ok := errors.AsType[*connect.Error](err)
+	if !ok || !NoAnswer(err) {
+		return false
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return op.Op == "read" || op.Op == "write"
+	}
+	isFromProxy := strings.HasPrefix(e.Message(), "50") // as in "502 Bad Gateway"
+	return connect.IsWireError(err) || isFromProxy || e.Code() == connect.CodeDeadlineExceeded ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
 // broken reports whether the connection broke during a call. Connect gives that codes such as canceled or unknown.
 func broken(err error) bool {
 	var op *net.OpError

@@ -217,7 +217,7 @@ export function remove(t: Target, word: keyof typeof deletionTexts): Action {
 
 type Options = Answer["options"];
 
-const downstream = { name: "downstream", label: "Also rerun everything that already ran after it, including failure branches" };
+const downstream = { name: "downstream", label: "Also reset downstream jobs that already ran, including failure branches" };
 
 const takeBack = { label: "Resume cancelled work", command: "retry", effect: "Runs the work that was cancelled" };
 
@@ -480,7 +480,7 @@ function reject(t: Target): Action {
 }
 
 function waitAgain(t: Target): Action {
-  return actionWithQuestion({ label: "Wait again", effect: "Repeats all that ran after it" }, {
+  return actionWithQuestion({ label: "Wait again", effect: "Repeats everything that ran after it" }, {
     title: `Let ${t.label} wait again?`,
     text: "The wait discards the signal or answer that it received, and everything that ran after it runs again.",
     action: "Wait again",

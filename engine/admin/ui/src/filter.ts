@@ -45,7 +45,7 @@ export const tokenHelp: Record<TokenName, string> = {
 };
 
 const examples: Record<TokenName, string> = {
-  kind: "kind:mail.send", queue: "queue:bulk", name: "name:letter", id: "id: followed by a job ID", workflow: "workflow: followed by a workflow ID", batch: "batch:3",
+  kind: "kind:mail.send", queue: "queue:bulk", name: "name:welcome", id: "id: followed by a job ID", workflow: "workflow: followed by a workflow ID", batch: "batch:3",
   error: "error:timeout", tag: "tag:urgent", unique: "unique:order-7", created: "created:2h", ended: "ended:2h", like: 'like:"timeout after …"',
   uses: "uses:smtp/example.com", key: "key:customer-7", tenant: "tenant:acme", args: "args:anna@example.com",
   undo: "undo:failed, undo:skipped, undo:unsure, undo:done, undo:running or undo:no", problem: "problem:stuck, problem:mark or problem:mailbox",

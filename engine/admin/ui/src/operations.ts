@@ -10,7 +10,7 @@ import type { Action as Bulk, Job, JobFilter, Operation, OperationServiceCountRe
 import { refresh } from "./live.ts";
 import { startedNotes } from "./plan.ts";
 import { href } from "./router.ts";
-import { call, explain } from "./rpc.ts";
+import { call, callWithId, explain } from "./rpc.ts";
 import { uuidv7 } from "./uuid.ts";
 import { openStates, type StateName } from "./state.ts";
 
@@ -188,7 +188,7 @@ export async function startBulk(action: Bulk, chosen: Selection, known: KnownFlo
     });
     if (!answer) return false;
     const id = uuidv7(thisInstant());
-    await call("OperationService/Start", {
+    await callWithId("OperationService/Start", {
       id, action, selection, note: answer.note, ...how(answer.options),
       ...(answer.options.first ? { tryFirst: JOBS_TRIED_FIRST } : {}),
       ...(answer.inputs.signal ? { signal: answer.inputs.signal, valueJson: answer.inputs.value ?? "" } : {}),

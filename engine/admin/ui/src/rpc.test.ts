@@ -1,6 +1,6 @@
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { afterEach, test } from "node:test";
-import { call, isAbort, onUnauthenticated, RpcError, stream } from "./rpc.ts";
+import { call, callWithId, isAbort, onUnauthenticated, RpcError, stream } from "./rpc.ts";
 
 const real = globalThis.fetch;
 afterEach(() => {
@@ -85,4 +85,21 @@ test("a stream ends with its error, or is known to be cut off", async () => {
   await rejects(all(), (e: RpcError) => e.code === "unavailable" && e.message === "stopping");
   serve(200, envelope(0, {}));
   await rejects(all(), (e: RpcError) => e.code === "offline");
+});
+
+test("a request with an ID is resent after a lost response, but not after a refusal", async (t) => {
+  t.mock.method(globalThis, "setTimeout", (wake: () => void) => wake());
+  const seen = serve(200, "{}");
+  const engine = globalThis.fetch;
+  globalThis.fetch = async (url, init) => {
+    const response = await engine(url, init);
+    if (seen.length === 1) throw new TypeError("Failed to fetch");
+    return response;
+  };
+  deepEqual(await callWithId("OperationService/Start", { id: "a" }), {});
+  deepEqual(seen.map(({ body }) => body), ['{"id":"a"}', '{"id":"a"}']);
+
+  const refused = serve(400, '{"code":"invalid_argument"}');
+  await rejects(callWithId("OperationService/Start", { id: "b" }), RpcError);
+  equal(refused.length, 1);
 });

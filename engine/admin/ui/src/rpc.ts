@@ -62,6 +62,21 @@ export async function call<M extends Unary>(method: M, request: Request<M>, sign
   }
 }
 
+/** How often callWithId sends a request, once a second. That covers a failover. */
+const MAX_SENDS = 20;
+
+/** Calls a method that the engine deduplicates by an ID in the request, and resends the request if its response is lost. */
+export async function callWithId<M extends Unary>(method: M, request: Request<M>): Promise<Response<M>> {
+  for (let sends = 1; ; sends++) {
+    try {
+      return await call(method, request);
+    } catch (e) {
+      if (sends === MAX_SENDS || !(e instanceof RpcError) || (e.code !== "offline" && e.code !== "unavailable")) throw e;
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+    }
+  }
+}
+
 /** Calls a method that streams its answers. The stream ends when the loop over it ends. */
 export async function* stream<M extends Stream>(method: M, request: Request<M>, signal: AbortSignal): AsyncGenerator<Response<M>> {
   const answer = await post(method, "application/connect+json", envelope(JSON.stringify(request)), signal);

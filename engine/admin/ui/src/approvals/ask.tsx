@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { Field } from "../components/field.tsx";
 import { Notice } from "../components/notice.tsx";
 import { faultsOfDecision, type Faults } from "../errtext.ts";
@@ -13,6 +13,7 @@ export function Ask({ question, decide, back }: { question: Question; decide: (d
   const [refusing, setRefusing] = useState(false);
   const [faults, setFaults] = useState<Faults>({});
   const [sending, setSending] = useState(false);
+  const noteInput = useRef<HTMLInputElement>(null);
   const send = async (): Promise<void> => {
     if (refusing && !note.trim()) return setFaults({ note: "Say why" });
     setSending(true);
@@ -33,13 +34,13 @@ export function Ask({ question, decide, back }: { question: Question; decide: (d
         </Field>
       ))}
       <Field label={refusing ? "Why not?" : "Note (optional)"} fault={faults["note"]}>
-        <input value={note} maxLength={500} onInput={(e) => setNote(e.currentTarget.value)} autoFocus={refusing} key={String(refusing)} />
+        <input value={note} maxLength={500} onInput={(e) => setNote(e.currentTarget.value)} ref={noteInput} />
       </Field>
       {rest ? <Notice kind="error">{rest}</Notice> : null}
       <div class="row actions">
         {refusing
           ? <button type="button" onClick={() => { setRefusing(false); setFaults({}); }}>Back</button>
-          : <>{back ? <button type="button" onClick={back}>Decide later</button> : null}<button type="button" onClick={() => { setRefusing(true); setFaults({}); }}>Reject…</button></>}
+          : <>{back ? <button type="button" onClick={back}>Decide later</button> : null}<button type="button" onClick={() => { setRefusing(true); setFaults({}); noteInput.current?.focus(); }}>Reject…</button></>}
         <button type="submit" disabled={sending} class={refusing ? "primary danger" : "primary"}>{refusing ? "Reject" : "Approve"}</button>
       </div>
     </form>

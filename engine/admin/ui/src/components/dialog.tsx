@@ -161,5 +161,5 @@ export function Dialog({ title, close, wide, children }: { title: string; close:
 
 /** The engine's notes name a flag of the terminal. On the page, a button does the same. */
 function withButtons(note: string): string {
-  return note.replace(/retry with --from (?:and its name|CALL, where CALL is the call's name|".*")\./, 'select the call, and choose "Run again from here".');
+  return note.replace("Use heddle rerun to repeat them afterwards.", 'To repeat them afterwards, choose "Rerun out-of-date jobs".').replace(/retry with --from (?:and its name|CALL, where CALL is the call's name|".*")\./, 'select the call, and choose "Run again from here".');
 }

@@ -9,7 +9,8 @@ import { useSubject } from "../frame.tsx";
 import type { FlowServiceGetResponse } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { FailedWaiters } from "../otherruns.tsx";
-import { param, withQuery } from "../router.ts";
+import { OutOfDate } from "../outofdate.tsx";
+import { href, param, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { stateName } from "../state.ts";
 import { Chosen } from "./call.tsx";
@@ -43,6 +44,7 @@ export function FlowPage(of: FlowPageProps): JSX.Element {
       {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
       {flow ? <Status subject={subject} flow={flow} remedies={troubled ? actions : []} /> : null}
       {subject.alone ? <FailedWaiters of={of.workflow} /> : null}
+      {subject.alone ? <OutOfDate of={of.workflow} hrefOf={(node) => href(`/jobs/${of.workflow.id}/${node}`)} /> : null}
       {subject.alone ? <Views chain={Boolean(flow?.previousRun || flow?.firstRun || flow?.nextRun)} named={Boolean(of.workflow.name)} /> : null}
       {of.view ?? (subject.alone && param("view") === "runs" ? <Runs id={of.workflow.id ?? ""} />
         : flow ? <Panels subject={subject} flow={flow} of={of} before={before} />

@@ -6,7 +6,7 @@ import { confirm } from "../components/dialog.tsx";
 import { plural } from "../format.ts";
 import type { ScheduleView } from "../gen/api.ts";
 import { go, href } from "../router.ts";
-import { call } from "../rpc.ts";
+import { call, callWithId } from "../rpc.ts";
 import { uuidv7 } from "../uuid.ts";
 
 /** Actions on a schedule; backfill asks which past times are to run. */
@@ -33,7 +33,7 @@ async function trigger(name: string): Promise<void> {
   if (!answer) return;
   const workflowId = uuidv7(thisInstant());
   await perform(
-    () => call("ScheduleService/Trigger", { name, workflowId }),
+    () => callWithId("ScheduleService/Trigger", { name, workflowId }),
     (a) => (a.joined ? `Another run holds the unique key of ${name}, and does this work` : `Started a run of ${name}`),
     (a) => ({ href: href(`/workflows/${a.workflowId}`), text: "Show the run" }),
   );

@@ -38,7 +38,7 @@ test("what cannot be understood is said at its field", () => {
 
 test("what the engine refuses stands at its field", () => {
   assert.deepEqual(faultsOf('schedule.cron: "x" has 1 fields: too few'), { cron: '"x" has 1 fields: too few' });
-  assert.deepEqual(faultsOf("schedule.queue_max: 5000 is not from 1 to 1000"), { queueMax: "5000 is not from 1 to 1000" });
+  assert.deepEqual(faultsOf("schedule.queue_max: 5000 is not between 1 and 1000"), { queueMax: "5000 is not between 1 and 1000" });
   assert.deepEqual(faultsOf("schedule.work.job.kind: is empty"), { kind: "This is empty" });
   assert.deepEqual(faultsOf("schedule.work.graph.nodes[3].job.args_json: no"), { work: "graph.nodes[3].job.argsJson: no" });
   assert.deepEqual(faultsOf("the engine does not answer"), { "": "the engine does not answer" });

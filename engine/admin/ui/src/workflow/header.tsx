@@ -1,8 +1,7 @@
 // The header above every view of a workflow: its name, its state and its actions.
 import type { JSX } from "preact";
 import { useRef } from "preact/hooks";
-import { isOperator } from "../access.ts";
-import { rerunOutOfDate, workflowActions } from "../actions.ts";
+import { workflowActions } from "../actions.ts";
 import { batchLabel } from "../batchrow.tsx";
 import { now } from "../clock.ts";
 import { ActionBar } from "../components/actions.tsx";
@@ -19,6 +18,7 @@ import type { Batch, Workflow } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { FailedWaiters, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
 import { isTolerated } from "../outages.ts";
+import { OutOfDate } from "../outofdate.tsx";
 import { call } from "../rpc.ts";
 import { href, withQuery } from "../router.ts";
 import { tally } from "../state.ts";
@@ -68,7 +68,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
       </div>
       <div class="wf-do"><ActionBar actions={actions} label={`Actions on ${name}`} /></div>
       <Failures model={model} root={model.state === "failed" ? root.data?.batch?.batch : undefined} causes={causes} />
-      <OutOfDate id={id} model={model} />
+      <OutOfDate of={model.workflow} labelOf={(node) => model.scene && cardOf(model.scene.graph, { node })?.label} hrefOf={(node) => withQuery({ sel: node, fold: null })} />
       <div class="wf-counts">
         <StackedBar counts={w?.jobs} class="thick" />
         <div class="row wf-legend">
@@ -108,26 +108,6 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
         {judged.length > ROWS_SHOWN ? " Other batches have failures too." : ""}
       </p>
       {causes ? <CauseList of={causes} part={{}} few={ROWS_SHOWN} /> : <p><a href={withQuery(jobsQuery({}, { state: "failed,cancelled" }))}>List the failed and cancelled jobs</a></p>}
-    </Notice>
-  );
-}
-
-/** The engine lists at most so many nodes. A rerun of an incomplete list could read stale results. */
-const MAX_OUT_OF_DATE = 100;
-
-/** Names the continuations whose input was repeated after they ran. A rerun is only offered, since they may have sent emails. */
-function OutOfDate({ id, model }: { id: string; model: Model }): JSX.Element | null {
-  const nodes = model.workflow?.outOfDate ?? [];
-  if (nodes.length === 0) return null;
-  const rerun = rerunOutOfDate(id, nodes);
-  const labelOf = (node: number): string => (model.scene && cardOf(model.scene.graph, { node })?.label) || `node ${node}`;
-  return (
-    <Notice kind="warn">
-      <p>
-        <b>Out of date:</b> {nodes.slice(0, ROWS_SHOWN).map((node, i) => <>{i > 0 ? ", " : ""}<a href={withQuery({ sel: node, fold: null })}>{labelOf(node)}</a></>)}
-        {nodes.length > ROWS_SHOWN ? ", and others" : ""}. An upstream job ran again afterwards. If they are safe to repeat, rerun them together.
-      </p>
-      {isOperator.value && nodes.length < MAX_OUT_OF_DATE ? <p><button type="button" class="small" onClick={rerun.run}>{rerun.label}</button></p> : null}
     </Notice>
   );
 }

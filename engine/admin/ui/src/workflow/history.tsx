@@ -187,7 +187,7 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
           {changed.length > 5 ? <span class="muted">and {number(changed.length - 5)} more</span> : null}
         </p>
       ) : null}
-      <p class="muted num wf-pointed">{pointed || `The last ${plural(runs.length, "run")}. A higher bar ran longer. ↻ marks retries, and a number counts tolerated failures.`}</p>
+      <p class="muted num wf-pointed">{pointed || `The last ${plural(runs.length, "run")}. The height of a bar is the run's duration. ↻ marks a retried run, and a number shows its tolerated failures.`}</p>
       <div class="wf-history" ref={box} aria-busy={loading} onKeyDown={onKey} onPointerLeave={() => setPointed("")}>
         <table aria-label="Cards by run. Use the arrow keys to move between them.">
           <thead>
