@@ -42,7 +42,7 @@ func repairEvent(intn intn, sim *dagtest.Sim) (e dag.Event, start dag.ID, err er
 	case n == 4:
 		return dag.Event{Kind: oneOf(intn, dag.StopRepairs, dag.Rerun), Node: node.ID}, 0, nil
 	case n == 5:
-		continuations := slices.DeleteFunc(slices.Clone(sim.Nodes()), func(c dag.Node) bool { return c.ReleasedBy == 0 })
+		continuations := slices.DeleteFunc(slices.Clone(sim.Nodes()), func(c dag.Node) bool { return len(sim.In(c.ID)) == 0 })
 		others := []dag.ID{node.ID}[:intn(2)]
 		return dag.Event{Kind: dag.Rerun, Node: oneOf(intn, append(continuations, node)...).ID, Members: others}, 0, nil
 	case n < 11 && node.Flow && node.Running && len(sim.Members(node.ID)) < 2:

@@ -26,10 +26,10 @@ func (d *decider) applyRerun(e *Event) error {
 	}
 	d.markReplaced(replaced)
 	for _, node := range starts {
-		if err := d.checkCanRerun(node); err != nil {
+		if err := d.repairEnclosingCall(node); err != nil {
 			return err
 		}
-		if err := d.repairEnclosingCall(node); err != nil {
+		if err := d.checkCanRerun(node); err != nil {
 			return err
 		}
 	}
@@ -100,12 +100,7 @@ func (d *decider) replacedByRerun(e *Event) (replaced []nodeIndex, err error) {
 // checkCanRerun returns a refusal unless a rerun may begin at a node.
 func (d *decider) checkCanRerun(node nodeIndex) error {
 	n := &d.nodes[node]
-	call, loaded := d.enclosingCall(node)
 	switch {
-	case !loaded:
-		return nil
-	case d.nodes[call].Call && (call == node || n.ReleasedBy == 0):
-		return refused("%s is inside flow %d, which may have acted on its outcome; rerun the flow, or retry the flow from one of its calls", label(n), d.nodes[call].Batch)
 	case n.Replaced || n.skippedByDrop():
 		return refused("%s was replaced when the job that added it ran again; rerun its replacement instead", label(n))
 	case n.LeftOut && !n.IsBatch:
@@ -122,11 +117,20 @@ func (d *decider) checkCanRerun(node nodeIndex) error {
 
 // repairEnclosingCall makes the rerun of a continuation inside a flow's batch a repair of that batch. A retry there may have
 // left the continuation out of date, and the only other way to repeat it is to repeat the whole batch.
+// It returns a refusal for any other node inside a flow.
 func (d *decider) repairEnclosingCall(node nodeIndex) error {
 	call, loaded := d.enclosingCall(node)
 	batch := &d.nodes[call]
+	if !loaded || !batch.Call {
+		return nil
+	}
+	parents, loaded := d.edgesIn(node)
 	switch {
-	case !loaded || !batch.Call || slices.Contains(d.repairs, batch.ID):
+	case !loaded:
+		return nil
+	case call == node || len(parents) == 0:
+		return refused("%s is inside flow %d, which may have acted on its outcome; rerun the flow, or retry the flow from one of its calls", label(&d.nodes[node]), batch.Batch)
+	case slices.Contains(d.repairs, batch.ID):
 		return nil
 	case batch.State != Ended && !batch.isDetached():
 		return refused("%s is inside %s, for which flow %d is still waiting; rerun it when that batch has finished", label(&d.nodes[node]), label(batch), batch.Batch)

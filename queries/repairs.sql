@@ -131,7 +131,7 @@ SELECT c.answer FROM batches b
 -- The continuations that have succeeded, and whose parent has been reset since they started. One that needs only some of its parents
 -- depends on the parent that has released it. The times of jobs are estimates, so a second of overlap does not count.
 -- It reads nothing unless somebody has reset a node of the workflow. If there are more than max_edges edges, it reads the first
--- ones, and as many again that leave reset batches and jobs. A failure branch reads no results, so it is never out of date.
+-- ones, plus up to max_edges whose parents were reset. A failure branch reads no results, so it is never out of date.
 -- Neither is a node in a batch that its flow has discarded.
 WITH RECURSIVE first_edges AS (
     SELECT i.parent, i.child, i.on_set FROM edges i

@@ -80,7 +80,7 @@ func (c *Client) PutKind(ctx context.Context, kind AnyKind) error {
 func (o *JobOptions) checkStorable() error {
 	switch {
 	case !o.uniqueOptions().canBeDefaults():
-		return errors.New("a unique key or its options are set, but as a default it would give every job of the kind the same key, making them all duplicates; " +
+		return errors.New("a unique key or its options are set, but a key in a kind's defaults would make all jobs of that kind duplicates of each other; " +
 			"set UniqueByValues instead, or set Unique on each job")
 	case o.UniqueByArgs && !o.UniqueByValues:
 		return errors.New("UniqueByArgs is set, but only the Go SDK can compute such unique keys, so jobs from other clients would not be deduplicated; set UniqueByValues instead")

@@ -111,6 +111,8 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 // Operation is the handle of a bulk operation, such as retrying many jobs. It applies to the jobs that matched the
 // filter when it started, and that still match when they are processed. The engine processes them in chunks, and
 // continues even if it restarts or your program exits. The admin page lists all operations.
+//
+// The methods that start an operation return once the engine has stored it.
 type Operation struct {
 	c  *Client
 	id string

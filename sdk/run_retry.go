@@ -72,7 +72,7 @@ type RerunOptions struct {
 // discarded, and nodes that were added with [Then] or [AddNow] are replaced. Excluded ("left out") jobs remain
 // excluded.
 //
-// Inside a flow, you can rerun only a node of a [Flow.Batch] that ran after another node of that batch, such as a
+// Inside a flow, you can rerun only a node of a [Flow.Batch] that depends on another node of that batch, such as a
 // subtotal. The flow keeps the batch's original result.
 //
 // Rerun returns ErrRefused for any other node inside a flow, if the node has not run, or if any affected job (or a job

@@ -67,7 +67,7 @@ func (o *WorkflowOptions) uniqueOptions() uniqueOptions {
 
 var (
 	errUniqueInGraph = errors.New("unique: a unique key or its options are set, but only a workflow, or a job that is submitted on its own, can have a unique key")
-	errKeyOfKind     = errors.New("unique: Unique or a related option is set, but as a default it would give every job of the kind the same key, making them all duplicates; " +
+	errKeyOfKind     = errors.New("unique: Unique or a related option is set, but a key in a kind's defaults would make all jobs of that kind duplicates of each other; " +
 		"set UniqueByArgs instead, or set Unique on each job")
 )
 

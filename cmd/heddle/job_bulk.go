@@ -352,7 +352,7 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 		}
 		hasChanged = hasChanged || err == nil
 		if err != nil && len(named) > 1 && (dial.NoAnswer(err) || ctx.Err() != nil) {
-			c.sayWhatRemains(faults, mapped(order[position:], func(i int) snapshot { return named[i] }))
+			c.sayWhatRemains(faults, err, mapped(order[position:], func(i int) snapshot { return named[i] }))
 			interruption = err
 			break
 		}
@@ -375,8 +375,8 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 }
 
 // sayWhatRemains reports where an interrupted list of IDs stopped, because repeating all of it could do work twice.
-// The first of remaining is the one whose request got no response.
-func (c *change) sayWhatRemains(earlierErrors []error, remaining []snapshot) {
+// interruption is the error for the first of remaining.
+func (c *change) sayWhatRemains(earlierErrors []error, interruption error, remaining []snapshot) {
 	if err := errors.Join(earlierErrors...); err != nil {
 		c.p.say(strings.Split(err.Error(), "\n")...)
 	}
@@ -384,10 +384,13 @@ func (c *change) sayWhatRemains(earlierErrors []error, remaining []snapshot) {
 		others := mapped(c.otherNodes[s.node.workflow], func(number int32) string { return node{s.node.workflow, number}.String() })
 		return strings.Join(slices.Insert(others, 0, path.Join(s.node.String(), s.callPath)), " ")
 	}
-	c.p.say(fmt.Sprintf("%s may or may not have been %s; to check: %s", idsOf(remaining[0]), c.pastTense, c.p.commandLine("show", remaining[0].node.String())))
-	if len(remaining) > 1 {
-		c.p.say("the command stopped before it reached the following IDs; repeat it with only these:")
-		c.p.say(mapped(remaining[1:], idsOf)...)
+	if dial.MayHaveArrived(interruption) {
+		c.p.say(fmt.Sprintf("%s may or may not have been %s; to check: %s", idsOf(remaining[0]), c.pastTense, c.p.commandLine("show", remaining[0].node.String())))
+		remaining = remaining[1:]
+	}
+	if len(remaining) > 0 {
+		c.p.say("the command stopped before it changed the following IDs; repeat it with only these:")
+		c.p.say(mapped(remaining, idsOf)...)
 	}
 }
 

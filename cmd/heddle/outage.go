@@ -60,7 +60,7 @@ func callWithID[Response any](ctx context.Context, p *program, call func(repeat 
 	for deadline := time.Now().Add(resendTime); time.Now().Before(deadline) && o.pauseIfUnanswered(ctx, line, err); {
 		res, err = call(true)
 	}
-	if dial.NoAnswer(err) {
+	if dial.NoAnswer(err) || dial.MayHaveArrived(err) {
 		p.say("the request may have taken effect; check that before you repeat the command")
 	}
 	return res, err

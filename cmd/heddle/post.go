@@ -108,7 +108,8 @@ func holdsKey(ctx context.Context, e *dial.Engine, n node, word string) bool {
 
 // postMessage posts a message, and asks again under the same id until it has the reply or the time is over.
 func (p *program) postMessage(ctx context.Context, e *dial.Engine, req *heddlev1.PostRequest, wait time.Duration) (*heddlev1.PostResponse, error) {
-	if req.Id == "" {
+	isNewID := req.Id == ""
+	if isNewID {
 		req.Id = uuid.NewString()
 	}
 	var stored *heddlev1.PostResponse
@@ -127,7 +128,7 @@ func (p *program) postMessage(ctx context.Context, e *dial.Engine, req *heddlev1
 		}
 		wait -= replyPollTimeout
 		if wait <= 0 || res.Msg.GetState() > heddlev1.MessageState_MESSAGE_STATE_RECEIVED {
-			res.Msg.Posted = stored != nil
+			res.Msg.Posted = stored != nil || isNewID // the first response may have been lost
 			res.Msg.AwaitedAt = stored.GetAwaitedAt()
 			res.Msg.AwaitedNode = stored.GetAwaitedNode()
 			return res.Msg, nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
@@ -13,7 +14,7 @@ import (
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
-// jobHolds keeps the dispatcher from granting the jobs of one transaction, until release is called.
+// jobHolds keeps the dispatcher from granting some jobs, until release is called.
 type jobHolds struct {
 	mu       sync.Mutex
 	releases []func()
@@ -55,8 +56,12 @@ func (h *jobHolds) release() {
 	}
 }
 
-// maxHeldRuns limits how many runs one bulk retry holds. Beyond that, it releases the runs of its oldest pages.
-const maxHeldRuns = 2000
+const (
+	// maxHeldRuns limits how many runs one bulk retry holds. Beyond that, it releases the runs of its oldest pages.
+	maxHeldRuns = 2000
+	// maxHoldDuringErrors is how long the runs stay held while operations keep failing, which they may do indefinitely.
+	maxHoldDuringErrors = time.Minute
+)
 
 // retryHolds keeps the dispatcher from starting the jobs of a run while a bulk retry may still reach more of its failures.
 // Otherwise, the jobs of one page could finish before the next page is retried. Their batch would then finish too early,
@@ -94,16 +99,12 @@ func (l *Leader) holdRuns(ctx context.Context, holds retryHolds, operation uid.W
 
 // releaseExcept releases the runs of all but the active operations. An operation that waits for its jobs is not active.
 func (h retryHolds) releaseExcept(active []*views.RunningOperation) {
-	for id := range h {
+	for id, pages := range h {
 		if !slices.ContainsFunc(active, func(op *views.RunningOperation) bool { return op.ID == id }) {
-			h.release(id)
+			releasePages(pages)
+			delete(h, id)
 		}
 	}
-}
-
-func (h retryHolds) release(operation uid.Workflow) {
-	releasePages(h[operation])
-	delete(h, operation)
 }
 
 func releasePages(pages []*jobHolds) {

@@ -121,12 +121,18 @@ func (l *Leader) runOperations(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "work on operations")
 	holds := retryHolds{}
 	defer holds.releaseExcept(nil)
+	lastSuccess := time.Now()
 	for {
 		var more bool
 		failed, stop := loop.try(ctx, func() (err error) {
 			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress), holds)
 			return err
 		})
+		if !failed {
+			lastSuccess = time.Now()
+		} else if time.Since(lastSuccess) > maxHoldDuringErrors {
+			holds.releaseExcept(nil)
+		}
 		switch {
 		case stop:
 			return
@@ -155,11 +161,7 @@ func (l *Leader) advanceOperations(ctx context.Context, holds retryHolds) (more 
 	}
 	holds.releaseExcept(ops)
 	for _, op := range ops { // the failure of one must not stop the others
-		pageErr := l.runOperationPage(ctx, op, holds)
-		if pageErr != nil && !isTemporary(pageErr) { // the operation may never finish
-			holds.release(op.ID)
-		}
-		err = errors.Join(err, pageErr)
+		err = errors.Join(err, l.runOperationPage(ctx, op, holds))
 		if op.Request.GetValueJson() != "" {
 			err = errors.Join(err, l.store.ErasePostedValue(ctx, op.ID))
 		}

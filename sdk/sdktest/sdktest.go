@@ -187,7 +187,7 @@ func (e *Engine) Now() time.Time {
 }
 
 // Submit submits w. The test fails immediately if w is invalid, or if another run holds w's unique key and w is
-// configured to be refused on conflict. Job sequences passed to AddAll are iterated twice, and the test also fails if
+// configured to be refused on conflict. Sequences (AddAll, AddSeq) are iterated twice, and the test also fails if
 // a sequence yields different jobs the second time.
 func (e *Engine) Submit(w heddle.Work) *Run {
 	e.t.Helper()

@@ -86,7 +86,7 @@ type Row struct {
 // Get returns the value in the column, with surrounding whitespace removed. It returns "" if the cell is empty or the
 // column does not exist. To make Read check that a column exists, list it in Options.Columns.
 //
-// Values are returned as typed: 007 stays 007. Workbook cells are converted as follows:
+// Values are returned as the text that was entered: 007 stays 007. Workbook cells are converted as follows:
 //
 //   - Dates have the form 2006-01-02 or 2006-01-02T15:04:05, and times have the form 15:04:05.
 //   - Formulas yield their saved result.

@@ -151,8 +151,10 @@ func TestRerun(t *testing.T) {
 		"a subtotal in a flow's batch is rerun, and then read by the flow": func(host *scene) {
 			s := beginParts(host, 2)
 			run := s.repairFlowWithSubtotal()
-			must(run.Rerun(s.ctx, "region/report"))
-			s.wantOutOfDate(run, 0)
+			for range 2 {
+				must(run.Rerun(s.ctx, "region/report"))
+				s.wantOutOfDate(run, 0)
+			}
 			kept := must(s.flow.ResultOf(s.ctx, run, ""))
 			must(run.Retry(s.ctx, heddle.RetryOptions{Path: "total", Downstream: true}))
 			s.wantOutOfDate(run, 0)

@@ -137,7 +137,7 @@ func (s *Server) set(ctx context.Context, name, value, until string) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("pgembed: %s = '%s' has no effect: %w", name, value, ctx.Err())
+			return fmt.Errorf("pgembed: wait for the setting %s = '%s' to take effect: %w", name, value, ctx.Err())
 		}
 	}
 	return nil

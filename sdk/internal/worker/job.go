@@ -202,7 +202,7 @@ func (j *job) setError(r *heddlev1.AttemptReport, end attempt.End) {
 		r.ErrorCodes = end.Codes.List()
 		r.ErrorCodesComplete = r.Error != ""
 	} else if own := end.Codes.OfApplication(); len(own) > 0 {
-		r.Error += fmt.Sprintf(" (errors.Is will not find %q, which needs engines that support heddle.NewError; upgrade all engines in the cluster)", own[0])
+		r.Error += fmt.Sprintf(" (errors.Is will not find %q, because the engines do not support heddle.NewError; upgrade all engines in the cluster)", own[0])
 	}
 }
 

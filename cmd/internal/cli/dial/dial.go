@@ -207,9 +207,11 @@ type firstReached struct {
 
 func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 	path := strings.TrimPrefix(req.URL.Path, f.urls[0].Path)
+	maxTries := len(f.urls)
 	for tried := 1; ; tried++ {
 		u := f.urls[f.good]
 		if tried < len(f.urls) && (tried > 1 || !f.responded.Load()) && f.isFrozen(req.Context(), u) {
+			maxTries = len(f.urls) + tried // it may only be slow, so come back to it if all others are down
 			f.good = (f.good + 1) % len(f.urls)
 			continue
 		}
@@ -224,7 +226,7 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		res, err := f.next.RoundTrip(to)
 		f.responded.Store(err == nil)
-		if tried == len(f.urls) || req.Context().Err() != nil {
+		if tried == maxTries || req.Context().Err() != nil {
 			return res, err
 		}
 		var dial *net.OpError

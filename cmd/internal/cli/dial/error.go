@@ -33,6 +33,9 @@ func NoAnswer(err error) bool {
 // MayHaveArrived reports whether a call got no answer although it may have reached an engine. It is false for errors
 // that point to a wrong address or certificate.
 func MayHaveArrived(err error) bool {
+	if errors.Is(err, context.Canceled) || connect.CodeOf(err) == connect.CodeCanceled {
+		return true
+	}
 	e, ok := errors.AsType[*connect.Error](err)
 	if !ok || !NoAnswer(err) {
 		return false

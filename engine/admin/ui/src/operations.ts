@@ -229,7 +229,7 @@ function optionsOf(action: Bulk, { jobs, spared }: Extent, withCaveats: (effect:
   if (action !== "ACTION_RETRY") return [];
   return [
     ...(jobs > JOBS_TRIED_FIRST ? [{ name: "first", label: "Retry ten first, and the rest only if those succeed", or: "downstream" }] : []),
-    { name: "downstream", label: "Also rerun everything that already ran after them", or: "first" },
+    { name: "downstream", label: "Also reset downstream jobs that already ran", or: "first" },
   ];
 }
 

@@ -23,7 +23,7 @@ export function OutOfDate({ of, labelOf, hrefOf }: OutOfDateProps): JSX.Element 
     <Notice kind="warn">
       <p>
         <b>Out of date:</b> {nodes.slice(0, MAX_NAMED).map((node, i) => <>{i > 0 ? ", " : ""}<a href={hrefOf(node)}>{labelOf?.(node) || `node ${node}`}</a></>)}
-        {nodes.length > MAX_NAMED ? ", and others" : ""}. This work ran before an upstream job was repeated. Rerun it if it is safe to repeat.
+        {nodes.length > MAX_NAMED ? ", and others" : ""}. This work ran before an upstream job was repeated. If it is safe to repeat, rerun it{nodes.length < MAX_OUT_OF_DATE ? "" : " from the jobs furthest upstream"}.
       </p>
       {isOperator.value && nodes.length < MAX_OUT_OF_DATE ? <p><button type="button" class="small" onClick={rerun.run}>{rerun.label}</button></p> : null}
     </Notice>

@@ -71,7 +71,8 @@ export async function callWithId<M extends Unary>(method: M, request: Request<M>
     try {
       return await call(method, request);
     } catch (e) {
-      if (sends === MAX_SENDS || !(e instanceof RpcError) || (e.code !== "offline" && e.code !== "unavailable")) throw e;
+      if (!(e instanceof RpcError) || (e.code !== "offline" && e.code !== "unavailable")) throw e;
+      if (sends === MAX_SENDS) throw new RpcError(e.code, `${e.message}; the request may have taken effect`);
       await new Promise((resolve) => setTimeout(resolve, 1000));
     }
   }

@@ -1330,8 +1330,9 @@ type Round struct {
 	Undos *Undos `protobuf:"bytes,11,opt,name=undos,proto3" json:"undos,omitempty"`
 	// Set in a report that finishes the flow unsuccessfully. Needs FlowState.keeps_notes.
 	Undoing *Undoing `protobuf:"bytes,12,opt,name=undoing,proto3" json:"undoing,omitempty"`
-	// The flow's kind, and the options to override when it continues as new (`again`). Unset options and the flow's time
-	// settings keep their current values. Engines that do not support this field reject the Round.
+	// The flow's kind, and the options to override when it continues as new (`again`). Unset options keep their current
+	// values. The start time, delay, wait timeout and deadline cannot be changed. Engines that do not support this field
+	// reject the Round.
 	AgainWith     *JobSpec `protobuf:"bytes,13,opt,name=again_with,json=againWith,proto3" json:"again_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

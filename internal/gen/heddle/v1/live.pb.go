@@ -534,7 +534,8 @@ type Totals struct {
 	Queues       int32  `protobuf:"varint,12,opt,name=queues,proto3" json:"queues,omitempty"`
 	PausedQueues int32  `protobuf:"varint,13,opt,name=paused_queues,json=pausedQueues,proto3" json:"paused_queues,omitempty"`
 	Workers      int32  `protobuf:"varint,14,opt,name=workers,proto3" json:"workers,omitempty"` // open sessions
-	// Jobs that are recorded as failed, and that nobody has resolved.
+	// All retained jobs that are still in the failed state. Unlike JobFilter.resolved, this count does not distinguish
+	// jobs that someone gave up on.
 	Unresolved *Count `protobuf:"bytes,15,opt,name=unresolved,proto3" json:"unresolved,omitempty"`
 	// Pending approvals.
 	Approvals *Count `protobuf:"bytes,16,opt,name=approvals,proto3" json:"approvals,omitempty"`
@@ -819,7 +820,7 @@ type Overview struct {
 	Running  []*Workflow     `protobuf:"bytes,5,rep,name=running,proto3" json:"running,omitempty"`   // at most 10, newest first; no batches
 	// The backlog over time: counts of unfinished jobs by state, sampled once a minute, oldest first.
 	Open []*OpenSample `protobuf:"bytes,6,rep,name=open,proto3" json:"open,omitempty"`
-	// The problems, at most 100. Ongoing problems come first, starting with the most recent, followed by failures that
+	// The problems, at most 100. Ongoing problems come first, most recently started first, followed by failures that
 	// have stopped.
 	Problems []*Problem `protobuf:"bytes,7,rep,name=problems,proto3" json:"problems,omitempty"`
 	// The number of additional problems that were omitted.

@@ -153,7 +153,7 @@ export class Run<R = unknown> {
     await this.#ask(methods.dismiss, { ...options, node, result }, { signal: options.signal, onceOnly: true });
   }
 
-  /** Accepts the failure of a node that has `holdOnFailure`, so that its dependents are no longer blocked. */
+  /** Accepts the failure of a node that has `holdOnFailure`, so that the failure propagates to its dependents. */
   async giveUp(path: string, options?: CallOptions): Promise<void> {
     await this.#ask(methods.giveUp, { path }, options);
   }
@@ -173,7 +173,10 @@ export class Run<R = unknown> {
     await this.#ask(methods.seal, options, options);
   }
 
-  /** Approves the approval at `path`. Set `by` to record who decided. Throws a RefusedError if it was already rejected. */
+  /**
+   * Approves the request at `path`. Set `by` if you are relaying another person's decision. Throws a RefusedError if the
+   * request was already rejected.
+   */
   async approve(path: string, options: CallOptions & Partial<Omit<Decision, "at">> = {}): Promise<void> {
     checkKeys("options", options, ["by", "note", "values", "signal"]);
     const decision = { by: options.by, note: options.note, valuesJson: stringify(options.values) };

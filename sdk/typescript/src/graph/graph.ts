@@ -89,7 +89,7 @@ export interface Group {
   addAll(jobs: Iterable<Job>): this;
   /**
    * Adds a producer: a job that fills this group with `continueWith` or `addNow`. If the producer fails or is cancelled, the
-   * group fails regardless of its tolerance. The producer does not count toward a percentage tolerance, and is not listed in
+   * group's tolerance does not cover it. The producer does not count toward a percentage tolerance, and is not listed in
    * the results. It cannot be a flow or depend on other nodes.
    */
   addFrom(producer: Job): this;

@@ -31,7 +31,7 @@ export interface JobOptions extends UniqueOptions {
   runAt?: Date;
   /** How long the job waits after it was submitted, or after its parents have finished. */
   delay?: Duration;
-  /** The timeout for one attempt. If 0 or omitted, there is no limit. */
+  /** The timeout for one attempt. 0 means no limit. Default: no limit. */
   timeout?: Duration;
   /** How long a handler may go without reporting progress. */
   heartbeatTimeout?: Duration;

@@ -9,7 +9,7 @@ export interface OtelOptions {
   meterProvider?: MeterProvider;
   /** Writes the trace context into headers, and reads it. Default: the global one, which OpenTelemetry's SDK sets. */
   propagator?: TextMapPropagator;
-  /** The maximum number of spans per trace. Further work starts new traces that link to the original. Default 2,000. */
+  /** After this many spans in one trace, further work starts new traces that link to the original. Default 2,000. */
   maxSpans?: number;
   /** How long new attempts are added to a trace, measured from the trace's first submission. Default 24 hours. */
   maxAge?: Duration;

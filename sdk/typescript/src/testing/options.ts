@@ -20,7 +20,7 @@ export interface TestEngineOptions {
   client?: Pick<ClientOptions, "codecs" | "middleware" | "logger" | "schema">;
   /** Options of the test's worker. */
   worker?: Pick<WorkerOptions, "middleware">;
-  /** The path of the `heddle` binary. By default, it is looked up in HEDDLE_BIN, or else in @heddle-io/cli, or else on the PATH. */
+  /** The path of the `heddle` binary. Default: the one in the directory HEDDLE_BIN, or else in @heddle-io/cli, or else on the PATH. */
   program?: string;
 }
 

@@ -114,7 +114,7 @@ function runAgain({ job, alone, label }: Subject, c: FlowCall): Action {
       action: "Run again",
       danger: true,
       note: true,
-      options: alone ? [] : [{ name: "downstream", label: "Also rerun everything that already ran after the flow" }],
+      options: alone ? [] : [{ name: "downstream", label: "Also reset the jobs downstream of the flow that already ran" }],
       plan: (options, signal) => planOf({ retry: request(options) }, signal),
     });
     if (!answer) return;

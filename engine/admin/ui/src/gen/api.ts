@@ -493,7 +493,8 @@ export interface Job {
   replaced?: boolean;
   /**
    * True if the job succeeded, but one of its parents was retried, rerun or dismissed after the job started. A wait for
-   * another run is out of date if that run was retried or rerun after the wait finished. Set only by JobService.Get.
+   * another run is out of date if that run was retried or rerun after the wait finished. Jobs that wait only for a
+   * failure, and jobs in a batch that its flow has discarded, are never out of date. Set only by JobService.Get.
    */
   outOfDate?: boolean;
   /** True if the job's failure or cancellation was manually resolved; see JobFilter.resolved. */
@@ -1076,8 +1077,8 @@ export interface JobServiceExplainRequest {
 
 export interface Reason {
   /**
-   * A machine-readable reason. One of "ended", "running", "parents", "batch", "time", "workflow paused", "queue
-   * paused", "no worker for this queue", "no worker for this kind", "limit", "no free slot", "no leader",
+   * A machine-readable reason. One of "ended", "running", "parents", "batch", "time", "workflow paused",
+   * "queue paused", "no worker for this queue", "no worker for this kind", "limit", "no free slot", "no leader",
    * "dispatching", "ahead", "overdue", "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits",
    * "mark", "mailbox", "continued", or one of these:
    * 
@@ -2333,7 +2334,10 @@ export interface Totals {
   queues?: number;
   pausedQueues?: number;
   workers?: number;
-  /** Jobs that are recorded as failed, and that nobody has resolved. */
+  /**
+   * All retained jobs that are still in the failed state. Unlike JobFilter.resolved, this count does not distinguish
+   * jobs that someone gave up on.
+   */
   unresolved?: Count;
   /** Pending approvals. */
   approvals?: Count;
@@ -2375,7 +2379,7 @@ export interface Overview {
   /** The backlog over time: counts of unfinished jobs by state, sampled once a minute, oldest first. */
   open?: OpenSample[];
   /**
-   * The problems, at most 100. Ongoing problems come first, starting with the most recent, followed by failures that
+   * The problems, at most 100. Ongoing problems come first, most recently started first, followed by failures that
    * have stopped.
    */
   problems?: Problem[];
@@ -3157,8 +3161,9 @@ export interface Round {
   /** Set in a report that finishes the flow unsuccessfully. Needs FlowState.keeps_notes. */
   undoing?: Undoing;
   /**
-   * The flow's kind, and the options to override when it continues as new (`again`). Unset options and the flow's time
-   * settings keep their current values. Engines that do not support this field reject the Round.
+   * The flow's kind, and the options to override when it continues as new (`again`). Unset options keep their current
+   * values. The start time, delay, wait timeout and deadline cannot be changed. Engines that do not support this field
+   * reject the Round.
    */
   againWith?: JobSpec;
 }

@@ -1164,7 +1164,8 @@ export type Job = Message<"heddle.v1.Job"> & {
 
   /**
    * True if the job succeeded, but one of its parents was retried, rerun or dismissed after the job started. A wait for
-   * another run is out of date if that run was retried or rerun after the wait finished. Set only by JobService.Get.
+   * another run is out of date if that run was retried or rerun after the wait finished. Jobs that wait only for a
+   * failure, and jobs in a batch that its flow has discarded, are never out of date. Set only by JobService.Get.
    *
    * @generated from field: bool out_of_date = 55;
    */

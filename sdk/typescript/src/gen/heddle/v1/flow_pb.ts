@@ -907,8 +907,9 @@ export type Round = Message<"heddle.v1.Round"> & {
   undoing?: Undoing | undefined;
 
   /**
-   * The flow's kind, and the options to override when it continues as new (`again`). Unset options and the flow's time
-   * settings keep their current values. Engines that do not support this field reject the Round.
+   * The flow's kind, and the options to override when it continues as new (`again`). Unset options keep their current
+   * values. The start time, delay, wait timeout and deadline cannot be changed. Engines that do not support this field
+   * reject the Round.
    *
    * @generated from field: heddle.v1.JobSpec again_with = 13;
    */

@@ -286,7 +286,8 @@ export type Totals = Message<"heddle.v1.Totals"> & {
   workers: number;
 
   /**
-   * Jobs that are recorded as failed, and that nobody has resolved.
+   * All retained jobs that are still in the failed state. Unlike JobFilter.resolved, this count does not distinguish
+   * jobs that someone gave up on.
    *
    * @generated from field: heddle.v1.Count unresolved = 15;
    */
@@ -430,7 +431,7 @@ export type Overview = Message<"heddle.v1.Overview"> & {
   open: OpenSample[];
 
   /**
-   * The problems, at most 100. Ongoing problems come first, starting with the most recent, followed by failures that
+   * The problems, at most 100. Ongoing problems come first, most recently started first, followed by failures that
    * have stopped.
    *
    * @generated from field: repeated heddle.v1.Problem problems = 7;

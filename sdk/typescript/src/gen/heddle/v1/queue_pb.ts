@@ -916,8 +916,8 @@ export const JobServiceExplainRequestSchema: GenMessage<JobServiceExplainRequest
  */
 export type Reason = Message<"heddle.v1.Reason"> & {
   /**
-   * A machine-readable reason. One of "ended", "running", "parents", "batch", "time", "workflow paused", "queue
-   * paused", "no worker for this queue", "no worker for this kind", "limit", "no free slot", "no leader",
+   * A machine-readable reason. One of "ended", "running", "parents", "batch", "time", "workflow paused",
+   * "queue paused", "no worker for this queue", "no worker for this kind", "limit", "no free slot", "no leader",
    * "dispatching", "ahead", "overdue", "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits",
    * "mark", "mailbox", "continued", or one of these:
    *
