@@ -351,7 +351,7 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 			answer, text, err = c.changeNamed(ctx, pl, s)
 		}
 		hasChanged = hasChanged || err == nil
-		if err != nil && len(named) > 1 && (dial.NoAnswer(err) || ctx.Err() != nil) {
+		if dial.MayHaveArrived(err) || err != nil && len(named) > 1 && (dial.NoAnswer(err) || ctx.Err() != nil) {
 			c.sayWhatRemains(faults, err, mapped(order[position:], func(i int) snapshot { return named[i] }))
 			interruption = err
 			break

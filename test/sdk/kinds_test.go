@@ -252,7 +252,7 @@ func TestPutKindChecksAndListsDefaults(t *testing.T) {
 	first := must(p.c.Kinds(p.ctx))
 	p.ok(put(all))
 	for want, o := range map[string]heddle.JobOptions{
-		"set UniqueByValues": {UniqueByArgs: true}, "use Delay": {RunAt: time.Now()}, "the same key, making them all duplicates; set UniqueByValues": {Unique: "k"}, "must be 1 to 4": {Priority: 5},
+		"set UniqueByValues": {UniqueByArgs: true}, "use Delay": {RunAt: time.Now()}, "duplicates of each other; set UniqueByValues": {Unique: "k"}, "must be 1 to 4": {Priority: 5},
 	} {
 		if err := put(o); !errors.Is(err, heddle.ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %s", o, err, want)

@@ -157,10 +157,12 @@ func (t Target) tls() (*tls.Config, error) {
 	return config, nil
 }
 
+var errRedirect = errors.New("the server redirects")
+
 // refuseRedirect: the call would arrive as a GET there.
 func refuseRedirect(to *http.Request, via []*http.Request) error {
 	base := strings.TrimSuffix(to.URL.String(), procedure(via[0].URL.Path))
-	return fmt.Errorf("the server redirects to %s; use that address in --engine", base)
+	return fmt.Errorf("%w to %s; use that address in --engine", errRedirect, base)
 }
 
 // procedure is the end of a path that names what is called: "/service/method".

@@ -2,11 +2,14 @@ package dial
 
 import (
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -33,19 +36,14 @@ func NoAnswer(err error) bool {
 // MayHaveArrived reports whether a call got no answer although it may have reached an engine. It is false for errors
 // that point to a wrong address or certificate.
 func MayHaveArrived(err error) bool {
-	if errors.Is(err, context.Canceled) || connect.CodeOf(err) == connect.CodeCanceled {
-		return true
+	if !NoAnswer(err) {
+		return connect.CodeOf(err) == connect.CodeCanceled
 	}
-	e, ok := errors.AsType[*connect.Error](err)
-	if !ok || !NoAnswer(err) {
+	if op, ok := errors.AsType[*net.OpError](err); ok && slices.Contains([]string{"dial", "proxyconnect", "remote error"}, op.Op) {
 		return false
 	}
-	if op, ok := errors.AsType[*net.OpError](err); ok {
-		return op.Op == "read" || op.Op == "write"
-	}
-	isFromProxy := strings.HasPrefix(e.Message(), "50") // as in "502 Bad Gateway"
-	return connect.IsWireError(err) || isFromProxy || e.Code() == connect.CodeDeadlineExceeded ||
-		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	var certificate *tls.CertificateVerificationError
+	return !errors.As(err, &certificate) && !errors.Is(err, http.ErrSchemeMismatch) && !errors.Is(err, errRedirect)
 }
 
 // broken reports whether the connection broke during a call. Connect gives that codes such as canceled or unknown.

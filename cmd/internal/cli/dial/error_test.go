@@ -44,3 +44,33 @@ func TestBrokenConnectionIsNoAnswer(t *testing.T) {
 		}
 	}
 }
+
+func TestMayHaveArrived(t *testing.T) {
+	serve := func(start func(http.Handler) *httptest.Server, handle http.HandlerFunc) string {
+		server := start(handle)
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	addrs := map[string]struct {
+		addr string
+		want bool
+	}{
+		"dropped connection":  {serve(httptest.NewServer, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), true},
+		"bad gateway":         {serve(httptest.NewServer, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }), true},
+		"refused connection":  {"http://127.0.0.1:1", false},
+		"wrong path":          {serve(httptest.NewServer, http.NotFound), false},
+		"unknown certificate": {serve(httptest.NewTLSServer, http.NotFound), false},
+		"no TLS":              {strings.Replace(serve(httptest.NewServer, http.NotFound), "http:", "https:", 1), false},
+		"redirect":            {serve(httptest.NewServer, http.RedirectHandler("/other", http.StatusFound).ServeHTTP), false},
+	}
+	for name, c := range addrs {
+		e, err := Target{Addrs: []string{c.addr}}.Open()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = e.Cluster.Status(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{}))
+		if err == nil || MayHaveArrived(err) != c.want {
+			t.Errorf("%s: MayHaveArrived(%v) is not %t", name, err, c.want)
+		}
+	}
+}
