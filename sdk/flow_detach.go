@@ -51,7 +51,7 @@ func (k untypedKind) detach(f *Flow, args any, argsType reflect.Type, opts []Job
 		f.round.ExitStuck("the call %q: %v", key.Name, err)
 	}
 	if nameless.OnConflict != ConflictJoin && nameless.OnConflict != ConflictRefuse {
-		f.round.ExitStuck("the call %q: OnConflict must be ConflictJoin or ConflictRefuse; to use another policy, submit the job in a step", key.Name)
+		f.round.ExitStuck("the call %q: OnConflict must be ConflictJoin or ConflictRefuse for Detach; for any other policy, call Client.Submit inside a step instead", key.Name)
 	}
 	c := f.round.Send(round.DeliverySpec{
 		ChildSpec: childArgs{goType: argsType, known: k.known}.spec(key, job.args),

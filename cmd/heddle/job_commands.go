@@ -102,7 +102,7 @@ func (p *program) triggerCommand() *cobra.Command {
 		}
 		text := "it is due now"
 		if res.Msg.GetJob().GetState() == heddlev1.State_STATE_BLOCKED {
-			text = "the flow and its failing steps and child jobs are due now; sleeps are not shortened"
+			text = "the flow wakes up now, and any steps or child jobs that are waiting to retry run immediately; sleeps are not shortened"
 		}
 		return describeResponse(c.e.Jobs.RunNow(ctx, connect.NewRequest(command.GetRunNow())))(text)
 	}

@@ -299,7 +299,7 @@ func (s *runSearch) stageNote(line account.Line) string {
 	stage := s.batches[line.Job.GetBatch()]
 	switch {
 	case stage != nil && isHeld(stage):
-		return was + ", and no longer keeps its batch on hold"
+		return was + ", but no longer blocks the jobs after its batch"
 	case stage != nil && slices.Contains(failedOrCancelled, stage.GetState()):
 		return was + ", and the jobs skipped because of it stay skipped until you retry the run"
 	}

@@ -109,7 +109,7 @@ func (a *asker) ask(ctx context.Context, open *heddlev1.Approval) (*heddlev1.Dec
 			values, err := a.fillIn(ctx, at, q)
 			return &heddlev1.Decision{ValuesJson: values}, err
 		case "n", "no":
-			return &heddlev1.Decision{Reject: "no, said at the terminal"}, nil
+			return &heddlev1.Decision{Reject: "answered no in the terminal"}, nil
 		}
 		a.sayf("type yes or no, or press Ctrl+C to decide later")
 	}

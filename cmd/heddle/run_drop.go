@@ -246,7 +246,7 @@ func (r *fileRun) dropFromList(ctx context.Context, run *account.Run, d *listDro
 	}
 	line := fmt.Sprintf("%s%s: %s %s", r.enginePrefix(), d.entry.Path(), verb, workfile.Count(dropped, "row"))
 	if running > 0 {
-		line += "; being sent, and may still arrive: " + numberText(running)
+		line += "; " + howMany(int64(running), "other email") + " already being sent may still arrive"
 	}
 	if d.alreadySent > 0 {
 		line += "; already sent: " + numberText(d.alreadySent)

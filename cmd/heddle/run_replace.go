@@ -140,7 +140,7 @@ func (r *fileRun) wantsReplace(ctx context.Context, run *account.Run, c *fileDif
 		return false, ctx.Err()
 	}
 	r.in = bufio.NewReader(r.in) // later questions get what is typed ahead
-	r.sayf("the run has sent nothing; a new run asks for its approvals again, and restarts its sleeps and signal waits")
+	r.sayf("the run has sent nothing, so it can be replaced; the new run would ask for its approvals again, and restart its sleeps and signal waits")
 	declined := r.confirm(false, "Replace the run with a new run from the current files?")
 	return declined == nil, ctx.Err()
 }

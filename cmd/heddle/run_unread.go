@@ -129,7 +129,7 @@ func (r *fileRun) confirmIfSentTwice(ctx context.Context) error {
 	case f.Schedule != nil:
 		r.sayf("warning: this runs %s now, and again each time you repeat the command; it installs no schedule", f.Path)
 		r.sayf("  to install it:         %s", r.commandLine("schedule", "apply", "OWNER", output.ShellWord(f.Path)))
-		r.sayf("  to start it by hand:   %s", r.commandLine("schedule", "trigger", output.ShellWord(f.Name)))
+		r.sayf("  to start it manually:  %s", r.commandLine("schedule", "trigger", output.ShellWord(f.Name)))
 	case !mailsList || !r.warnOfWaitingRun(ctx):
 		return nil
 	}

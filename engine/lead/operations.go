@@ -118,7 +118,7 @@ func (o operations) Stop(ctx context.Context, id uid.Workflow) error {
 
 // runOperations carries out the running operations, page by page, until ctx ends.
 func (l *Leader) runOperations(ctx context.Context) {
-	loop := l.newStaggeredLoop(ctx, "work on operations")
+	loop := l.newStaggeredLoop(ctx, "processing of bulk operations")
 	holds := retryHolds{}
 	defer holds.releaseExcept(nil)
 	lastSuccess := time.Now()

@@ -18,7 +18,7 @@ func (l *Leader) watchProblems(ctx context.Context) {
 		return
 	}
 	var watch problems.Watch
-	repeatEvery(ctx, l.newLoop("messages about problems").asChore(), problemsInterval, func(ctx context.Context) error { return l.ReportProblems(ctx, &watch) })
+	repeatEvery(ctx, l.newLoop("problem notifications").asChore(), problemsInterval, func(ctx context.Context) error { return l.ReportProblems(ctx, &watch) })
 }
 
 // ReportProblems checks once which problems have begun or ended, and submits the jobs that report them. watch carries

@@ -14,7 +14,7 @@ import (
 
 // watchTargets ends the waits for other runs, until ctx ends.
 func (l *Leader) watchTargets(ctx context.Context) {
-	loop := l.newStaggeredLoop(ctx, "delivery to waits for other runs")
+	loop := l.newStaggeredLoop(ctx, "completion of cross-run waits")
 	l.targets.Reset()
 	defer l.targets.Reset() // this frees its memory
 	for {

@@ -103,7 +103,7 @@ func (w *newWaits) takeAll() (workflows []uid.Workflow, all bool) {
 
 // deliverEarlySignals ends newly released waits whose signal had arrived before them, until ctx ends.
 func (l *Leader) deliverEarlySignals(ctx context.Context) {
-	loop := l.newStaggeredLoop(ctx, "delivery of kept signals")
+	loop := l.newStaggeredLoop(ctx, "delivery of stored signals")
 	// The first search covers all workflows, since an earlier leader may have released waits without delivering.
 	var lastFullSearch time.Time
 	for {

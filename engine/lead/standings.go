@@ -18,7 +18,7 @@ const (
 // backfillStandings computes and stores the standings of flows that engines of earlier releases have parked without
 // one.
 func (l *Leader) backfillStandings(ctx context.Context) {
-	loop := l.newStaggeredLoop(ctx, "work out where flows stand").asChore()
+	loop := l.newStaggeredLoop(ctx, "recording where flows are waiting").asChore()
 	for {
 		pause := standingsInterval
 		failed, stop := loop.try(ctx, func() error {

@@ -59,7 +59,7 @@ func TestLeaveOut(t *testing.T) {
 		file := o.write("news.yaml", staged("held", "{file: people.csv, id: customer}", ""))
 		id := o.id(file)
 		o.want(o.heddle("yes\n", "run", file), exitFailed, "2 failed")
-		o.want(o.heddle("", "leave-out", id, "1", "dee@example.com"), exitDone, "no longer keeps its batch on hold", "left out: mails/stage-2/4")
+		o.want(o.heddle("", "leave-out", id, "1", "dee@example.com"), exitDone, "no longer blocks the jobs after its batch", "left out: mails/stage-2/4")
 		o.want(o.heddle("", "retry", id+"/mails/stage-1/2", "--set", "email=Dee@example.com"), exitRefused, "dee@example.com was excluded")
 		o.want(o.heddle("", "retry", id+"/mails/stage-1/2", "--set", "email=gone3@example.com"), exitDone)
 		o.client.Want(id, "mails/stage-1/2", heddlev1.State_STATE_FAILED)

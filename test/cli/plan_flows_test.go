@@ -63,7 +63,7 @@ func TestRepairsOfFlows(t *testing.T) {
 		}, "pay:1"},
 		"not again above a flow that has begun": {"around failing", []line{
 			{"retry RUN --from pay", 1, `flow.s call "pay" cannot be stopped immediately`},
-			{"trigger RUN", 0, `its failing steps and child jobs are due now`},
+			{"trigger RUN", 0, `waiting to retry run immediately`},
 			{"show RUN/pay/label", 0, `attempts +2 of 3`},
 		}, "pay:1"},
 		"a sleep is not cut short": {"sleeping", []line{

@@ -384,7 +384,7 @@ func TestOperatorsMoveUnreadMessages(t *testing.T) {
 			number := int64(s.count(`SELECT number FROM messages WHERE workflow_id = $1`, run.ID()))
 			s.hasCode(connect.CodeNotFound, "the number -4", errorOf(s.drop(run, "", number, -4)))
 			s.hasCode(connect.CodeInvalidArgument, "not both", errorOf(s.drop(run, "item", number)))
-			s.hasCode(connect.CodeInvalidArgument, "set one of them", errorOf(s.drop(run, "")))
+			s.hasCode(connect.CodeInvalidArgument, "select the messages by signal or by number", errorOf(s.drop(run, "")))
 			s.hasCode(connect.CodeInvalidArgument, "to_signal", s.redirect(run, "item", "", ""))
 			s.hasCode(connect.CodeInvalidArgument, "already", s.redirect(run, "item", run.ID(), "item"))
 			s.hasCode(connect.CodeFailedPrecondition, "not an open flow", s.redirect(run, "item", plain.ID(), ""))

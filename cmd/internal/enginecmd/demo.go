@@ -44,7 +44,7 @@ type demoArgs struct {
 // Beside them runs a flow, which follows up on the letter.
 func demo() ([]byte, error) {
 	b := &demoGraph{}
-	b.job("", "audience", demoPrepare, demoArgs{What: "choose who gets the mail", Millis: 900})
+	b.job("", "audience", demoPrepare, demoArgs{What: "choose the recipients", Millis: 900})
 	b.job("", "letter", demoPrepare, demoArgs{What: "write the letter", Millis: 1400})
 	b.batch("", "images", after("audience"), after("letter"))
 	for i := range 16 {
@@ -67,13 +67,13 @@ func demo() ([]byte, error) {
 			})
 		}
 	}
-	reminder := b.job("", "reminder", demoMail, demoArgs{What: "remind who has not answered", Millis: 500}, after("images"))
+	reminder := b.job("", "reminder", demoMail, demoArgs{What: "remind those who have not replied", Millis: 500}, after("images"))
 	reminder.GetJob().Options.Delay = durationpb.New(45 * time.Second)
 	b.add("", "follow-up", []*heddlev1.ParentRef{after("letter")}).Node = &heddlev1.NodeSpec_Flow{Flow: &heddlev1.JobSpec{
 		Kind: demoFollow, Queue: demoQueue, ArgsJson: `"Ada"`,
 	}}
 	b.job("", "thanks", demoReport, demoArgs{What: "thank the team", Millis: 600}, after("mails"))
-	b.job("", "refused", demoReport, demoArgs{What: "list the addresses that refused", Millis: 1200}, after("mails", heddlev1.Outcome_OUTCOME_FAILED))
+	b.job("", "refused", demoReport, demoArgs{What: "list the rejected addresses", Millis: 1200}, after("mails", heddlev1.Outcome_OUTCOME_FAILED))
 	b.job("", "clean", demoReport, demoArgs{What: "take them off the list", Millis: 800}, after("refused"))
 	always := []heddlev1.Outcome{heddlev1.Outcome_OUTCOME_SUCCEEDED, heddlev1.Outcome_OUTCOME_FAILED, heddlev1.Outcome_OUTCOME_CANCELLED, heddlev1.Outcome_OUTCOME_SKIPPED}
 	b.job("", "summary", demoReport, demoArgs{What: "sum it up", Millis: 500}, after("thanks", always...), after("clean", always...))

@@ -25,7 +25,7 @@ type FlowBackend interface {
 }
 
 // ErrInFlow is the error of Step, Then and the like inside a flow, where they would act on the flow's own job.
-var ErrInFlow = errors.New("this operation is not available inside a flow, because it would apply to the whole flow; to run a step, use RunStep; move other operations into a child job")
+var ErrInFlow = errors.New("this operation is not available inside a flow, because it would apply to the whole flow; use RunStep instead of Step, and move calls such as Then and AddNow into a child job")
 
 // ErrWorkerLost is returned by a handler or a step in sdktest, to play a worker that dies at that point.
 var ErrWorkerLost = errors.New(errtext.LostWorker(""))
