@@ -181,7 +181,7 @@ func TestExamples(t *testing.T) {
 		waits = append(waits, &heddlev1.NodeSpec{Name: name, Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Question: q}}})
 	}
 	waits = append(waits, &heddlev1.NodeSpec{Name: "order", Node: &heddlev1.NodeSpec_Flow{Flow: &heddlev1.JobSpec{Kind: "order"}}})
-	id, cart := letters(c, 420, waits...), exampleCart(t, address)
+	id, cart := letters(c, 420, append(waits, in("emails", Job("welcome", "render")))...), exampleCart(t, address)
 	manual, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
 		t.Fatal(err)
