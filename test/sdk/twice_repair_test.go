@@ -114,6 +114,15 @@ var twiceRepairCases = []twiceCase{
 	}, func(_ stage, a *actor, r staged) []string {
 		return []string{r.result(a, ""), r.rerun("child"), r.rerun("", heddle.RerunOptions{Args: 7})}
 	}), "= 0, refused, ok, = 7 | child#1/3 new child#1/3 new"},
+	{"in a flow's batch, only a continuation can be rerun", single(func(f *heddle.Flow, a *actor, n int) (int, error) {
+		_, err := f.Batch("region", func(_ context.Context, g *heddle.Group) {
+			part := g.Add(a.job("part", thrice))
+			g.Add(a.job("subtotal", thrice, "key")).After(part)
+		}).Get()
+		return n, errors.Join(err, a.run(f, "total"))
+	}, func(_ stage, a *actor, r staged) []string {
+		return []string{r.result(a, ""), r.rerun("region"), r.rerun("region/part"), r.rerun("region/subtotal"), r.end("")}
+	}), "= 0, refused, refused, ok, succeeded, = 0 | part#1/3 subtotal#1/3 new total#1/3 subtotal#2/4 new"},
 
 	{"the batch of a flow that has ended is repaired", single(reportsEmails, retriesInTurn(heddle.RetryOptions{Path: "emails"})),
 		"= 1, ok, = 1 | x#1/3 y#1/3 report#1/3 y#2/4"},
