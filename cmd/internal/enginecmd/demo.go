@@ -35,45 +35,45 @@ type demoArgs struct {
 // demo builds the workflow that the page offers where there is none yet: a mail
 // campaign in three regions, of which one runs into addresses that refuse mail.
 //
-//	audience ─┬─▶ images (batch) ─┬─▶ mails (batch) ─┬─ succeeded ─▶ thanks ──────────┬─▶ summary
-//	letter ───┘                   │    europe        └─ failed ────▶ refused ─▶ clean ─┘
+//	audience ─┬─▶ images (batch) ─┬─▶ emails (batch) ┬─ succeeded ─▶ thanks ──────────┬─▶ summary
+//	template ─┘                   │    europe        └─ failed ────▶ refused ─▶ clean ─┘
 //	                              │    americas
 //	                              │    asia
 //	                              └─▶ reminder (45 s later)
 //
-// Beside them runs a flow, which follows up on the letter.
+// Beside them runs a flow, which starts after the template and follows up on an offer.
 func demo() ([]byte, error) {
 	b := &demoGraph{}
 	b.job("", "audience", demoPrepare, demoArgs{What: "choose the recipients", Millis: 900})
-	b.job("", "letter", demoPrepare, demoArgs{What: "write the letter", Millis: 1400})
-	b.batch("", "images", after("audience"), after("letter"))
+	b.job("", "template", demoPrepare, demoArgs{What: "write the template", Millis: 1400})
+	b.batch("", "images", after("audience"), after("template"))
 	for i := range 16 {
 		b.job("images", fmt.Sprintf("loom-%02d", i+1), demoImage, demoArgs{What: "scale an image", Millis: 300 + 137*i%700})
 	}
-	b.batch("", "mails", after("images"))
+	b.batch("", "emails", after("images"))
 	for _, r := range []struct {
 		name          string
 		mails         int
 		busy, refused int // every so-manieth; 0: none
 	}{{"europe", 70, 9, 0}, {"americas", 50, 11, 0}, {"asia", 55, 0, 13}} {
-		at := "mails/" + r.name
-		b.batch("mails", r.name)
+		at := "emails/" + r.name
+		b.batch("emails", r.name)
 		b.job(at, "warm-up", demoPrepare, demoArgs{What: "open connections to " + r.name, Millis: 700})
 		b.batch(at, "all", after(at+"/warm-up"))
 		for i := 1; i <= r.mails; i++ {
 			b.job(at+"/all", "", demoMail, demoArgs{
-				What: fmt.Sprintf("mail %d to %s", i, r.name), Millis: 400 + 271*i%1600,
+				What: fmt.Sprintf("email %d to %s", i, r.name), Millis: 400 + 271*i%1600,
 				Busy: r.busy > 0 && i%r.busy == 0, Refused: r.refused > 0 && i%r.refused == 0,
 			})
 		}
 	}
 	reminder := b.job("", "reminder", demoMail, demoArgs{What: "remind those who have not replied", Millis: 500}, after("images"))
 	reminder.GetJob().Options.Delay = durationpb.New(45 * time.Second)
-	b.add("", "follow-up", []*heddlev1.ParentRef{after("letter")}).Node = &heddlev1.NodeSpec_Flow{Flow: &heddlev1.JobSpec{
+	b.add("", "follow-up", []*heddlev1.ParentRef{after("template")}).Node = &heddlev1.NodeSpec_Flow{Flow: &heddlev1.JobSpec{
 		Kind: demoFollow, Queue: demoQueue, ArgsJson: `"Ada"`,
 	}}
-	b.job("", "thanks", demoReport, demoArgs{What: "thank the team", Millis: 600}, after("mails"))
-	b.job("", "refused", demoReport, demoArgs{What: "list the rejected addresses", Millis: 1200}, after("mails", heddlev1.Outcome_OUTCOME_FAILED))
+	b.job("", "thanks", demoReport, demoArgs{What: "thank the team", Millis: 600}, after("emails"))
+	b.job("", "refused", demoReport, demoArgs{What: "list the rejected addresses", Millis: 1200}, after("emails", heddlev1.Outcome_OUTCOME_FAILED))
 	b.job("", "clean", demoReport, demoArgs{What: "take them off the list", Millis: 800}, after("refused"))
 	always := []heddlev1.Outcome{heddlev1.Outcome_OUTCOME_SUCCEEDED, heddlev1.Outcome_OUTCOME_FAILED, heddlev1.Outcome_OUTCOME_CANCELLED, heddlev1.Outcome_OUTCOME_SKIPPED}
 	b.job("", "summary", demoReport, demoArgs{What: "sum it up", Millis: 500}, after("thanks", always...), after("clean", always...))
