@@ -238,7 +238,7 @@ func (b *Builder) enterBatch(id, batch int32) {
 	case batch < 0 || batch >= id:
 		b.addMistake("%s names %d as its batch; a batch must come before its members", b.label(id), batch)
 	case b.flags[batch]&flagBatch == 0:
-		b.addMistake("%s names %s as its batch, which is a job, not a batch", b.label(id), b.label(batch))
+		b.addMistake("%s names %s as its batch, but that node is a job, not a batch", b.label(id), b.label(batch))
 	default:
 		b.addMistake("%s is not in depth-first order: the members of %s must follow it directly", b.label(id), b.label(batch))
 	}
@@ -296,7 +296,7 @@ func (b *Builder) Connect(e Edge) {
 		b.addMistake("the workflow itself cannot be a parent (of %s)", b.label(c))
 		return
 	case c == 0:
-		b.addMistake("the workflow itself cannot wait (for %s)", b.label(p))
+		b.addMistake("the workflow itself cannot wait for its own node %s", b.label(p))
 		return
 	case !e.On.isCondition():
 		b.addMistake("the edge from %s to %s has the invalid condition %d; a condition must be a sum of 1, 2, 4 and 8", b.label(p), b.label(c), uint8(e.On))

@@ -103,7 +103,7 @@ func (d *decider) applyReport(e *Event) error {
 	switch e.Outcome {
 	case Succeeded, Failed, Cancelled, Skipped:
 	default:
-		return invalid("a job cannot be reported %s (job %d)", e.Outcome, e.Node)
+		return invalid("%s is not a valid outcome to report for job %d", e.Outcome, e.Node)
 	}
 	job, loaded := d.require(e.Node)
 	if !loaded {
@@ -112,9 +112,9 @@ func (d *decider) applyReport(e *Event) error {
 	n := &d.nodes[job]
 	switch {
 	case n.IsBatch:
-		return invalid("%s is not a job, so nothing can be reported for it", label(n))
+		return invalid("%s is not a job, so no outcome can be reported for it", label(n))
 	case e.Outcome == Skipped && (n.Flow || n.Wait):
-		return invalid("%s is a flow or a wait, so it cannot be reported skipped", label(n))
+		return invalid("%s is a flow or a wait node, so it cannot be reported as skipped", label(n))
 	case n.State == Ended:
 		return refused("%s has already finished (%s)", label(n), n.Outcome)
 	case n.State == Blocked || n.Queued:

@@ -139,7 +139,7 @@ func TestRefusalsNameNodes(t *testing.T) {
 	}{
 		{"a", "a+", dag.Event{Kind: dag.Report, Node: 1, Outcome: dag.Failed}, "job 1 has already finished (succeeded)", dag.ErrRefused},
 		{"a b<a", "", dag.Event{Kind: dag.Report, Node: 2, Outcome: dag.Failed}, "job 2 has not been released", dag.ErrRefused},
-		{"a", "", dag.Event{Kind: dag.Report, Node: 1, Outcome: dag.None}, "cannot be reported none (job 1)", dag.ErrInvalid},
+		{"a", "", dag.Event{Kind: dag.Report, Node: 1, Outcome: dag.None}, "none is not a valid outcome to report for job 1", dag.ErrInvalid},
 		{"a*", "", dag.Event{Kind: dag.Report, Node: 1, Outcome: dag.Skipped}, "flow 1 is a flow or a wait", dag.ErrInvalid},
 		{"B(a)", "", dag.Event{Kind: dag.Report, Node: 1, Outcome: dag.Failed}, "batch 1 is not a job", dag.ErrInvalid},
 		{"a", "a+", dag.Event{Kind: dag.Retry, Node: 1}, "job 1 has finished (succeeded); only failed and cancelled", dag.ErrRefused},

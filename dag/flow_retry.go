@@ -44,10 +44,10 @@ func (d *decider) checkFlowsOrRepair(node nodeIndex, mayRepair bool) error {
 func checkFlowHasNotActed(flow, call, retried *Node) error {
 	beforeAdvice := ";"
 	if call.Outcome != Succeeded && (call.Flow || retried.Flow) {
-		beforeAdvice = "; if the call has incomplete compensation, undo its work manually and then dismiss the mark with \"heddle dismiss-mark\"; otherwise"
+		beforeAdvice = "; if the call has incomplete compensation, undo its work manually and then dismiss its compensation status with \"heddle dismiss-mark\"; otherwise"
 	}
 	if flow.State != Ended {
-		return refused("%s is a call of %s, which is still running and may have acted on its outcome%s cancel the flow, or wait until it finishes",
+		return refused("%s is a call of %s, which is still running and may have acted on that call's outcome%s cancel the flow, or wait until it finishes",
 			label(call), label(flow), beforeAdvice)
 	}
 	endedByThisCall := flow.failedOrCancelled() && flow.Released && !call.Used && call.Outcome != Succeeded && !call.isDetached()

@@ -32,7 +32,7 @@ func TestValidateNamesMistakes(t *testing.T) {
 		{"slash", dag.Graph{Nodes: []dag.Def{def("a/b", 0)}}, `contains a slash: "a/b"`},
 		{"long name", dag.Graph{Nodes: []dag.Def{def(strings.Repeat("x", 201), 0)}}, "has 201 bytes; 200 are allowed"},
 		{"later batch", dag.Graph{Nodes: []dag.Def{def("a", 2), {IsBatch: true}}}, "job a (node 1) names 2 as its batch; a batch must come before"},
-		{"no batch", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 1)}}, "job b (node 2) names job a (node 1) as its batch, which is a job"},
+		{"no batch", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 1)}}, "job b (node 2) names job a (node 1) as its batch, but that node is a job"},
 		{"order", dag.Graph{Nodes: []dag.Def{{IsBatch: true}, {IsBatch: true}, def("b", 1)}}, "job b (node 3) is not in depth-first order: the members of node 1"},
 		{"two edges", dag.Graph{Nodes: []dag.Def{def("a", 0), def("b", 0)}, Edges: []dag.Edge{{1, 2, 1}, {1, 2, 2}}}, "two edges from job a (node 1) to job b (node 2); merge them into one edge with both"},
 		{"root parent", dag.Graph{Nodes: []dag.Def{def("a", 0)}, Edges: []dag.Edge{{0, 1, 1}}}, "the workflow itself cannot be a parent (of job a (node 1))"},
@@ -211,7 +211,7 @@ func TestGrowNamesMistakes(t *testing.T) {
 	into := dag.Into{Batch: 4, First: 10, Taken: func(name string) bool { return name == "old" }}
 	for want, g := range map[string]dag.Graph{
 		"already has a member named \"old\"": {Nodes: []dag.Def{{Name: "old", Batch: 4}}},
-		"it must be in batch 4 or in a new":  {Nodes: []dag.Def{{Batch: 3}}},
+		"but must be in batch 4 or in a new": {Nodes: []dag.Def{{Batch: 3}}},
 		"must lead to new nodes":             {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: -1, Child: 2, On: 1}}},
 		"there is no node 10":                {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: 10, Child: -1, On: 1}}},
 		"itself cannot be a parent":          {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: 0, Child: -1, On: 1}}},

@@ -79,7 +79,7 @@ func (c *appendChecker) addNodes() []Node {
 			}
 		} else {
 			if def.Batch >= 0 {
-				b.addMistake("node %d names batch %d; it must be in batch %d or in a new batch", i+1, def.Batch, into.Batch)
+				b.addMistake("node %d is in batch %d, but must be in batch %d or in a new batch", i+1, def.Batch, into.Batch)
 			}
 			def.Batch, _ = c.localID(def.Batch)
 		}

@@ -8,7 +8,7 @@ func (d *decider) applyLeaveOut(e *Event) error {
 	}
 	n := &d.nodes[job]
 	if n.IsBatch || n.Wait || n.Flow || n.Call {
-		return invalid("node %d is a batch, a wait, a flow or a call of a flow; only plain jobs can be excluded with leave-out", e.Node)
+		return invalid("node %d is a batch, a wait node, a flow or a call made by a flow; only plain jobs can be excluded with leave-out", e.Node)
 	}
 	if n.SkippedWithoutRunning() && n.Released {
 		return nil // it was dropped, or left out before

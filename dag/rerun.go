@@ -133,7 +133,7 @@ func (d *decider) repairEnclosingCall(node nodeIndex) error {
 	case slices.Contains(d.repairs, batch.ID):
 		return nil
 	case batch.State != Ended && !batch.isDetached():
-		return refused("%s is inside %s, for which flow %d is still waiting; rerun it when that batch has finished", label(&d.nodes[node]), label(batch), batch.Batch)
+		return refused("%s is inside %s, and flow %d is still waiting for that batch; rerun it when that batch has finished", label(&d.nodes[node]), label(batch), batch.Batch)
 	}
 	return d.detach(call)
 }

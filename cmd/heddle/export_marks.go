@@ -41,7 +41,7 @@ func (p *program) warnOfNextRun(run *account.Run, x *runExport) {
 		return
 	}
 	if x.hasOpenWork && !hasEnded(run.Workflow.GetState()) {
-		p.say("warning: the run is unfinished and can still send emails; before you use this export as the list of a new run, use " +
+		p.say("warning: the run is unfinished and can still send emails; before you use this export as the recipient list of a new run, stop this run with " +
 			p.commandLine("cancel", p.shortID(run.ID)) + ", and export again after the run has finished")
 	}
 	if x.hasLeftOutLater && len(run.Readers) > 0 {

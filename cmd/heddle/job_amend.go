@@ -152,7 +152,7 @@ func withCells(call placeholder.Call, pairs []string) (string, error) {
 		for _, cell := range file.Cells {
 			if call.Row[cell] != before[cell] {
 				return "", fmt.Errorf("cannot change only the column %q: the job would still send the attachment %s, "+
-					"which was chosen by the old value; to specify which file to attach now, add --set %s",
+					"whose path came from the column's old value; to specify which file to attach now, add --set %s",
 					cell, file.Name, output.ShellWord(file.Name+"=PATH"))
 			}
 		}

@@ -264,7 +264,7 @@ func (c *change) planIDs(ctx context.Context, ids []string) (*changePlan, error)
 		}
 	}
 	if pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.callPath != "" }) {
-		return nil, usageErrorf("one of the IDs names a part of a flow that is not a job, such as a step; " +
+		return nil, usageErrorf("one of the IDs names a step or another part of a flow that is not a job; " +
 			"pass that ID in a separate command, without --state and without batch or workflow IDs")
 	}
 	pl.needsConfirmation = pl.usesOperations || c.idsCameFromSearch

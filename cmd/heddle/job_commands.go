@@ -164,7 +164,7 @@ func (p *program) deleteCommand() *cobra.Command {
 			case !hasEnded(w.GetState()):
 				return fmt.Errorf("%s has not finished; cancel it first: %s", id, p.commandLine("cancel", id))
 			case series.IsKey(w.GetUnique()):
-				pl.warnings = append(pl.warnings, "the series still remembers the row as started, and will not start it again; to allow that: "+p.commandLine("free", "SERIES", "ID"))
+				pl.warnings = append(pl.warnings, "the series still remembers that it ran this row, and will not start it again; to allow that: "+p.commandLine("free", "SERIES", "ID"))
 			case w.GetUnique() != "":
 				pl.warnings = append(pl.warnings, fmt.Sprintf("deleting %s frees its unique key %q, so the same work can run again", cmp.Or(w.GetName(), id), w.GetUnique()))
 				shared, err := keyHadOtherRuns(ctx, c.e, w)

@@ -34,7 +34,7 @@ func (p *program) dismissCommand() *cobra.Command {
 			return usageErrorf("--result is for one job or step; give its ID, as in 01a28975-6c14/invoice")
 		}
 		if slices.ContainsFunc(pl.selections, func(sel *heddlev1.Selection) bool { return sel.GetFilter().GetStuck() }) {
-			return usageErrorf("stuck flows can only be dismissed by ID; to dismiss all of them, which skips any undo functions that their code no longer has: %s | %s",
+			return usageErrorf("stuck flows can only be dismissed by ID; dismissing a flow skips any undo functions that were removed from its code; to dismiss all of them: %s | %s",
 				p.commandLine("list", "problem:stuck", "-q"), p.commandLine("dismiss", "-"))
 		}
 		d.warnOfSpentAlarms(ctx, pl, func(node, []*heddlev1.Card) { p.say(p.laterFailuresAdvice()) })

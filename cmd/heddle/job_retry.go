@@ -106,7 +106,7 @@ func (r *retryChange) checkFlags() error {
 // requireDownstream lets a path name a step or a message only with --downstream, since the calls after it run again too.
 func (r *retryChange) requireDownstream(notFound error) error {
 	if !r.downstream || r.fromCall != "" {
-		return fmt.Errorf("%s; to run a flow again from a step or a message, name the flow and add --from with that call", r.p.engine.Explain(notFound).Error())
+		return fmt.Errorf("%s; to run a flow again from a step or a message, name the flow and add --from with the name of that step or message", r.p.engine.Explain(notFound).Error())
 	}
 	return nil
 }

@@ -38,8 +38,8 @@ func (r *retryChange) reviewAlarms(ctx context.Context, pl *changePlan) error {
 		}
 		if canAddDownstream && r.downstreamRepeatsOnly(ctx, target, alarms) {
 			needsQuestion = needsQuestion || hasCardIn(alarms, heddlev1.State_STATE_SUCCEEDED)
-			r.p.say("  if the on-failure job is safe to run twice (an alert, not a refund), use this command instead, " +
-				"which lets that job run again at the next failure and repeats nothing else: " + r.p.commandLine("retry", r.p.shortID(target.String()), "--downstream"))
+			r.p.say("  if the on-failure job is safe to run twice (an alert, not a refund), use this command instead; " +
+				"it lets that job run again at the next failure, and repeats nothing else: " + r.p.commandLine("retry", r.p.shortID(target.String()), "--downstream"))
 		} else {
 			r.p.say("  --downstream lets on-failure jobs run again at the next failure, but may repeat other work too", r.p.laterFailuresAdvice())
 		}

@@ -231,7 +231,7 @@ func (p *program) listGroups(ctx context.Context, e *dial.Engine, f *heddlev1.Jo
 		all = withoutInternalGroups(ctx, e, f, by, all)
 	}
 	if back := res.Msg.GetSearchedBackTo(); back != nil {
-		defer p.say("the engine counted only the jobs back to " + when.Show(back.AsTime(), p.now) + "; add search terms to narrow the search")
+		defer p.say("the engine counted only recent jobs, back to " + when.Show(back.AsTime(), p.now) + "; add search terms to narrow the search")
 	}
 	return listing[*heddlev1.JobGroup]{
 		id: (*heddlev1.JobGroup).GetKey, emptyText: "no job matches",

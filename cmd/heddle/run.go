@@ -190,7 +190,7 @@ func (r *fileRun) printVerdict(path string) error {
 	case err == nil:
 		return r.out.Line("%s is valid", path)
 	case r.file.OnlyReadsSeries() && !errors.Is(err, fs.ErrNotExist):
-		return usageErrorf("%s cannot start any rows until you fix these errors", path)
+		return usageErrorf("%s cannot start a run for any row until you fix these errors", path)
 	}
 	return r.out.Line("%s itself is valid, but one of its input tables has errors; fix them before the run reads that table", path)
 }

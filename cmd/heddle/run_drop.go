@@ -73,7 +73,7 @@ func (d *listDrop) reasonToAsk() string {
 	case 2*n > d.rowCount && n > 1, n == d.rowCount && n > 0:
 		return fmt.Sprintf("this would drop %s of the run's %s", numberText(n), workfile.Count(d.rowCount, "row"))
 	case missing > maxGoneWithoutAsking && 10*missing > d.rowCount:
-		return fmt.Sprintf("%s lacks %s of the run's %s, so it may have been truncated", file, numberText(missing), workfile.Count(d.rowCount, "row"))
+		return fmt.Sprintf("%s lacks %s of the run's %s, so the file may have been truncated", file, numberText(missing), workfile.Count(d.rowCount, "row"))
 	case missing > 0 && d.entry.Rows.LeftOut[workfile.Bad] > d.badBefore:
 		return file + " has new invalid rows, so a malformed row could be mistaken for a row that you removed"
 	}

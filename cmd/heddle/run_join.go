@@ -198,7 +198,7 @@ func (r *fileRun) newcomerNotes(run *account.Run, newcomers *workfile.Newcomers)
 			lines = append(lines, fmt.Sprintf("warning: %s has already read %s, so it ignores rows that were added to that file's lists afterwards", entry, file))
 		default:
 			lines = append(lines, fmt.Sprintf("warning: %s does not wait for the rows added to %s. If %s also lists the added rows, %[1]s runs them together with the original rows, "+
-				"which may be too early for them. To prevent that, add them to the suppression list (`except`) of %[3]s; %[4]s", entry, earlier, file, seriesAdvice))
+				"which may be too early. To prevent that, put the added rows on the suppression list (`except`) of %[3]s; %[4]s", entry, earlier, file, seriesAdvice))
 		}
 	}
 	return lines

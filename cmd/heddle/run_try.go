@@ -152,7 +152,7 @@ func (r *fileRun) checkNotHeld(ctx context.Context, id string) error {
 func (r *fileRun) cancelTrial(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), trialCancelTimeout)
 	defer cancel()
-	_, err := r.e.Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: id, Note: "nobody waits for the trial any longer"}))
+	_, err := r.e.Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: id, Note: "the command stopped waiting for the test send"}))
 	if err != nil {
 		r.sayf("the test send could not be cancelled: %v; emails that are not sent within %s of its start are never sent", err, when.Span(trialDeadline))
 		return

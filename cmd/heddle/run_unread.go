@@ -115,8 +115,8 @@ func (r *fileRun) movedFileNote(reader account.Reader) string {
 	if slices.Contains(failedOrCancelled, reader.Job.GetState()) {
 		return text + "; to use the new location: " + retry
 	}
-	return text + "; keep the old files up to date. To switch to the new location instead, remove the old folder. " +
-		"The job then fails when it tries to read the file; after that, retry it with the new path: " + retry
+	return text + "; keep the old files up to date. To switch to the new location instead, remove the old folder, " +
+		"wait until the job fails to read the file, and retry the job with the new path: " + retry
 }
 
 // confirmIfSentTwice warns if running the file may send what a schedule or a waiting run sends too. A terminal asks.

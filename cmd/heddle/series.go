@@ -60,7 +60,7 @@ ID is the row's ID, such as an email address.`,
 		case err != nil:
 			return err
 		case !found.Msg.GetHasBegun():
-			return fmt.Errorf("there is no series with the name %q, or it has not started any rows yet; use the `name` from the top of the series' file", name)
+			return fmt.Errorf("there is no series with the name %q, or it has not started any runs yet; use the `name` from the top of the series' file", name)
 		case len(found.Msg.GetNewRows()) > 0:
 			return fmt.Errorf("%s has no record of the row %s, so there is nothing to free", name, id)
 		}
@@ -91,7 +91,7 @@ func (l *leaveOutCall) runsInSeries(ctx context.Context, name string) (runs []no
 		l.say(fmt.Sprintf("warning: the exclusion does not cover the rows that %s starts later; to exclude those too, add the address to the suppression list (`except`)", name))
 	}
 	for _, who := range unknown {
-		l.result.Problems = append(l.result.Problems, fmt.Sprintf("%s has not started a row with the ID %s, "+
+		l.result.Problems = append(l.result.Problems, fmt.Sprintf("%s has not started a run for the row %s, "+
 			"but may start one when it next reads its list; to prevent that, add the ID to the suppression list (`except`)", name, who))
 	}
 	others = slices.DeleteFunc(others, func(run node) bool { return slices.Contains(runs, run) })

@@ -145,8 +145,8 @@ func (r *fileRun) planSeriesCorrections(ctx context.Context, file *workfile.File
 		e := file.Entry(reader.Batch.GetPath())
 		call, template, isFilledLater := templateCall(job)
 		if e == nil || e.Kind != job.GetKind() || !isFilledLater {
-			r.sayOnce(fmt.Sprintf("warning: the jobs of %s that are already due were not updated, "+
-				"because that job was removed from the file, its kind has changed, or its kind is not smtp, http or exec", reader.Batch.GetPath()))
+			r.sayOnce(fmt.Sprintf("warning: the job %s was not updated for rows that are already due: "+
+				"it was removed from the file, has changed its kind, or has a kind other than smtp, http or exec", reader.Batch.GetPath()))
 			return nil
 		}
 		if revision, isRevised := run.Revisions[job.GetNode()]; isRevised {

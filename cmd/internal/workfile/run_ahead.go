@@ -104,7 +104,7 @@ func (e *Entry) readAhead(ctx context.Context, now time.Time, tell func(line str
 		return e.mistake("%s: %v", e.Name, err)
 	}
 	if e.Run.Ahead.Series != nil {
-		tell(fmt.Sprintf("%s: each scan of the list starts the series for new rows", filepath.Base(args.File)))
+		tell(fmt.Sprintf("%s: each scan of the list starts a run for each new row", filepath.Base(args.File)))
 	} else {
 		tell(fmt.Sprintf("%s: reads %s when it starts", e.Path(), filepath.Base(args.File)))
 	}

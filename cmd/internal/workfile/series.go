@@ -46,7 +46,7 @@ func (r *reader) series(at map[string]*yaml.Node) {
 	}
 	r.checkListIsFixed(r.uses[earlierUses:])
 	if at["once"] != nil {
-		r.fault(at["once"], "a series already starts each row only once; remove the once key")
+		r.fault(at["once"], "a series already runs only once for each row; remove the once key")
 	}
 	if !skipsOverlaps(f.Schedule) {
 		r.fault(at["schedule"], "%s", overlapAdvice)
@@ -57,7 +57,7 @@ func (r *reader) series(at map[string]*yaml.Node) {
 func (r *reader) checkListIsFixed(uses []use) {
 	for _, u := range uses {
 		if u.ref.Source == placeholder.Input && (u.what == "file" || u.what == "sheet") {
-			u.place.Text = fmt.Sprintf("%s: an input cannot choose the %s of a series, because the series starts each row ID only once, even across different lists; "+
+			u.place.Text = fmt.Sprintf("%s: an input cannot choose the %s of a series, because the series runs only once for each row ID, even across different lists; "+
 				"give each list its own workflow file with a unique name", u.ref, u.what)
 			r.mistakes = append(r.mistakes, u.place)
 		}

@@ -30,7 +30,7 @@ func (l *listReader) whyAmbiguous(from tableRow, row Row) string {
 		return ""
 	}
 	place, _, _ := strings.Cut(from.Where(), " ")
-	return fmt.Sprintf("the id %q counts as the same as %q on %s %d; remove one of the rows, or give it another id", row.ID, first.id, place, first.number)
+	return fmt.Sprintf("the id %q is treated as a duplicate of %q on %s %d; remove one of the rows, or give it another id", row.ID, first.id, place, first.number)
 }
 
 // foldedID returns the id by which a row could pass for another one without a word, or an empty text.

@@ -179,7 +179,7 @@ func (r *reader) problem(u use) string {
 		}
 	case placeholder.Job:
 		if ref.Field != "id" {
-			return "a job has only the field id; write ${job.id}"
+			return "the job placeholder has only one field, id; write ${job.id}"
 		}
 	case placeholder.Secret:
 		if u.entry.Kind == "smtp" {

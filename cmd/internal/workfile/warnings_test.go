@@ -69,7 +69,7 @@ func TestWarnings(t *testing.T) {
 		"name: n\njobs: {a: {kind: k}}\nschedule: {cron: '@daily', end: 2026-01-01}":   "the schedule starts no more runs",
 		"name: n\njobs: {a: {kind: k}}\nschedule: {cron: '@daily', start: 2026-01-01}": "",
 
-		jobs(by("a", "de") + by("b", "fr")):                              `no job handles the rows of p.csv whose lang is one of ["" "it"]`,
+		jobs(by("a", "de") + by("b", "fr")):                              `no job handles the rows of p.csv whose lang column is one of ["" "it"]`,
 		jobs(by("a", "de") + by("b", "fr") + by("c", "{not: [de, fr]}")): "",
 		jobs(by("a", "de") + by("b", "de")):                              "",
 		jobs(by("a", "{not: [de, fra]}")):                                `no row has "fra" in the column lang`,

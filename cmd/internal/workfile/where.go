@@ -139,7 +139,7 @@ func (f *File) forgottenRows() (warnings []string) {
 		})
 		if len(counts) > 0 {
 			cells := slices.Sorted(maps.Keys(counts))
-			warnings = append(warnings, fmt.Sprintf("no job handles the rows of %s whose %s is one of %.40q; to handle the remaining rows, add a job with where: {%[2]s: {not: [...]}}",
+			warnings = append(warnings, fmt.Sprintf("no job handles the rows of %s whose %s column is one of %.40q; to handle the remaining rows, add a job with where: {%[2]s: {not: [...]}}",
 				first.entry.Rows.File, first.Column, cells[:min(len(cells), 5)]))
 		}
 	}
