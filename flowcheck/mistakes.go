@@ -118,7 +118,7 @@ func (c *checker) checkDefer(statement *ast.DeferStmt) {
 	onlySet := assignedIn(statement)
 	for node := range ast.Preorder(statement) {
 		if name, isName := node.(*ast.Ident); isName && !slices.Contains(onlySet, ast.Expr(name)) && c.isNamedErrorOutside(name, statement) {
-			c.report(statement, "a deferred function sees a nil %s whenever the flow waits or is cancelled, because both exit the flow function; that looks as if the flow had succeeded; handle failures in f.Undo", name.Name)
+			c.report(statement, "a deferred function sees a nil %s whenever the flow waits or is cancelled, as if the flow had succeeded, because waiting and cancellation both exit the flow function; handle failures in f.Undo", name.Name)
 		}
 	}
 }

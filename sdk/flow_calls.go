@@ -114,7 +114,7 @@ func (e *callError) Is(target error) bool {
 		return true
 	}
 	if text := attempt.TextOf(target); strings.HasSuffix(": "+e.end.Message, ": "+text) && isPlainError(target) && !errors.Is(e.end, target) {
-		e.call.Round().Warn("errors.Is cannot find this error in the stored error of a call, although their texts match; "+
+		e.call.Round().Warn("errors.Is cannot match its target to the stored error of a flow's call, although their texts match; "+
 			"to keep a sentinel error recognizable after it is stored, create it with heddle.NewError", "call", e.name)
 	}
 	return false

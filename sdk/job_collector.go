@@ -49,7 +49,7 @@ func runContext(handlerCtx context.Context) context.Context {
 
 var (
 	errCallTimedOut = fmt.Errorf("%w: one of the jobs in this HandleMany call reached its time limit", ErrTimeout)
-	errCallIsDone   = errors.New("the handler of HandleMany returned ErrDone, which applies to a single job; set it as the Err of the item that is already done")
+	errCallIsDone   = errors.New("the handler of HandleMany returned ErrDone, but ErrDone applies to a single job, not to the whole call; set it as the Err of the item that is already done")
 )
 
 // process puts a job into a call, and returns the error of that call when it is over. If the job's context ends

@@ -69,7 +69,7 @@ func (k untypedKind) lastResult(ctx context.Context, into any) error {
 	}
 	if err != nil {
 		setZero(into)
-		return fmt.Errorf("%s, as a %v: %w; correct the type, or delete run %s to skip its result", op, pointeeType(into), withoutValues(err), res.GetWorkflowId())
+		return fmt.Errorf("%s: cannot read the result as a %v: %w; correct the type, or delete run %s to skip its result", op, pointeeType(into), withoutValues(err), res.GetWorkflowId())
 	}
 	return nil
 }

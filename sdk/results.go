@@ -144,7 +144,7 @@ func readResult(ctx context.Context, from resultSource, path string, known *atte
 	case err != nil && !errors.Is(err, errStopReading):
 		return fmt.Errorf("result of %q: %w", path, err)
 	case batch:
-		return fmt.Errorf("result of %q: %w: it is a batch, use Results to read its jobs' results", path, ErrInvalid)
+		return fmt.Errorf("result of %q: %w: it is a batch; use Results to read its jobs' results", path, ErrInvalid)
 	case found == nil || found.GetOutcome() == heddlev1.Outcome_OUTCOME_UNSPECIFIED:
 		return fmt.Errorf("result of %q: %w: %w", path, ErrNoResult, noresult.ErrNotEnded)
 	case found.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED:

@@ -80,7 +80,7 @@ func (q memberQuery) readPages(ctx context.Context, resultType reflect.Type, eac
 	return q.from.results(ctx, q.path, kindFilter, func(page *heddlev1.ResultsResponse) error {
 		switch {
 		case !page.GetBatch():
-			return fmt.Errorf("%w: it is a job, use Result instead", ErrInvalid)
+			return fmt.Errorf("%w: it is a job, not a batch; use Result instead", ErrInvalid)
 		case page.GetKind() != kindFilter: // an older engine ignores the filter, and sends the direct members
 			return fmt.Errorf("%w: the engine does not support AllResults; upgrade all engines of the cluster", ErrRefused)
 		case !q.allOfKind && resultType != reflect.TypeFor[json.RawMessage]():

@@ -332,7 +332,7 @@ func (n *Node) addParents(j joinRule, count int, parents []Parent) {
 		n.builder.addError(n.location(), errors.New("AfterAny and AfterAtLeast need at least one parent"))
 		return
 	case n.join != joinNone && (n.join != j || j == joinAtLeast):
-		n.builder.addError(n.location(), errors.New("a node can use either After, or AfterAny, or one AfterAtLeast; "+
+		n.builder.addError(n.location(), errors.New("a node cannot mix After, AfterAny and AfterAtLeast, or use AfterAtLeast twice; "+
 			"to combine two conditions, add an empty batch that waits for the first condition, and make the node depend on that batch"))
 		return
 	case j == joinAtLeast && (count < 1 || count > len(parents)):

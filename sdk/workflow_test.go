@@ -188,7 +188,7 @@ func TestMistakesAreCollected(t *testing.T) {
 		"nil parent":      {func(wf *Workflow) { wf.Add(noop.Job(None{})).After(nil) }, []string{"nil parent"}},
 		"nil batch":       {func(wf *Workflow) { var b *Batch; wf.Add(noop.Job(None{})).After(b) }, []string{"one of the parents is empty; pass a node, a batch, or a condition from On or Existing"}},
 		"empty set":       {func(wf *Workflow) { a := wf.Batch("a"); wf.Add(noop.Job(None{})).After(a.On(0)) }, []string{"set of outcomes 0"}},
-		"two joins":       {func(wf *Workflow) { a, b := wf.Batch("a"), wf.Batch("b"); wf.Batch("c").After(a).AfterAny(b) }, []string{"c: a node can use either After"}},
+		"two joins":       {func(wf *Workflow) { a, b := wf.Batch("a"), wf.Batch("b"); wf.Batch("c").After(a).AfterAny(b) }, []string{"c: a node cannot mix After"}},
 		"join too large":  {func(wf *Workflow) { wf.Batch("c").AfterAtLeast(2, wf.Batch("a")) }, []string{"AfterAtLeast(2) of 1 parents"}},
 		"join of none":    {func(wf *Workflow) { wf.Batch("c").AfterAny() }, []string{"need at least one parent"}},
 		"twice":           {func(wf *Workflow) { a := wf.Batch("a"); wf.Batch("c").After(a, a.On(Failed)) }, []string{"one edge"}},

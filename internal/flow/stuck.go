@@ -68,7 +68,7 @@ func (s *Stuck) CheckWaiver() error {
 	if s.waivable() {
 		return nil
 	}
-	return errors.New("the flow is not stuck because of missing or extra undo functions, so dismissing it would not help; " + s.WaysOut())
+	return errors.New("the flow is stuck for a reason other than missing or extra undo functions, so dismissing it would not help; " + s.WaysOut())
 }
 
 // CancelWaits says why a cancel or a deadline is waiting for the flow, and what force would skip. It is empty if none is waiting.
@@ -92,7 +92,7 @@ func (s *Stuck) obstacle() string {
 	case s.Registered == nil:
 		return "on a worker whose SDK cannot undo the work of a stuck flow"
 	case s.wrongUndos() && s.Undoing:
-		return fmt.Sprintf("with %s, although compensation started with %d", CountOfUndos(*s.Registered), s.Owed)
+		return fmt.Sprintf("after registering %s, although compensation started with %d", CountOfUndos(*s.Registered), s.Owed)
 	case s.wrongUndos():
 		return fmt.Sprintf("after registering only %d of the %s that it has to run", *s.Registered, CountOfUndos(s.Owed))
 	case s.Undoing:
@@ -115,7 +115,7 @@ func (s *Stuck) skipped() string {
 }
 
 // DeployNewerCode is the first way out for a declined job or flow.
-const DeployNewerCode = "deploy code that knows the new field or f.Since name (if you removed it on purpose, pass its name to Versioned)"
+const DeployNewerCode = "deploy code that knows the new field or f.Since name (if you removed the field or f.Since on purpose, pass its name to Versioned)"
 
 // WaysOut says what somebody can do about the flow.
 func (s *Stuck) WaysOut() string {
@@ -145,7 +145,7 @@ func (s *Stuck) Reasons() []*heddlev1.Reason {
 	if s.Declined() {
 		reasons[0].Text = "the flow " + errtext.WaitsForNewerCode + ": " + errtext.WhyDeclined(s.Error)
 	} else if s.Waived && s.asksForWaiver() { // that error is from before the waiver
-		text := "the missing undo functions were waived, so the flow will continue without them"
+		text := "the flow was dismissed (allowed to continue), so it will continue without the missing undo functions"
 		if s.Codes.Has(errcode.CallNotReached) {
 			text = "the flow was dismissed (allowed to continue), so it will run its undo functions anyway"
 		}

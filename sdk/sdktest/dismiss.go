@@ -109,7 +109,7 @@ func (r *Run) replaceResult(id dag.ID, result []byte) error {
 		place = flow.PlaceOfResult(r.jobs[call.Batch].flow.calls, int32(call.ID), call.IsBatch)
 	}
 	if place < 0 {
-		return errors.New("the job has succeeded, so there is nothing to dismiss; dismissing replaces a successful job's result only if a flow reads that result")
+		return errors.New("the job has succeeded, so there is nothing to dismiss; you can replace a successful job's result only if a flow reads that result")
 	}
 	if err := r.readAgain(call.Batch, int32(place)); err != nil {
 		return err

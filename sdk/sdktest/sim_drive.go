@@ -123,7 +123,7 @@ func (s *simServer) endAttempt(a *remoteAttempt, report *heddlev1.AttemptReport,
 	case err != nil:
 		s.test.Error(err)
 	case a.r.stuckReason(a.id, j) != "" && !s.allowsStuck:
-		s.test.Errorf("%s is stuck, and a real engine would retry it until its code is changed (to test that, set allowStuck): %s", a.r.calledFlow(a.id), a.r.stuckReason(a.id, j))
+		s.test.Errorf("%s is stuck, and a real engine would retry it until its code is changed (to test a stuck flow, set allowStuck): %s", a.r.calledFlow(a.id), a.r.stuckReason(a.id, j))
 	}
 }
 

@@ -101,7 +101,7 @@ func (h *header) refuseTitle(head []record) error {
 		if filled(r) > 1 {
 			wayOut := "set the \"header-row\" option to the number of the row with the column names"
 			if !h.sheet {
-				wayOut += ", or, if the table has only one column, set the \"delimiter\" option to a character that the text does not contain"
+				wayOut += "; if the table really has only one column, set the \"delimiter\" option to a character that the text does not contain"
 			}
 			return fmt.Errorf("%s has one cell, %s, but %s has %d; %s", h.place(h.number), list(h.names), h.place(r.number), filled(r), wayOut)
 		}

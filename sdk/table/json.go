@@ -20,7 +20,7 @@ func openJSON(in io.Reader, o Options) iter.Seq2[Row, error] {
 		var held []Row
 		missing := o.Columns
 		refuse := func() {
-			yield(Row{}, fmt.Errorf("the objects have no key %s; the first one has %s", list(missing), list(held[0].header.names)))
+			yield(Row{}, fmt.Errorf("the objects have no key %s; the first object has %s", list(missing), list(held[0].header.names)))
 		}
 		for row, err := range objects(in, o) {
 			if err != nil {

@@ -71,7 +71,7 @@ func (s *seriesReading) ask(ctx context.Context, reason string, round int) (runR
 	}
 	question := &heddlev1.Question{
 		Title: textcut.ExactPrefix(fmt.Sprintf("Start %s for %s of %s?", s.file.Name, workfile.Count(rows, "row"), s.file.ListName()), bounds.Text),
-		Text: reason + " When you approve, choose new to start the series for these rows now, or old to skip them permanently. " +
+		Text: reason + " When you approve, choose \"new\" to start the series for these rows now, or \"old\" to skip them permanently. " +
 			"Rows added from now on count as new. If you reject, nothing starts, and the next scan of the list asks again.",
 		Fields: []*heddlev1.Field{{Name: answerField, Label: "These rows are", Choices: []string{answerNew, answerOld}, Required: true}},
 	}

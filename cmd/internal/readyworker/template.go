@@ -233,7 +233,7 @@ func (e earlierNodes) field(ctx context.Context, r *placeholder.Ref) (any, error
 func (e earlierNodes) count(ctx context.Context, r *placeholder.Ref, batches []string) (any, error) {
 	if !slices.Contains(placeholder.CountFields, r.Field) { // an older command has retried the job, and has dropped Results
 		return nil, heddle.NoRetry(errors.New("the job's arguments do not identify its row, " +
-			"so the result of that row's earlier job cannot be found; retry the job with its original arguments"))
+			"so the worker cannot look up the result of an earlier job for the same row; retry the job with its original arguments"))
 	}
 	counts := e.counts[r.Source]
 	if counts == nil {

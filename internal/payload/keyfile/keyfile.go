@@ -64,7 +64,7 @@ func Parse(text []byte) (*File, error) {
 	case f.InUse == "":
 		return nil, fmt.Errorf(`no line selects the encryption key; add "use NAME" with one of %s`, f.choices())
 	case f.InUse != None && f.Secrets[f.InUse] == nil:
-		return nil, fmt.Errorf("line %d: there is no key of that name; use one of %s", f.useLine+1, f.choices())
+		return nil, fmt.Errorf("line %d: there is no key with the name given after \"use\"; use one of %s", f.useLine+1, f.choices())
 	}
 	return f, nil
 }

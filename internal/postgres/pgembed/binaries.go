@@ -77,7 +77,7 @@ var folders = []string{
 // notFound says what to do on a machine without Postgres and without a network.
 func notFound(skipped string, download error) error {
 	return fmt.Errorf("found no PostgreSQL %d or later on PATH or in %s%s. "+
-		"Install the package postgresql (Debian, Ubuntu), postgresql-server (Fedora, RHEL) or postgresql@17 (Homebrew); downloading it did not work either: %w",
+		"Install the package postgresql (Debian, Ubuntu), postgresql-server (Fedora, RHEL) or postgresql@17 (Homebrew). The automatic download also failed: %w",
 		MinMajor, strings.Join(folders, ", "), skipped, download)
 }
 

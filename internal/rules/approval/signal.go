@@ -36,7 +36,7 @@ type Answer struct {
 func (w Wait) Accept(s Signal) (Answer, error) {
 	switch {
 	case w.IsApproval && (s.Name != "" || !s.IsYes && s.Reject == ""):
-		return Answer{}, errors.New("the node waits for a decision, not for a signal; approve or reject it instead, because it is an approval")
+		return Answer{}, errors.New("the node is an approval, so it waits for a decision, not for a signal; approve or reject it instead")
 	case !w.IsApproval && s.IsYes:
 		return Answer{}, fmt.Errorf("the node waits for the signal %q, not for a decision; send the signal instead", w.Signal)
 	case s.Name != "" && s.Name != w.Signal:

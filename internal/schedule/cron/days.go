@@ -69,7 +69,7 @@ func (m *moving) takeWeekday(f *field, item string) error {
 		if found[2] != "" {
 			week = f.number(found[2])
 			if week < 1 || week > 5 {
-				return fmt.Errorf("the number after # must be from 1 to 5; for the last one of the month, write %sL", found[1])
+				return fmt.Errorf("the number after # must be from 1 to 5; for the last such weekday of the month, write %sL", found[1])
 			}
 		}
 		if day >= 0 && day <= 7 {

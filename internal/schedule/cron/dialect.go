@@ -20,7 +20,7 @@ func dialectWarning(expr string, s Spec) string {
 		warning := fmt.Sprintf("%q seems to end with a year, as on AWS, but Heddle reads the first of six fields as seconds: it runs %s; without the year, write %q",
 			expr, s.Words(), strings.Join(written[:5], " "))
 		if numberedWeekday.MatchString(written[4]) {
-			warning += ", but with names for the weekdays, because 1 is Sunday on AWS and Monday here"
+			warning += " and replace the weekday numbers with names, because 1 is Sunday on AWS and Monday here"
 		}
 		return warning
 	}

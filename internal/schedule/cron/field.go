@@ -107,7 +107,7 @@ func (f *field) check(item string, alone bool) error {
 			if f.unit != "" {
 				instead = fmt.Sprintf("@every %d%s", n, f.unit)
 			}
-			return fmt.Errorf("with a step of %d it would run once in each %s, because the step exceeds the range of the field; use %s instead", n, f.above, instead)
+			return fmt.Errorf("with a step of %d, the schedule would run once in each %s, because the step exceeds the range of the field; use %s instead", n, f.above, instead)
 		}
 	}
 	return nil

@@ -58,16 +58,16 @@ func TestRefused(t *testing.T) {
 	const days = "write L for the last day, L-2 for two days before it, 15W for the weekday nearest to the 15th, or LW for the last weekday; \"#\" is valid only in the day-of-week field"
 	const weekdays = "write mon#1 for the first Monday of the month, or friL for the last Friday; \"W\", and \"L\" without a weekday, are valid only in the day-of-month field"
 	for _, c := range []struct{ expr, want string }{
-		{"*/90 * * * *", `minute "*/90": with a step of 90 it would run once in each hour, because the step exceeds the range of the field; use @every 90m instead`},
-		{"0 */36 * * *", `hour "*/36": with a step of 36 it would run once in each day, because the step exceeds the range of the field; use @every 36h instead`},
-		{"0 0 */40 * *", `day of month "*/40": with a step of 40 it would run once in each month, because the step exceeds the range of the field; use @every with a number of hours instead`},
+		{"*/90 * * * *", `minute "*/90": with a step of 90, the schedule would run once in each hour, because the step exceeds the range of the field; use @every 90m instead`},
+		{"0 */36 * * *", `hour "*/36": with a step of 36, the schedule would run once in each day, because the step exceeds the range of the field; use @every 36h instead`},
+		{"0 0 */40 * *", `day of month "*/40": with a step of 40, the schedule would run once in each month, because the step exceeds the range of the field; use @every with a number of hours instead`},
 		{"0 0 L-31 * *", `day of month "L-31": no month has a day 31 days before its last one; write L-30 at most`},
 		{"0 0 1-5W * *", `day of month "1-5W": ` + days},
 		{"0 0 32W * *", `day of month "32W": ` + days},
 		{"0 0 2#1 * *", `day of month "2#1": ` + days},
 		{"0 9 * * L", `day of week "L": ` + weekdays},
 		{"0 9 * * 8L", `day of week "8L": ` + weekdays},
-		{"0 9 * * mon#6", `day of week "mon#6": the number after # must be from 1 to 5; for the last one of the month, write monL`},
+		{"0 9 * * mon#6", `day of week "mon#6": the number after # must be from 1 to 5; for the last such weekday of the month, write monL`},
 		{"0 L * * *", `hour "L": the characters L, W and # are only for the day of the month and the day of the week`},
 		{"0 0 L-30 2 *", `"0 0 L-30 2 *" would never run: there is no such day`},
 		{"0 0 8 * +mon#1", `"0 0 8 * +mon#1" would never run: there is no such day`},

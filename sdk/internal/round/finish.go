@@ -35,7 +35,7 @@ func (a *AgainError) check(kind string, argsBytes, maxBytes int) error {
 	case argsBytes > maxBytes:
 		return fmt.Errorf("the arguments for Again have %d bytes, but at most %d are allowed; store the state elsewhere, and pass a reference", argsBytes, maxBytes)
 	case flow.Prefix+a.Kind != kind:
-		return fmt.Errorf("%s returned Again of the kind %q; a flow can only continue as new with its own kind", kind, a.Kind)
+		return fmt.Errorf("%s returned Again for a different kind, %q; a flow can only continue as new with its own kind", kind, a.Kind)
 	}
 	return nil
 }
