@@ -151,7 +151,7 @@ func TestOperationsOnTaggedWorkflowsWithAnOldMember(t *testing.T) {
 	r := ringWithMemberBelow(t, ability.Operations)
 	start := `{"id": "` + enginetest.NewID() + `", "action": "ACTION_DELETE", "selection": {"filter": {"tag": "customer-42"}, "taggedWorkflows": true}}`
 	answer := fmt.Sprint(enginetest.CallJSON(t, "http://"+r.engines["a"].Addr(), "OperationService/Start", start))
-	if !strings.Contains(answer, "engine b (version 0.9) does not support operations under a scope, or on workflows by their tag") {
+	if !strings.Contains(answer, "engine b (version 0.9) does not support bulk operations that use a scoped token or select workflows by tag") {
 		t.Error(answer)
 	}
 }

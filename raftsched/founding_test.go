@@ -147,7 +147,7 @@ func TestAddressOfAnother(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		if st := n.Status(); st.State != "waiting" || !strings.Contains(st.Trouble, `the node at b:1, "b", says that its address is a:1, which is this node`) {
+		if st := n.Status(); st.State != "waiting" || !strings.Contains(st.Trouble, `the node at b:1, "b", says that its address is a:1, but that is this node's address`) {
 			t.Errorf("%s: %q", st.State, st.Trouble)
 		}
 		if err := n.Stop(t.Context()); err != nil {

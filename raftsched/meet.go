@@ -221,7 +221,7 @@ func (n *Node) meetAll(ctx context.Context, addrs []string) (peers []Introductio
 		case peer.ID == n.cfg.ID && peer.Address != self.Address:
 			errs[i] = fmt.Errorf("%w: the node at %s is also called %q; give one of them another --node-id", ErrIDTaken, peer.Address, peer.ID)
 		case peer.ID != n.cfg.ID && peer.ID != "" && peer.Address == self.Address:
-			errs[i] = fmt.Errorf("the node at %s, %q, says that its address is %s, which is this node; set --advertise on that node to its own address", addrs[i], peer.ID, peer.Address)
+			errs[i] = fmt.Errorf("the node at %s, %q, says that its address is %s, but that is this node's address; set --advertise on that node to its own address", addrs[i], peer.ID, peer.Address)
 		}
 		if errs[i] == nil && !seen[peer.ID] {
 			seen[peer.ID] = true
@@ -362,7 +362,7 @@ func addErrorIfNew(err, also error) error {
 
 // promiseError explains that this node is waiting for the founder to which it is bound.
 func (n *Node) promiseError(b bond) error {
-	return fmt.Errorf("this node has agreed to let %q form the cluster of %q, and is waiting for it; start that node, or delete the data directory of this one", b.founder(), b.founders)
+	return fmt.Errorf("this node has agreed to let %q form a cluster with the nodes %q, and is waiting for that node; start it, or delete the data directory of this one", b.founder(), b.founders)
 }
 
 // tryToFormCluster forms a cluster if Config.Expect fresh nodes have met, and this one has the lowest id among

@@ -110,7 +110,7 @@ func (r *reign) fence(cluster uid.Workflow) error {
 			return err
 		}
 	}
-	return errors.New("take over the database: its epoch keeps rising")
+	return errors.New("take over the database: its epoch (the leader's fencing token) keeps rising")
 }
 
 // loadRoutesAndLimits gives the dispatcher the routes, the limits and the closed resources. This comes before

@@ -81,7 +81,7 @@ func (n *Node) probeDatabase(ctx context.Context) (successor raft.Server, ownErr
 	return successor, ownErr, othersErr
 }
 
-var errNobodyReaches = errors.New("it does not respond to any other voter either")
+var errNobodyReaches = errors.New("the database does not respond to any other voter either")
 
 // successorWithDatabase returns the most up-to-date of the other voters to which the database responds.
 func (n *Node) successorWithDatabase(ctx context.Context) (raft.Server, error) {

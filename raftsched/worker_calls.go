@@ -98,7 +98,7 @@ func (n *Node) Poll(ctx context.Context, req PollRequest) ([]Grant, uint64, erro
 		return nil, 0, err
 	}
 	if req.Poll == 0 || req.Max < 1 {
-		return nil, 0, fmt.Errorf("poll %d for %d jobs: both must be at least 1", req.Poll, req.Max)
+		return nil, 0, fmt.Errorf("the poll number is %d and the number of jobs requested is %d; both must be at least 1", req.Poll, req.Max)
 	}
 	w := &waitingPoll{req: req, response: make(chan pollResponse, 1)}
 	if !r.post(func(l *loop) { l.addPoll(w) }) {

@@ -192,7 +192,7 @@ var contents = map[string]string{
 	"last_results":               "records that exempt the last results of schedules from retention",
 	"read_tokens.published_path": "permissions of read tokens to read published states",
 
-	"finished_jobs.error_codes": "error codes, without which open flows may take another path",
+	"finished_jobs.error_codes": "error codes, without which open flows may take a different code path on replay",
 	"messages.error_codes":      "", "attempts.error_codes": "", "messages.stays_open": "", "flows.tags": "",
 
 	"messages.start_route": "options for the runs that unread messages would start",

@@ -187,7 +187,7 @@ func among(closed map[string]process, uid uint32) error {
 		}
 		found = true
 		if relays[p.name] {
-			return refusal(errSuspect, "the caller runs as user %d, and so does the possible proxy %s (process %s), whose connections the engine is not allowed to inspect", uid, p.name, pid)
+			return refusal(errSuspect, "the caller runs as user %d, and so does the possible proxy %s (process %s); the engine is not allowed to check whether the connection belongs to that process", uid, p.name, pid)
 		}
 	}
 	if !found {

@@ -108,5 +108,5 @@ func (g ownershipGuard) filterWorkflowIDs(ctx context.Context, ids [][]byte) [][
 
 func foreignWorkflowError(method, caller string, id uid.Workflow) error {
 	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf(
-		"%s has not run any job of workflow %s; call %s from a job of that workflow, or with the role operator and no scope", caller, id, method))
+		"%s has not run any job of workflow %s; call %s from a job of that workflow, or use a token with the role operator and no scope", caller, id, method))
 }

@@ -182,7 +182,7 @@ func (s *jobService) explainHolders(id uid.Job, limited dispatch.Resource, res *
 	}
 	if waitingForThis != "" && waitingCount == len(holders) {
 		addReason(res, "deadlock", "the limit on %s is used up by jobs that are themselves waiting for other work, "+
-			"and job %s is waiting for this job; raise the limit, or make those jobs use Then instead of waiting", limited.Name, waitingForThis)
+			"and job %s is waiting for this job; raise the limit, or make those jobs add a continuation with Then instead of waiting", limited.Name, waitingForThis)
 	}
 	return err
 }

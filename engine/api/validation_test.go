@@ -127,7 +127,7 @@ func TestSubmitStreamIsChecked(t *testing.T) {
 		{nil, `header: is missing: the stream is empty`},
 		{[]*heddlev1.SubmitStreamRequest{chunk(oneJob())}, `header: is missing: it must be the first message`},
 		{[]*heddlev1.SubmitStreamRequest{header(&heddlev1.Submission{Name: "a/b"})}, `header.name: "a/b" contains a slash, which separates the names of a path`},
-		{[]*heddlev1.SubmitStreamRequest{header(&heddlev1.Submission{}), header(&heddlev1.Submission{})}, `chunk: is missing: only the first message is a header`},
+		{[]*heddlev1.SubmitStreamRequest{header(&heddlev1.Submission{}), header(&heddlev1.Submission{})}, `chunk: is missing: every message after the header must be a chunk`},
 		{[]*heddlev1.SubmitStreamRequest{header(&heddlev1.Submission{}), chunk(oneJob()), chunk(bad)}, `graph.nodes[1].job.priority: 9 is not in 0..4`},
 		{[]*heddlev1.SubmitStreamRequest{header(&heddlev1.Submission{}), chunk(oneJob())}, `last: is missing: the stream ended before its last chunk`},
 		{[]*heddlev1.SubmitStreamRequest{header(&heddlev1.Submission{})}, `last: is missing: the stream ended before its last chunk`},

@@ -85,7 +85,7 @@ func (s *workerService) readFlowState(ctx context.Context, lease LeaseRef, m *he
 			return nil, fmt.Errorf("%w: the flow handled the error of its call %q as ErrTimeout, but this worker's SDK is too old to recognize that error on replay; upgrade the worker", model.ErrRefused, call.GetName())
 		}
 		if call.GetType() == heddlev1.CallType_CALL_TYPE_SINCE && !m.GetKnowsSince() {
-			return nil, fmt.Errorf("%w: the flow has passed %q, a Since version marker, which this worker's SDK does not support; upgrade the worker", model.ErrRefused, call.GetName())
+			return nil, fmt.Errorf("%w: the flow has passed %q, a Since version marker, but this worker's SDK does not support Since; upgrade the worker", model.ErrRefused, call.GetName())
 		}
 	}
 	s.announceAbilities(state)
@@ -107,7 +107,7 @@ func callSelectionOf(m *heddlev1.FlowRead) (model.CallSelection, error) {
 	previous := int32(-1)
 	for _, place := range earlier {
 		if place <= previous || place >= m.GetFrom() {
-			return model.CallSelection{}, wire.Invalid("earlier", "the place %d is out of order; call positions must be ascending, at least 0, and less than the from field (%d)", place, m.GetFrom())
+			return model.CallSelection{}, wire.Invalid("earlier", "the position %d is out of order; call positions must be ascending, at least 0, and less than the from field (%d)", place, m.GetFrom())
 		}
 		previous = place
 	}
@@ -122,7 +122,7 @@ func (s *workerService) StoreCalls(ctx context.Context, req *connect.Request[hed
 		return nil, err
 	}
 	if n := len(m.GetRounds()); n > maxItemsPerCall {
-		return nil, wire.Invalid("rounds", "%d rounds are over the limit of %d", n, maxItemsPerCall)
+		return nil, wire.Invalid("rounds", "%d flow replays are over the limit of %d", n, maxItemsPerCall)
 	}
 	results := make([]*heddlev1.StoredRound, len(m.GetRounds()))
 	valid := make([]model.Report, 0, len(results))

@@ -158,7 +158,7 @@ func nextChunk(stream *connect.ClientStream[heddlev1.SubmitStreamRequest], parts
 	}
 	part, ok := stream.Msg().GetPart().(*heddlev1.SubmitStreamRequest_Chunk)
 	if !ok {
-		return nil, wire.Invalid("chunk", "is missing: only the first message is a header")
+		return nil, wire.Invalid("chunk", "is missing: every message after the header must be a chunk")
 	}
 	if err := caller.confineGraph(part.Chunk); err != nil {
 		return nil, err

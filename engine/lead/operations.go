@@ -66,7 +66,7 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 	}
 	// An earlier release would end these without having done them.
 	if access.From(ctx).Scope.String() != "" || req.GetSelection().GetTaggedWorkflows() {
-		if err := o.leader.RequireLevel(ctx, ability.Operations, "operations under a scope, or on workflows by their tag"); err != nil {
+		if err := o.leader.RequireLevel(ctx, ability.Operations, "bulk operations that use a scoped token or select workflows by tag"); err != nil {
 			return nil, err
 		}
 	}

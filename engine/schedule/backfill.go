@@ -134,7 +134,7 @@ func checkNoRunIsRepeated(rules *recur.Rules, times []time.Time, replaced map[in
 	advice := "no occurrence in this range is safe to backfill"
 	switch {
 	case len(ranges) > maxListedRanges:
-		advice = fmt.Sprintf("it is safe to backfill %s, and %d later ranges", strings.Join(ranges[:maxListedRanges], ", "), len(ranges)-maxListedRanges)
+		advice = fmt.Sprintf("it is safe to backfill %s, and %d later ranges that are not listed here", strings.Join(ranges[:maxListedRanges], ", "), len(ranges)-maxListedRanges)
 	case len(ranges) > 0:
 		advice = "it is safe to backfill " + strings.Join(ranges, ", and ")
 	}

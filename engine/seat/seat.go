@@ -426,7 +426,7 @@ func Free(ctx context.Context, server *pg.Server) error {
 	}
 	for _, r := range all {
 		if r.Here {
-			return fmt.Errorf("%w: %s is one of them (started with --discover); stop them and try again after 15 seconds, or use another database or schema", ErrInUse, r.Name)
+			return fmt.Errorf("%w: %s is one of them (started with --discover); stop those engines and try again after 15 seconds, or use another database or schema", ErrInUse, r.Name)
 		}
 	}
 	return nil

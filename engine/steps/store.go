@@ -309,7 +309,7 @@ func (s *Steps) respondToUnstored(ctx context.Context, items []*item) {
 	for _, r := range rows {
 		switch it := items[r.Ord]; {
 		case !r.Running:
-			it.respond(model.Stale, "the job has finished, or another attempt runs it")
+			it.respond(model.Stale, "the job has finished, or another attempt is running it")
 		case r.Result != nil && !slices.Equal(r.Result, it.Result):
 			it.responseCh <- response{it.index, model.StoredStep{Reported: model.Reported{Verdict: model.Written}, Earlier: r.Result}}
 		default:

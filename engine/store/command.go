@@ -114,7 +114,7 @@ func (s *Store) runCommand(ctx context.Context, reign model.Reign, c *command) (
 	g := graphs.get(c.id)
 	node := c.node
 	if lone != nil && node > 1 {
-		return fail(fmt.Errorf("%w: node %d of a standalone job", model.ErrNotFound, node))
+		return fail(fmt.Errorf("%w: the run is a standalone job, so it has no node %d", model.ErrNotFound, node))
 	}
 	// A command for a run that is one job or one flow means that job or flow.
 	if lone != nil || (node == dag.Root && g.isTopLevelFlow(1)) {

@@ -140,7 +140,7 @@ func waivedFlows(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) (map[uid.
 
 // replaceMember replaces the result of a job of a Map. Its number counts from 1.
 func (d *dismissal) replaceMember(number string) error {
-	errNoSuchMember := fmt.Errorf("%w: no node in it has the name or the number %q", model.ErrNotFound, number)
+	errNoSuchMember := fmt.Errorf("%w: no node under that path has the name or the number %q", model.ErrNotFound, number)
 	n, err := strconv.ParseInt(number, 10, 32)
 	batch := d.graph.rows[d.node].before
 	if err != nil || n < 1 || !batch.IsBatch || !batch.Call {

@@ -163,7 +163,7 @@ func (c *conflictingCalls) checkRound(round *model.Round, version callsVersion, 
 	}
 	addedBytes := c.addedBytes(round)
 	if addedBytes > 0 && int(version.bytes)+addedBytes > flow.StoredBytes {
-		return tables.Invalid("round: the calls of the flow would exceed %d MiB; return Again earlier to continue as new, or keep large values elsewhere", flow.StoredBytes>>20)
+		return tables.Invalid("round: the calls of the flow would exceed %d MiB; continue as new (return Again) sooner, or keep large values elsewhere", flow.StoredBytes>>20)
 	}
 	getsNewNode := make(map[int32]bool, len(round.Nodes)) // it has an entry for each place that gets any nodes
 	for i := range round.Nodes {

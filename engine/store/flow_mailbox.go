@@ -128,7 +128,7 @@ func admitRedirected(g *graph, mailbox flow.Mailbox, move *model.UnreadMove, mes
 			return fmt.Errorf("%w: cannot redirect message %d: its sender also posted it as the signal %q, so the flow would receive it twice; drop it instead", model.ErrRefused, m.Number, signal)
 		}
 		if why := mailbox.Refusal(signal, int(m.Size), row.listensFor(signal)); why != "" {
-			return fmt.Errorf("%w: the mailbox of flow %s cannot hold all of the messages: with them, the flow %s; redirect fewer at a time", model.ErrRefused, to, why)
+			return fmt.Errorf("%w: the mailbox of flow %s cannot hold all of the messages: counting the redirected ones, the flow %s; redirect fewer at a time", model.ErrRefused, to, why)
 		}
 		mailbox.Add(signal, int(m.Size))
 	}

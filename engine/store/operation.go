@@ -78,7 +78,7 @@ func (s *Store) StartOperation(ctx context.Context, req *heddlev1.OperationServi
 // been erased, the two cannot be compared, and count as the same.
 func checkSameOperation(row *db.Operation, body []byte) error {
 	if !bytes.Equal(row.Request, body) && !bytes.Contains(row.Request, []byte(erasedWord)) {
-		return fmt.Errorf("operation %s: %w with another action or selection", row.ID, model.ErrAlreadyExists)
+		return fmt.Errorf("operation %s: %w with a different action or selection", row.ID, model.ErrAlreadyExists)
 	}
 	return nil
 }

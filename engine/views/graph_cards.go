@@ -222,7 +222,7 @@ func (cs *cardSet) cardAt(i int) int32 {
 // card returns a card by its index, which the API calls its group.
 func (cs *cardSet) card(group int32) (*layout.Card, error) {
 	if group < 0 || int(group) >= len(cs.cards) {
-		return nil, tables.Invalid("group is %d, but the workflow's diagram has only %d cards", group, len(cs.cards))
+		return nil, tables.Invalid("group is %d, but the workflow's diagram has only %d cards (groups of nodes)", group, len(cs.cards))
 	}
 	return &cs.cards[group], nil
 }

@@ -132,7 +132,7 @@ func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([
 	case errtext.StoredCodes(last[0].ErrorCodes, last[0].Error).Has(errcode.Declined) && row.Flags&tables.FlagFlow == 0: // a flow is declined only while it is stuck
 		reasons = append(reasons, &heddlev1.Reason{
 			Code: "declined",
-			Text: fmt.Sprintf("the job %s; %s; or cancel the job", shownDecline(last[0].Error), flow.DeployNewerCode),
+			Text: fmt.Sprintf("the job %s; %s; alternatively, cancel the job", shownDecline(last[0].Error), flow.DeployNewerCode),
 		})
 	case last[0].Error != "":
 		text += "; its last attempt ended with: " + firstLine(last[0].Error) // without the stack of a panic

@@ -294,7 +294,7 @@ func Decode(b []byte) (Command, error) {
 	case codeSetFeature:
 		c = SetFeature{Name: r.str(), Level: r.uvarint()}
 	default:
-		return nil, fmt.Errorf("%w %d: a newer version has written it: upgrade this node", ErrUnknownCommand, b[0])
+		return nil, fmt.Errorf("%w %d: a newer engine version wrote this log entry; upgrade this node", ErrUnknownCommand, b[0])
 	}
 	if err := r.end(); err != nil {
 		return nil, fmt.Errorf("command %d: %w", b[0], err)

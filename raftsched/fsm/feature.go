@@ -37,7 +37,7 @@ func (m Member) Below(level uint64) bool { return ability.IsBelow(m.Version, m.F
 // understands tells by an error which feature is beyond this state's.
 func (s *State) understands(name string, level uint64) error {
 	if most := s.understood[name]; level > most {
-		return fmt.Errorf("%w: %q at level %d, this version supports it up to level %d: upgrade this node", ErrFeature, name, level, most)
+		return fmt.Errorf("%w: %q at level %d, but this version only supports it up to level %d; upgrade this node", ErrFeature, name, level, most)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func (s *State) Checked() Check { return s.checked }
 // index leaves it.
 func (s *State) check(index uint64, c Check) error {
 	if c.Index != 0 && c.Index == s.checked.Index && c.Hash != s.checked.Hash {
-		return fmt.Errorf("%w at index %d: %016x here, %016x at the leader: stop this node, remove its data directory, start it again",
+		return fmt.Errorf("%w at index %d: the state hash is %016x here, but %016x at the leader; stop this node, remove its data directory, and start it again",
 			ErrDiverged, c.Index, s.checked.Hash, c.Hash)
 	}
 	s.checked = Check{Index: index, Hash: s.Sum()}

@@ -208,5 +208,5 @@ func (b *openBatches) enter(number, container int32, isBatch bool) bool {
 
 // misplacedError returns the error for a node that is not in depth-first order.
 func misplacedError(container int32) error {
-	return Invalid("container", "%d is not a batch that can contain a node at this position: the members of a batch must follow it directly", container)
+	return Invalid("container", "%d is not a batch that can contain a node at this position: list each batch's members directly after the batch", container)
 }

@@ -86,7 +86,7 @@ func (l Limits) ReportWithPaths(m *heddlev1.AttemptReport, findExisting func(id 
 			return model.Report{}, Invalid("ending", "is skipped, but a flow cannot skip itself; let it succeed or fail")
 		}
 		if m.GetThen() != nil {
-			return model.Report{}, Invalid("then", "cannot be combined with round; omit this field, because a flow adds jobs only through its calls")
+			return model.Report{}, Invalid("then", "cannot be combined with round (a flow replay); omit this field, because a flow adds jobs only through its calls")
 		}
 		report.Round, err = l.Round(m.GetRound())
 		if err != nil {

@@ -201,9 +201,9 @@ func (l Limits) convertCallNodes(m *heddlev1.CallNodes, call *heddlev1.Call, has
 	hasNode := hasNewNode || call.GetNode() > 0
 	switch {
 	case !flow.HasNode(call.GetType()):
-		return out, Invalid("place", "%d does not identify a call in this flow replay that creates a graph node, such as a job or batch", m.GetPlace())
+		return out, Invalid("place", "%d does not identify a call in this flow replay, or that call creates no graph node (such as a job or batch)", m.GetPlace())
 	case isOwnNode && hasNewNode:
-		return out, Invalid("into", "is not set, but call %d has its node already; to add more nodes, specify the batch to add them to", m.GetPlace())
+		return out, Invalid("into", "is not set, but call %d already has a graph node; to add more nodes, specify the batch to add them to", m.GetPlace())
 	case !isOwnNode && (m.GetInto() < 0 || !hasNode):
 		return out, Invalid("into", "%d does not identify a batch that belongs to call %d", m.GetInto(), m.GetPlace())
 	case !isOwnNode:
@@ -236,7 +236,7 @@ func checkOwnNode(nodes []model.NewNode, callName string) error {
 	for i, node := range nodes {
 		isOutermost := node.Container >= 0 // the new batches have negative numbers
 		if isOutermost != (i == 0) {
-			return Invalid("graph", "must be one node at the top level, with all other nodes nested inside it")
+			return Invalid("graph", "must have exactly one node at the top level, with all other nodes nested inside it")
 		}
 	}
 	if nodes[0].Name != callName {

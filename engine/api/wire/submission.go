@@ -97,7 +97,7 @@ func (l Limits) convertLoneJob(s *heddlev1.Submission, defaults *jobDefaults, su
 		return Invalid("name", "%q is set, but only a graph has a name", s.GetName())
 	}
 	if proto.Size(s.GetRoot()) > 0 {
-		return Invalid("root", "is set, but only a graph has options of its own")
+		return Invalid("root", "is set, but only a graph has workflow-level options")
 	}
 	job := new(model.Job)
 	convert, field := l.convertJob, "job"

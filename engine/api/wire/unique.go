@@ -48,7 +48,7 @@ func convertUnique(s *heddlev1.Submission, id string) (*model.Unique, error) {
 		return unique, nil
 	}
 	if n := len(s.GetGraph().GetNodes()); n > maxNodesOfWaitingRun {
-		return nil, Invalid("on_conflict", "the graph has %d nodes, but can have at most %d if its conflict policy can make it wait for another run; join the "+
+		return nil, Invalid("on_conflict", "the graph has %d nodes, but can have at most %d, because this conflict policy may make it wait for another run; join the "+
 			"existing run instead, or split the graph", n, maxNodesOfWaitingRun)
 	}
 	s.Id = id // if the engine has chosen the id, the run must get the same one when it starts later
