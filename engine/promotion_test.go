@@ -106,8 +106,10 @@ func TestPromotedStandby(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := hasProblem(t, all[0], heddlev1.ProblemType_PROBLEM_TYPE_LOST_COMMITS); got != lacks {
-				t.Errorf("lost commits are a problem: %v, want %v", got, lacks)
+			for i, e := range all {
+				if got := hasProblem(t, e, heddlev1.ProblemType_PROBLEM_TYPE_LOST_COMMITS); got != lacks {
+					t.Errorf("engine %d reports lost commits: %v, want %v", i, got, lacks)
+				}
 			}
 		})
 	}

@@ -74,6 +74,8 @@ type Server struct {
 	complaint complaint
 	// unreadyAt is nil until NoteUnready is called.
 	unreadyAt atomic.Pointer[time.Time]
+	// lastClose is when a pool last closed a connection, or nil if none has.
+	lastClose atomic.Pointer[time.Time]
 
 	watching context.Context // ends after all that may wait for the server
 	endWatch context.CancelFunc
@@ -164,7 +166,7 @@ func (s *Server) openPool(ctx context.Context, conns, needs int32, settings map[
 		}
 		return nil
 	}
-	k := newStock(c, needs)
+	k := newStock(c, needs, &s.lastClose)
 	pool, err = pgxpool.NewWithConfig(ctx, c)
 	if err != nil {
 		return nil, err

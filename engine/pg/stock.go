@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -47,8 +48,8 @@ type age struct{ opened, used time.Time }
 type opening struct{}
 
 // newStock takes the closing of connections out of the hands of a pool. config has all
-// its other hooks.
-func newStock(config *pgxpool.Config, needs int32) *stock {
+// its other hooks. All pools of a server share lastClose, the time when one of them last closed a connection.
+func newStock(config *pgxpool.Config, needs int32, lastClose *atomic.Pointer[time.Time]) *stock {
 	k := &stock{needs: min(needs, config.MaxConns), idleTime: config.MaxConnIdleTime, lifetime: config.MaxConnLifetime, conns: map[*pgx.Conn]age{}}
 	config.MinConns, config.MinIdleConns = 0, 0
 	config.MaxConnLifetime, config.MaxConnIdleTime, config.HealthCheckPeriod = 0, math.MaxInt64, 24*time.Hour
@@ -78,9 +79,14 @@ func newStock(config *pgxpool.Config, needs int32) *stock {
 		return nil
 	}
 	config.ShouldPing = func(_ context.Context, p pgxpool.ShouldPingParams) bool {
-		return k.use(p.Conn) > time.Second // as by default, but takeIdle does not count as a use
+		used := k.use(p.Conn)
+		if closed := lastClose.Load(); closed != nil && closed.After(used) {
+			return true // whatever ended the other connection, such as a failover, may have ended this one too
+		}
+		return time.Since(used) > time.Second // as by default, but takeIdle does not count as a use
 	}
 	config.BeforeClose = func(conn *pgx.Conn) {
+		lastClose.Store(new(time.Now()))
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		delete(k.conns, conn)
@@ -88,8 +94,8 @@ func newStock(config *pgxpool.Config, needs int32) *stock {
 	return k
 }
 
-// use notes that a connection is handed out, and returns the time since it last was.
-func (k *stock) use(conn *pgx.Conn) time.Duration {
+// use notes that a connection is handed out, and returns when it last was.
+func (k *stock) use(conn *pgx.Conn) time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
@@ -98,7 +104,7 @@ func (k *stock) use(conn *pgx.Conn) time.Duration {
 		a = age{opened: now, used: now}
 	}
 	k.conns[conn] = age{opened: a.opened, used: now}
-	return now.Sub(a.used)
+	return a.used
 }
 
 func (k *stock) ageOf(conn *pgxpool.Conn) age {

@@ -151,3 +151,38 @@ func TestRefusedLogin(t *testing.T) {
 		})
 	}
 }
+
+// After one statement has failed on a lost connection, no other statement fails for that reason, in any pool.
+func TestLostConnectionIsNoticedInAllPools(t *testing.T) {
+	t.Parallel()
+	dsn := pgtest.DSN(t)
+	s := untended(t, Config{DSN: dsn, MaxConns: 2, FlushConns: 2})
+	for _, k := range s.stocks {
+		if err := k.fill(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first, err := s.Flush.Acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	pgtest.Exec(t, dsn, `SELECT pg_terminate_backend(pid, $1) FROM pg_stat_activity
+		WHERE datname = current_database() AND pid <> pg_backend_pid()`, await.Patience.Milliseconds())
+	for _, k := range s.stocks { // so that no connection is pinged merely because it has been idle
+		for _, conn := range k.takeIdle(t.Context()) {
+			k.use(conn.Conn())
+			conn.Release()
+		}
+	}
+	if err := first.Ping(t.Context()); err == nil {
+		t.Error("a terminated connection still works")
+	}
+	first.Release()
+	wantOpen(t, s, 2, 1, 1)
+
+	for i, k := range s.stocks {
+		if _, err := k.pool.Exec(t.Context(), `SELECT 1`); err != nil {
+			t.Errorf("pool %d: %v", i, err)
+		}
+	}
+}
