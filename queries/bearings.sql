@@ -1,10 +1,11 @@
 -- How leaders find the database: which one it is, and what time it has.
 
 -- name: Bearings :one
+-- Locks the row, because SetBearings writes moved back, and would overwrite a concurrent NoteCommitIfLost.
 SELECT coalesce(b.server, '')::text AS was_server, coalesce(b.database, '')::text AS was_database, coalesce(b.tables, 0)::int8 AS was_tables,
        coalesce(b.timeline, 0)::int4 AS was_timeline, b.moved_at, coalesce(b.moved, '')::text AS moved, b.seen_at, coalesce(b.seen_xid, 0)::int8 AS seen_xid,
        heddle_server()::text AS server, current_database()::text AS database, b.tableoid::int8 AS tables, clock_timestamp()::timestamptz AS now
-  FROM bearings b WHERE b.one;
+  FROM bearings b WHERE b.one FOR UPDATE;
 
 -- name: SetBearings :one
 UPDATE bearings SET server = @server::text, database = @database::text, tables = @tables::int8, timeline = @timeline::int4,

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -94,5 +95,37 @@ func TestDisown(t *testing.T) {
 	}
 	if _, err := s.Takeover(ctx, uid.Workflow{1}, reign.Epoch+2); !errors.Is(err, takeover.ErrForeign) {
 		t.Errorf("the owner before: %v", err)
+	}
+}
+
+// An engine records lost commits only once, so a takeover at the same moment must not overwrite the record.
+func TestTakeoverKeepsConcurrentRecordOfLostCommits(t *testing.T) {
+	s, ctx := openStore(t), t.Context()
+	reign := newReign(t, s)
+	if _, err := s.TakeBearings(ctx, reign, takeover.ClockTracker{}); err != nil {
+		t.Fatal(err)
+	}
+	tx, err := s.mainPool.Begin(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tx.Rollback(ctx)
+	if _, err := tx.Exec(ctx, `UPDATE bearings SET moved = $1, moved_at = now()`, model.LostCommits); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if _, err := s.TakeBearings(ctx, reign, takeover.ClockTracker{}); err != nil {
+			t.Error(err)
+		}
+	}()
+	waitForLock(t, s, done)
+	if err := tx.Commit(ctx); err != nil {
+		t.Error(err)
+	}
+	<-done
+	if queryInt(t, s, `SELECT count(*) FROM bearings WHERE moved = $1`, model.LostCommits) != 1 {
+		t.Error("the takeover has overwritten the record of lost commits")
 	}
 }

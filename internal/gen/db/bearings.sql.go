@@ -16,7 +16,7 @@ const bearings = `-- name: Bearings :one
 SELECT coalesce(b.server, '')::text AS was_server, coalesce(b.database, '')::text AS was_database, coalesce(b.tables, 0)::int8 AS was_tables,
        coalesce(b.timeline, 0)::int4 AS was_timeline, b.moved_at, coalesce(b.moved, '')::text AS moved, b.seen_at, coalesce(b.seen_xid, 0)::int8 AS seen_xid,
        heddle_server()::text AS server, current_database()::text AS database, b.tableoid::int8 AS tables, clock_timestamp()::timestamptz AS now
-  FROM bearings b WHERE b.one
+  FROM bearings b WHERE b.one FOR UPDATE
 `
 
 type BearingsRow struct {
@@ -35,6 +35,7 @@ type BearingsRow struct {
 }
 
 // How leaders find the database: which one it is, and what time it has.
+// Locks the row, because SetBearings writes moved back, and would overwrite a concurrent NoteCommitIfLost.
 func (q *Queries) Bearings(ctx context.Context) (BearingsRow, error) {
 	row := q.db.QueryRow(ctx, bearings)
 	var i BearingsRow
