@@ -47,7 +47,11 @@ func (s *Store) prepareRefusals(ctx context.Context, results []model.Submitted, 
 	if err := s.routes.Add(ctx, []create.Route{refusalRoute}); err != nil {
 		return p, err
 	}
-	p.Route, _ = s.routes.ID(refusalRoute)
+	route, known := s.routes.ID(refusalRoute)
+	if !known { // a failover has emptied the cache since Add
+		return p, model.ErrOutdated
+	}
+	p.Route = route
 	return p, nil
 }
 
