@@ -60,9 +60,13 @@ func TestAFlowIsOneThingInTheTerminal(t *testing.T) {
 		{"delete " + first + " -y", 1, `has not finished`, false},
 		{"pause plans/ann", 0, `paused`, false},
 		{"show plans/ann", 0, `state +paused\n`, false},
+		// Without the pause, the worker could finish a cancelled flow before the engine responds to the cancel.
+		{"queue pause default", 0, `paused`, false},
 		{"cancel " + first + "/1", 0, `asked to stop`, false},
 		{"cancel " + uuidKey, 0, `asked to stop`, false},
 		{"cancel --unique kind:bob", 0, `asked to stop`, false},
+		{"list --by workflow -s cancelled -q", 0, `^$`, false},
+		{"queue resume default", 0, `resumed`, false},
 		{"list --by workflow -s cancelled", 0, `^ID[^\n]*\n([^\n]* cancelled[^\n]*\n){3}$`, true},
 		{"audit", 0, `pause [^\n]*\(plan plans/ann\)`, false},
 		{"delete " + first + " --dry-run", 0, `would delete 3 jobs`, false},
