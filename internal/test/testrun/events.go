@@ -24,6 +24,19 @@ type event struct {
 // missingTool matches the message with which internal/test/installed skips a test.
 var missingTool = regexp.MustCompile(`: missing tool: (.*)`)
 
+// logLine matches a line from slog's text handler or from its default handler.
+var logLine = regexp.MustCompile(`(?m)^(.*\btime=\S+ level=|[\d/]{10} [\d:]{8} )(DEBUG|INFO|WARN|ERROR) .*\n`)
+
+// messagesFirst returns a test's output without its log lines, followed by the complete output if there were any.
+// The reason for a failure is then easy to find, even if a CI system truncates long output.
+func messagesFirst(output string) string {
+	messages := logLine.ReplaceAllString(output, "")
+	if messages == output {
+		return output
+	}
+	return messages + "The same output with its log lines:\n" + output
+}
+
 // packageRun collects the events of one package.
 type packageRun struct {
 	output    map[string]*strings.Builder // by test, until it passes or is skipped; "" is the package's own
@@ -94,7 +107,7 @@ func read(events io.Reader, progress io.Writer) (*Result, error) {
 		case e.Action == "fail" && test == "":
 			pkg.outputOf("").WriteString(buildOutput[e.FailedBuild])
 			for _, failure := range pkg.failures(e.Package) {
-				fmt.Fprintf(progress, "FAIL\t%s\n%s", failure.Test, failure.Output)
+				fmt.Fprintf(progress, "FAIL\t%s\n%s", failure.Test, messagesFirst(failure.Output))
 				result.Failures = append(result.Failures, failure)
 			}
 		case e.Action == "fail":
