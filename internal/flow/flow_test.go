@@ -80,7 +80,7 @@ func TestAWaivedFlowIsNotOfferedAnotherWaiver(t *testing.T) {
 	for _, waived := range []bool{false, true} {
 		stuck := Stuck{Error: "the flow has to run 1 undo function" + errtext.Waive, Codes: errcode.UndosChanged, Owed: 1, Registered: new(int32(0)), Stopping: true, Waived: waived}
 		text := fmt.Sprint(stuck.Reasons())
-		if strings.Contains(text, "without the missing undo functions") != waived || strings.Contains(text, "three options") == waived {
+		if strings.Contains(text, "were dismissed") != waived || strings.Contains(text, "three options") == waived {
 			t.Errorf("with waived %v: %s", waived, text)
 		}
 	}

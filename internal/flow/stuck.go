@@ -145,7 +145,7 @@ func (s *Stuck) Reasons() []*heddlev1.Reason {
 	if s.Declined() {
 		reasons[0].Text = "the flow " + errtext.WaitsForNewerCode + ": " + errtext.WhyDeclined(s.Error)
 	} else if s.Waived && s.asksForWaiver() { // that error is from before the waiver
-		text := "the flow was dismissed (allowed to continue), so it will continue without the missing undo functions"
+		text := "the missing undo functions were dismissed, so the flow will continue without them"
 		if s.Codes.Has(errcode.CallNotReached) {
 			text = "the flow was dismissed (allowed to continue), so it will run its undo functions anyway"
 		}
