@@ -52,6 +52,10 @@ func (t *inProcessTransport) RoundTrip(req *http.Request) (*http.Response, error
 // CloseIdleConnections is called by the method of that name of http.Client.
 func (t *inProcessTransport) CloseIdleConnections() { t.pipeTransport.CloseIdleConnections() }
 
+// placeholderServer marks a request as served by a server that recovers from panics. Only then does httputil.ReverseProxy
+// abort a response that the leader has cut off. Otherwise the caller would take the truncated response for a success.
+var placeholderServer = &http.Server{}
+
 // toServerRequest returns a request as a server sees it. It shares no memory with the caller's.
 func toServerRequest(ctx context.Context, req *http.Request) (*http.Request, error) {
 	var body bytes.Buffer
@@ -66,7 +70,7 @@ func toServerRequest(ctx context.Context, req *http.Request) (*http.Request, err
 		URL:    &url.URL{Path: req.URL.Path, RawPath: req.URL.RawPath, RawQuery: req.URL.RawQuery},
 		Header: req.Header.Clone(), ContentLength: int64(body.Len()), Body: io.NopCloser(&body),
 	}
-	return r.WithContext(ctx), nil
+	return r.WithContext(context.WithValue(ctx, http.ServerContextKey, placeholderServer)), nil
 }
 
 // responseRecorder is an http.ResponseWriter that collects the response in memory.

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httputil"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 )
 
@@ -23,6 +25,13 @@ func callOf(ctx context.Context, m *inProcessTransport, h http.HandlerFunc) (sta
 	defer res.Body.Close()
 	answer, err := io.ReadAll(res.Body)
 	return res.StatusCode, res.Header.Get("Said") + string(answer), err
+}
+
+// dyingLeader is an http.RoundTripper whose connection breaks after the headers of the response.
+type dyingLeader struct{}
+
+func (dyingLeader) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(iotest.ErrReader(io.ErrUnexpectedEOF))}, nil
 }
 
 // A call within the process behaves like one over a connection.
@@ -65,6 +74,12 @@ func TestCallsWithoutAConnection(t *testing.T) {
 			close(returned)
 			if err == nil || errors.Is(err, context.Canceled) {
 				t.Errorf("%v, want an error that is not the caller's own", err)
+			}
+		},
+		"a forwarded response that is cut off is an error": func(t *testing.T, m *inProcessTransport) {
+			proxy := &httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: dyingLeader{}}
+			if status, body, err := callOf(t.Context(), m, proxy.ServeHTTP); err == nil {
+				t.Errorf("got the status %d and the body %q, want an error", status, body)
 			}
 		},
 		"a panic does not end the program": func(t *testing.T, m *inProcessTransport) {
