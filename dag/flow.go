@@ -46,7 +46,7 @@ func (d *decider) fillBatch(flow, batch nodeIndex, eventIndex int, e *Event) err
 	c := &d.nodes[call]
 	b := &d.nodes[batch]
 	if !b.IsBatch || c.Batch != e.Flow || !c.Filling {
-		return refused("%s is not a batch that %s is still adding jobs to", label(b), label(&d.nodes[flow]))
+		return refused("cannot add jobs to %s: %s can only add jobs to its own batches, while it is still filling them", label(b), label(&d.nodes[flow]))
 	}
 	if c.Cancelled || b.Cancelled {
 		d.droppedEvents = append(d.droppedEvents, eventIndex)

@@ -97,7 +97,7 @@ func (c *appendChecker) addEdges() []Edge {
 	for i, e := range c.graph.Edges {
 		child, isNew := c.localID(e.Child)
 		if !isNew {
-			b.addMistake("an edge from %d leads to %d; appended edges must lead to new nodes", e.Parent, e.Child)
+			b.addMistake("an edge from node %d leads to node %d, which is not new; appended edges must lead to new nodes", e.Parent, e.Child)
 			continue
 		}
 		if e.Parent < 0 {

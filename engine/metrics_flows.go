@@ -28,14 +28,14 @@ var (
 	standingLabels = []string{"kind", "call", "waiting_for", "undoing"}
 	kindLabel      = []string{"kind"}
 
-	openFlowsDesc = prometheus.NewDesc("heddle_flows_open", "Unfinished flows, grouped by the call at which they are waiting and counted up to 10,000; only on the leader.", standingLabels, nil)
-	flowWaitDesc  = prometheus.NewDesc("heddle_flows_longest_wait_seconds", "How long the oldest open flow has been waiting at its current call; only on the leader.", standingLabels, nil)
-	stuckDesc     = prometheus.NewDesc("heddle_flows_stuck", "Flows that are stuck because their code fails on replay; only on the leader.", kindLabel, nil)
+	openFlowsDesc = prometheus.NewDesc("heddle_flows_open", "Unfinished flows, grouped by the call at which they are waiting and counted up to 10,000. Only the leader reports this metric.", standingLabels, nil)
+	flowWaitDesc  = prometheus.NewDesc("heddle_flows_longest_wait_seconds", "How long the oldest open flow has been waiting at its current call. Only the leader reports this metric.", standingLabels, nil)
+	stuckDesc     = prometheus.NewDesc("heddle_flows_stuck", "Flows that are stuck because their code fails on replay. Only the leader reports this metric.", kindLabel, nil)
 	owingDesc     = prometheus.NewDesc("heddle_flows_owing_undo",
-		"Flows that are running compensation, or whose failed or skipped compensation is unresolved; only on the leader.", kindLabel, nil)
-	openMarksDesc = prometheus.NewDesc("heddle_flows_open_marks", "Finished flows with a compensation status (mark) that nobody has dismissed; only on the leader.", []string{"kind", "mark"}, nil)
-	unreadDesc    = prometheus.NewDesc("heddle_flows_unread_messages", "Messages that open flows have not received; only on the leader.", kindLabel, nil)
-	fillingDesc   = prometheus.NewDesc("heddle_flows_filling_mailboxes", "Unfinished flows whose mailbox is at least half full for some signal; only on the leader.", kindLabel, nil)
+		"Flows whose compensation is running, or still needs attention after it failed or was skipped. Only the leader reports this metric.", kindLabel, nil)
+	openMarksDesc = prometheus.NewDesc("heddle_flows_open_marks", "Finished flows with a compensation status (mark) that nobody has dismissed. Only the leader reports this metric.", []string{"kind", "mark"}, nil)
+	unreadDesc    = prometheus.NewDesc("heddle_flows_unread_messages", "Messages that open flows have not received. Only the leader reports this metric.", kindLabel, nil)
+	fillingDesc   = prometheus.NewDesc("heddle_flows_filling_mailboxes", "Unfinished flows whose mailbox is at least half full for some signal. Only the leader reports this metric.", kindLabel, nil)
 )
 
 // flowCollector collects the metrics of flows: where they stand, and how many need a person's attention.

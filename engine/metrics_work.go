@@ -28,11 +28,11 @@ var (
 	attemptsDesc = prometheus.NewDesc("heddle_attempts_total",
 		"Attempts that finished while this node was the leader. An unsuccessful attempt counts as failed if it was the job's last, and as retried otherwise.", []string{"kind", "outcome"}, nil)
 	skippedDesc     = prometheus.NewDesc("heddle_schedule_skipped_total", "Schedule occurrences that were skipped while this node was the leader.", []string{"schedule"}, nil)
-	backlogDesc     = prometheus.NewDesc("heddle_queue_waiting_jobs", "Due jobs that are waiting for a worker, counted up to 250,000; only on the leader.", []string{"queue"}, nil)
-	longestWaitDesc = prometheus.NewDesc("heddle_queue_longest_wait_seconds", "How long the oldest of the waiting jobs has been due; only on the leader.", []string{"queue"}, nil)
-	pausedDesc      = prometheus.NewDesc("heddle_queue_paused", "1 if the queue is paused; only on the leader.", []string{"queue"}, nil)
-	problemsDesc    = prometheus.NewDesc("heddle_problems", "Ongoing problems listed on the admin page's overview; only on the leader.", []string{"type"}, nil)
-	transactionDesc = prometheus.NewDesc("heddle_postgres_oldest_transaction_seconds", "Age of the oldest open transaction that the engine's role can see; only on the leader.", nil, nil)
+	backlogDesc     = prometheus.NewDesc("heddle_queue_waiting_jobs", "Due jobs that are waiting for a worker, counted up to 250,000. Only the leader reports this metric.", []string{"queue"}, nil)
+	longestWaitDesc = prometheus.NewDesc("heddle_queue_longest_wait_seconds", "How long the oldest of the waiting jobs has been due. Only the leader reports this metric.", []string{"queue"}, nil)
+	pausedDesc      = prometheus.NewDesc("heddle_queue_paused", "1 if the queue is paused. Only the leader reports this metric.", []string{"queue"}, nil)
+	problemsDesc    = prometheus.NewDesc("heddle_problems", "Ongoing problems listed on the admin page's overview. Only the leader reports this metric.", []string{"type"}, nil)
+	transactionDesc = prometheus.NewDesc("heddle_postgres_oldest_transaction_seconds", "Age of the oldest open transaction that the engine's role can see. Only the leader reports this metric.", nil, nil)
 )
 
 // workCollector collects the metrics of the users' work: attempts, queues, schedules and problems.

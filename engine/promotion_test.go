@@ -106,7 +106,7 @@ func TestPromotedStandby(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			for i, e := range all {
+			for i, e := range all { // a follower may still have idle connections to the old primary, and must not use them
 				if got := hasProblem(t, e, heddlev1.ProblemType_PROBLEM_TYPE_LOST_COMMITS); got != lacks {
 					t.Errorf("engine %d reports lost commits: %v, want %v", i, got, lacks)
 				}

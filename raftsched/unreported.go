@@ -49,7 +49,7 @@ func (l *loop) handleUndelivered(leases []HeldLease) {
 		l.storeUnreported(h.Job, u)
 	}
 	if len(ends) > 0 {
-		l.cfg.Logger.Warn("a worker takes jobs and does not report their results", "worker", ends[0].Worker, "jobs", len(ends), "job", ends[0].Lease.Job.String())
+		l.cfg.Logger.Warn("a worker takes jobs and does not report them", "worker", ends[0].Worker, "jobs", len(ends), "job", ends[0].Lease.Job.String())
 		l.sendToSink(ends)
 	}
 }

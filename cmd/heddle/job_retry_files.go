@@ -98,7 +98,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 	}
 	if rows.series != "" && !r.repeatsSucceeded() && r.args == "" && len(r.set) == 0 {
 		r.p.say("the emails of a series are retried with their stored row values and template, even if the files have changed",
-			"  to send a corrected template, use "+r.p.commandLine("pause", output.ShellWord(rows.series))+" before the retry, and afterwards run the file with --replace")
+			"  to send a corrected template: first "+r.p.commandLine("pause", output.ShellWord(rows.series))+", then retry, and then run the file with --replace")
 		if rows.failedSeriesMail != "" {
 			r.p.say("  to correct an address: " + r.p.commandLine("retry", r.p.shortID(rows.failedSeriesMail), "--set", "email=ADDRESS"))
 		}

@@ -191,7 +191,7 @@ func among(closed map[string]process, uid uint32) error {
 		}
 	}
 	if !found {
-		return refusal(errUnseen, "the caller may be in another container: its socket belongs to user %d, but to no process that the engine sees", uid)
+		return refusal(errUnseen, "the caller may be in another container (its socket belongs to user %d, but the engine cannot see its process)", uid)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func (s *workflowService) HoldRows(ctx context.Context, req *connect.Request[hed
 	change := s.series.HoldRows
 	if req.Msg.GetFree() {
 		if caller := access.From(ctx); caller.IsRestricted() {
-			return nil, fmt.Errorf("%w: %s may not free the rows of a series (a workflow file that runs once per row), because they could then run again; use a token with the role operator and no scope", model.ErrDenied, caller.Name)
+			return nil, fmt.Errorf("%w: %s may not free the rows of a series, because they could then run again; use a token with the role operator and no scope", model.ErrDenied, caller.Name)
 		}
 		change = s.series.FreeRows
 	}

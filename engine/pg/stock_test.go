@@ -152,7 +152,7 @@ func TestRefusedLogin(t *testing.T) {
 	}
 }
 
-// After one statement has failed on a lost connection, no other statement fails for that reason, in any pool.
+// Once a pool has discarded a lost connection, no pool hands out the others that were lost with it.
 func TestLostConnectionIsNoticedInAllPools(t *testing.T) {
 	t.Parallel()
 	dsn := pgtest.DSN(t)

@@ -52,7 +52,7 @@ func (p *roundPlanner) replaceTagsOfJob(tags []string) error {
 	options.Tags = tags
 	opts, err := proto.MarshalOptions{Deterministic: true}.Marshal(options)
 	if err != nil {
-		return fmt.Errorf("encode the options with the tags: %w", err)
+		return fmt.Errorf("cannot encode the flow's options after changing its tags: %w", err)
 	}
 	if len(opts) > max(bounds.Options, len(row.opts)) {
 		return tables.Invalid("round: tags: with these tags, the flow's stored options would have %d bytes, but at most %d are allowed; use fewer or shorter tags", len(opts), bounds.Options)

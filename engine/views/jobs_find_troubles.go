@@ -26,7 +26,7 @@ func checkMark(asked *heddlev1.JobFilter) error {
 	if asked.Mark == nil || asked.GetMark() != 0 && heddlev1.Mark_name[int32(asked.GetMark())] != "" {
 		return nil
 	}
-	return tables.Invalid("filter.mark is %v, which is not a compensation status; give one such as MARK_UNDO_FAILED, or omit it", asked.GetMark())
+	return tables.Invalid("filter.mark is %v, which is not a valid value; use a compensation status such as MARK_UNDO_FAILED, or omit the field", asked.GetMark())
 }
 
 // asksForTrouble reports whether any of the conditions is set.

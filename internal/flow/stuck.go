@@ -68,7 +68,7 @@ func (s *Stuck) CheckWaiver() error {
 	if s.waivable() {
 		return nil
 	}
-	return errors.New("the flow is stuck for a reason other than missing or extra undo functions, so dismissing it would not help; " + s.WaysOut())
+	return errors.New("the flow is not stuck because of missing or extra undo functions, so dismissing it would not help; " + s.WaysOut())
 }
 
 // CancelWaits says why a cancel or a deadline is waiting for the flow, and what force would skip. It is empty if none is waiting.
@@ -130,7 +130,7 @@ func (s *Stuck) WaysOut() string {
 	correct := "fix the flow's code or roll back the release"
 	if s.Codes.Has(errcode.SinceMissing) {
 		correct = "finish the deploy, or restore the f.Since call"
-		dismiss = "dismiss the flow (heddle dismiss), so that it continues without the call named in the error, and may repeat that call's work"
+		dismiss = "dismiss the flow (heddle dismiss), so that it continues without the call named in the error (its stored result is ignored, so the work may be repeated)"
 	}
 	cancel := "cancel it with force, which skips " + s.skipped()
 	if !s.Stopping && s.obstacle() == "" {

@@ -127,7 +127,7 @@ func (s *seriesReading) reasonToAsk(ctx context.Context) (string, error) {
 	if err != nil || s.newRows <= 2*busiest {
 		return "", err
 	}
-	return fmt.Sprintf("That is unusually many new rows: on its busiest recent day, the series started for %s.", workfile.Count(busiest, "row")), nil
+	return fmt.Sprintf("That is unusually many new rows: recently, the series started for at most %s a day.", workfile.Count(busiest, "row")), nil
 }
 
 // A call of Submit is full with so many runs or bytes.
