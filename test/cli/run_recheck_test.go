@@ -339,7 +339,7 @@ func TestCorrectingACampaign(t *testing.T) {
 		o.want(o.heddle("", "status"), exitDone, "the series welcome is paused")
 		o.write("welcome.csv", list+"dan@example.com,Oolong\n")
 		o.must("run "+file+" --replace", "replaced the template of 2 unsent jobs", "rows that were cancelled keep their template", "started 1 row")
-		o.must("retry tag:series/welcome --yes", "afterwards run the file with --replace")
+		o.must("retry tag:series/welcome --yes", "then run the file with --replace")
 		o.must("run "+file+" --replace", "replaced the template of 1 unsent job")
 		o.awaitEmails(3, heddlev1.State_STATE_AVAILABLE)
 		o.wantMails()
