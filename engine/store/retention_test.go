@@ -13,11 +13,6 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// started is when days are counted from: midnight may pass during a test.
-var started = time.Now()
-
-func daysAgo(n int) time.Time { return started.AddDate(0, 0, -n) }
-
 func endedGraph(t testing.TB, s *opened, days int) uid.Workflow {
 	id := campaign(t, s)
 	for _, node := range []int32{1, 4, 5, 6, 7} {

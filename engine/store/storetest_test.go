@@ -26,6 +26,7 @@ var (
 	mustFlush    = storetest.MustFlush
 	end          = storetest.End
 	age          = storetest.Age
+	daysAgo      = storetest.DaysAgo
 	endedLone    = storetest.EndedLone
 	campaign     = storetest.Campaign
 	emptied      = storetest.Emptied

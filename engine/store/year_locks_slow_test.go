@@ -105,7 +105,7 @@ func (st statement) arguments(t *testing.T, n int) string {
 	if len(st.paramTypes) == 0 {
 		return ""
 	}
-	id := idAt(started).String()
+	id := idAt(daysAgo(0)).String()
 	var values []string
 	for _, typ := range st.paramTypes {
 		element, isArray := strings.CutSuffix(typ, "[]")

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/test/storetest"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -157,7 +158,7 @@ func TestTagsOfAnEarlierRelease(t *testing.T) {
 func TestTagsLeaveWithTheirJobs(t *testing.T) {
 	s := openStore(t)
 	// As after an upgrade, some days share a partition.
-	exec(t, s, `SELECT heddle_merge('tags', $1::date, $2::date)`, time.Now().UTC().AddDate(0, 0, -9), time.Now().UTC().AddDate(0, 0, -8))
+	exec(t, s, `SELECT heddle_merge('tags', $1::date, $2::date)`, storetest.DaysAgo(9).UTC(), storetest.DaysAgo(8).UTC())
 	stored := func(days int, ended bool) uid.Workflow {
 		sub := lone("mail")
 		sub.Nodes[0] = taggedJob(t, "x")

@@ -3,6 +3,7 @@ package storetest
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -103,10 +104,21 @@ func End(t testing.TB, s Opened, id uid.Workflow, node int32, outcome dag.Outcom
 	Exec(t, s, `UPDATE workflows w SET `+column+` = w.`+column+` + 1 FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = $2 AND w.id = $1 AND f.batch = 0`, id, node)
 }
 
+var (
+	processStart = time.Now()
+	daysAgoCalls atomic.Int64
+)
+
+// DaysAgo counts back from the start of the process, so that the date stays the same if midnight passes during a test.
+// Each call adds a millisecond, which keeps the IDs made from the results in order.
+func DaysAgo(days int) time.Time {
+	return processStart.AddDate(0, 0, -days).Add(time.Duration(daysAgoCalls.Add(1)) * time.Millisecond)
+}
+
 // Age gives a workflow an id, and all its times, of days ago.
 func Age(t testing.TB, s Opened, id uid.Workflow, days int) uid.Workflow {
 	t.Helper()
-	at := time.Now().AddDate(0, 0, -days)
+	at := DaysAgo(days)
 	old := IDAt(at)
 	if _, err := s.Pool().Exec(context.Background(), `SELECT heddle_ensure_partitions($1::date, $1::date)`, at); err != nil {
 		t.Fatal(err)
