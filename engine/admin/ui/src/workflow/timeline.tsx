@@ -243,7 +243,8 @@ function useVisibleSpan(start: number, all: Span): [Span | undefined, (v: Span |
     }, VIEW_DELAY_MS);
     return () => window.clearTimeout(timer);
   }, [now?.from, now?.to, written, view.turn]);
-  return [now, (at) => set({ of: written, at, turn: ++turn.current })];
+  // The setter reads the address again, because it may have changed since this render.
+  return [now, (at) => set({ of: param("time"), at, turn: ++turn.current })];
 }
 
 /** The strips of what is seen, once they are there: finer ones than those of all of the time. */
