@@ -152,7 +152,7 @@ func TestRefusedLogin(t *testing.T) {
 	}
 }
 
-// Once a pool has discarded a lost connection, no pool hands out the others that were lost with it.
+// After one pool discards a dead connection, all pools check their idle connections before reusing them.
 func TestLostConnectionIsNoticedInAllPools(t *testing.T) {
 	t.Parallel()
 	dsn := pgtest.DSN(t)
