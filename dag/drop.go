@@ -1,17 +1,22 @@
 package dag
 
-// applyDrop drops the nodes that a retry with downstream has made obsolete.
+// applyDrop drops the nodes that a retry with downstream has replaced.
 func (d *decider) applyDrop(e *Event) {
 	var replaced []nodeIndex
 	for _, id := range e.Members {
 		node, loaded := d.require(id)
-		if loaded && id != Root && !d.nodes[node].Running && !d.isInCancelledTree(node) {
+		if loaded && id != Root && d.canReplace(node) && !d.isInCancelledTree(node) {
 			replaced = append(replaced, node)
 		}
 	}
 	d.markReplaced(replaced)
 	d.replaceLater(e.WithReplaced)
 	d.dropAndReopen(replaced)
+}
+
+// canReplace reports whether a node may be marked as replaced now.
+func (d *decider) canReplace(node nodeIndex) bool {
+	return !d.nodes[node].Running || d.region.KeepsOrder && !faulty(faultRunningNotReplaced)
 }
 
 // isInCancelledTree reports whether a node is a cancelled batch, or lies in one.
@@ -57,6 +62,9 @@ func (d *decider) dropAndReopen(replaced []nodeIndex) {
 			if n.failedOrCancelled() {
 				d.reset(node)
 			}
+		case n.Flow && (n.Running || n.Total > 0) && d.region.KeepsOrder:
+			d.cancelTree(node, withForce) // it cannot end before its round and its calls have
+		case n.Running: // its report ends it
 		case n.Outcome != Succeeded && !n.SelfSkipped:
 			jobs = append(jobs, node)
 			if n.LeftOut && !n.skippedAsLeftOut() {

@@ -53,6 +53,13 @@ const (
 	faultRepairReopensFlow
 	faultRepairOutlivesCall
 	faultAnswerChanges
+	faultRetryIgnoresUpstream
+	faultIdleJobsContinue
+	faultObsoleteRuns
+	faultCleanupIgnoresUpstream
+	faultStopCancelsHandlers
+	faultRetryMissesStopping
+	faultRunningNotReplaced
 	numFaults
 )
 
