@@ -20,7 +20,7 @@ SLOW_FILES = $(shell grep -rl --include='*_test.go' '^//go:build slow' cmd dag e
 SLOW_PACKAGES = $(sort $(addprefix ./,$(dir $(SLOW_FILES))))
 SLOW_TESTS = -tags slow -run '^($(shell grep -ho '^func Test[A-Za-z0-9_]*' $(SLOW_FILES) | cut -d ' ' -f 2 | paste -s -d '|' -))$$' $(SLOW_PACKAGES)
 # The packages of the module test, without packaging. The slowest start first.
-SYSTEM_PACKAGES := ./admin ./sdk ./cli ./api ./conformance ./manual ./cluster/... ./examples ./internal/...
+SYSTEM_PACKAGES := ./admin ./sdk ./cli ./api ./history ./conformance ./manual ./cluster/... ./examples ./internal/...
 # What "make test" and "make flakes" run. It may include flags, such as -run.
 TESTS ?= $(PACKAGES)
 # The most concurrent packages. "make race" also covers the others, such as engine, engine/store and engine/seat.

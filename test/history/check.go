@@ -1,0 +1,158 @@
+package history
+
+import (
+	"fmt"
+	"time"
+)
+
+// guarantee is a promise to users. README.md states each one with its exceptions.
+type guarantee int
+
+const (
+	guaranteeOrder guarantee = iota + 1
+	guaranteeCondition
+	guaranteeTimers
+	guaranteeCleanup
+	guaranteeConcurrency
+	guaranteeFailureBranch
+	guaranteeOnce
+	guaranteeKeys
+	guaranteeCancel
+	guaranteeCompletion
+	guaranteeNoLostWork
+	guaranteeCounts
+)
+
+var guaranteeNames = []string{
+	"order", "condition", "timers", "cleanup", "concurrency", "failure branches",
+	"once", "keys", "cancel and pause", "completion", "no lost work", "counts",
+}
+
+func (g guarantee) String() string { return fmt.Sprintf("%d (%s)", int(g), guaranteeNames[g-1]) }
+
+type violation struct {
+	guarantee guarantee
+	step      int
+	text      string
+}
+
+// node is what the history has shown of a node so far.
+type node struct {
+	*spec
+	number       int
+	outer, adder *node
+	inner        []*node
+	parents      []*node // in the order of the edges
+	// before and after are its entries in the listings around the current step.
+	before, after listedNode
+
+	progress
+	// mayBegin is set once the node's dependencies have allowed it to begin. A repair upstream can take that back.
+	mayBegin bool
+	// isRetried is set if a repair made the node wait again after its release. It then waits for all jobs upstream.
+	isRetried bool
+	// isCancelled is set from a cancel that covers the node until a repair that does. mayBeCancelled is also set
+	// if the listing does not show whether a cleanup node's batch had started.
+	isCancelled, mayBeCancelled bool
+	isReplaced, isGivenUp       bool
+	isHandlerRunning            bool
+	// key is the last idempotency key. needsNewKey is set from a rerun until the next start.
+	key         string
+	needsNewKey bool
+}
+
+// progress is what a retry keeps, and what a rerun or downstream retry discards.
+type progress struct {
+	// releasedAt is the beginning of the step in which the node was first seen to be released.
+	releasedAt time.Time
+	// wasSatisfied is set if the node's conditions were met in an earlier step.
+	wasSatisfied                        bool
+	hasStarted, hasRunStep, isDelayOver bool
+	// ending is how its handler last returned, or what a command put in its place.
+	ending eventType
+	result int
+}
+
+func (n *node) isDone() bool { return n.ending == succeeded || n.ending == skipped }
+
+// contains reports whether other is n, or is inside n at any depth.
+func (n *node) contains(other *node) bool {
+	return other != nil && (other == n || n.contains(other.outer))
+}
+
+// isCleanup reports whether the node is a cleanup node, or was added by one.
+func (n *node) isCleanup() bool { return n.cleanup || n.adder != nil && n.adder.isCleanup() }
+
+func (n *node) hasChanged() bool {
+	return n.before.state != n.after.state || !n.before.finishedAt.Equal(n.after.finishedAt)
+}
+
+// wasReopened reports whether the current step took back the node's outcome.
+func (n *node) wasReopened() bool { return n.before.isFinished() && n.hasChanged() }
+
+// hasJustFinished reports whether the current step gave the node its outcome.
+func (n *node) hasJustFinished() bool { return n.after.isFinished() && n.hasChanged() }
+
+// checker reads a history step by step. It does not predict what the engine does; it asks whether that was allowed.
+type checker struct {
+	step
+	index      int
+	nodes      []*node
+	byNumber   map[int]*node
+	isPaused   bool
+	violations []violation
+}
+
+// check returns the violations of the first step that has any. Later ones could be mere consequences.
+func check(h *history) []violation {
+	c := &checker{index: -1, byNumber: map[int]*node{}}
+	for i, s := range h.steps {
+		c.index, c.step = i, s
+		c.readListing()
+		c.readCommand()
+		c.checkOrder()
+		c.readEvents()
+		c.checkOutcomes()
+		c.checkProgress()
+		if len(c.violations) > 0 {
+			return c.violations
+		}
+	}
+	if h.stall != "" {
+		c.violations = append(c.violations, violation{guaranteeCompletion, c.index, h.stall})
+	} else if h.results != nil {
+		c.checkTotals(h)
+	}
+	return c.violations
+}
+
+func (c *checker) report(g guarantee, n *node, format string, args ...any) {
+	c.violations = append(c.violations, violation{g, c.index, c.label(n) + " " + fmt.Sprintf(format, args...)})
+}
+
+func (c *checker) label(n *node) string { return c.after.label(n.number) }
+
+func (c *checker) readListing() {
+	known := len(c.nodes)
+	for _, listed := range c.after.sorted() {
+		n := c.byNumber[listed.number]
+		if n == nil {
+			n = &node{spec: listed.spec, number: listed.number}
+			c.byNumber[n.number] = n
+			c.nodes = append(c.nodes, n)
+		}
+		n.before, n.after = n.after, listed
+	}
+	for _, n := range c.nodes[max(known, 1):] {
+		n.outer = c.byNumber[c.after.numberOf(n.batch)]
+		n.outer.inner = append(n.outer.inner, n)
+		for _, e := range n.edges {
+			n.parents = append(n.parents, c.byNumber[c.after.numberOf(e.parent)])
+		}
+		if n.after.adder != 0 {
+			n.adder = c.byNumber[n.after.adder]
+			n.isReplaced = n.adder.isReplaced
+			n.mayBeCancelled = n.isUnderCancel()
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package history
+
+import heddle "github.com/heddle-io/heddle/sdk"
+
+// readCommand notes what the step's command permits and forbids from now on, and checks its immediate effect.
+func (c *checker) readCommand() {
+	target := c.byNumber[c.target]
+	if c.nodes[rootNumber].before.isFinished() {
+		c.isPaused = false
+	}
+	if c.refusal != nil {
+		c.checkRefusal(target)
+		return
+	}
+	switch c.action {
+	case actPause, actResume:
+		c.isPaused = c.action == actPause
+	case actGiveUp:
+		target.isGivenUp = true
+	case actSignal:
+		target.ending = succeeded
+	case actReject:
+		target.ending = failed
+	case actRunNow:
+		target.isDelayOver = true
+	case actCancel:
+		c.isPaused = c.isPaused && c.target != rootNumber
+		c.readCancel(target, true)
+	case actDismiss:
+		target.liftCancel()
+		target.ending, target.result = succeeded, dismissedResult
+	case actRetry:
+		c.readRetry(target)
+	case actDownstream:
+		c.readRestart(c.downstreamOf(func(n *node) bool {
+			return target.contains(n) && n.before.needsRepair() && (!n.isBatch() || n.before.outcome() == heddle.Cancelled)
+		}))
+		c.readRetry(target)
+	case actRerun:
+		reached := c.downstreamOf(target.contains)
+		for _, n := range c.nodes {
+			reached[n] = reached[n] || target.contains(n)
+		}
+		c.readRestart(reached)
+	}
+}
+
+func (n *node) liftCancel() { n.isCancelled, n.mayBeCancelled = false, false }
+
+func (c *checker) readCancel(n *node, isCertain bool) {
+	if n.before.isFinished() || n.before.state == "" {
+		return
+	}
+	n.mayBeCancelled = true
+	n.isCancelled = n.isCancelled || isCertain
+	if isCertain && !n.isBatch() && n.typ != typeFlow && !n.after.isFinished() && !n.after.isStopping {
+		c.report(guaranteeCancel, n, "is %s after a cancel", n.after.state)
+	}
+	for _, member := range n.inner {
+		if !member.isCleanup() {
+			c.readCancel(member, isCertain)
+		} else if !n.before.isRunning() {
+			c.readCancel(member, false)
+		}
+	}
+}
+
+// isUnderCancel reports whether a batch around the node is cancelled, and does not spare it as cleanup.
+func (n *node) isUnderCancel() bool {
+	if n.outer == nil || n.isCleanup() && !n.outer.releasedAt.IsZero() {
+		return false
+	}
+	return n.outer.mayBeCancelled || n.outer.isUnderCancel()
+}
+
+func (c *checker) readRetry(target *node) {
+	for _, n := range c.nodes {
+		if !target.contains(n) {
+			continue
+		}
+		n.liftCancel()
+		if !n.isBatch() && n.before.needsRepair() && !n.wasReopened() && !n.isWithin(isObsoleteBatch) {
+			c.report(guaranteeNoLostWork, n, "is still %s after a retry", n.after.state)
+		}
+	}
+}
+
+func isObsoleteBatch(n *node) bool { return n.isBatch() && n.isRuledOut(afterStep) }
+
+// readRestart handles the nodes that a rerun or downstream retry repeats from scratch.
+func (c *checker) readRestart(reached map[*node]bool) {
+	for _, n := range c.nodes {
+		switch {
+		case n.before.state == "": // it was added after the command
+		case n.adder != nil && (reached[n.adder] || n.adder.isReplaced):
+			n.isReplaced = true
+		case !reached[n] || n.isReplaced:
+		case n.isDone() && n.before.isFinished() && !n.wasReopened():
+			if n.hasStarted {
+				c.report(guaranteeNoLostWork, n, "is not repeated")
+			}
+		default:
+			if c.action == actRerun || !n.releasedAt.IsZero() || n.wasReopened() {
+				n.liftCancel()
+			}
+			// A Delay that has elapsed is owed again only if a dependency finishes again.
+			keepsDependencies := n.isSatisfied(afterStep)
+			n.progress = progress{isDelayOver: keepsDependencies && (n.isDelayOver || n.hasStarted)}
+			n.mayBegin, n.isRetried = false, false
+			n.needsNewKey = n.needsNewKey || c.action == actRerun
+			if n.typ == typeFlow && !n.needsNewKey {
+				n.key = ""
+			}
+		}
+	}
+}
+
+// checkRefusal requires that a failed, cancelled or stopping job can be retried, unless its batch is cancelled.
+func (c *checker) checkRefusal(target *node) {
+	isRepairable := target.before.needsRepair() || target.before.isStopping && c.action == actRetry
+	if c.action != actRetry && c.action != actDismiss || !target.isWork() || !isRepairable || target.isUnderCancel() {
+		return
+	}
+	if target.outer.isWithin(func(b *node) bool { return isObsoleteBatch(b) || b.before.isStopped && b.releasedAt.IsZero() }) {
+		return
+	}
+	if target.isCleanup() {
+		c.report(guaranteeCleanup, target, "cannot be repaired alone")
+	} else {
+		c.report(guaranteeNoLostWork, target, "cannot be repaired")
+	}
+}

@@ -1,0 +1,101 @@
+package history
+
+import (
+	"slices"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// checkOrder checks that nothing is active before its dependencies allow it. Handlers linger, so whatever was working
+// upstream when a job started is still working in the listing.
+func (c *checker) checkOrder() {
+	for _, n := range c.nodes {
+		if c.mustWaitAgain(n) {
+			n.mayBegin, n.isRetried = false, !n.releasedAt.IsZero()
+		}
+		if !n.mayBegin {
+			n.mayBegin = c.isNamedThoughObsolete(n) || n.isSatisfied(afterStep) && c.blockerOf(n) == nil
+		}
+	}
+	for _, n := range c.nodes {
+		if n.isBatch() || n.isReplaced || !n.after.isActive() && !c.hasJustElapsed(n) {
+			continue
+		}
+		isCleanup := false
+		for m := n; m != nil; m = m.outer {
+			if m.releasedAt.IsZero() {
+				m.releasedAt = c.began
+			}
+			// The cleanup members of a half-done batch run although the batch is obsolete.
+			if isCleanup && isObsoleteBatch(m) && m.isRetried {
+				m.mayBegin = true
+			}
+			if !m.mayBegin {
+				c.reportEarlyBegin(n, m)
+			}
+			isCleanup = isCleanup || m.isCleanup()
+		}
+	}
+	for _, n := range c.nodes {
+		if n.after.isRunning() && n.releasedAt.IsZero() {
+			n.releasedAt = c.began
+		}
+	}
+}
+
+// mustWaitAgain reports whether the current step takes back a node's permission to begin.
+func (c *checker) mustWaitAgain(n *node) bool {
+	switch {
+	case n.before.isFinished():
+		return true
+	case n.before.isStopping && !n.after.isStopping: // it was retried while it was stopping
+		return true
+	case !c.action.isRepair() || n.before.isRunning():
+		return false
+	case n.typ == typeFlow && n.before.isActive() && n.hasStarted:
+		return false
+	case n.isWait() && n.before.isActive():
+		for i, parent := range n.parents {
+			if n.edges[i].on&heddle.Succeeded == 0 && parent.wasReopened() {
+				return true
+			}
+		}
+		return false
+	}
+	return n.findUpstream((*node).wasReopened) != nil
+}
+
+// isNamedThoughObsolete reports whether the step's command asks for a node whose conditions had already ceased to hold.
+// Repairing a member names the batches around it.
+func (c *checker) isNamedThoughObsolete(n *node) bool {
+	return c.action.isRepair() && c.refusal == nil && n.contains(c.byNumber[c.target]) && n.isRuledOut(beforeStep) && n.wasSatisfied
+}
+
+// blockerOf returns a job that a cleanup node or retried node has to wait for, or nil.
+func (c *checker) blockerOf(n *node) *node {
+	if !n.cleanup && !n.isRetried {
+		return nil
+	}
+	// Nothing waits for the jobs behind a timer, and those may have started later in this step.
+	hasTimer := slices.ContainsFunc(c.nodes, c.hasJustElapsed)
+	return n.findUpstream(func(m *node) bool { return m.isWorking() && (!hasTimer || m.before.isActive()) })
+}
+
+func (c *checker) hasJustElapsed(n *node) bool {
+	isDismissed := c.action == actDismiss && c.target == n.number
+	return n.typ == typeSleep && n.hasJustFinished() && n.after.outcome() == heddle.Succeeded && !isDismissed
+}
+
+// reportEarlyBegin reports that n is active although waiter, which is n or a batch around it, may not begin.
+func (c *checker) reportEarlyBegin(n, waiter *node) {
+	switch {
+	case waiter.isRuledOut(afterStep):
+		c.report(guaranteeCondition, n, "is %s, but the conditions of %s do not hold", n.after.state, c.label(waiter))
+	case !waiter.isSatisfied(afterStep):
+		c.report(guaranteeOrder, n, "is %s before the dependencies of %s have finished", n.after.state, c.label(waiter))
+	case waiter.cleanup:
+		c.report(guaranteeCleanup, n, "is %s while %s is working upstream of %s", n.after.state, c.label(c.blockerOf(waiter)), c.label(waiter))
+	default:
+		c.report(guaranteeOrder, n, "is %s while %s is working upstream of %s", n.after.state, c.label(c.blockerOf(waiter)), c.label(waiter))
+	}
+}

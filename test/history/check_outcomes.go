@@ -1,0 +1,93 @@
+package history
+
+import (
+	"slices"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// checkOutcomes checks that each listed state has a cause in the history.
+func (c *checker) checkOutcomes() {
+	for _, n := range c.nodes[1:] {
+		if n.isHandlerRunning && !n.after.isRunning() {
+			c.report(guaranteeCompletion, n, "is %s while its handler is running", n.after.state)
+		}
+		if n.isReplaced != n.after.isReplaced && !n.isHandlerRunning {
+			c.report(guaranteeNoLostWork, n, "is listed with replaced=%t", n.after.isReplaced)
+		}
+		if n.isReplaced {
+			continue
+		}
+		if n.isBatch() {
+			c.checkBatch(n)
+		} else {
+			c.checkJobOutcome(n)
+		}
+		if n.after.outcome() == heddle.Skipped && !n.isBatch() && !c.mayBeSkipped(n) {
+			c.report(guaranteeNoLostWork, n, "is skipped although its conditions can be met")
+		}
+		if n.after.outcome() == heddle.Cancelled && n.hasJustFinished() && !n.mayBeCancelled && !n.isBatch() {
+			c.checkStop(n)
+		}
+	}
+}
+
+func (c *checker) checkJobOutcome(n *node) {
+	outcome := n.after.outcome()
+	isWrong := outcome == heddle.Succeeded && n.ending != succeeded ||
+		outcome == heddle.Failed && n.ending != failed && n.ending != backedOff
+	if n.typ != typeFlow { // a flow can be paused or cancelled after its child has returned
+		isWrong = isWrong || n.ending == succeeded && outcome != heddle.Succeeded || n.ending == skipped && outcome != heddle.Skipped ||
+			n.ending == failed && c.endings[n.number] == failed && outcome != heddle.Failed
+	}
+	if isWrong {
+		c.report(guaranteeCounts, n, "is %s, but its last event is %q", n.after.state, n.ending)
+	}
+}
+
+func (c *checker) mayBeSkipped(n *node) bool {
+	isRuledOut := func(m *node) bool { return m.isRuledOut(afterStep) }
+	return n.ending == skipped || n.isWithin(isRuledOut) || n.isUnderCancel() || c.mayHaveLostRace(n)
+}
+
+// mayHaveLostRace reports whether a node is a wait whose children could all continue without it.
+func (c *checker) mayHaveLostRace(n *node) bool {
+	children := slices.DeleteFunc(slices.Clone(c.nodes), func(child *node) bool { return !slices.Contains(child.parents, n) })
+	return n.isWait() && len(children) > 0 && !slices.ContainsFunc(children, func(child *node) bool {
+		return child.quorum == len(child.edges) && !c.mayHaveLostRace(child)
+	})
+}
+
+// checkStop checks a job that was cancelled without an operator. Only FailFast may do that.
+func (c *checker) checkStop(n *node) {
+	broken := guaranteeNoLostWork
+	for member := n; member.outer != nil; member = member.outer {
+		switch {
+		case member.isCleanup():
+			broken = guaranteeCleanup
+		case !member.outer.failFast || !member.outer.exceedsTolerance(heddle.Failed):
+		case member.isFailureBranch():
+			broken = guaranteeFailureBranch
+		default:
+			return
+		}
+	}
+	c.report(broken, n, "is cancelled, but no operator cancelled it and FailFast may not stop it")
+}
+
+// isFailureBranch reports whether a node can run only after the failure of a member of its batch that has failed or is running.
+func (n *node) isFailureBranch() bool {
+	if n.adder != nil {
+		return n.adder.isFailureBranch()
+	}
+	for i, parent := range n.parents {
+		on, outcome := n.edges[i].on, parent.after.outcome()
+		hasFailedOrMay := outcome == heddle.Failed || parent.before.isRunning() && parent.after.isRunning()
+		begins := on&heddle.Succeeded == 0 && on&heddle.Failed != 0 && hasFailedOrMay
+		continues := on == heddle.Succeeded && outcome&^heddle.Succeeded == 0 && parent.isFailureBranch()
+		if parent.outer != n.outer || !begins && !continues {
+			return false
+		}
+	}
+	return len(n.parents) > 0
+}

@@ -1,0 +1,71 @@
+package history
+
+import (
+	"slices"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// checkProgress checks that neither too much nor too little is in progress. The run has settled, so a job that is
+// blocked now stays blocked until the next move.
+func (c *checker) checkProgress() {
+	root := c.nodes[rootNumber]
+	for _, n := range c.nodes {
+		if n.isBatch() && (n == root || n.has((*node).isWorking)) {
+			c.checkSlots(n)
+		}
+	}
+	for _, n := range c.nodes {
+		n.wasSatisfied = n.wasSatisfied || n.isSatisfied(afterStep)
+	}
+	keepsRunOpen := func(n *node) bool {
+		return !n.isBatch() && n.after.isActive() || n.hold && !n.isGivenUp && n.after.outcome() == heddle.Failed
+	}
+	if !root.after.isFinished() && !slices.ContainsFunc(c.nodes, keepsRunOpen) {
+		c.report(guaranteeCompletion, root, "is unfinished, but nothing in it is active or held")
+	}
+}
+
+func (c *checker) checkSlots(batch *node) {
+	var working, occupied int
+	var ready *node
+	for _, m := range batch.inner {
+		if m.producer || m.isWait() {
+			continue
+		}
+		if m.has((*node).isWorking) {
+			working++
+		}
+		if m.after.isActive() {
+			occupied++
+		}
+		if m.isWork() && m.after.state == heddle.StateBlocked && c.needsOnlySlot(m) {
+			ready = m
+		}
+	}
+	switch {
+	case batch.concurrency == 0 && ready != nil:
+		c.report(guaranteeCompletion, ready, "is blocked although it has nothing to wait for")
+	case batch.concurrency > 0 && working > batch.concurrency:
+		c.report(guaranteeConcurrency, batch, "has %d members working at once", working)
+	case ready != nil && occupied < batch.concurrency:
+		c.report(guaranteeConcurrency, ready, "is blocked although its batch has a free slot")
+	}
+}
+
+// needsOnlySlot reports whether a job certainly has no other node to wait for.
+func (c *checker) needsOnlySlot(n *node) bool {
+	if !n.isSatisfied(afterStep) {
+		return false
+	}
+	if !n.isCleanup() && !n.wasSatisfied {
+		return true // an ordinary continuation follows only its edges
+	}
+	behindUnfinished := c.downstreamOf(func(m *node) bool { return !m.after.isFinished() })
+	for m := n; m != nil; m = m.adder {
+		if behindUnfinished[m] {
+			return false
+		}
+	}
+	return true
+}

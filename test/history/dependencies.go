@@ -1,0 +1,104 @@
+package history
+
+import (
+	"slices"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// view selects one of the listings around the current step.
+type view func(*node) listedNode
+
+func beforeStep(n *node) listedNode { return n.before }
+
+func afterStep(n *node) listedNode { return n.after }
+
+// countEdges returns how many of a node's conditions are met, and how many may yet be met.
+func (n *node) countEdges(at view) (met, open int) {
+	for i, parent := range n.parents {
+		switch outcome := at(parent).outcome(); {
+		case outcome&n.edges[i].on != 0:
+			met++
+		case outcome == 0, outcome == heddle.Failed && parent.hold && !parent.isGivenUp:
+			open++
+		}
+	}
+	return met, open
+}
+
+func (n *node) isSatisfied(at view) bool {
+	met, _ := n.countEdges(at)
+	return met >= n.quorum
+}
+
+// isRuledOut reports whether only a repair could still satisfy the node's conditions.
+func (n *node) isRuledOut(at view) bool {
+	met, open := n.countEdges(at)
+	return met+open < n.quorum
+}
+
+// isWorking reports whether a job or flow is running, or will run without any other node.
+func (n *node) isWorking() bool { return n.isWork() && n.after.isActive() && !n.isReplaced }
+
+// has reports whether the node, or any node inside it, matches.
+func (n *node) has(matches func(*node) bool) bool {
+	return matches(n) || slices.ContainsFunc(n.inner, func(member *node) bool { return member.has(matches) })
+}
+
+// isWithin reports whether the node, or any batch around it, matches.
+func (n *node) isWithin(matches func(*node) bool) bool {
+	return n != nil && (matches(n) || n.outer.isWithin(matches))
+}
+
+// findUpstream returns a matching node upstream of n, or nil. It follows edges and batches backwards, also through finished
+// nodes. It omits the parents that a join does not need, and those of n's own batches, which have their own check.
+func (n *node) findUpstream(matches func(*node) bool) *node {
+	var beforeStart, upToEnd func(*node) *node
+	beforeStart = func(m *node) (found *node) {
+		unaffected, isSatisfied := 0, m.isSatisfied(afterStep)
+		for i, parent := range m.parents {
+			if isSatisfied && parent.after.outcome()&m.edges[i].on == 0 {
+				continue
+			}
+			if match := upToEnd(parent); match != nil {
+				found = match
+			} else {
+				unaffected++
+			}
+		}
+		if found != nil && (!isSatisfied || unaffected < m.quorum) {
+			return found
+		}
+		if m.outer == nil || m.outer.contains(n) {
+			return nil
+		}
+		return beforeStart(m.outer)
+	}
+	upToEnd = func(m *node) *node {
+		if matches(m) {
+			return m
+		}
+		for _, member := range m.inner {
+			if match := upToEnd(member); match != nil {
+				return match
+			}
+		}
+		return beforeStart(m)
+	}
+	return beforeStart(n)
+}
+
+// downstreamOf returns the nodes that depend on any of the sources, directly or through other nodes and batches.
+func (c *checker) downstreamOf(isSource func(*node) bool) map[*node]bool {
+	reached := map[*node]bool{}
+	isAffected := func(parent *node) bool { return parent.has(func(n *node) bool { return reached[n] || isSource(n) }) }
+	for size := -1; size != len(reached); {
+		size = len(reached)
+		for _, n := range c.nodes {
+			if reached[n.outer] || slices.ContainsFunc(n.parents, isAffected) {
+				reached[n] = true
+			}
+		}
+	}
+	return reached
+}

@@ -1,0 +1,109 @@
+package history
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// history is everything that was observed of one run.
+type history struct {
+	seed uint64
+	graph
+	steps []step
+	// stall says why the run did not settle or succeed. If it is empty, status and results were read after the last step.
+	stall   string
+	status  *heddle.Status
+	results map[int]heddle.Member[int]
+}
+
+// step is one move, with everything that followed until the run had settled.
+type step struct {
+	move
+	refusal        error
+	began, settled time.Time
+	events         []event
+	after          listing
+}
+
+type action string
+
+const (
+	actSubmit     action = "submit"
+	actReturn     action = "let handlers return"
+	actSignal     action = "signal or approve"
+	actReject     action = "reject"
+	actRunNow     action = "run now"
+	actCancel     action = "cancel"
+	actRetry      action = "retry"
+	actDownstream action = "retry with downstream"
+	actRerun      action = "rerun"
+	actDismiss    action = "dismiss"
+	actGiveUp     action = "give up"
+	actPause      action = "pause"
+	actResume     action = "resume"
+)
+
+func (a action) isRetry() bool { return a == actRetry || a == actDownstream }
+
+func (a action) isRepair() bool { return a.isRetry() || a == actRerun || a == actDismiss }
+
+// move is a command, or the return of some handlers.
+type move struct {
+	action action
+	target int
+	// endings says how the handlers return, by node number.
+	endings map[int]eventType
+}
+
+type eventType string
+
+const (
+	started   eventType = "starts"
+	ranStep   eventType = "runs its step"
+	added     eventType = "adds jobs"
+	succeeded eventType = "returns success"
+	failed    eventType = "returns a permanent error"
+	backedOff eventType = "returns a temporary error"
+	skipped   eventType = "returns Skip"
+)
+
+// event is something that a handler did. The events of a flow's child count as those of the flow.
+type event struct {
+	typ  eventType
+	node int
+	at   time.Time
+	// attempt numbers the starts in a run. A successful handler returns it as its result.
+	attempt int
+	key     string
+}
+
+// describe returns the graph, and the steps up to the one at index last.
+func (h *history) describe(last int) string {
+	var out strings.Builder
+	h.root.describe(&out, "")
+	var before listing
+	for i, s := range h.steps[:last+1] {
+		fmt.Fprintf(&out, "%2d. %s", i, s.action)
+		if s.action != actReturn {
+			out.WriteString(" " + s.after.label(s.target))
+		}
+		if s.refusal != nil {
+			fmt.Fprintf(&out, " (%v)", s.refusal)
+		}
+		for _, e := range s.events {
+			fmt.Fprintf(&out, "; %s %s", s.after.label(e.node), e.typ)
+		}
+		out.WriteString("\n      ")
+		for _, n := range s.after.sorted() {
+			if old := before[n.number]; old.state != n.state || !old.finishedAt.Equal(n.finishedAt) {
+				fmt.Fprintf(&out, " %s=%s", s.after.label(n.number), n.state)
+			}
+		}
+		out.WriteString("\n")
+		before = s.after
+	}
+	return out.String()
+}

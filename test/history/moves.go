@@ -1,0 +1,128 @@
+package history
+
+import (
+	"slices"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+func hasHandler(n listedNode) bool { return n.spec.isWork() && n.isRunning() }
+
+func canRunNow(n listedNode) bool { return n.spec.typ == typeJob && n.isPostponed() }
+
+func awaitsSignal(n listedNode) bool {
+	return n.spec.isWait() && n.spec.typ != typeSleep && n.isActive()
+}
+
+// drawMove chooses a move during the outage. It prefers the commands that the engine is likely to accept.
+func (p *player) drawMove() move {
+	var moves []move
+	offer := func(weight int, a action, isTarget func(listedNode) bool) {
+		targets := p.nodes.filter(func(n listedNode) bool { return isTarget(n) && (!n.isReplaced || a == actReturn) })
+		if len(targets) > 0 {
+			moves = append(moves, slices.Repeat([]move{{action: a, target: pick(p.dice, targets...).number}}, weight)...)
+		}
+	}
+	offerInSomeRuns := func(weight int, a action, isTarget func(listedNode) bool) {
+		if p.uses(string(a), 100) {
+			offer(weight, a, isTarget)
+		}
+	}
+	isOpenRun := func(n listedNode) bool { return n.number == rootNumber && !n.isFinished() }
+	retryable := p.nodes.filter(func(n listedNode) bool { return n.needsRepair() || n.isStopping })
+	canRetry := func(n listedNode) bool {
+		return slices.ContainsFunc(retryable, func(m listedNode) bool { return n.spec.contains(m.spec) })
+	}
+	offer(24, actReturn, hasHandler)
+	offer(4, actRunNow, canRunNow)
+	offer(4, actSignal, awaitsSignal)
+	offer(2, actReject, awaitsSignal)
+	offer(3, actRetry, canRetry)
+	offer(8, actRetry, func(n listedNode) bool { return canRetry(n) && p.hasUnfinishedBranch(n.spec) })
+	offerInSomeRuns(1, actRetry, func(n listedNode) bool { return n.outcome() == heddle.Skipped && p.wasActive(n.number) })
+	offer(8, actRetry, func(n listedNode) bool { return n.spec.cleanup && n.outcome() == heddle.Failed })
+	offerInSomeRuns(3, actCancel, isOpenRun)
+	offerInSomeRuns(3, actCancel, func(n listedNode) bool { return !n.isFinished() })
+	offerInSomeRuns(3, actDownstream, canRetry)
+	offer(30, actDownstream, func(n listedNode) bool { return n.needsRepair() && p.precedesRunningAddition(n.spec) })
+	offerInSomeRuns(2, actRerun, func(n listedNode) bool { return n.isFinished() && p.wasActive(n.number) })
+	offerInSomeRuns(4, actDismiss, func(n listedNode) bool { return n.needsRepair() && !n.spec.isBatch() })
+	offerInSomeRuns(2, actGiveUp, func(n listedNode) bool { return n.spec.hold && n.outcome() == heddle.Failed })
+	if p.isPaused {
+		offer(6, actResume, isOpenRun)
+	} else {
+		offerInSomeRuns(2, actPause, isOpenRun)
+	}
+	if len(moves) == 0 {
+		return move{action: pick(p.dice, actRerun, actCancel)}
+	}
+	m := pick(p.dice, moves...)
+	if m.action == actReturn {
+		m.endings = p.drawEndings(m.target)
+	}
+	return m
+}
+
+// drawEndings lets the handler of one node return, and sometimes all others at the same time.
+func (p *player) drawEndings(node int) map[int]eventType {
+	endings, all := map[int]eventType{}, p.chance(25)
+	for _, n := range p.nodes.filter(hasHandler) {
+		switch {
+		case n.number != node && !all:
+		case n.spec.typ == typeJob && p.uses("backoff", 20):
+			endings[n.number] = backedOff
+		case n.spec.typ == typeJob && p.uses("skip", 10):
+			endings[n.number] = skipped
+		case n.spec.addMode == addWithThen:
+			endings[n.number] = pick(p.dice, succeeded, succeeded, succeeded, failed)
+		default:
+			endings[n.number] = pick(p.dice, succeeded, failed)
+		}
+	}
+	return endings
+}
+
+func (p *player) wasActive(node int) bool {
+	return slices.ContainsFunc(p.steps, func(s step) bool { return s.after[node].isActive() })
+}
+
+// hasUnfinishedBranch reports whether a failure in a node has a continuation that has failed too, or is between attempts.
+func (p *player) hasUnfinishedBranch(s *spec) bool {
+	hasFailed := func(e edge) bool { return s.contains(e.parent) && p.nodes[p.nodes.numberOf(e.parent)].needsRepair() }
+	return slices.ContainsFunc(p.nodes.sorted(), func(n listedNode) bool {
+		return (n.outcome() == heddle.Failed || n.isPostponed()) && slices.ContainsFunc(n.spec.edges, hasFailed)
+	})
+}
+
+// precedesRunningAddition reports whether a downstream retry of a node would replace a running job.
+func (p *player) precedesRunningAddition(parent *spec) bool {
+	return slices.ContainsFunc(p.nodes.filter(hasHandler), func(n listedNode) bool {
+		adder := p.nodes[n.adder]
+		return !n.isReplaced && adder.isFinished() &&
+			slices.ContainsFunc(slices.Concat(adder.spec.edges, n.spec.batch.edges), func(e edge) bool { return e.parent.contains(parent) })
+	})
+}
+
+// recoveryMove returns a move that lets the run continue after the outage, unless only a retry can.
+func (p *player) recoveryMove() (m move, found bool) {
+	if p.isPaused && !p.nodes[rootNumber].isFinished() {
+		return move{action: actResume}, true
+	}
+	if last := p.steps[len(p.steps)-1]; last.action == actCancel && p.nodes[last.target].spec.typ == typeSleep {
+		return move{action: actDismiss, target: last.target}, true
+	}
+	endings := map[int]eventType{}
+	for _, n := range p.nodes.sorted() {
+		switch {
+		case hasHandler(n):
+			endings[n.number] = succeeded
+		case canRunNow(n):
+			return move{action: actRunNow, target: n.number}, true
+		case awaitsSignal(n):
+			return move{action: actSignal, target: n.number}, true
+		case n.spec.typ == typeSleep && n.isActive(): // no command shortens a sleep, so it is cancelled and dismissed
+			return move{action: actCancel, target: n.number}, true
+		}
+	}
+	return move{action: actReturn, endings: endings}, len(endings) > 0
+}

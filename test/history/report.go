@@ -1,0 +1,59 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// verdict is the result of one run.
+type verdict struct {
+	*history
+	violations []violation
+	// err says why the run was not checked to its end.
+	err error
+}
+
+// summarize counts the runs, their moves, and the runs that violate each guarantee.
+func summarize(verdicts []verdict) string {
+	var moves, violating, incomplete int
+	seeds := map[guarantee][]uint64{}
+	for _, v := range verdicts {
+		moves += len(v.steps)
+		violating += min(len(v.violations), 1)
+		if v.err != nil {
+			incomplete++
+		}
+		for _, found := range v.violations {
+			seeds[found.guarantee] = slices.Compact(append(seeds[found.guarantee], v.seed))
+		}
+	}
+	text := fmt.Sprintf("%d runs with %d moves: %d violate a guarantee, %d are incomplete", len(verdicts), moves, violating, incomplete)
+	for _, g := range slices.Sorted(maps.Keys(seeds)) {
+		text += fmt.Sprintf("\nguarantee %v: %d runs, such as the seeds %v", g, len(seeds[g]), seeds[g][:min(len(seeds[g]), 8)])
+	}
+	return text
+}
+
+// describeViolations returns the shortest violating histories, at most perGuarantee for each guarantee.
+func describeViolations(verdicts []verdict, perGuarantee int) (texts []string) {
+	verdicts = slices.DeleteFunc(slices.Clone(verdicts), func(v verdict) bool { return len(v.violations) == 0 })
+	length := func(v verdict) int { return len(v.byName) + v.violations[0].step }
+	slices.SortStableFunc(verdicts, func(a, b verdict) int { return cmp.Compare(length(a), length(b)) })
+	shown := map[guarantee]int{}
+	for _, v := range verdicts {
+		first := v.violations[0]
+		shown[first.guarantee]++
+		if shown[first.guarantee] > perGuarantee {
+			continue
+		}
+		var out strings.Builder
+		for _, found := range v.violations {
+			fmt.Fprintf(&out, "seed %d violates guarantee %v: %s\n", v.seed, found.guarantee, found.text)
+		}
+		texts = append(texts, out.String()+v.describe(first.step))
+	}
+	return texts
+}
