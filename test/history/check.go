@@ -43,6 +43,8 @@ type node struct {
 	outer, adder *node
 	inner        []*node
 	parents      []*node // in the order of the edges
+	// isCleanup is set for cleanup nodes, and for the jobs that they add unless they were cancelled themselves.
+	isCleanup bool
 	// before and after are its entries in the listings around the current step.
 	before, after listedNode
 
@@ -79,9 +81,6 @@ func (n *node) isDone() bool { return n.ending == succeeded || n.ending == skipp
 func (n *node) contains(other *node) bool {
 	return other != nil && (other == n || n.contains(other.outer))
 }
-
-// isCleanup reports whether the node is a cleanup node, or was added by one.
-func (n *node) isCleanup() bool { return n.cleanup || n.adder != nil && n.adder.isCleanup() }
 
 func (n *node) hasChanged() bool {
 	return n.before.state != n.after.state || !n.before.finishedAt.Equal(n.after.finishedAt)
@@ -137,7 +136,7 @@ func (c *checker) readListing() {
 	for _, listed := range c.after.sorted() {
 		n := c.byNumber[listed.number]
 		if n == nil {
-			n = &node{spec: listed.spec, number: listed.number}
+			n = &node{spec: listed.spec, number: listed.number, isCleanup: listed.spec.cleanup}
 			c.byNumber[n.number] = n
 			c.nodes = append(c.nodes, n)
 		}
@@ -152,6 +151,7 @@ func (c *checker) readListing() {
 		if n.after.adder != 0 {
 			n.adder = c.byNumber[n.after.adder]
 			n.isReplaced = n.adder.isReplaced
+			n.isCleanup = n.adder.isCleanup && !n.adder.before.isStopping
 			n.mayBeCancelled = n.isUnderCancel()
 		}
 	}

@@ -57,7 +57,7 @@ func (c *checker) readCancel(n *node, isCertain bool) {
 		c.report(guaranteeCancel, n, "is %s after a cancel", n.after.state)
 	}
 	for _, member := range n.inner {
-		if !member.isCleanup() {
+		if !member.isCleanup {
 			c.readCancel(member, isCertain)
 		} else if !n.before.isRunning() {
 			c.readCancel(member, false)
@@ -67,7 +67,7 @@ func (c *checker) readCancel(n *node, isCertain bool) {
 
 // isUnderCancel reports whether a batch around the node is cancelled, and does not spare it as cleanup.
 func (n *node) isUnderCancel() bool {
-	if n.outer == nil || n.isCleanup() && !n.outer.releasedAt.IsZero() {
+	if n.outer == nil || n.isCleanup && !n.outer.releasedAt.IsZero() {
 		return false
 	}
 	return n.outer.mayBeCancelled || n.outer.isUnderCancel()
@@ -124,7 +124,7 @@ func (c *checker) checkRefusal(target *node) {
 	if target.outer.isWithin(func(b *node) bool { return isObsoleteBatch(b) || b.before.isStopped && b.releasedAt.IsZero() }) {
 		return
 	}
-	if target.isCleanup() {
+	if target.isCleanup {
 		c.report(guaranteeCleanup, target, "cannot be repaired alone")
 	} else {
 		c.report(guaranteeNoLostWork, target, "cannot be repaired")

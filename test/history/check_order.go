@@ -33,7 +33,7 @@ func (c *checker) checkOrder() {
 			if !m.mayBegin {
 				c.reportEarlyBegin(n, m)
 			}
-			isCleanup = isCleanup || m.isCleanup()
+			isCleanup = isCleanup || m.isCleanup
 		}
 	}
 	for _, n := range c.nodes {

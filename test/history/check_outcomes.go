@@ -63,7 +63,7 @@ func (c *checker) checkStop(n *node) {
 	broken := guaranteeNoLostWork
 	for member := n; member.outer != nil; member = member.outer {
 		switch {
-		case member.isCleanup():
+		case member.isCleanup:
 			broken = guaranteeCleanup
 		case !member.outer.failFast || !member.outer.exceedsTolerance(heddle.Failed):
 		case member.isFailureBranch():

@@ -58,7 +58,7 @@ func (c *checker) needsOnlySlot(n *node) bool {
 	if !n.isSatisfied(afterStep) {
 		return false
 	}
-	if !n.isCleanup() && !n.wasSatisfied {
+	if !n.isCleanup && !n.wasSatisfied {
 		return true // an ordinary continuation follows only its edges
 	}
 	behindUnfinished := c.downstreamOf(func(m *node) bool { return !m.after.isFinished() })

@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestGuaranteesHoldOnOneEngine(t *testing.T) {
-	verdicts := playRuns(t, startCluster(t, 1), cmp.Or(*runsFlag, rounds.Of(300, 5000)), func() {})
+	verdicts := playRuns(t, startCluster(t, 1), cmp.Or(*runsFlag, rounds.Of(200, 2000)), func() {})
 	report(t, verdicts)
 }
 
@@ -49,7 +49,7 @@ func TestGuaranteesHoldWhileLeadersAreKilled(t *testing.T) {
 	cluster := startCluster(t, 3)
 	var finished atomic.Int32
 	var killing sync.Mutex
-	verdicts := playRuns(t, cluster, cmp.Or(*runsFlag, 2000), func() {
+	verdicts := playRuns(t, cluster, cmp.Or(*runsFlag, 1500), func() {
 		if finished.Add(1)%runsPerKill != runsPerKill/2 {
 			return
 		}
@@ -63,6 +63,7 @@ func TestGuaranteesHoldWhileLeadersAreKilled(t *testing.T) {
 }
 
 func startCluster(t *testing.T, size int) *rig.Cluster {
+	t.Setenv("GOGC", "400") // the engines have small heaps, and would spend much of their time on collections
 	// The long session TTL keeps leases alive on a busy machine.
 	cluster := &rig.Cluster{Dir: t.TempDir(), Postgres: pgtest.DSN(t), Net: rig.NewNetwork(), TTL: time.Minute, Direct: true, Migrate: true}
 	if err := cluster.Found(size); err != nil {

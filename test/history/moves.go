@@ -8,6 +8,8 @@ import (
 
 func hasHandler(n listedNode) bool { return n.spec.isWork() && n.isRunning() }
 
+func isStopping(n listedNode) bool { return n.isStopping }
+
 func canRunNow(n listedNode) bool { return n.spec.typ == typeJob && n.isPostponed() }
 
 func awaitsSignal(n listedNode) bool {
@@ -38,6 +40,7 @@ func (p *player) drawMove() move {
 	offer(4, actSignal, awaitsSignal)
 	offer(2, actReject, awaitsSignal)
 	offer(3, actRetry, canRetry)
+	offer(4, actRetry, func(n listedNode) bool { return n.number == rootNumber && len(p.nodes.filter(isStopping)) > 0 })
 	offer(8, actRetry, func(n listedNode) bool { return canRetry(n) && p.hasUnfinishedBranch(n.spec) })
 	offerInSomeRuns(1, actRetry, func(n listedNode) bool { return n.outcome() == heddle.Skipped && p.wasActive(n.number) })
 	offer(8, actRetry, func(n listedNode) bool { return n.spec.cleanup && n.outcome() == heddle.Failed })
@@ -47,6 +50,7 @@ func (p *player) drawMove() move {
 	offer(30, actDownstream, func(n listedNode) bool { return n.needsRepair() && p.precedesRunningAddition(n.spec) })
 	offerInSomeRuns(2, actRerun, func(n listedNode) bool { return n.isFinished() && p.wasActive(n.number) })
 	offerInSomeRuns(4, actDismiss, func(n listedNode) bool { return n.needsRepair() && !n.spec.isBatch() })
+	offer(6, actDismiss, func(n listedNode) bool { return n.needsRepair() && n.spec.isWork() && p.precedesDelay(n.spec) })
 	offerInSomeRuns(2, actGiveUp, func(n listedNode) bool { return n.spec.hold && n.outcome() == heddle.Failed })
 	if p.isPaused {
 		offer(6, actResume, isOpenRun)
@@ -91,6 +95,13 @@ func (p *player) hasUnfinishedBranch(s *spec) bool {
 	hasFailed := func(e edge) bool { return s.contains(e.parent) && p.nodes[p.nodes.numberOf(e.parent)].needsRepair() }
 	return slices.ContainsFunc(p.nodes.sorted(), func(n listedNode) bool {
 		return (n.outcome() == heddle.Failed || n.isPostponed()) && slices.ContainsFunc(n.spec.edges, hasFailed)
+	})
+}
+
+// precedesDelay reports whether a job with a Delay depends on a node.
+func (p *player) precedesDelay(parent *spec) bool {
+	return slices.ContainsFunc(p.nodes.sorted(), func(n listedNode) bool {
+		return n.spec.typ == typeJob && n.spec.timer > 0 && slices.ContainsFunc(n.spec.edges, func(e edge) bool { return e.parent == parent })
 	})
 }
 

@@ -89,7 +89,9 @@ func (p *player) readResults(ctx context.Context) error {
 func (p *player) playMove(ctx context.Context, m move) error {
 	s := step{move: m, began: time.Now()}
 	if err := p.send(ctx, m); errors.Is(err, heddle.ErrRefused) {
-		s.refusal = err
+		s.refusal, s.after = err, p.nodes // if the command had an effect anyway, the next listing shows it
+		p.steps = append(p.steps, s)
+		return nil
 	} else if err != nil {
 		return fmt.Errorf("%s %s: %w", m.action, p.nodes.label(m.target), err)
 	}
