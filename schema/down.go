@@ -208,6 +208,9 @@ var contents = map[string]string{
 	"workflows.details": "records of the producers of workflows", "addition_parts": "", "append_keys.is_part": "",
 	"run_waits":  "records of which run each wait node waited for, which are needed to retry those nodes",
 	"audit.args": "previous job arguments", "schedules.paused_by": "", "schedules.pause_note": "",
+
+	"finished_jobs.order_flags": "records of skipped obsolete jobs and of jobs that failure branches added; without its record, a skipped job cannot be retried",
+	"waiters":                   "", "jobs.order_flags": "", "batches.order_flags": "",
 }
 
 // columnsApart are columns that are counted beside their table when that is dropped.
@@ -307,6 +310,13 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 			UNION SELECT t.workflow_id FROM operation_turns t JOIN operations o ON o.id = t.operation_id WHERE o.finished_at IS NULL
 			UNION SELECT w.id FROM calls c JOIN workflows w ON w.id = c.workflow_id WHERE c.answer IS NOT NULL AND w.state <> 2`,
 		what: "workflows have large batches that are being updated, or are being repaired, which the earlier release cannot continue",
+		cure: "let them finish, or cancel them, while the engines are running",
+	},
+	58: {
+		// 7 stands for FlagAwaitsUpstream, FlagObsolete and FlagRetryOwed of package tables.
+		workflows: `SELECT workflow_id FROM jobs WHERE order_flags & 7 <> 0
+			UNION SELECT workflow_id FROM batches WHERE order_flags & 7 <> 0 AND state <> 2`,
+		what: "workflows have jobs that are waiting for upstream work or for a retry, or are being skipped, which the earlier release cannot continue",
 		cure: "let them finish, or cancel them, while the engines are running",
 	},
 	37: {

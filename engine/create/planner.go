@@ -85,11 +85,16 @@ func (p *Planner) PlanJob(number int32, n *model.NewNode, batch int32, inherited
 		}
 	}
 	if released {
-		row.State = tables.StateReleased
-		row.RunAt = max(row.RunAt, now+j.Delay.Microseconds())
-		row.DeadlineAt, row.ExpiresAt = Deadlines(row.RunAt, now, j.WaitTimeout, j.Deadline)
+		row.Release(j, p.Now)
 	}
 	return row, nil
+}
+
+// Release makes the row of a new job ready. The job's delay and time limits count from now.
+func (j *JobRow) Release(job *model.Job, now time.Time) {
+	j.State = tables.StateReleased
+	j.RunAt = max(j.RunAt, now.UnixMicro()+job.Delay.Microseconds())
+	j.DeadlineAt, j.ExpiresAt = Deadlines(j.RunAt, now.UnixMicro(), job.WaitTimeout, job.Deadline)
 }
 
 // checkJob checks the sizes and ranges of a job's values.

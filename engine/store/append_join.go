@@ -73,6 +73,9 @@ func (s *Store) joinPart(ctx context.Context, reign model.Reign, part *db.Additi
 			return model.Effects{}, err
 		}
 	}
+	for i := range g.events {
+		g.events[i].Adder = dag.ID(*part.ByNode)
+	}
 	if err := graphs.decideOne(ctx, tx, g.id, nil); err != nil {
 		return model.Effects{}, err
 	}

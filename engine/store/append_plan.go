@@ -250,10 +250,7 @@ func (a *addition) applyChange(writer *decisionWriter, g *graph, change *dag.Cha
 	if node.State != dag.Released {
 		return
 	}
-	now := a.now.UnixMicro()
-	row.State = tables.StateReleased
-	row.RunAt = max(row.RunAt, now+added.job.Delay.Microseconds())
-	row.DeadlineAt, row.ExpiresAt = create.Deadlines(row.RunAt, now, added.job.WaitTimeout, added.job.Deadline)
+	row.Release(added.job, a.now)
 	writer.effects.addReady(row.DispatchRow(g.id))
 }
 

@@ -170,6 +170,9 @@ func (cmd *lockedCommand) decideAndCommit(c *command) error {
 	if err := cmd.storeAnswers(); err != nil {
 		return err
 	}
+	if cmd.lone != nil && cmd.graph.owesRetry() { // only the end of a job in a graph goes through the rules
+		cmd.lone.queuePromotion(tx, c.id)
+	}
 	cmd.writer.queue(tx)
 	cmd.graph.queueWaitCleanup(tx)
 	if c.queueExtraWrites != nil {

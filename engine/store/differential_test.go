@@ -96,7 +96,14 @@ func sortEdges(g *dag.Graph) {
 // event draws one event and has both sides take it.
 func (tw *twin) event(intn func(int) int) {
 	node := dag.ID(intn(len(tw.sim.Nodes())))
-	switch intn(17) {
+	switch intn(19) {
+	case 17:
+		tw.command(dag.Event{Kind: dag.Retry}, func(ctx context.Context) error {
+			_, _, err := tw.s.Retry(ctx, tw.reign, tw.id, dag.Root, false, false, leasesOf(tw.leased()...))
+			return err
+		})
+	case 18:
+		tw.endTimer()
 	case 14, 15:
 		tw.command(dag.Event{Kind: dag.Rerun, Node: node}, func(ctx context.Context) error {
 			_, _, err := tw.s.Rerun(ctx, tw.reign, tw.id, []dag.ID{node}, nil, leasesOf(tw.leased()...))
@@ -124,7 +131,7 @@ func (tw *twin) event(intn func(int) int) {
 		})
 	case 8:
 		tw.command(dag.Event{Kind: dag.Dismiss, Node: node}, func(ctx context.Context) error {
-			_, err := tw.s.Dismiss(ctx, tw.reign, tw.id, node, []byte("1"))
+			_, err := tw.s.Dismiss(ctx, tw.reign, tw.id, node, []byte("1"), leasesOf(tw.leased()...)...)
 			return err
 		})
 	case 9:
@@ -161,6 +168,35 @@ func (tw *twin) event(intn func(int) int) {
 			tw.step(intn(2) == 0)
 		}
 	}
+}
+
+// endTimer ends a released wait through a flush, as the leader ends a sleep.
+func (tw *twin) endTimer() {
+	ready := tw.sim.Ready()
+	if i := slices.IndexFunc(ready, func(id dag.ID) bool { return tw.sim.Node(id).Wait }); i >= 0 {
+		event := dag.Event{Kind: dag.Report, Node: ready[i], Outcome: dag.Succeeded}
+		tw.command(event, func(ctx context.Context) error {
+			return (&storeEngine{ctx: ctx, s: tw.s, reign: tw.reign, id: tw.id}).report(event)
+		})
+	}
+}
+
+// compareBlockers returns an error unless the table waiters has exactly the waiters of a simulation.
+func compareBlockers(s *opened, id uid.Workflow, sim *dagtest.Sim) error {
+	var got, want []int32
+	for _, n := range sim.Nodes() {
+		if n.AwaitsUpstream {
+			want = append(want, int32(n.ID), int32(sim.Blocker(n.ID)))
+		}
+	}
+	const pairs = `SELECT array_agg(ARRAY[node, blocker] ORDER BY node) FROM waiters WHERE workflow_id = $1`
+	if err := s.mainPool.QueryRow(context.Background(), pairs, id).Scan(&got); err != nil {
+		return err
+	}
+	if !slices.Equal(got, want) {
+		return fmt.Errorf("the pairs of waiter and blocker are %v, want %v", got, want)
+	}
+	return nil
 }
 
 // appended draws a small graph for a batch, with parents that exist.
@@ -242,7 +278,7 @@ func (tw *twin) report(intn func(int) int) {
 		case what == 6:
 			f.Ending = model.EndCancelled
 			reports = append(reports, dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Cancelled})
-		case what == 7 && !returned:
+		case what == 7 && !returned && !n.Replaced:
 			returned = true
 			f.Ending = model.EndSucceeded
 			g := tw.appended(intn, n.Batch)
@@ -267,7 +303,7 @@ func (tw *twin) report(intn func(int) int) {
 			if what == 9 {
 				f.Ending = model.EndSnoozed
 			}
-			if n.Cancelled || n.Stopped {
+			if n.Cancelled || n.Stopped || n.Replaced {
 				reports = append(reports, dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Cancelled})
 			} else {
 				retried = append(retried, id)
@@ -480,6 +516,9 @@ func (tw *twin) compare(after string) {
 	}
 	if len(got) != len(want) {
 		tw.t.Fatalf("%d rows of %d nodes after %s", len(got), len(want), after)
+	}
+	if err := compareBlockers(tw.s, tw.id, tw.sim); err != nil {
+		tw.t.Fatalf("%v after %s; events %v", err, after, tw.log)
 	}
 	since := map[dag.ID]time.Time{}
 	rows, _ := tw.s.mainPool.Query(context.Background(), `SELECT node, created_at FROM cascades WHERE workflow_id = $1`, tw.id)

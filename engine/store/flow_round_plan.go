@@ -212,7 +212,8 @@ func (p *roundPlanner) end(node *dag.Node, action flow.Action) error {
 	if item.Ending != model.EndSucceeded && node.Begun {
 		p.writer.flows.marks.addEnded(p.graph.id, p.id, p.remains(node))
 	}
-	if p.graph.isTopLevelFlow(p.id) && !node.Cancelled {
+	runsAgain := node.RetryOwed && item.Ending != model.EndSucceeded
+	if p.graph.isTopLevelFlow(p.id) && !node.Cancelled && !runsAgain {
 		if err := p.planNextRun(action); err != nil {
 			return err
 		}

@@ -101,6 +101,9 @@ func (f *flush) readStoredJobs(ctx context.Context, tx *pipelinedTx, todo []int)
 	return jobs, tx.send(ctx)
 }
 
+// revertedCancel is how KeepEnds records the attempt of a cancelled job that a retry resets.
+const revertedCancel = model.Ending(10 + dag.Cancelled)
+
 // hasEndOf reports whether the end that an item reports is written already.
 func (j *storedJob) hasEndOf(item *model.Finish) bool {
 	if item.Ending == model.EndStored { // it is a write in the middle of a round, not an end
@@ -109,13 +112,16 @@ func (j *storedJob) hasEndOf(item *model.Finish) bool {
 	if item.WillRetry && j.attemptEnding == item.Ending {
 		return true
 	}
+	if j.attemptEnding == revertedCancel && item.Ending != model.EndSucceeded { // the job was owed a retry
+		return true
+	}
 	finished := &j.finished
 	if !finished.exists || finished.turn != item.Turn+1 {
 		return false
 	}
-	// After a request to cancel, any end but a success is stored as cancelled, or as skipped if the job is left out.
-	wasLeftOut := finished.outcome == dag.Skipped && finished.flags&tables.FlagLeftOut != 0
-	if (finished.outcome == dag.Cancelled || wasLeftOut) && item.Ending != model.EndSucceeded {
+	// After a request to cancel, any end but a success is stored as cancelled, or as skipped if the job is left out or replaced.
+	wasUnwanted := finished.outcome == dag.Skipped && finished.flags&(tables.FlagLeftOut|tables.FlagReplaced) != 0
+	if (finished.outcome == dag.Cancelled || wasUnwanted) && item.Ending != model.EndSucceeded {
 		return true
 	}
 	return !item.WillRetry && finished.outcome == outcomeOf(item.Ending)
@@ -126,12 +132,15 @@ func (j *storedJob) awaitsEndOf(item *model.Finish) bool {
 	return j.open.exists && j.open.turn == item.Turn && j.open.state == tables.StateReleased
 }
 
-// correct brings an item up to date with the row of its open job. A job that was asked to cancel, or that its batch
-// has stopped, gets no further attempt (T5). For a flow, flow.RoundEnd decides that.
+// correct brings an item up to date with the row of its open job. A job that was asked to cancel, was stopped or was
+// replaced gets no further attempt (T5). For a flow, flow.RoundEnd decides that. A replaced job adds no graph.
 func (j *storedJob) correct(item *model.Finish) {
 	item.Batch = j.open.batch
 	item.Flags = j.open.flags
-	if item.WillRetry && j.open.flags&(tables.FlagCancelled|tables.FlagStopped) != 0 && !isFlowItem(item) {
+	if j.open.flags&tables.FlagReplaced != 0 {
+		item.Then = nil
+	}
+	if item.WillRetry && j.open.flags&tables.FlagNoFurtherAttempt != 0 && !isFlowItem(item) {
 		item.Ending = model.EndCancelled
 		item.WillRetry = false
 	}

@@ -146,7 +146,7 @@ func (g *graph) isAsGranted(item *model.Finish) bool {
 	_, endedByOtherItem := g.reportedEnds[id]
 	isReleased := loaded && row.rowKind == kindOpenJob && row.before.State == dag.Released
 	isLoneNow := g.lone != nil
-	return isReleased && row.turn == item.Turn && !endedByOtherItem && isLoneNow == isOfLoneJob(item)
+	return isReleased && row.turn == item.Turn && !endedByOtherItem && isLoneNow == isOfLoneJob(item) && !row.before.Replaced
 }
 
 // planThen adds two events to g: the append of the returned graph, and the success of its job. An error is the item's own.

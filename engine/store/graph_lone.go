@@ -23,19 +23,15 @@ type promotedJob struct {
 func (g *graph) putLone(row db.LoneJobView) {
 	lone := &promotedJob{kind: row.Kind(), outcome: dag.Outcome(row.Outcome()), name: row.Name()}
 	flags := row.Flags()
-	job := dag.Node{ID: 1, Batch: dag.Root, State: dag.State(row.State()), Outcome: lone.outcome, Hi: -1}
-	applyRuleFlags(&job, flags)
-	job.Released = true
-	job.Life = row.Life()
-	if job.Parked { // its row is blocked, but to the rules it is released
-		job.State = dag.Released
-	}
 	if lone.kind == kindFinishedJob {
 		flags |= tables.FlagReleased
 	}
 	g.headers = row.Opts()
-	g.region.Put(job)
-	g.rows[1] = nodeRow{rowKind: lone.kind, flags: flags, turn: row.Turn(), attempt: row.Attempt(), priority: row.Priority(), opts: row.Opts(), before: job}
+	stored := storedNode{
+		id: 1, rowKind: lone.kind, state: row.State(), outcome: lone.outcome, flags: flags, life: row.Life(),
+		turn: row.Turn(), attempt: row.Attempt(), priority: row.Priority(), opts: row.Opts(),
+	}
+	g.put(stored.decode())
 	g.implyRoot(lone, flags)
 	g.lone = lone
 }

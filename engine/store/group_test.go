@@ -11,11 +11,9 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/campaign/leftout"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -216,14 +214,7 @@ func groupsOfEvents() map[string]groupCase {
 
 // No statement of a group may run once for each item.
 func TestGroupsShareTheirStatements(t *testing.T) {
-	s, err := openAt(t.Context(), pg.Config{DSN: enginetest.Database(t), BeforeConnect: func(_ context.Context, config *pgx.ConnConfig) error {
-		config.Tracer = statementTracer{}
-		return nil
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.Close)
+	s := openTracedStore(t)
 	reign := newReign(t, s)
 	for _, cases := range []map[string]groupCase{groupsOfRounds(), groupsOfJobs(), groupsOfEvents()} {
 		for name, c := range cases {

@@ -140,7 +140,7 @@ func (h *hop) expectedSuccesses(ends *finishParams) expectation {
 			return expectation{}
 		}
 		row := db.RecordOf(run, job.job.Node, job.batch, int16(job.outcome), job.flags,
-			db.NullIfZero(job.join), db.NullIfZero(job.life), db.NullIfZero(job.releasedBy), job.turn)
+			db.NullIfZero(job.join), db.NullIfZero(job.life), db.NullIfZero(job.releasedBy), job.turn, job.orderFlags, job.opts)
 		expected.rows = append(expected.rows, row)
 	}
 	return expected

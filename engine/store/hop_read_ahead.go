@@ -92,7 +92,7 @@ func (r *readAhead) foreseeEndIn(g *graph) {
 	}
 	r.foreseeSuccess(movedJob{
 		job: uid.Job{Workflow: g.id, Node: int32(released.ID)}, batch: int32(released.Batch), flags: flags, turn: row.turn,
-		join: released.Join, life: released.Life, releasedBy: int32(released.ReleasedBy),
+		join: released.Join, life: released.Life, releasedBy: int32(released.ReleasedBy), orderFlags: orderFlagsOf(released),
 	})
 }
 

@@ -23,7 +23,7 @@ func TestPlansBehindAnEmptyTable(t *testing.T) {
 	rounds.Long(t)
 	s := openStore(t)
 	emptied(t, s)
-	byKey := regexp.MustCompile(`Index Scan using jobs_pkey on jobs j .*\n\s+Index Cond: \(+(j\.)?workflow_id = `)
+	byKey := regexp.MustCompile(`Index Scan (Backward )?using jobs_pkey on jobs j .*\n\s+Index Cond: \(+(j\.)?workflow_id = `)
 	check := func(pool *pgxpool.Pool, sql string) {
 		plan := genericPlan(t, pool, sql)
 		if looked := len(byKey.FindAllString(plan, -1)); looked == 0 || looked != len(regexp.MustCompile(` on jobs j .*\n.*(Scan|Cond|Filter)`).FindAllString(plan, -1)) {
@@ -34,6 +34,7 @@ func TestPlansBehindAnEmptyTable(t *testing.T) {
 		db.FinishLoneSQL, db.FinishNodesSQL, db.RequeueJobsSQL, db.FindOpenSQL, db.EdgesOfEndsSQL, db.NodesByNumberSQL, db.MembersOfSQL,
 		db.ReleaseJobsSQL, db.SetJobsSQL, db.EndJobsSQL, db.RunJobsNowSQL,
 		db.StoreStepsSQL, db.FindStepsSQL, db.FindDoneSQL,
+		db.SetOrderFlagsSQL, db.StartDelaysSQL, string(db.ListStoppingQuery), string(db.ListUnfinishedQuery),
 	} {
 		check(s.urgentPool, sql)
 	}
@@ -55,7 +56,7 @@ func TestPlansBehindAnEmptyPartition(t *testing.T) {
 	byKey := regexp.MustCompile(`Index Cond: .*workflow_id = .*\((node|name) (=|>=) `)
 	for _, sql := range []string{
 		db.NodesByNumberSQL, db.MembersOfSQL, string(db.ReviveJobsQuery), db.SetFinishedSQL, db.KeepEndsSQL, db.FindFinishedSQL, db.PutResultsSQL,
-		string(db.TakenNamesQuery), db.SetResultsSQL, db.SetErrorsWithCodesSQL, string(db.LockFinishedLoneQuery),
+		string(db.TakenNamesQuery), db.SetResultsSQL, db.SetErrorsWithCodesSQL, string(db.LockFinishedLoneQuery), db.SetOrderFlagsSQL, db.StartDelaysSQL,
 	} {
 		for _, text := range []string{sql, tables.WithDayPartitions(sql, []uid.Workflow{id})} {
 			plan, _, _ := strings.Cut(genericPlan(t, s.urgentPool, text), "SubPlan") // that of TakenNames runs only beside replaced jobs

@@ -444,7 +444,7 @@ SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS du
        COALESCE((SELECT min(e.finished_at)
                    FROM (SELECT i.finished_at, i.error FROM attempts i WHERE j.attempt > 1 AND i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 30) e
                   WHERE translate(left(e.error, 200), '0123456789abcdef', '') = translate(left(a.error, 200), '0123456789abcdef', '')), a.finished_at)::timestamptz AS since
-  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
+  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) j
  CROSS JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
  WHERE (j.workflow_id, j.node) >= ($3, $5::int4)

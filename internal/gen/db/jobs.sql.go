@@ -309,7 +309,7 @@ SELECT (l.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, 
                unnest($4::int2[]) AS priority, unnest($5::timestamptz[]) AS run_at, unnest($6::uuid[]) AS id,
                unnest($7::int4[]) AS node, unnest($8::int4[]) AS lim) l
  CROSS JOIN LATERAL (
-       SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i
+       SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i
         WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority
           AND (i.run_at, i.workflow_id, i.node >> 6) >= (l.run_at, l.id, l.node >> 6)
           AND (i.run_at, i.workflow_id, i.node) > (l.run_at, l.id, l.node)
@@ -478,11 +478,11 @@ SELECT (l.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, 
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::int4[]) AS route, unnest($3::text[]) AS key,
                unnest($4::int2[]) AS priority, unnest($5::timestamptz[]) AS until, unnest($6::int4[]) AS lim) l
  CROSS JOIN LATERAL (
-       (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i
+       (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i
          WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at <= l.until
          ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST (l.lim) ROWS WITH TIES)
        UNION ALL
-       (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i
+       (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i
                         WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at > l.until
                         ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST 1 ROWS WITH TIES) later
          ORDER BY later.node LIMIT 1)) j
@@ -568,7 +568,7 @@ func (q *Queries) SweepReady(ctx context.Context, arg SweepReadyParams) ([]Sweep
 const walkRows = `-- name: WalkRows :many
 SELECT 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
        j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts
-  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i
+  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i
          WHERE i.state = 1
            AND (i.route, i.key, i.priority, i.run_at, i.workflow_id, i.node >> 6) >= ($1::int4, $2::text, $3::int2, $4::timestamptz, $5::uuid, $6::int4 >> 6)
            AND (i.route, i.key, i.priority, i.run_at, i.workflow_id, i.node) > ($1, $2, $3, $4, $5, $6)
@@ -658,7 +658,7 @@ func (q *Queries) WalkRows(ctx context.Context, arg WalkRowsParams) ([]WalkRowsR
 const walkStreams = `-- name: WalkStreams :many
 SELECT 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
        j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts
-  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i
+  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i
          WHERE i.state = 1 AND (i.route, i.key, i.priority) > ($1::int4, $2::text, $3::int2)
          ORDER BY i.route, i.key, i.priority, i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST ($4::int4) ROWS WITH TIES) j
  ORDER BY j.route, j.key, j.priority, j.run_at, j.workflow_id, j.node LIMIT $4

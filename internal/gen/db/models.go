@@ -111,6 +111,7 @@ type Batch struct {
 	Priority         int16
 	Name             *string
 	Details          []byte
+	OrderFlags       *int16
 }
 
 type Bearing struct {
@@ -208,6 +209,7 @@ type FinishedJob struct {
 	Error       *string
 	Entered     pgtype.Uint32
 	ErrorCodes  *string
+	OrderFlags  *int16
 }
 
 type Flow struct {
@@ -342,6 +344,7 @@ type Job struct {
 	StandFor     *int16
 	StandUndoing *bool
 	StandCall    *string
+	OrderFlags   *int16
 }
 
 type JobLog struct {
@@ -745,6 +748,12 @@ type UnreadFailure struct {
 	Run   uid.Workflow
 	Node  int32
 	Route int32
+}
+
+type Waiter struct {
+	WorkflowID uid.Workflow
+	Node       int32
+	Blocker    int32
 }
 
 type Workflow struct {

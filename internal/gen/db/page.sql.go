@@ -422,7 +422,7 @@ func (q *Queries) BatchesAround(ctx context.Context, arg BatchesAroundParams) ([
 }
 
 const batchesListBetween = `-- name: BatchesListBetween :many
-SELECT b.workflow_id, b.started_at, b.finished_at, b.node, b.parent, b.lo, b.hi, b.need, b.slack, b.join_k, b.released_by, b.flags, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.life, b.state, b.outcome, b.priority, b.name, b.details FROM batches b
+SELECT b.workflow_id, b.started_at, b.finished_at, b.node, b.parent, b.lo, b.hi, b.need, b.slack, b.join_k, b.released_by, b.flags, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.life, b.state, b.outcome, b.priority, b.name, b.details, b.order_flags FROM batches b
  WHERE (b.workflow_id, b.node) < ($1, $2::int4) AND (b.workflow_id, b.node) >= ($3, $4::int4)
    AND ($5::text = '' OR b.name = $5::text)
    AND (b.state = 0 AND $6::bool OR b.state = 1 AND $7::bool OR b.state = 2 AND b.outcome & $8::int4 <> 0)
@@ -486,6 +486,7 @@ func (q *Queries) BatchesListBetween(ctx context.Context, arg BatchesListBetween
 			&i.Priority,
 			&i.Name,
 			&i.Details,
+			&i.OrderFlags,
 		); err != nil {
 			return nil, err
 		}
@@ -1126,7 +1127,7 @@ func (q *Queries) MemberCounts(ctx context.Context, arg MemberCountsParams) ([]M
 }
 
 const nestedBatches = `-- name: NestedBatches :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches WHERE workflow_id = $1 AND node BETWEEN $2::int4 AND $3::int4 AND parent = $4::int4 ORDER BY node LIMIT $5
+SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details, order_flags FROM batches WHERE workflow_id = $1 AND node BETWEEN $2::int4 AND $3::int4 AND parent = $4::int4 ORDER BY node LIMIT $5
 `
 
 type NestedBatchesParams struct {
@@ -1178,6 +1179,7 @@ func (q *Queries) NestedBatches(ctx context.Context, arg NestedBatchesParams) ([
 			&i.Priority,
 			&i.Name,
 			&i.Details,
+			&i.OrderFlags,
 		); err != nil {
 			return nil, err
 		}
@@ -1605,9 +1607,9 @@ func (q *Queries) RunTimesOfCards(ctx context.Context, arg RunTimesOfCardsParams
 }
 
 const runningBatches = `-- name: RunningBatches :many
-SELECT b.workflow_id, b.started_at, b.finished_at, b.node, b.parent, b.lo, b.hi, b.need, b.slack, b.join_k, b.released_by, b.flags, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.life, b.state, b.outcome, b.priority, b.name, b.details FROM (SELECT w.id FROM workflows w WHERE w.state = 1 AND w.id <= $1 AND w.id >= $2 ORDER BY w.id DESC) w
+SELECT b.workflow_id, b.started_at, b.finished_at, b.node, b.parent, b.lo, b.hi, b.need, b.slack, b.join_k, b.released_by, b.flags, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.life, b.state, b.outcome, b.priority, b.name, b.details, b.order_flags FROM (SELECT w.id FROM workflows w WHERE w.state = 1 AND w.id <= $1 AND w.id >= $2 ORDER BY w.id DESC) w
  CROSS JOIN LATERAL (
-    SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches i WHERE i.workflow_id = w.id AND i.state = 1 AND (i.workflow_id, i.node) < ($1, $3::int4)
+    SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details, order_flags FROM batches i WHERE i.workflow_id = w.id AND i.state = 1 AND (i.workflow_id, i.node) < ($1, $3::int4)
        AND ($4::text = '' OR i.name = $4::text) ORDER BY i.node DESC LIMIT $5::int4) b
  LIMIT $5::int4
 `
@@ -1663,6 +1665,7 @@ func (q *Queries) RunningBatches(ctx context.Context, arg RunningBatchesParams) 
 			&i.Priority,
 			&i.Name,
 			&i.Details,
+			&i.OrderFlags,
 		); err != nil {
 			return nil, err
 		}

@@ -8,4 +8,8 @@ const (
 	RenameReplacedSQL   = renameReplaced
 	SetAnswerSQL        = setAnswer
 	SetOptionsSQL       = setOptions
+	SetOrderFlagsSQL    = setOrderFlags
+	StartDelaysSQL      = startDelays
+	PutWaitersSQL       = putWaiters
+	DropWaitersSQL      = dropWaiters
 )

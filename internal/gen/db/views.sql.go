@@ -128,7 +128,7 @@ func (q *Queries) BatchSums(ctx context.Context, ids []uid.Workflow) ([]BatchSum
 }
 
 const batchesByNode = `-- name: BatchesByNode :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches WHERE workflow_id = $1 AND node = ANY($2::int4[]) ORDER BY node
+SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details, order_flags FROM batches WHERE workflow_id = $1 AND node = ANY($2::int4[]) ORDER BY node
 `
 
 type BatchesByNodeParams struct {
@@ -171,6 +171,7 @@ func (q *Queries) BatchesByNode(ctx context.Context, arg BatchesByNodeParams) ([
 			&i.Priority,
 			&i.Name,
 			&i.Details,
+			&i.OrderFlags,
 		); err != nil {
 			return nil, err
 		}
@@ -549,7 +550,7 @@ const finishedJobsBetween = `-- name: FinishedJobsBetween :many
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
        2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.error_codes, f.opts
-  FROM (SELECT workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority, attempt, max_attempts, key, name, worker, args, opts, result, error, entered, error_codes FROM finished_jobs i WHERE i.workflow_id <= $1 AND i.workflow_id >= $2 AND (i.workflow_id, i.node) < ($1, $3::int4)
+  FROM (SELECT workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority, attempt, max_attempts, key, name, worker, args, opts, result, error, entered, error_codes, order_flags FROM finished_jobs i WHERE i.workflow_id <= $1 AND i.workflow_id >= $2 AND (i.workflow_id, i.node) < ($1, $3::int4)
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) f
  WHERE (f.workflow_id, f.node) >= ($2, $5::int4)
    AND ($6::bool OR f.route = ANY($7::int4[])) AND ($8::bool OR COALESCE(f.batch, 0) = $9::int4)
@@ -702,7 +703,7 @@ func (q *Queries) FinishedJobsBound(ctx context.Context, arg FinishedJobsBoundPa
 }
 
 const getBatch = `-- name: GetBatch :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches WHERE workflow_id = $1 AND node = $2
+SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details, order_flags FROM batches WHERE workflow_id = $1 AND node = $2
 `
 
 type GetBatchParams struct {
@@ -745,6 +746,7 @@ func (q *Queries) GetBatch(ctx context.Context, arg GetBatchParams) ([]Batch, er
 			&i.Priority,
 			&i.Name,
 			&i.Details,
+			&i.OrderFlags,
 		); err != nil {
 			return nil, err
 		}
@@ -971,7 +973,7 @@ const jobsAgainBetween = `-- name: JobsAgainBetween :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
-  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
+  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) j
  WHERE (j.workflow_id, j.node) >= ($3, $5::int4)
    AND ($6::bool OR j.route = ANY($7::int4[])) AND ($8::bool OR COALESCE(j.batch, 0) = $9::int4)
@@ -1247,7 +1249,7 @@ func (q *Queries) LaterKeys(ctx context.Context, arg LaterKeysParams) ([]LaterKe
 }
 
 const listBatches = `-- name: ListBatches :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches WHERE workflow_id = $1 ORDER BY node LIMIT $2
+SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details, order_flags FROM batches WHERE workflow_id = $1 ORDER BY node LIMIT $2
 `
 
 type ListBatchesParams struct {
@@ -1290,6 +1292,7 @@ func (q *Queries) ListBatches(ctx context.Context, arg ListBatchesParams) ([]Bat
 			&i.Priority,
 			&i.Name,
 			&i.Details,
+			&i.OrderFlags,
 		); err != nil {
 			return nil, err
 		}
@@ -1425,7 +1428,7 @@ func (q *Queries) NamedWorkflowsBound(ctx context.Context, arg NamedWorkflowsBou
 }
 
 const nodeBatches = `-- name: NodeBatches :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details FROM batches b WHERE b.workflow_id = $1 AND b.node > $2::int4 AND b.node <= $3::int4 AND ($4::int4 = -1 OR b.parent = $4::int4)
+SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details, order_flags FROM batches b WHERE b.workflow_id = $1 AND b.node > $2::int4 AND b.node <= $3::int4 AND ($4::int4 = -1 OR b.parent = $4::int4)
    AND (b.state = 0 AND $5::bool OR b.state = 1 AND $6::bool OR b.state = 2 AND b.outcome & $7::int4 <> 0)
  ORDER BY b.node LIMIT $8
 `
@@ -1486,6 +1489,7 @@ func (q *Queries) NodeBatches(ctx context.Context, arg NodeBatchesParams) ([]Bat
 			&i.Priority,
 			&i.Name,
 			&i.Details,
+			&i.OrderFlags,
 		); err != nil {
 			return nil, err
 		}
@@ -1753,7 +1757,7 @@ const openJobsBetween = `-- name: OpenJobsBetween :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
        j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
-  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call FROM jobs i WHERE (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
+  FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i WHERE (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) j
  WHERE (j.workflow_id, j.node) >= ($3, $5::int4)
    AND ($6::bool OR j.route = ANY($7::int4[])) AND ($8::bool OR COALESCE(j.batch, 0) = $9::int4)
@@ -2433,7 +2437,7 @@ SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.r
        2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node) u
- CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.started_at, i.finished_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.join_k, i.life, i.outcome, i.priority, i.attempt, i.max_attempts, i.key, i.name, i.worker, i.args, i.opts, i.result, i.error, i.entered, i.error_codes FROM finished_jobs i WHERE i.workflow_id = u.workflow_id AND i.node = u.node
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.run_at, i.started_at, i.finished_at, i.node, i.route, i.turn, i.batch, i.released_by, i.flags, i.join_k, i.life, i.outcome, i.priority, i.attempt, i.max_attempts, i.key, i.name, i.worker, i.args, i.opts, i.result, i.error, i.entered, i.error_codes, i.order_flags FROM finished_jobs i WHERE i.workflow_id = u.workflow_id AND i.node = u.node
                         AND i.workflow_id BETWEEN $3::uuid AND $4::uuid LIMIT 1) f
 `
 

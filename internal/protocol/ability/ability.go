@@ -44,9 +44,12 @@ const (
 	// Batches knows producers, fail-fast batches, concurrency, jobs that skip themselves, additions in parts,
 	// reruns, resets in steps, and the repairs of the batches of flows.
 	Batches = 11
+	// Order keeps jobs in order after a failure, a cancel or a repair: it starts waiters, skips obsolete nodes,
+	// and carries out owed retries.
+	Order = 12
 
 	// Now is the level of this build.
-	Now = Batches
+	Now = Order
 )
 
 // Feature is the name under which a member announces its level among its features.

@@ -83,7 +83,8 @@ all_batches AS (
 )`
 
 // edgesIn counts the edges into each node: all, fired, dead. An edge whose
-// parent holds on failure (flag 4) stays open. A parked flow (flag 8192) does not wait for edges.
+// parent holds on failure (flag 4) stays open. A parked flow (flag 8192) does not wait for edges,
+// nor does a queued job (262144) or batch (2097152).
 const edgesIn = settledFlows + `,
 ends AS (
     SELECT j.workflow_id, j.node, j.outcome, coalesce(j.flags, 0) AS flags FROM finished_jobs j JOIN flows f ON f.id = j.workflow_id
@@ -99,10 +100,10 @@ edges_in AS (
 ),
 blocked AS (
     SELECT j.workflow_id, j.node, coalesce(j.batch, 0) AS batch, coalesce(j.need, 0) AS need, coalesce(j.slack, 0) AS slack, j.join_k
-      FROM jobs j JOIN flows f ON f.id = j.workflow_id WHERE j.state = 0 AND coalesce(j.flags, 0) & 8192 = 0
+      FROM jobs j JOIN flows f ON f.id = j.workflow_id WHERE j.state = 0 AND coalesce(j.flags, 0) & (8192 | 262144) = 0
     UNION ALL
     SELECT b.workflow_id, b.node, b.parent, b.need, b.slack, b.join_k
-      FROM batches b JOIN flows f ON f.id = b.workflow_id WHERE b.state = 0
+      FROM batches b JOIN flows f ON f.id = b.workflow_id WHERE b.state = 0 AND b.flags & 2097152 = 0
 )`
 
 var tableRules = []tableRule{
@@ -125,6 +126,13 @@ WITH ` + edgesIn + `, all_batches AS (
 SELECT b.workflow_id, b.node, format('is blocked, and nothing holds it: need %s, its batch %s has started', b.need, b.batch)
   FROM blocked b JOIN all_batches a ON a.workflow_id = b.workflow_id AND a.node = b.batch
  WHERE b.need <= 0 AND a.state = 1`},
+	{"I13", Tables, false, `
+WITH open AS (
+    SELECT workflow_id, node, order_flags FROM jobs UNION ALL SELECT workflow_id, node, order_flags FROM batches WHERE state <> 2
+)
+SELECT workflow_id, node, 'is marked as a waiter without a blocker, or has a blocker without that mark'
+  FROM waiters w FULL JOIN (SELECT * FROM open WHERE order_flags & 1 <> 0) marked USING (workflow_id, node)
+ WHERE (w.blocker IS NULL OR marked.order_flags IS NULL) AND $1::bool IS NOT NULL`},
 	{"I3", Tables, false, `
 WITH ` + allBatches + `,
 members AS (

@@ -84,6 +84,7 @@ func TestCheckBites(t *testing.T) {
 			SELECT workflow_id, 4, 0, 's', '', parent, '', '', nullif(parent, 1) FROM edges WHERE parent < 3 ORDER BY parent`, Running},
 		"mail miscounted": {"flows", "/4", `INSERT INTO mailboxes (workflow_id, node, signal, messages, bytes, starts, oldest)
 			SELECT workflow_id, 4, 's', 1, 0, 0, 1 FROM edges LIMIT 1`, Running},
+		"no blocker":      {"I13", "/4", `UPDATE jobs SET order_flags = 1 WHERE node = 4`, Running},
 		"a job left":      {"I12", "/4", `SELECT`, Ended},
 		"a batch left":    {"I12", "/5", `SELECT`, Ended},
 		"a workflow left": {"I12", "/0", `SELECT`, Ended},

@@ -1,0 +1,262 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/dag/dagtest"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/pg"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/schema"
+)
+
+// withTimes gives the job named r a delay of 72 hours, a wait timeout of one hour and a deadline of two.
+func withTimes(t *testing.T) func(*model.NewNode) {
+	const delay, waitTimeout, deadline = 72 * time.Hour, time.Hour, 2 * time.Hour
+	opts, err := proto.Marshal(&heddlev1.JobOptions{Delay: durationpb.New(delay), WaitTimeout: durationpb.New(waitTimeout), Deadline: durationpb.New(deadline)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func(n *model.NewNode) {
+		if n.Name == "r" {
+			n.Job.Delay, n.Job.WaitTimeout, n.Job.Deadline, n.Job.Opts = delay, waitTimeout, deadline, opts
+		}
+	}
+}
+
+// checkTimes checks that the job named r is ready, is due in so many hours, and has the limits of withTimes from then on.
+func (e *storeEngine) checkTimes(t *testing.T, dueInHours int) {
+	t.Helper()
+	var got []int
+	err := e.s.mainPool.QueryRow(t.Context(), `
+		SELECT ARRAY(SELECT round(extract(epoch FROM unnest(ARRAY[run_at, expires_at, deadline_at]) - now()) / 3600)::int)
+		  FROM jobs WHERE workflow_id = $1 AND name = 'r' AND state = 1`, e.id).Scan(&got)
+	if want := []int{dueInHours, dueInHours + 1, dueInHours + 2}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("the job is due, expires and is overdue in %v hours, want %v: %v", got, want, err)
+	}
+}
+
+// Each way in which a job of a graph becomes ready applies the same delay and time limits.
+func TestEveryReleaseAppliesTheSameTimes(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct {
+		name, graph, events string
+		dueInHours          int
+	}{
+		{"submitted", "a r", "", 72},
+		{"appended", "a b", "a+ +wf{r<a}", 72},
+		{"released by its parent", "a r<a", "a+", 72},
+		{"released by its batch", "a B(r)<a", "a+", 72},
+		{"admitted", "B@1(a r)", "a+", 72},
+		{"released by a dismissal", "a r<a", "a- d:a", 72},
+		{"released by a retry after a cancel", "a r<a", "a> c:wf a+ r:wf", 72},
+		{"resumed after a stop", "B&(a r<a b)", "a> b- a+ r:b", 72},
+		{"released by a retried parent", "a r<a", "a- r:a a+", 72},
+		{"a cleanup that has waited", "a b<a r!<b:a", "a> c:wf a+", 72},
+		{"cancelled during its delay", "a r<a", "a+ c:r r:r", 72},
+		{"held back during its delay", "a r<a:x", "a- r:a a+", 72},
+		{"restarted downstream", "a r<a:x", "a- r+ R:a a+", 72},
+		{"cancelled during its second delay", "a r<a:x", "a- r+ R:a a+ c:r r:r", 72},
+		{"retried", "a r<a", "a+ r- r:r", 0},
+		{"retried with its parent", "a r<a:x", "a- r- r:wf a+", 0},
+		{"retried behind another member", "B@1(r a)", "r- r:r a+", 0},
+		{"retried while it was stopping", "a r<a", "a+ r> c:wf r:wf r-", 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			e := &storeEngine{ctx: t.Context(), s: s, reign: reign, withOptions: withTimes(t)}
+			e.play(t, dagtest.Case{Graph: c.graph, Events: c.events, Expect: "r=R"})
+			e.checkTimes(t, c.dueInHours)
+		})
+	}
+	t.Run("released and cancelled by one command", func(t *testing.T) {
+		e := &storeEngine{ctx: t.Context(), s: s, reign: reign, withOptions: withTimes(t)}
+		e.play(t, dagtest.Case{Graph: "a r<a", Events: "a> c:wf a+", Expect: "r=C"})
+		if _, _, err := s.RetryExcept(t.Context(), reign, e.id, dag.Root, []dag.ID{2}, nil); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := e.Apply(dag.Event{Kind: dag.Retry, Node: 2}); err != nil {
+			t.Fatal(err)
+		}
+		e.checkTimes(t, 72)
+	})
+}
+
+// However a wait ends, it frees no place, because it has taken none.
+func TestWaitsDoNotRaiseConcurrency(t *testing.T) {
+	s := openStore(t)
+	e := &storeEngine{ctx: t.Context(), s: s, reign: newReign(t, s)}
+	for _, events := range []string{"z+", "z-", "c:z", "z- d:z", "z- r:z z+"} {
+		e.play(t, dagtest.Case{Graph: "B@1(z? a<z:a b<z:a)", Events: events, Expect: "a=R,b=Q"})
+	}
+}
+
+// openTracedStore opens a store whose statements go to statementTracer.
+func openTracedStore(t *testing.T) *opened {
+	t.Helper()
+	s, err := openAt(t.Context(), pg.Config{DSN: enginetest.Database(t), BeforeConnect: func(_ context.Context, config *pgx.ConnConfig) error {
+		config.Tracer = statementTracer{}
+		return nil
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Close)
+	return s
+}
+
+func statementsOfCase(t *testing.T, s *opened, reign model.Reign, c dagtest.Case) (statements []string) {
+	t.Helper()
+	e := &storeEngine{ctx: context.WithValue(t.Context(), statementTracer{}, &statements), s: s, reign: reign}
+	e.play(t, c)
+	return statements
+}
+
+func TestOrderCostsASuccessfulRunNoStatement(t *testing.T) {
+	s := openTracedStore(t)
+	reign := newReign(t, s)
+	c := dagtest.Case{
+		Graph: "a B&@1(m I(n o<n c!<o:a))<a z?<B r<z,a u!<r:a", Events: "a+ +B{p} m+ n+ o+ c+ p+ z+ r+ u+", Expect: "wf=S",
+	}
+	statementsOfCase(t, s, reign, c) // this creates the routes
+	ordered := statementsOfCase(t, s, reign, c)
+	s.config.Level = func() ability.Level { return ability.Order - 1 }
+	if unordered := statementsOfCase(t, s, reign, c); !slices.Equal(ordered, unordered) {
+		t.Errorf("the run takes the statements\n%v\nbut without the rules of order\n%v", ordered, unordered)
+	}
+}
+
+func TestLongChainsAreNotLoadedLevelByLevel(t *testing.T) {
+	s := openTracedStore(t)
+	reign := newReign(t, s)
+	const length, maxStatements = 1000, 200
+	for name, link := range map[string]string{"jobs": " n%d<n%d", "batches": " n%[1]d(m%[1]d)<n%d"} {
+		var chain strings.Builder
+		for i := range length {
+			fmt.Fprintf(&chain, link, i+1, i)
+		}
+		c := dagtest.Case{Graph: fmt.Sprintf("u!<n%d:a n0%s", length, &chain), Events: "n0> c:wf [u=Q] n0+", Expect: "u=R"}
+		statements := len(statementsOfCase(t, s, reign, c))
+		t.Logf("a cleanup behind %d %s takes %d statements", length, name, statements)
+		if statements > maxStatements {
+			t.Errorf("want at most %d", maxStatements)
+		}
+	}
+}
+
+// An engine of release 0.7.0 would never start a waiter, so the old rules apply while one may lead.
+func TestOldRulesApplyBelowTheLevel(t *testing.T) {
+	s := openStore(t)
+	s.config.Level = func() ability.Level { return ability.Order - 1 }
+	e := &storeEngine{ctx: t.Context(), s: s, reign: newReign(t, s)}
+	for _, c := range []dagtest.Case{
+		{Graph: "a r<a:x", Events: "a- r- r:wf", Expect: "r=R"},
+		{Graph: "a f<a:f", Events: "a- d:a", Expect: "f=R"},
+		{Graph: "a b<a u!<b:a", Events: "a> c:wf", Expect: "u=R"},
+		{Graph: "a b", Events: "a> c:wf r:wf a-", Expect: "a=C"},
+	} {
+		e.play(t, c)
+	}
+}
+
+func TestDowngradeIsRefusedWhileJobsDependOnTheOrder(t *testing.T) {
+	dsn := enginetest.Database(t)
+	s, err := openAt(t.Context(), pg.Config{DSN: dsn})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Close)
+	migrations, err := schema.Migrations()
+	if err != nil {
+		t.Fatal(err)
+	}
+	const lastMigrationOf070 = 57
+	e := &storeEngine{ctx: t.Context(), s: s, reign: newReign(t, s)}
+	for _, c := range []struct {
+		graph, events string
+		isRefused     bool
+	}{
+		{"a r<a:x", "a- r- r:wf", true},
+		{"a r<a:x", "a- r- r:wf a+", false},
+		{"a B(m)<a:x", "a- m- r:wf", true},
+		{"a b", "a> c:wf r:wf", true},
+		{"a b", "a> c:wf r:wf a-", false},
+		{"a U(m c!)<a:f", "a- m- c- r:wf a+", true},
+		{"a U(m c!)<a:f b", "a- m- c- r:wf a+ c+", false},
+	} {
+		e.play(t, dagtest.Case{Graph: c.graph, Events: c.events, Expect: "wf=N"})
+		preview, err := schema.PreviewDown(t.Context(), dsn, "", len(migrations)-lastMigrationOf070)
+		if err != nil || strings.Contains(fmt.Sprint(preview.Forbidden), e.id.String()) != c.isRefused {
+			t.Errorf("%+v: the obstacle is %v: %v", c, preview.Forbidden, err)
+		}
+	}
+}
+
+func TestRetryOfAStoppingStandaloneJob(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	row := submitOne(t, s, lone("a")).Ready[0]
+	id := row.Job.Workflow
+	if _, err := s.Cancel(t.Context(), reign, id, dag.Root, false, leasesOf(1)); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := s.Retry(t.Context(), reign, id, dag.Root, false, false, leasesOf(1)); err != nil {
+		t.Fatal(err)
+	}
+	_, effects, err := s.Flush(t.Context(), reign, []model.Finish{finish(row, model.EndCancelled)})
+	if err != nil || len(effects.Ready) != 1 || len(effects.Ended) != 0 {
+		t.Fatalf("the job has not restarted: %+v, %v", effects, err)
+	}
+	_, effects, err = s.Flush(t.Context(), reign, []model.Finish{finish(effects.Ready[0], model.EndSucceeded)})
+	if err != nil || !slices.Equal(effects.Ended, []uid.Workflow{id}) {
+		t.Errorf("the run has not finished: %+v, %v", effects, err)
+	}
+}
+
+// A job has added another one, which is running when a retry with downstream restarts the first.
+func TestReplacedJobNeitherRestartsNorAdds(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	oneJob := func() *model.Chunk { return &model.Chunk{Nodes: []model.NewNode{job("added")}} }
+	for name, c := range map[string]struct {
+		report model.Finish
+		want   dag.Outcome
+	}{
+		"a retryable error":      {model.Finish{Ending: model.EndFailed, WillRetry: true}, dag.Skipped},
+		"a final error":          {model.Finish{Ending: model.EndFailed}, dag.Skipped},
+		"a success with a graph": {model.Finish{Ending: model.EndSucceeded, Then: oneJob()}, dag.Succeeded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := &storeEngine{ctx: t.Context(), s: s, reign: reign}
+			e.play(t, dagtest.Case{Graph: "a adder<a:x", Events: "a-", Expect: "adder=R"})
+			const adder, added = 2, 3
+			mustFlush(t, s, reign, model.Finish{Job: uid.Job{Workflow: e.id, Node: adder}, Ending: model.EndSucceeded, Then: oneJob()})
+			c.report.Job = uid.Job{Workflow: e.id, Node: added}
+			leases := Leases{{Job: c.report.Job}}
+			if _, _, err := s.Retry(t.Context(), reign, e.id, 1, true, false, leases); err != nil {
+				t.Fatal(err)
+			}
+			_, _, _, _, err := s.Append(t.Context(), AppendRequest{ID: e.id, Chunk: *oneJob(), Lease: &leases[0]})
+			if !strings.Contains(fmt.Sprint(err), "was replaced") {
+				t.Errorf("adding a job: %v", err)
+			}
+			mustFlush(t, s, reign, c.report)
+			if job, root := e.Node(added), e.Node(dag.Root); job.Outcome != c.want || !job.Replaced || root.Total != added {
+				t.Errorf("the run has %d jobs, and the replaced one is %+v", root.Total, job)
+			}
+		})
+	}
+}
