@@ -65,15 +65,17 @@ type node struct {
 
 // progress is what a retry keeps, and what a rerun or downstream retry discards.
 type progress struct {
-	// releasedAt is the beginning of the step in which the node was first seen to be released.
-	releasedAt time.Time
-	// wasSatisfied is set if the node's conditions were met in an earlier step.
-	wasSatisfied                        bool
+	// isReleased is set once the node has been seen to be active.
+	isReleased bool
+	// satisfiedAt is the beginning of the first step, before the current one, in which the node's conditions were met.
+	satisfiedAt                         time.Time
 	hasStarted, hasRunStep, isDelayOver bool
 	// ending is how its handler last returned, or what a command put in its place.
 	ending eventType
 	result int
 }
+
+func (n *node) wasSatisfied() bool { return !n.satisfiedAt.IsZero() }
 
 func (n *node) isDone() bool { return n.ending == succeeded || n.ending == skipped }
 

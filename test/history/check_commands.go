@@ -67,7 +67,7 @@ func (c *checker) readCancel(n *node, isCertain bool) {
 
 // isUnderCancel reports whether a batch around the node is cancelled, and does not spare it as cleanup.
 func (n *node) isUnderCancel() bool {
-	if n.outer == nil || n.isCleanup && !n.outer.releasedAt.IsZero() {
+	if n.outer == nil || n.isCleanup && n.outer.isReleased {
 		return false
 	}
 	return n.outer.mayBeCancelled || n.outer.isUnderCancel()
@@ -100,7 +100,7 @@ func (c *checker) readRestart(reached map[*node]bool) {
 				c.report(guaranteeNoLostWork, n, "is not repeated")
 			}
 		default:
-			if c.action == actRerun || !n.releasedAt.IsZero() || n.wasReopened() {
+			if c.action == actRerun || n.isReleased || n.wasReopened() {
 				n.liftCancel()
 			}
 			// A Delay that has elapsed is owed again only if a dependency finishes again.
@@ -121,7 +121,7 @@ func (c *checker) checkRefusal(target *node) {
 	if c.action != actRetry && c.action != actDismiss || !target.isWork() || !isRepairable || target.isUnderCancel() {
 		return
 	}
-	if target.outer.isWithin(func(b *node) bool { return isObsoleteBatch(b) || b.before.isStopped && b.releasedAt.IsZero() }) {
+	if target.outer.isWithin(func(b *node) bool { return isObsoleteBatch(b) || b.before.isStopped && !b.isReleased }) {
 		return
 	}
 	if target.isCleanup {

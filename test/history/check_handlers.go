@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -55,20 +56,21 @@ func (c *checker) checkStart(n *node, e event) {
 		c.report(guaranteeCancel, n, "starts although it was cancelled")
 	case c.isPaused:
 		c.report(guaranteeCancel, n, "starts although the run is paused")
-	case !n.isDelayOver && n.isEarly(e.at):
+	case !n.isDelayOver && c.isEarly(n, e.at):
 		c.report(guaranteeTimers, n, "starts before its Delay has elapsed")
 	}
 }
 
 // isEarly reports whether the node's timer cannot have elapsed, according to both the monotonic clock and the wall clock.
-func (n *node) isEarly(at time.Time) bool {
-	return n.timer > 0 && max(at.Sub(n.releasedAt), at.Round(0).Sub(n.releasedAt)) < n.timer-clockTolerance
+func (c *checker) isEarly(n *node, at time.Time) bool {
+	since := cmp.Or(n.satisfiedAt, c.began)
+	return n.timer > 0 && max(at.Sub(since), at.Round(0).Sub(since)) < n.timer-clockTolerance
 }
 
 func (c *checker) checkTimer(n *node) {
 	if c.hasJustElapsed(n) {
 		n.ending = succeeded
-		if n.isEarly(c.settled) {
+		if c.isEarly(n, c.settled) {
 			c.report(guaranteeTimers, n, "finishes early")
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func (c *checker) checkOrder() {
 	for _, n := range c.nodes {
 		if c.mustWaitAgain(n) {
-			n.mayBegin, n.isRetried = false, !n.releasedAt.IsZero()
+			n.mayBegin, n.isRetried = false, n.isReleased
 		}
 		if !n.mayBegin {
 			n.mayBegin = c.isNamedThoughObsolete(n) || n.isSatisfied(afterStep) && c.blockerOf(n) == nil
@@ -23,9 +23,7 @@ func (c *checker) checkOrder() {
 		}
 		isCleanup := false
 		for m := n; m != nil; m = m.outer {
-			if m.releasedAt.IsZero() {
-				m.releasedAt = c.began
-			}
+			m.isReleased = true
 			// The cleanup members of a half-done batch run although the batch is obsolete.
 			if isCleanup && isObsoleteBatch(m) && m.isRetried {
 				m.mayBegin = true
@@ -37,9 +35,7 @@ func (c *checker) checkOrder() {
 		}
 	}
 	for _, n := range c.nodes {
-		if n.after.isRunning() && n.releasedAt.IsZero() {
-			n.releasedAt = c.began
-		}
+		n.isReleased = n.isReleased || n.after.isRunning()
 	}
 }
 
@@ -62,13 +58,16 @@ func (c *checker) mustWaitAgain(n *node) bool {
 		}
 		return false
 	}
-	return n.findUpstream((*node).wasReopened) != nil
+	if slices.ContainsFunc(n.parents, (*node).wasReopened) && !n.isSatisfied(afterStep) {
+		return true
+	}
+	return n.findUpstream(func(m *node) bool { return m.wasReopened() && !m.after.isFinished() }) != nil
 }
 
 // isNamedThoughObsolete reports whether the step's command asks for a node whose conditions had already ceased to hold.
 // Repairing a member names the batches around it.
 func (c *checker) isNamedThoughObsolete(n *node) bool {
-	return c.action.isRepair() && c.refusal == nil && n.contains(c.byNumber[c.target]) && n.isRuledOut(beforeStep) && n.wasSatisfied
+	return c.action.isRepair() && c.refusal == nil && n.contains(c.byNumber[c.target]) && n.isRuledOut(beforeStep) && n.wasSatisfied()
 }
 
 // blockerOf returns a job that a cleanup node or retried node has to wait for, or nil.
@@ -78,7 +77,16 @@ func (c *checker) blockerOf(n *node) *node {
 	}
 	// Nothing waits for the jobs behind a timer, and those may have started later in this step.
 	hasTimer := slices.ContainsFunc(c.nodes, c.hasJustElapsed)
-	return n.findUpstream(func(m *node) bool { return m.isWorking() && (!hasTimer || m.before.isActive()) })
+	isWorking := func(m *node) bool { return m.isWorking() && (!hasTimer || m.before.isActive()) }
+	blocker := n.findUpstream(isWorking)
+	// A cleanup node also waits for the jobs upstream of its batches, unless those jobs could need a batch's slot.
+	occupiesSlot := func(b *node) bool { return b.outer != nil && b.outer.concurrency > 0 }
+	if !n.isRetried && !n.outer.isWithin(occupiesSlot) {
+		for b := n.outer; b != nil && blocker == nil; b = b.outer {
+			blocker = b.findUpstream(isWorking)
+		}
+	}
+	return blocker
 }
 
 func (c *checker) hasJustElapsed(n *node) bool {

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"slices"
 
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -60,19 +61,19 @@ func (c *checker) mayHaveLostRace(n *node) bool {
 
 // checkStop checks a job that was cancelled without an operator. Only FailFast may do that.
 func (c *checker) checkStop(n *node) {
-	broken := guaranteeNoLostWork
+	var broken guarantee
 	for member := n; member.outer != nil; member = member.outer {
 		switch {
 		case member.isCleanup:
-			broken = guaranteeCleanup
+			broken = cmp.Or(broken, guaranteeCleanup)
 		case !member.outer.failFast || !member.outer.exceedsTolerance(heddle.Failed):
 		case member.isFailureBranch():
-			broken = guaranteeFailureBranch
+			broken = cmp.Or(broken, guaranteeFailureBranch)
 		default:
 			return
 		}
 	}
-	c.report(broken, n, "is cancelled, but no operator cancelled it and FailFast may not stop it")
+	c.report(cmp.Or(broken, guaranteeNoLostWork), n, "is cancelled, but no operator cancelled it and FailFast may not stop it")
 }
 
 // isFailureBranch reports whether a node can run only after the failure of a member of its batch that has failed or is running.

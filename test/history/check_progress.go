@@ -16,7 +16,9 @@ func (c *checker) checkProgress() {
 		}
 	}
 	for _, n := range c.nodes {
-		n.wasSatisfied = n.wasSatisfied || n.isSatisfied(afterStep)
+		if !n.wasSatisfied() && n.isSatisfied(afterStep) {
+			n.satisfiedAt = c.began
+		}
 	}
 	keepsRunOpen := func(n *node) bool {
 		return !n.isBatch() && n.after.isActive() || n.hold && !n.isGivenUp && n.after.outcome() == heddle.Failed
@@ -58,7 +60,7 @@ func (c *checker) needsOnlySlot(n *node) bool {
 	if !n.isSatisfied(afterStep) {
 		return false
 	}
-	if !n.isCleanup && !n.wasSatisfied {
+	if !n.isCleanup && !n.wasSatisfied() {
 		return true // an ordinary continuation follows only its edges
 	}
 	behindUnfinished := c.downstreamOf(func(m *node) bool { return !m.after.isFinished() })
