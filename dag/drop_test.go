@@ -9,7 +9,7 @@ import (
 )
 
 // Among random events, and with cascades: counters hold after a Drop, and a dropped node stays
-// skipped whatever is retried without Downstream.
+// skipped whatever is retried without Downstream. A running job is replaced, and cannot fail any more.
 func TestDrop(t *testing.T) { check(t, staysDropped) }
 
 func staysDropped(intn intn) error {
@@ -19,6 +19,7 @@ func staysDropped(intn intn) error {
 		return err
 	}
 	dropped := map[dag.ID]bool{}
+	replaced := map[dag.ID]bool{}
 	var log []string
 	for range 4 + intn(24) {
 		event, start := randomEvent(intn, sim)
@@ -40,11 +41,14 @@ func staysDropped(intn intn) error {
 		log = append(log, fmt.Sprintf("%+v", event))
 		for _, id := range event.Members {
 			n := sim.Node(id)
-			stays := n.IsBatch || n.Running || n.State == dag.Ended && n.Outcome == dag.Succeeded
+			isCancelled := false
 			for b := n.Batch; b != dag.NoBatch; b = sim.Node(b).Batch {
-				stays = stays || sim.Node(b).Cancelled
+				isCancelled = isCancelled || sim.Node(b).Cancelled
 			}
-			dropped[id] = dropped[id] || !stays
+			if !n.IsBatch && !isCancelled {
+				replaced[id] = true
+				dropped[id] = dropped[id] || !n.Running && n.Outcome != dag.Succeeded
+			}
 		}
 		if _, err := sim.Apply(event); err != nil && event.Kind == dag.Drop {
 			return err
@@ -58,11 +62,16 @@ func staysDropped(intn intn) error {
 		if err := sim.Check(); err != nil {
 			return fmt.Errorf("%w\n%v\n%+v", err, log, g)
 		}
+		for id := range replaced {
+			if n := sim.Node(id); !n.Replaced || !n.Running && n.Outcome&(dag.Succeeded|dag.Skipped) == 0 {
+				return fmt.Errorf("replaced, but %+v\n%v\n%+v", n, log, g)
+			}
+		}
 		for id, is := range dropped {
 			if n := sim.Node(id); is && (n.State != dag.Ended || n.Outcome != dag.Skipped) {
 				return fmt.Errorf("dropped, but %+v\n%v\n%+v", n, log, g)
 			}
 		}
 	}
-	return nil
+	return finishRun(intn, sim)
 }

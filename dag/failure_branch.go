@@ -81,7 +81,7 @@ func (d *decider) markAddedByHandler(batch, firstNew nodeIndex, e *Event) {
 	if !b.FailFast || b.NumFailed == 0 {
 		return // this saves a run without failures from loading edges
 	}
-	if adder, known := d.adderOf(e); !known || !d.isFailureBranch(adder, b.ID) {
+	if adder, known := d.adderOf(e); !known || d.nodes[adder].Batch != b.ID || !d.isFailureBranch(adder, b.ID) {
 		return
 	}
 	for node := firstNew; int(node) < len(d.nodes); node++ {

@@ -141,6 +141,37 @@ func flowsHold(intn intn) error {
 	return nil
 }
 
+// repairedFlowsHold is flowsHold for runs in which flows often wait, become obsolete or are replaced.
+func repairedFlowsHold(intn intn) error {
+	g := withFlowsIn(intn, dagtest.Shape{Nodes: 6, Edges: 10, FailFast: intn(2) == 0, Concurrency: intn(2) == 0})
+	for i := range g.Edges {
+		g.Edges[i].On = oneOf(intn, dag.Always, dag.NotSucceeded)
+	}
+	sim, err := dagtest.New(&g, int32(intn(2)))
+	var log []string
+	for moves := 10 + intn(90); moves > 0 && err == nil; moves-- {
+		e := dag.Event{Kind: dag.Retry}
+		switch job := sim.Node(dag.ID(1 + intn(len(g.Nodes)))); {
+		case intn(10) < 9:
+			err = flowMove(intn, sim, &log)
+			continue
+		case intn(5) == 4 && !job.IsBatch:
+			e = dag.Event{Kind: dag.Drop, Members: []dag.ID{job.ID}}
+		}
+		log = append(log, logged(e, 0))
+		if _, err = sim.Apply(e); err == nil || errors.Is(err, dag.ErrRefused) {
+			err = sim.Check()
+		}
+	}
+	if err == nil {
+		err = finishFlows(sim)
+	}
+	if err != nil {
+		return (&story{graph: &g, sim: sim, moves: log}).explain(err)
+	}
+	return nil
+}
+
 // flowMove makes one random move, and checks what it has done.
 func flowMove(intn intn, sim *dagtest.Sim, log *[]string) error {
 	if n := len(sim.Cascades()); n > 0 && intn(2) == 0 {
@@ -167,7 +198,8 @@ func flowMove(intn intn, sim *dagtest.Sim, log *[]string) error {
 		if old.Used && (!n.Used || old.State == dag.Ended && (n.Life != old.Life || n.Outcome != old.Outcome)) {
 			return fmt.Errorf("the used call %d was reset", n.ID)
 		}
-		if old.Call && old.State == dag.Ended && n.Life != old.Life && was[old.Batch].State != dag.Ended {
+		flowRestarts := e.Kind == dag.Report && e.Node == old.Batch && was[e.Node].RetryOwed // its report ends one life and begins the next
+		if old.Call && old.State == dag.Ended && n.Life != old.Life && was[old.Batch].State != dag.Ended && !flowRestarts {
 			return fmt.Errorf("call %d was reset while its flow was running", n.ID)
 		}
 	}
@@ -180,6 +212,7 @@ func logged(e dag.Event, start dag.ID) string {
 	}
 	kinds := map[dag.Kind]string{
 		dag.Report: "report", dag.Cancel: "cancel", dag.Retry: "retry", dag.Dismiss: "dismiss", dag.Call: "call", dag.Filled: "filled", dag.Use: "use", dag.Park: "park", dag.Wake: "wake",
+		dag.Drop: "drop",
 	}
 	text := fmt.Sprintf("\n%s %d %v force=%t downstream=%t fresh=%t %v", kinds[e.Kind], e.Node, e.Outcome, e.Force, e.Downstream, e.Fresh, e.Members)
 	for _, n := range e.New {

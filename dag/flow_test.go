@@ -87,12 +87,23 @@ func (p *flowCase) command(verb string, names []string) error {
 		"c": {Kind: dag.Cancel}, "C": {Kind: dag.Cancel, Force: true}, "d": {Kind: dag.Dismiss},
 		"r": {Kind: dag.Retry}, "R": {Kind: dag.Retry, Downstream: true}, "f": {Kind: dag.Retry, Fresh: true}, "F": {Kind: dag.Retry, Force: true, Downstream: true},
 		"p": {Kind: dag.Park}, "P": {Kind: dag.Park, Force: true}, "w": {Kind: dag.Wake}, "u": {Kind: dag.Use}, "l": {Kind: dag.Filled},
+		"x": {Kind: dag.Drop},
 	}[verb]
 	if !ok {
 		return fmt.Errorf("no event %q", verb)
 	}
 	e.Node = p.id(names[0])
+	var earlier []dag.Event
 	switch e.Kind {
+	case dag.Retry:
+		for _, name := range names[1:] {
+			earlier = append(earlier, e)
+			e.Node = p.id(name)
+		}
+	case dag.Drop:
+		for _, name := range names {
+			e.Members = append(e.Members, p.id(name))
+		}
 	case dag.Use:
 		e.Node, e.Members = p.sim.Node(e.Node).Batch, []dag.ID{e.Node}
 	case dag.Park:
@@ -105,14 +116,18 @@ func (p *flowCase) command(verb string, names []string) error {
 			}
 		}
 	}
-	_, err := p.sim.Apply(e)
+	_, err := p.sim.Apply(append(earlier, e)...)
 	return err
 }
 
-// grow makes calls, fills a batch, or appends if the name begins with "+".
+// grow makes calls, fills a batch, or appends if the name begins with "+" or "^".
 func (p *flowCase) grow(name, text string, filling bool) error {
 	name, appends := strings.CutPrefix(name, "+")
+	name, byJob := strings.CutPrefix(name, "^")
 	into, first := p.running(name), dag.ID(len(p.sim.Nodes()))
+	if byJob {
+		into = p.sim.Node(into).Batch
+	}
 	g, names, err := dagtest.ParseAppended(text, into, p.ids)
 	if err != nil {
 		return err
@@ -125,6 +140,10 @@ func (p *flowCase) grow(name, text string, filling bool) error {
 		return err
 	}
 	e, err := callEvent(p.sim, into, &g, filling)
+	if byJob {
+		const returned = false
+		e = dag.AddedBy(p.sim.Node(p.id(name)), returned, e.New, e.Edges)
+	}
 	if err == nil {
 		_, err = applyRound(p.sim, e)
 	}

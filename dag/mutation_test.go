@@ -22,14 +22,14 @@ func TestMutations(t *testing.T) {
 		t.Fatalf("without a fault: %s", seen)
 	}
 	for f := 1; f < dag.Faults; f++ {
-		restore := dag.Plant(f)
-		seen := noticed(cases, 2_000)
-		restore()
-		if seen == "" {
-			t.Errorf("nobody notices fault %d", f)
-		} else {
-			t.Logf("fault %d is noticed by %s", f, seen)
-		}
+		t.Run(fmt.Sprint(f), func(t *testing.T) {
+			defer dag.Plant(f)()
+			if seen := noticed(cases, 2_000); seen == "" {
+				t.Error("nobody notices the fault")
+			} else {
+				t.Logf("the fault is noticed by %s", seen)
+			}
+		})
 	}
 }
 

@@ -72,10 +72,11 @@ func (m *model) rerun(starts []dag.ID) bool {
 	for _, i := range restarting {
 		m.reset(i, reset)
 		n := &m.nodes[i]
-		n.released, n.cancelled, n.failedFast = i == dag.Root, false, false
+		n.released, n.cancelled, n.failedFast, n.obsolete = i == dag.Root, false, false, false
 	}
 	m.closeOver(reset)
 	m.afterRepair(reset, nil)
+	m.holdBack(reset, starts, false)
 	m.settle()
 	return true
 }
@@ -202,7 +203,7 @@ func rerunIsCleanRun(intn intn) error {
 	if !p.sim.Node(from).Released {
 		return nil
 	}
-	affected, _ := newModel(&g).reach([]dag.ID{from}, false)
+	affected, _ := newModel(&g, withoutOrder).reach([]dag.ID{from}, false)
 	isAffected := func(name string) bool {
 		submitted, _, _ := strings.Cut(name, "+")
 		return slices.ContainsFunc(affected, func(id dag.ID) bool { return fmt.Sprint(id) == submitted })
