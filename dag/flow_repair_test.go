@@ -69,6 +69,9 @@ func repairMove(intn intn, sim *dagtest.Sim, log *[]string) error {
 		*log = append(*log, logged(e, start))
 		return sim.Start(start)
 	}
+	if repairsForgottenCall(sim, e) {
+		return nil
+	}
 	was := slices.Clone(sim.Nodes())
 	decision, err := applyRound(sim, e)
 	if errors.Is(err, dag.ErrRefused) || errors.Is(err, dag.ErrInvalid) {
@@ -79,6 +82,16 @@ func repairMove(intn intn, sim *dagtest.Sim, log *[]string) error {
 		err = errors.Join(err, checkRepair(sim, was, &e, decision.Repairs[0]))
 	}
 	return errors.Join(err, checkAnswersStay(sim, was, &e), sim.Check())
+}
+
+// repairsForgottenCall reports whether an event repairs a batch of a flow that was sent back to wait for its parents.
+// Such a flow has forgotten its calls, so the caller must refuse the event; see dag.Decision.Repairs.
+func repairsForgottenCall(sim *dagtest.Sim, e dag.Event) bool {
+	if !e.Repair && e.Kind != dag.Rerun {
+		return false
+	}
+	decision, _ := sim.Decide(e) // a refused event has no repairs
+	return slices.ContainsFunc(decision.Repairs, func(batch dag.ID) bool { return !sim.Node(sim.Node(batch).Batch).Released })
 }
 
 // checkRepair checks that a repair has changed nothing outside its batch but the root, and has repeated no success.
