@@ -89,7 +89,7 @@ func (r *Run) joinUploaded(event *dag.Event, uploaded []*heddlev1.NodeSpec, keys
 		wire := &heddlev1.Graph{Nodes: uploaded[:count]}
 		for _, job := range wire.Nodes {
 			job.Container = 0
-			job.Cleanup = container == 0 && event.Force && adder.Cleanup && !adder.Cancelled // as dag.AddedBy decides for the graph
+			job.Cleanup = container == 0 && event.Force && adder.Cleanup && (!adder.Cancelled || adder.RetryOwed) // as dag.AddedBy decides for the graph
 		}
 		if err := r.arrive(batch, wire, keys[:count], adder.ID); err != nil {
 			return err
@@ -112,6 +112,6 @@ func (r *Run) arrive(batch dag.ID, wire *heddlev1.Graph, keys []idempotency.Key,
 		return err
 	}
 	r.recordAdded(wire, graph, keys, adder)
-	_, err = r.apply(dag.Event{Kind: dag.Arrive, Node: batch, New: nodes})
+	_, err = r.apply(dag.Event{Kind: dag.Arrive, Node: batch, New: nodes, Adder: adder})
 	return err
 }

@@ -57,19 +57,32 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 		r.end(id, dag.Failed)
 		return
 	}
-	if r.sim.Node(id).Stopped { // its batch has failed fast, so it gets no other attempt
+	if !r.mayTryAgain(id) {
 		r.end(id, dag.Cancelled)
 		return
 	}
 	r.sim.Stop(id)
 	switch {
 	case u.Counts:
-		r.await(&e.retries, id, e.now.Add(next.Delay))
+		r.postpone(&e.retries, id, next.Delay)
 	case end.Declined():
 		r.awaitNewerCode(id)
 	default:
-		r.await(&e.waiting, id, e.now.Add(next.Delay))
+		r.postpone(&e.waiting, id, next.Delay)
 	}
+}
+
+// mayTryAgain reports whether a job gets another attempt. One that was cancelled, stopped or replaced while it ran does not.
+func (r *Run) mayTryAgain(id dag.ID) bool {
+	n := r.sim.Node(id)
+	return !n.Cancelled && !n.Stopped && !n.Replaced
+}
+
+// postpone queues the next attempt of a job after a backoff or a snooze.
+func (r *Run) postpone(q *queue, id dag.ID, delay time.Duration) {
+	j := r.jobs[id]
+	j.notBefore = r.e.now.Add(delay)
+	r.await(q, id, j.notBefore)
 }
 
 // await queues a job that is due anew, and lets its WaitTimeout count from then.

@@ -167,10 +167,10 @@ func (r *Run) storeAttemptEnd(id dag.ID, end attempt.End, answer attempt.Output)
 	r.unfinished(id, end)
 }
 
-// succeeded ends a job well, together with the graph it returned.
+// succeeded ends a job well, together with the graph it returned. That of a replaced job is dropped.
 func (r *Run) succeeded(id dag.ID, then *heddlev1.Graph) error {
 	report := dag.Event{Kind: dag.Report, Node: id, Outcome: dag.Succeeded}
-	if then == nil {
+	if then == nil || r.sim.Node(id).Replaced {
 		_, err := r.apply(report)
 		return err
 	}
@@ -207,7 +207,7 @@ func (r *Run) grow(by dag.ID, wire *heddlev1.Graph, scope idempotency.Scope, end
 		return err
 	}
 	events := append([]dag.Event{addition}, end...)
-	if r.alone() && job.Cancelled { // that was meant for the whole run
+	if r.alone() && job.Cancelled && !job.RetryOwed { // that was meant for the whole run
 		events = slices.Insert(events, 0, dag.Event{Kind: dag.Cancel, Node: dag.Root})
 	}
 	whole := &heddlev1.Graph{Nodes: slices.Concat(wire.GetNodes(), uploaded)}
@@ -246,7 +246,7 @@ func (r *Run) unrecord(g *dag.Graph, batch, first dag.ID) {
 func (r *Run) end(id dag.ID, o dag.Outcome) {
 	r.e.t.Helper()
 	r.jobs[id].turn++
-	if r.isSingle(id) {
+	if runsAgain := r.sim.Node(id).RetryOwed && o != dag.Succeeded; r.isSingle(id) && !runsAgain {
 		r.startNext(o)
 	}
 	if _, err := r.apply(dag.Event{Kind: dag.Report, Node: id, Outcome: o}); err != nil {

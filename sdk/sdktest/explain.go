@@ -101,6 +101,41 @@ func (r *Run) inside(id, batch dag.ID) bool {
 
 // explain gives the reasons of one node.
 func (r *Run) explain(id dag.ID) []heddle.Reason {
+	reasons := r.explainState(id)
+	switch n := r.sim.Node(id); {
+	case n.RetryOwed:
+		text := r.called(id) + " is stopping, and will be retried once it has stopped, unless it succeeds"
+		return append(reasons, heddle.Reason{Code: "stopping", Text: text})
+	case n.Outcome == dag.Skipped && !n.SelfSkipped && !n.Replaced && !n.LeftOut && !n.Withdrawn:
+		return append(reasons, r.explainSkip(id)...)
+	}
+	return reasons
+}
+
+// explainSkip names the parent whose outcome caused the skip of a node, or of the outermost batch that was skipped with it.
+func (r *Run) explainSkip(id dag.ID) (reasons []heddle.Reason) {
+	code, verb := "condition", "was skipped"
+	if r.sim.Node(id).Obsolete {
+		code, verb = "obsolete", "was skipped after a repair"
+		reasons = []heddle.Reason{{Code: code, Text: r.called(id) + " " + verb}}
+	}
+	for n := r.sim.Node(id); n.ID != dag.Root; n = r.sim.Node(n.Batch) {
+		edges := r.sim.In(n.ID)
+		unmet := slices.IndexFunc(edges, func(e dag.Edge) bool {
+			parent := r.sim.Node(e.Parent)
+			return parent.State == dag.Ended && parent.ForEdges()&e.On == 0
+		})
+		if unmet < 0 || n.Outcome != dag.Skipped && !n.Obsolete {
+			continue
+		}
+		parent := r.sim.Node(edges[unmet].Parent)
+		text := fmt.Sprintf("%s %s: the outcome of %s (%s) does not meet its start condition", r.called(n.ID), verb, r.called(parent.ID), parent.Outcome)
+		reasons = []heddle.Reason{{Code: code, Text: text, Nodes: []int{int(parent.ID)}}}
+	}
+	return reasons
+}
+
+func (r *Run) explainState(id dag.ID) []heddle.Reason {
 	n, j := r.sim.Node(id), r.jobs[id]
 	one := func(code, format string, args ...any) []heddle.Reason {
 		return []heddle.Reason{{Code: code, Text: fmt.Sprintf(format, args...)}}
@@ -160,14 +195,32 @@ func (r *Run) explain(id dag.ID) []heddle.Reason {
 	return all
 }
 
-// explainQueued names the batch in which a queued node, or a node around it, is waiting for a place.
+// explainQueued names what a queued node, or a node around it, is waiting for: work upstream, or a place in a batch.
 func (r *Run) explainQueued(id dag.ID) heddle.Reason {
+	outermostWaiter := dag.Root
+	for at := id; at != dag.Root; at = r.sim.Node(at).Batch {
+		if r.sim.Node(at).AwaitsUpstream {
+			outermostWaiter = at
+		}
+	}
+	if outermostWaiter != dag.Root {
+		return r.explainWaiter(outermostWaiter)
+	}
 	batch := r.sim.Node(r.sim.Node(id).Batch)
 	for batch.Queued {
 		batch = r.sim.Node(batch.Batch)
 	}
 	text := fmt.Sprintf("%s is waiting because %s has reached its concurrency limit of %d", r.called(id), r.called(batch.ID), batch.Concurrency)
 	return heddle.Reason{Code: "concurrency", Text: text, Nodes: []int{int(batch.ID)}}
+}
+
+func (r *Run) explainWaiter(id dag.ID) heddle.Reason {
+	blocker := r.sim.Blocker(id)
+	format := "%s is waiting for %s, which is upstream of it and has not finished"
+	if r.sim.Node(blocker).Outcome == dag.Failed {
+		format = "%s is waiting until %s, which failed and waits for a decision, is retried, cancelled or given up"
+	}
+	return heddle.Reason{Code: "upstream", Text: fmt.Sprintf(format, r.called(id), r.called(blocker)), Nodes: []int{int(blocker)}}
 }
 
 // called names a node in a sentence.
@@ -208,7 +261,7 @@ func (r *Run) Failures() []heddle.JobFailure {
 	var all []heddle.JobFailure
 	for _, n := range r.sim.Nodes() {
 		j := r.jobs[n.ID]
-		again := n.State == dag.Released && !n.Running && j.again
+		again := n.State == dag.Released && !n.Running && !n.Queued && j.again
 		if n.IsBatch || !again && (n.State != dag.Ended || n.Outcome != dag.Failed) {
 			continue
 		}

@@ -236,7 +236,7 @@ func (r *Run) repeatStep(id dag.ID, end attempt.End) {
 	}
 	j.err = end.Error
 	r.sim.Stop(id)
-	r.await(q, id, r.e.now.Add(end.Delay))
+	r.postpone(q, id, end.Delay)
 }
 
 // parkFor parks a flow for what its round has named. nodes are those that the round has just added, by place.

@@ -123,19 +123,22 @@ func (e *Engine) repeatStuck(kind string) {
 	})
 }
 
-// keepMark marks the end of a flow, and clears the mark of one that runs again.
+// keepMark marks the end of a flow, and clears the mark of one that runs again. A retried flow keeps its mark until
+// it starts, because it may be skipped as obsolete instead.
 func (r *Run) keepMark(c *dag.Change) {
 	j := r.jobs[c.Node.ID]
 	f := j.flow
-	if c.Reset && f.mark.Mark != heddlev1.Mark_MARK_UNDO_FAILED {
+	keepsMark := c.Node.Queued && c.Node.Released || c.Node.Obsolete
+	if (c.Reset || c.Placed) && !keepsMark && f.mark.Mark != heddlev1.Mark_MARK_UNDO_FAILED {
 		f.mark = f.earlierMark
 	}
-	if c.Node.State != dag.Ended {
+	if c.Node.State != dag.Ended && !c.Reset {
 		return
 	}
 	remains := f.lastRound
 	f.lastRound, f.stuck = nil, ""
-	endsNow := c.Ended || remains != nil
+	restartsNow := c.Reset && !keepsMark // after its last round, if it was owed a retry
+	endsNow := c.Ended && !c.Node.Obsolete || remains != nil && !restartsNow
 	if !endsNow || !c.Node.Begun || c.Node.Outcome == dag.Succeeded {
 		return
 	}

@@ -2,7 +2,6 @@ package sdktest
 
 import (
 	"cmp"
-	"container/heap"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -56,6 +55,7 @@ type state struct {
 
 // job is what the engine knows of a node beyond the rules.
 type job struct {
+	node        dag.Node // as of the last decision that has changed it
 	name        string
 	priority    int32              // own one; 0: inherits
 	spec        *heddlev1.JobSpec  // nil: it waits
@@ -68,6 +68,7 @@ type job struct {
 	tries       int                // counted, in this life
 	deadline    time.Time
 	expires     time.Time // when it fails unless it has started: the deadline, or the end of its WaitTimeout
+	notBefore   time.Time // the end of its Delay, backoff or snooze, which also holds after a wait for upstream work
 	due         time.Time // when it runs next
 	again       bool      // because an attempt failed
 	endedAt     time.Time
@@ -123,6 +124,9 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 		return nil, err
 	}
 	r.record(wire, graph, 1)
+	for _, n := range r.sim.Nodes() {
+		r.jobs[n.ID].node = n
+	}
 	return r, nil
 }
 
@@ -132,6 +136,7 @@ func (r *Run) start() {
 	r.becomeTarget()
 	for _, n := range r.sim.Nodes() {
 		if !n.IsBatch && n.State == dag.Released {
+			r.startDelay(n.ID)
 			r.release(n.ID)
 		}
 	}
@@ -236,112 +241,6 @@ func (r *Run) below(batch dag.ID, path string) (dag.ID, bool) {
 		batch = id
 	}
 	return batch, true
-}
-
-// release queues a job that the rules have released.
-func (r *Run) release(id dag.ID) {
-	j := r.jobs[id]
-	if j.wait.GetEnded() != nil {
-		r.beginRunWait(id)
-		return
-	}
-	if j.wait != nil {
-		due := r.due(j.wait)
-		if j.sent != nil {
-			due = r.e.now
-		}
-		r.queue(&r.e.waiting, id, due)
-		return
-	}
-	due := r.e.now.Add(j.spec.GetOptions().GetDelay().AsDuration())
-	if at := j.spec.GetRunAt(); at != nil && at.AsTime().After(due) {
-		due = at.AsTime()
-	}
-	j.deadline = time.Time{}
-	if d := j.spec.GetOptions().GetDeadline().AsDuration(); d > 0 {
-		j.deadline = due.Add(d)
-	}
-	r.await(&r.e.waiting, id, due)
-}
-
-// queue lets a job wait; what it waited for before is history.
-func (r *Run) queue(q *queue, id dag.ID, due time.Time) {
-	j := r.jobs[id]
-	j.turn++
-	if !j.expires.IsZero() && j.expires.Before(due) {
-		due = j.expires
-	}
-	j.due, j.again, j.full = due, q == &r.e.retries, ""
-	r.e.order++
-	heap.Push(q, entry{run: r, node: id, job: j, due: due, priority: r.priority(id), order: r.e.order, turn: j.turn})
-}
-
-// priority is the job's own, else that of the nearest batch that has one, else 2.
-func (r *Run) priority(id dag.ID) int32 {
-	for at := id; at != dag.NoBatch; at = r.sim.Node(at).Batch {
-		if p := r.jobs[at].priority; p != 0 {
-			return p
-		}
-	}
-	return 2
-}
-
-// apply carries events out, with the cascades that they start, and queues what they set free.
-// The decision is that of the events alone.
-func (r *Run) apply(events ...dag.Event) (dag.Decision, error) {
-	d, err := r.sim.Apply(events...)
-	if err != nil {
-		return d, err
-	}
-	r.follow(d.Changes)
-	for len(r.sim.Cascades()) > 0 {
-		step, err := r.sim.Apply(r.sim.NextStep(0, math.MaxInt32))
-		if err != nil {
-			return d, err
-		}
-		r.follow(step.Changes)
-	}
-	r.free()
-	r.e.notifyWaiters(r.state)
-	return d, nil
-}
-
-// follow brings the jobs and the queues up to date with what the rules have changed.
-func (r *Run) follow(changes []dag.Change) {
-	for _, c := range changes {
-		if j := r.jobs[c.Node.ID]; c.Node.State != dag.Ended {
-			j.endedAt = time.Time{}
-		} else if c.Reset || j.endedAt.IsZero() {
-			j.endedAt = r.e.now
-			r.e.ends++
-			j.endNumber = r.e.ends
-			r.callEnded(c.Node)
-		}
-		if c.Node.IsBatch {
-			continue
-		}
-		if c.Rerun {
-			r.jobs[c.Node.ID].stamp = r.keyOf(c.Node.ID).Rerun().Stamp(r.id)
-		}
-		if j := r.jobs[c.Node.ID]; c.Told && j.running != nil {
-			j.running.tell(heddle.ErrCancelled)
-		}
-		if j := r.jobs[c.Node.ID]; j.sent != nil && j.sent.life != c.Node.Life {
-			j.sent = nil
-		}
-		if c.Reset {
-			j := r.jobs[c.Node.ID]
-			j.turn++
-			j.tries, j.result, j.err, j.codes = 0, nil, "", ""
-			j.beginAnew()
-		}
-		if c.Node.State == dag.Released && !c.Node.Queued && (c.Released || c.Reset || c.Placed && !c.Node.Parked) {
-			r.release(c.Node.ID)
-		}
-		if c.Node.Flow {
-			r.flowChanged(&c)
-		}
-	}
 }
 
 // ID returns the workflow's ID.
@@ -525,18 +424,27 @@ func (r *Run) command(event dag.Event) error {
 		rewound := event.Force && event.Node == n.ID
 		if n.Begun && n.Total == 0 && (event.Fresh || c.OtherInputs(&was[n.ID]) && !rewound) {
 			j.flow.mark = marks[n.ID] // the retry has cleared it
-			if err := r.forget(n.ID, 0, false); err != nil {
+			if err := r.startOver(n.ID); err != nil {
 				return err
 			}
-			if j.flow.again != nil {
-				j.flow.beginLap()
-			}
-			j.flow.again = nil
 		}
 	}
 	if event.Downstream || event.Kind == dag.Rerun {
 		return r.forgetInputs(was, d)
 	}
+	return nil
+}
+
+// startOver makes a retried flow forget all its calls, and return to its first arguments.
+func (r *Run) startOver(id dag.ID) error {
+	if err := r.forget(id, 0, false); err != nil {
+		return err
+	}
+	f := r.jobs[id].flow
+	if f.again != nil {
+		f.beginLap()
+	}
+	f.again = nil
 	return nil
 }
 

@@ -145,7 +145,7 @@ func (a *remoteAttempt) storeReport(m *heddlev1.AttemptReport, cause error) {
 		end = end.FailIfOnlyAttempt(a.lease)
 	}
 	switch {
-	case end.Ending == heddlev1.Ending_ENDING_RELEASED && m.GetRound() == nil && !r.sim.Node(a.id).Cancelled && !r.sim.Node(a.id).Stopped:
+	case end.Ending == heddlev1.Ending_ENDING_RELEASED && m.GetRound() == nil && r.mayTryAgain(a.id):
 		j.cutOff = j.cutOff || m.GetCutOff()
 		r.sim.Stop(a.id)
 		r.await(&r.e.waiting, a.id, r.e.now)
