@@ -72,10 +72,10 @@ func addReason(res *heddlev1.JobServiceExplainResponse, code, format string, arg
 }
 
 // keepsJobWaiting reports whether a reason says why a job does not start. The other reasons are
-// about a stuck or marked flow, and apply whether or not a round is running.
+// about a stuck or marked flow, or a stopping job, and apply whether or not it is running.
 func keepsJobWaiting(reason *heddlev1.Reason) bool {
 	code := reason.GetCode()
-	return code != "stuck" && code != "cancel waits" && code != "mark"
+	return code != "stuck" && code != "cancel waits" && code != "mark" && code != "stopping"
 }
 
 // explainRunningJob corrects the explanation of a job that has a lease. The tables know nothing of

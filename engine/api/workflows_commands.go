@@ -65,7 +65,9 @@ func (s *workflowService) Dismiss(ctx context.Context, req *connect.Request[hedd
 	if node == dag.Root && !s.isTopLevelFlow(ctx, id) {
 		return nil, errNoNode
 	}
-	return respond(&heddlev1.DismissResponse{}, s.commander.Dismiss(ctx, id, node, m.GetStep(), result))
+	var findings model.RetryFindings
+	err = s.commander.Dismiss(model.WithRetryFindings(ctx, &findings), id, node, m.GetStep(), result)
+	return respond(&heddlev1.DismissResponse{Notes: findings.SkipNotes()}, err)
 }
 
 // dismissInsideFlow dismisses something that has no named node of its own: a step of a flow, or a

@@ -26,6 +26,14 @@ type RetryFindings struct {
 	Reactions Names
 	// KeepsAnswer is true if the retry repairs a batch of a flow that keeps the earlier outcome of that batch.
 	KeepsAnswer bool
+	// StoppingJobs counts the jobs that are retried only once they have stopped.
+	StoppingJobs int64
+	// Obsolete are the nodes that are skipped at once, because their conditions no longer hold. A dismissal can do that too.
+	Obsolete Names
+	// HalfDoneSkipped are the half-done compensations that are skipped at once. They are not listed in Obsolete.
+	HalfDoneSkipped Names
+	// HalfDoneWaiting are the half-done compensations that are skipped if the work before them succeeds.
+	HalfDoneWaiting Names
 }
 
 type retryFindingsKey struct{}
@@ -49,11 +57,31 @@ func (f *RetryFindings) Warning() string {
 	return advice.RetryWarning(f.Reactions.String())
 }
 
+// SkipNotes returns the sentences about the work that a retry or a dismissal skips.
+func (f *RetryFindings) SkipNotes() []string {
+	const remedy = "Its completed work is not reverted. To finish it anyway, retry it by its path or number afterwards: heddle retry RUN/PATH."
+	var notes []string
+	if len(f.HalfDoneSkipped) > 0 {
+		notes = append(notes, fmt.Sprintf("The rest of this half-done compensation is skipped, because its start condition no longer holds: %s. %s", f.HalfDoneSkipped, remedy))
+	}
+	if len(f.HalfDoneWaiting) > 0 {
+		notes = append(notes, fmt.Sprintf("The rest of this half-done compensation will be skipped if the work before it succeeds: %s. %s", f.HalfDoneWaiting, remedy))
+	}
+	if len(f.Obsolete) > 0 {
+		notes = append(notes, fmt.Sprintf("This work is skipped, because its start condition no longer holds: %s.", f.Obsolete))
+	}
+	return notes
+}
+
 // Notes returns the findings in sentences.
 func (f *RetryFindings) Notes() []string {
 	var notes []string
 	if warning := f.Warning(); warning != "" {
 		notes = append(notes, warning)
+	}
+	notes = append(notes, f.SkipNotes()...)
+	if f.StoppingJobs > 0 {
+		notes = append(notes, fmt.Sprintf("The retry includes %s still stopping. Each restarts once it has stopped, unless it succeeds.", countOf(f.StoppingJobs, "job")))
 	}
 	if f.CancelsTakenBack > 0 {
 		notes = append(notes, fmt.Sprintf("The retry reverts the cancellation of %s, so the cancelled work will run.", countOf(f.CancelsTakenBack, "job")))

@@ -67,6 +67,12 @@ func (g *graph) retriesWork(onlyUndoes func(uid.Job) bool) bool {
 // startedFailureBranches returns the edges that do not follow a success, whose children have started, and whose parents
 // lose their outcomes in the decision.
 func (g *graph) startedFailureBranches() (started []dag.Edge) {
+	heldBack := map[dag.ID]bool{} // released jobs that had not finished, and now wait for their parents again
+	for i := range g.decision.Changes {
+		if change := &g.decision.Changes[i]; change.Node.AwaitsUpstream && !change.Reset && !change.Node.Begun {
+			heldBack[change.Node.ID] = true
+		}
+	}
 	for i := range g.decision.Changes {
 		parent := &g.decision.Changes[i].Node
 		outcome := g.rows[parent.ID].before.Outcome
@@ -75,7 +81,7 @@ func (g *graph) startedFailureBranches() (started []dag.Edge) {
 		}
 		edges, _ := g.region.Out(parent.ID)
 		for _, edge := range edges {
-			if edge.On&dag.Succeeded != 0 || edge.On&outcome == 0 {
+			if edge.On&dag.Succeeded != 0 || edge.On&outcome == 0 || heldBack[edge.Child] {
 				continue
 			}
 			if child, isLoaded := g.rows[edge.Child]; isLoaded && child.before.Released && child.before.Outcome != dag.Skipped {

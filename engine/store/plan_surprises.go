@@ -41,6 +41,9 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 	}
 	var failedFlows nodeList // those for which the rules reset no call
 	for _, g := range graphs {
+		if err := addOrderFindings(ctx, tx, findings, g); err != nil {
+			return err
+		}
 		findings.CancelsTakenBack += g.countJobsResetLater().cancelled
 		findings.KeepsAnswer = findings.KeepsAnswer || len(g.decision.Repairs) > 0
 		hasResetCall := map[dag.ID]bool{}

@@ -73,6 +73,10 @@ func (v *Views) readBatch(ctx context.Context, id uid.Workflow, node int32) (*he
 		resp.After = relatives.After
 		resp.BeforeTotal = relatives.BeforeTotal
 		resp.AfterTotal = relatives.AfterTotal
+		resp.Reasons, err = v.explainOrder(ctx, uid.Job{Workflow: id, Node: node})
+		if err != nil {
+			return nil, err
+		}
 	}
 	nested, err := v.readDB.NestedBatches(ctx, db.NestedBatchesParams{
 		WorkflowID: id,

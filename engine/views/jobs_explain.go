@@ -25,7 +25,7 @@ import (
 const maxNodesInReason = 100
 
 // Explain says why a job is not running, as far as Postgres knows: it has ended, it is a parked or
-// stuck flow, it waits for its parents, its batch, a signal, a decision or a time, or its workflow or queue is
+// stuck flow, it waits for its parents, upstream work, its batch, a signal, a decision or a time, or its workflow or queue is
 // paused. For a flow, it also names a waiting cancel, a mark, and a mailbox that is filling up. If the response
 // has no reason, nothing in the tables keeps the job from running.
 func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceExplainResponse, error) {
@@ -51,6 +51,10 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 		return nil, fmt.Errorf("explain job %s: %w", id, err)
 	}
 	troubles = append(troubles, filling...)
+	order, err := v.explainOrder(ctx, id)
+	if err != nil {
+		return nil, fmt.Errorf("explain job %s: %w", id, err)
+	}
 	resp := &heddlev1.JobServiceExplainResponse{State: jobState(row, now)}
 	switch {
 	case row.State == tables.StateEnded:
@@ -63,10 +67,11 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 			resp.Reasons = append(resp.Reasons, &heddlev1.Reason{Code: "failed fast", Text: stoppedText})
 		}
 		continued, err := v.explainContinued(ctx, row)
-		resp.Reasons = slices.Concat(resp.Reasons, continued, troubles)
+		resp.Reasons = slices.Concat(resp.Reasons, order, continued, troubles)
 		return resp, err
 	case row.Flags&tables.FlagParked != 0:
 		resp.Reasons, err = v.explainParkedFlow(ctx, row, now)
+	case row.State == tables.StateBlocked && len(order) > 0: // a waiter is stored as queued, but needs no place yet
 	case row.State == tables.StateBlocked:
 		resp.Reasons, err = v.explainBlocked(ctx, row)
 	case row.Route == model.RouteEnded:
@@ -94,7 +99,7 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	if err != nil {
 		return nil, fmt.Errorf("explain job %s: %w", id, err)
 	}
-	resp.Reasons = slices.Concat(resp.Reasons, troubles, paused)
+	resp.Reasons = slices.Concat(resp.Reasons, order, troubles, paused)
 	return resp, nil
 }
 

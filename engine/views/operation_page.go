@@ -227,7 +227,7 @@ func (v *Views) readApplicable(ctx context.Context, action heddlev1.Action, keys
 	if err := marked.dropUntroubled(ctx, v.readDB, found); err != nil {
 		return nil, err
 	}
-	applies := tables.NewStateSet(statesOfAction[action])
+	applies := tables.NewStateSet(selectableStates(action))
 	var rows []jobRow
 	for _, k := range keys {
 		if row := found[k]; row != nil && applies.Has(v.shownState(row, now)) {

@@ -28,7 +28,7 @@ var (
 		heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_RETRYABLE}
 )
 
-// statesOfAction are the states of jobs that an action applies to.
+// statesOfAction are the states of jobs that an action applies to by default.
 var statesOfAction = map[heddlev1.Action][]heddlev1.State{
 	heddlev1.Action_ACTION_RETRY:      failedOrCancelled,
 	heddlev1.Action_ACTION_DISMISS:    failedOrCancelled,
@@ -39,6 +39,15 @@ var statesOfAction = map[heddlev1.Action][]heddlev1.State{
 	heddlev1.Action_ACTION_RETRY_FROM: slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED}),
 	// A flow keeps the mark "undo failed" while it is retried.
 	heddlev1.Action_ACTION_DISMISS_MARK: slices.Concat(openStates, endedStates),
+}
+
+// selectableStates returns the states that a selection can ask for explicitly, or reach by IDs. A retry then also
+// takes skipped jobs, of which the store accepts only the obsolete ones.
+func selectableStates(action heddlev1.Action) []heddlev1.State {
+	if action == heddlev1.Action_ACTION_RETRY {
+		return append(slices.Clone(failedOrCancelled), heddlev1.State_STATE_SKIPPED)
+	}
+	return statesOfAction[action]
 }
 
 // Freeze checks the selection of an operation, and returns it in the form in which it is stored.
@@ -94,7 +103,7 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	case len(f.GetStates()) == 0:
 		f.States = applies
 	default:
-		f.States = slices.DeleteFunc(f.States, func(s heddlev1.State) bool { return !slices.Contains(applies, s) })
+		f.States = slices.DeleteFunc(f.States, func(s heddlev1.State) bool { return !slices.Contains(selectableStates(action), s) })
 	}
 	f.MarkOpen = f.MarkOpen || action == heddlev1.Action_ACTION_DISMISS_MARK
 	if needsNewerEngine(action, f) {

@@ -116,3 +116,13 @@ func (v *Views) showIfOutOfDate(ctx context.Context, id uid.Job, job *heddlev1.J
 	job.OutOfDate = len(found) > 0
 	return err
 }
+
+// showIfObsolete sets Obsolete of a job.
+func (v *Views) showIfObsolete(ctx context.Context, id uid.Job, job *heddlev1.Job) error {
+	if job.GetState() != heddlev1.State_STATE_SKIPPED {
+		return nil
+	}
+	a, err := v.readAncestry(ctx, id)
+	job.Obsolete = err == nil && a.isObsolete()
+	return err
+}

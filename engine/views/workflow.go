@@ -91,7 +91,7 @@ func (v *Views) readWorkflow(ctx context.Context, id uid.Workflow) (*heddlev1.Wo
 	keys := uniqueKeyFields{}
 	keys.add(id, row.Flags, &w.Unique)
 	hasAllBatches := len(batches) < maxBatchesOfWorkflow
-	if err := errors.Join(v.countOpenNodes(ctx, id, now, hasAllBatches, own[id], w.Jobs, members), keys.fill(ctx, v.readDB)); err != nil {
+	if err := errors.Join(v.countOpenNodes(ctx, id, now, hasAllBatches, own[id], w.Jobs, members), keys.fill(ctx, v.readDB), v.showIncomplete(ctx, &row, w)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	return w, nil
@@ -162,6 +162,7 @@ func workflowFromRow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
 			Cancelled: int64(r.Cancelled) + sum.Cancelled - sum.BatchesCancelled,
 			Skipped:   int64(r.Skipped) + sum.Skipped - sum.BatchesSkipped,
 		},
+		CancelRequested: r.State != tables.StateEnded && r.Flags&tables.FlagCancelled != 0,
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 // boundedLists has each list of the API that has a bound, and says why nothing goes wrong beyond it.
 var boundedLists = map[string]string{
 	"Workflow.out_of_date":                 onlyShown,
+	"Workflow.incomplete":                  onlyShown,
 	"Workflow.batches":                     "see readersOfBatches",
 	"BatchServiceGetResponse.nested":       "see readersOfBatches",
 	"BatchServiceGetResponse.before":       onlyShown,

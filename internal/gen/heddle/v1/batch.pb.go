@@ -305,7 +305,9 @@ type BatchServiceGetResponse struct {
 	AfterTotal  int32                `protobuf:"varint,9,opt,name=after_total,json=afterTotal,proto3" json:"after_total,omitempty"`
 	// The members that are blocking the batch, at most 20. Failed members come first, followed by those that have waited
 	// longest.
-	Blockers      []*Job `protobuf:"bytes,7,rep,name=blockers,proto3" json:"blockers,omitempty"`
+	Blockers []*Job `protobuf:"bytes,7,rep,name=blockers,proto3" json:"blockers,omitempty"`
+	// Why the batch as a whole is waiting for upstream work, is stopping or was skipped. Otherwise empty.
+	Reasons       []*Reason `protobuf:"bytes,10,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -399,6 +401,13 @@ func (x *BatchServiceGetResponse) GetAfterTotal() int32 {
 func (x *BatchServiceGetResponse) GetBlockers() []*Job {
 	if x != nil {
 		return x.Blockers
+	}
+	return nil
+}
+
+func (x *BatchServiceGetResponse) GetReasons() []*Reason {
+	if x != nil {
+		return x.Reasons
 	}
 	return nil
 }
@@ -883,7 +892,7 @@ const file_heddle_v1_batch_proto_rawDesc = "" +
 	"\x16BatchServiceGetRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\x05R\x04node\"\xf8\x02\n" +
+	"\x04node\x18\x02 \x01(\x05R\x04node\"\xa5\x03\n" +
 	"\x17BatchServiceGetResponse\x12(\n" +
 	"\x05batch\x18\x01 \x01(\v2\x12.heddle.v1.BatchOfR\x05batch\x12\x12\n" +
 	"\x04rate\x18\x02 \x01(\x01R\x04rate\x12-\n" +
@@ -894,7 +903,9 @@ const file_heddle_v1_batch_proto_rawDesc = "" +
 	"\fbefore_total\x18\b \x01(\x05R\vbeforeTotal\x12\x1f\n" +
 	"\vafter_total\x18\t \x01(\x05R\n" +
 	"afterTotal\x12*\n" +
-	"\bblockers\x18\a \x03(\v2\x0e.heddle.v1.JobR\bblockers\"R\n" +
+	"\bblockers\x18\a \x03(\v2\x0e.heddle.v1.JobR\bblockers\x12+\n" +
+	"\areasons\x18\n" +
+	" \x03(\v2\x11.heddle.v1.ReasonR\areasons\"R\n" +
 	"\x1bBatchServiceForecastRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -984,28 +995,29 @@ var file_heddle_v1_batch_proto_depIdxs = []int32{
 	15, // 8: heddle.v1.BatchServiceGetResponse.before:type_name -> heddle.v1.Relative
 	15, // 9: heddle.v1.BatchServiceGetResponse.after:type_name -> heddle.v1.Relative
 	16, // 10: heddle.v1.BatchServiceGetResponse.blockers:type_name -> heddle.v1.Job
-	14, // 11: heddle.v1.BatchServiceForecastResponse.least:type_name -> google.protobuf.Duration
-	14, // 12: heddle.v1.BatchServiceForecastResponse.most:type_name -> google.protobuf.Duration
-	7,  // 13: heddle.v1.BatchServiceForecastResponse.holds:type_name -> heddle.v1.Hold
-	8,  // 14: heddle.v1.BatchServiceForecastResponse.waiting:type_name -> heddle.v1.WaitingJobs
-	14, // 15: heddle.v1.Hold.least:type_name -> google.protobuf.Duration
-	11, // 16: heddle.v1.Hold.closed_until:type_name -> google.protobuf.Timestamp
-	13, // 17: heddle.v1.WaitingJobs.state:type_name -> heddle.v1.State
-	17, // 18: heddle.v1.WaitingJobs.reasons:type_name -> heddle.v1.Reason
-	18, // 19: heddle.v1.BatchServiceFailuresResponse.groups:type_name -> heddle.v1.FailureGroup
-	1,  // 20: heddle.v1.BatchService.List:input_type -> heddle.v1.BatchServiceListRequest
-	3,  // 21: heddle.v1.BatchService.Get:input_type -> heddle.v1.BatchServiceGetRequest
-	5,  // 22: heddle.v1.BatchService.Forecast:input_type -> heddle.v1.BatchServiceForecastRequest
-	9,  // 23: heddle.v1.BatchService.Failures:input_type -> heddle.v1.BatchServiceFailuresRequest
-	2,  // 24: heddle.v1.BatchService.List:output_type -> heddle.v1.BatchServiceListResponse
-	4,  // 25: heddle.v1.BatchService.Get:output_type -> heddle.v1.BatchServiceGetResponse
-	6,  // 26: heddle.v1.BatchService.Forecast:output_type -> heddle.v1.BatchServiceForecastResponse
-	10, // 27: heddle.v1.BatchService.Failures:output_type -> heddle.v1.BatchServiceFailuresResponse
-	24, // [24:28] is the sub-list for method output_type
-	20, // [20:24] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	17, // 11: heddle.v1.BatchServiceGetResponse.reasons:type_name -> heddle.v1.Reason
+	14, // 12: heddle.v1.BatchServiceForecastResponse.least:type_name -> google.protobuf.Duration
+	14, // 13: heddle.v1.BatchServiceForecastResponse.most:type_name -> google.protobuf.Duration
+	7,  // 14: heddle.v1.BatchServiceForecastResponse.holds:type_name -> heddle.v1.Hold
+	8,  // 15: heddle.v1.BatchServiceForecastResponse.waiting:type_name -> heddle.v1.WaitingJobs
+	14, // 16: heddle.v1.Hold.least:type_name -> google.protobuf.Duration
+	11, // 17: heddle.v1.Hold.closed_until:type_name -> google.protobuf.Timestamp
+	13, // 18: heddle.v1.WaitingJobs.state:type_name -> heddle.v1.State
+	17, // 19: heddle.v1.WaitingJobs.reasons:type_name -> heddle.v1.Reason
+	18, // 20: heddle.v1.BatchServiceFailuresResponse.groups:type_name -> heddle.v1.FailureGroup
+	1,  // 21: heddle.v1.BatchService.List:input_type -> heddle.v1.BatchServiceListRequest
+	3,  // 22: heddle.v1.BatchService.Get:input_type -> heddle.v1.BatchServiceGetRequest
+	5,  // 23: heddle.v1.BatchService.Forecast:input_type -> heddle.v1.BatchServiceForecastRequest
+	9,  // 24: heddle.v1.BatchService.Failures:input_type -> heddle.v1.BatchServiceFailuresRequest
+	2,  // 25: heddle.v1.BatchService.List:output_type -> heddle.v1.BatchServiceListResponse
+	4,  // 26: heddle.v1.BatchService.Get:output_type -> heddle.v1.BatchServiceGetResponse
+	6,  // 27: heddle.v1.BatchService.Forecast:output_type -> heddle.v1.BatchServiceForecastResponse
+	10, // 28: heddle.v1.BatchService.Failures:output_type -> heddle.v1.BatchServiceFailuresResponse
+	25, // [25:29] is the sub-list for method output_type
+	21, // [21:25] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_batch_proto_init() }

@@ -85,7 +85,7 @@ type State int32
 
 const (
 	State_STATE_UNSPECIFIED State = 0
-	// The node is waiting for its parents to finish, or for its batch to start.
+	// The node is waiting for its parents or other upstream jobs to finish, or for its batch to start.
 	State_STATE_BLOCKED State = 1
 	// A job whose run_at is in the future.
 	State_STATE_SCHEDULED State = 2
@@ -776,7 +776,8 @@ type BatchSpec struct {
 	// The default priority of the members, 1 to 4. If 0, the priority is inherited.
 	Priority int32 `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
 	// If true, the batch stops as soon as its failures exceed the tolerance or a producer job fails. Waiting members are
-	// cancelled, and resume when a repair brings the failures back within the tolerance. Not allowed on the root batch.
+	// cancelled, and resume when a repair brings the failures back within the tolerance. Members that can run only after
+	// another member has failed are not cancelled. Not allowed on the root batch.
 	FailFast bool `protobuf:"varint,5,opt,name=fail_fast,json=failFast,proto3" json:"fail_fast,omitempty"`
 	// The maximum number of direct members in progress at once, not counting producers and waits. If 0, there is no
 	// limit. Not allowed on the root batch.
@@ -1339,7 +1340,8 @@ type NodeSpec struct {
 	// If true and the node fails, its dependents keep waiting instead of being skipped. They wait until someone retries
 	// the node, cancels the dependents or calls GiveUp.
 	Hold bool `protobuf:"varint,9,opt,name=hold,proto3" json:"hold,omitempty"`
-	// If true, the node runs when its dependencies are satisfied, even if its batch was cancelled.
+	// If true, the node runs when its dependencies are satisfied, even if its batch was cancelled. It also waits for
+	// upstream jobs that are running, or that will run without a timer, signal or approval.
 	Cleanup bool `protobuf:"varint,10,opt,name=cleanup,proto3" json:"cleanup,omitempty"`
 	// Marks the job as a producer, which adds the other jobs to its batch. The batch never tolerates a producer's failure
 	// or cancellation, and omits producers from percentages and result lists. A producer must be a plain job without
@@ -1917,6 +1919,9 @@ type Job struct {
 	OutOfDate bool `protobuf:"varint,55,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	// True if the job's failure or cancellation was manually resolved; see JobFilter.resolved.
 	Resolved bool `protobuf:"varint,56,opt,name=resolved,proto3" json:"resolved,omitempty"`
+	// True if the job was skipped because its start condition, or that of its batch, no longer held after a repair.
+	// Unlike other skipped jobs, it runs if a retry names it. Set only by JobService.Get.
+	Obsolete bool `protobuf:"varint,59,opt,name=obsolete,proto3" json:"obsolete,omitempty"`
 	// The awaited run, if this node is a wait for another run (kind "heddle.ended"). Set only by JobService.Get.
 	Target *Target `protobuf:"bytes,70,opt,name=target,proto3" json:"target,omitempty"`
 	// The ID of the run that started this job's run, if any. The starting run may have been deleted since. Set only on a
@@ -2318,6 +2323,13 @@ func (x *Job) GetOutOfDate() bool {
 func (x *Job) GetResolved() bool {
 	if x != nil {
 		return x.Resolved
+	}
+	return false
+}
+
+func (x *Job) GetObsolete() bool {
+	if x != nil {
+		return x.Obsolete
 	}
 	return false
 }
@@ -3181,7 +3193,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xa8\x0e\n" +
+	" \x01(\x03R\askipped\"\xc4\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -3245,7 +3257,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\astopped\x185 \x01(\bR\astopped\x12\x1a\n" +
 	"\breplaced\x186 \x01(\bR\breplaced\x12\x1e\n" +
 	"\vout_of_date\x187 \x01(\bR\toutOfDate\x12\x1a\n" +
-	"\bresolved\x188 \x01(\bR\bresolved\x12)\n" +
+	"\bresolved\x188 \x01(\bR\bresolved\x12\x1a\n" +
+	"\bobsolete\x18; \x01(\bR\bobsolete\x12)\n" +
 	"\x06target\x18F \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x1d\n" +
 	"\n" +
 	"started_by\x18P \x01(\tR\tstartedBy\x12*\n" +

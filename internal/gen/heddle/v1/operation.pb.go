@@ -26,9 +26,11 @@ type Action int32
 
 const (
 	Action_ACTION_UNSPECIFIED Action = 0
-	Action_ACTION_RETRY       Action = 1
-	Action_ACTION_CANCEL      Action = 2
-	Action_ACTION_DISMISS     Action = 3
+	// Applies to failed and cancelled jobs. It also applies to obsolete jobs (see Job.obsolete) if the selection has
+	// their IDs, or if its filter lists STATE_SKIPPED.
+	Action_ACTION_RETRY   Action = 1
+	Action_ACTION_CANCEL  Action = 2
+	Action_ACTION_DISMISS Action = 3
 	// Deletes finished standalone jobs and entire finished workflows.
 	Action_ACTION_DELETE Action = 4
 	// Makes scheduled and retryable jobs due, as JobService.RunNow does. It also wakes waiting flows if they are selected

@@ -1118,10 +1118,14 @@ type Workflow struct {
 	// been applied to. Omitted in lists.
 	MembersToUpdate int32 `protobuf:"varint,36,opt,name=members_to_update,json=membersToUpdate,proto3" json:"members_to_update,omitempty"`
 	// The schedule that started the run, and the time of the scheduled occurrence.
-	Schedule      string                 `protobuf:"bytes,37,opt,name=schedule,proto3" json:"schedule,omitempty"`
-	FireTime      *timestamppb.Timestamp `protobuf:"bytes,38,opt,name=fire_time,json=fireTime,proto3" json:"fire_time,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Schedule string                 `protobuf:"bytes,37,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	FireTime *timestamppb.Timestamp `protobuf:"bytes,38,opt,name=fire_time,json=fireTime,proto3" json:"fire_time,omitempty"`
+	// The nodes that need their own retry to finish, at most 20. Omitted in lists.
+	Incomplete []*IncompleteNode `protobuf:"bytes,39,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// True if the workflow was cancelled, but has not finished yet.
+	CancelRequested bool `protobuf:"varint,40,opt,name=cancel_requested,json=cancelRequested,proto3" json:"cancel_requested,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Workflow) Reset() {
@@ -1385,6 +1389,84 @@ func (x *Workflow) GetFireTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Workflow) GetIncomplete() []*IncompleteNode {
+	if x != nil {
+		return x.Incomplete
+	}
+	return nil
+}
+
+func (x *Workflow) GetCancelRequested() bool {
+	if x != nil {
+		return x.CancelRequested
+	}
+	return false
+}
+
+// IncompleteNode is a half-done compensation that was skipped after a repair, or the failed cleanup of a cancelled
+// workflow. To finish it, retry the node itself, and not its workflow.
+type IncompleteNode struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Empty if the node or an enclosing batch has no name.
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// A human-readable explanation that names the node.
+	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IncompleteNode) Reset() {
+	*x = IncompleteNode{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IncompleteNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IncompleteNode) ProtoMessage() {}
+
+func (x *IncompleteNode) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IncompleteNode.ProtoReflect.Descriptor instead.
+func (*IncompleteNode) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *IncompleteNode) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *IncompleteNode) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *IncompleteNode) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 type Batch struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Node             int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1425,7 +1507,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1519,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1532,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Batch) GetNode() int32 {
@@ -1618,7 +1700,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1630,7 +1712,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1643,7 +1725,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetRequest) GetWorkflowId() string {
@@ -1672,7 +1754,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1684,7 +1766,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1697,7 +1779,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetResponse) GetWorkflow() *Workflow {
@@ -1741,7 +1823,7 @@ type Waiter struct {
 
 func (x *Waiter) Reset() {
 	*x = Waiter{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1753,7 +1835,7 @@ func (x *Waiter) String() string {
 func (*Waiter) ProtoMessage() {}
 
 func (x *Waiter) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1766,7 +1848,7 @@ func (x *Waiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiter.ProtoReflect.Descriptor instead.
 func (*Waiter) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Waiter) GetWorkflowId() string {
@@ -1827,7 +1909,7 @@ type FindRequest struct {
 
 func (x *FindRequest) Reset() {
 	*x = FindRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1921,7 @@ func (x *FindRequest) String() string {
 func (*FindRequest) ProtoMessage() {}
 
 func (x *FindRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1934,7 @@ func (x *FindRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRequest.ProtoReflect.Descriptor instead.
 func (*FindRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FindRequest) GetUnique() string {
@@ -1873,7 +1955,7 @@ type FindResponse struct {
 
 func (x *FindResponse) Reset() {
 	*x = FindResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +1967,7 @@ func (x *FindResponse) String() string {
 func (*FindResponse) ProtoMessage() {}
 
 func (x *FindResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +1980,7 @@ func (x *FindResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindResponse.ProtoReflect.Descriptor instead.
 func (*FindResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FindResponse) GetWorkflowId() string {
@@ -1929,7 +2011,7 @@ type FindRowsRequest struct {
 
 func (x *FindRowsRequest) Reset() {
 	*x = FindRowsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2023,7 @@ func (x *FindRowsRequest) String() string {
 func (*FindRowsRequest) ProtoMessage() {}
 
 func (x *FindRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2036,7 @@ func (x *FindRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRowsRequest.ProtoReflect.Descriptor instead.
 func (*FindRowsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FindRowsRequest) GetName() string {
@@ -1994,7 +2076,7 @@ type FindRowsResponse struct {
 
 func (x *FindRowsResponse) Reset() {
 	*x = FindRowsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2006,7 +2088,7 @@ func (x *FindRowsResponse) String() string {
 func (*FindRowsResponse) ProtoMessage() {}
 
 func (x *FindRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2019,7 +2101,7 @@ func (x *FindRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRowsResponse.ProtoReflect.Descriptor instead.
 func (*FindRowsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FindRowsResponse) GetNewRows() []string {
@@ -2063,7 +2145,7 @@ type HoldRowsRequest struct {
 
 func (x *HoldRowsRequest) Reset() {
 	*x = HoldRowsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2157,7 @@ func (x *HoldRowsRequest) String() string {
 func (*HoldRowsRequest) ProtoMessage() {}
 
 func (x *HoldRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2170,7 @@ func (x *HoldRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRowsRequest.ProtoReflect.Descriptor instead.
 func (*HoldRowsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HoldRowsRequest) GetName() string {
@@ -2122,7 +2204,7 @@ type HoldRowsResponse struct {
 
 func (x *HoldRowsResponse) Reset() {
 	*x = HoldRowsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2134,7 +2216,7 @@ func (x *HoldRowsResponse) String() string {
 func (*HoldRowsResponse) ProtoMessage() {}
 
 func (x *HoldRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2147,7 +2229,7 @@ func (x *HoldRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRowsResponse.ProtoReflect.Descriptor instead.
 func (*HoldRowsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HoldRowsResponse) GetChanged() int32 {
@@ -2174,7 +2256,7 @@ type FindIdsRequest struct {
 
 func (x *FindIdsRequest) Reset() {
 	*x = FindIdsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2268,7 @@ func (x *FindIdsRequest) String() string {
 func (*FindIdsRequest) ProtoMessage() {}
 
 func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2281,7 @@ func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsRequest.ProtoReflect.Descriptor instead.
 func (*FindIdsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FindIdsRequest) GetPrefix() string {
@@ -2227,7 +2309,7 @@ type FindIdsResponse struct {
 
 func (x *FindIdsResponse) Reset() {
 	*x = FindIdsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2321,7 @@ func (x *FindIdsResponse) String() string {
 func (*FindIdsResponse) ProtoMessage() {}
 
 func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2334,7 @@ func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsResponse.ProtoReflect.Descriptor instead.
 func (*FindIdsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FindIdsResponse) GetIds() []string {
@@ -2290,7 +2372,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2384,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2397,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListRequest) GetStates() []State {
@@ -2407,7 +2489,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2419,7 +2501,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2432,7 +2514,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListResponse) GetWorkflows() []*Workflow {
@@ -2470,7 +2552,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2482,7 +2564,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2495,7 +2577,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NodesRequest) GetWorkflowId() string {
@@ -2546,7 +2628,7 @@ type NodesResponse struct {
 
 func (x *NodesResponse) Reset() {
 	*x = NodesResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2640,7 @@ func (x *NodesResponse) String() string {
 func (*NodesResponse) ProtoMessage() {}
 
 func (x *NodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2653,7 @@ func (x *NodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesResponse.ProtoReflect.Descriptor instead.
 func (*NodesResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodesResponse) GetJobs() []*Job {
@@ -2611,7 +2693,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2705,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2718,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WatchRequest) GetWorkflowId() string {
@@ -2655,7 +2737,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2667,7 +2749,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2680,7 +2762,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WatchResponse) GetWorkflow() *Workflow {
@@ -2706,7 +2788,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2718,7 +2800,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2731,7 +2813,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WaitRequest) GetWorkflowId() string {
@@ -2787,7 +2869,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2799,7 +2881,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2812,7 +2894,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WaitResponse) GetEnded() bool {
@@ -2890,7 +2972,7 @@ type WaitManyRequest struct {
 
 func (x *WaitManyRequest) Reset() {
 	*x = WaitManyRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +2984,7 @@ func (x *WaitManyRequest) String() string {
 func (*WaitManyRequest) ProtoMessage() {}
 
 func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +2997,7 @@ func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyRequest.ProtoReflect.Descriptor instead.
 func (*WaitManyRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WaitManyRequest) GetRuns() []*AwaitedRun {
@@ -2944,7 +3026,7 @@ type AwaitedRun struct {
 
 func (x *AwaitedRun) Reset() {
 	*x = AwaitedRun{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2956,7 +3038,7 @@ func (x *AwaitedRun) String() string {
 func (*AwaitedRun) ProtoMessage() {}
 
 func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2969,7 +3051,7 @@ func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedRun.ProtoReflect.Descriptor instead.
 func (*AwaitedRun) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AwaitedRun) GetWorkflowId() []byte {
@@ -2997,7 +3079,7 @@ type WaitManyResponse struct {
 
 func (x *WaitManyResponse) Reset() {
 	*x = WaitManyResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3009,7 +3091,7 @@ func (x *WaitManyResponse) String() string {
 func (*WaitManyResponse) ProtoMessage() {}
 
 func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3022,7 +3104,7 @@ func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyResponse.ProtoReflect.Descriptor instead.
 func (*WaitManyResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WaitManyResponse) GetEnds() []*RunEnd {
@@ -3047,7 +3129,7 @@ type RunEnd struct {
 
 func (x *RunEnd) Reset() {
 	*x = RunEnd{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3141,7 @@ func (x *RunEnd) String() string {
 func (*RunEnd) ProtoMessage() {}
 
 func (x *RunEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3154,7 @@ func (x *RunEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
 func (*RunEnd) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RunEnd) GetPlace() int32 {
@@ -3123,7 +3205,7 @@ type ResultsRequest struct {
 
 func (x *ResultsRequest) Reset() {
 	*x = ResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3135,7 +3217,7 @@ func (x *ResultsRequest) String() string {
 func (*ResultsRequest) ProtoMessage() {}
 
 func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3148,7 +3230,7 @@ func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsRequest.ProtoReflect.Descriptor instead.
 func (*ResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ResultsRequest) GetWorkflowId() string {
@@ -3202,7 +3284,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3214,7 +3296,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3227,7 +3309,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Result) GetNode() int32 {
@@ -3322,7 +3404,7 @@ type ResultsResponse struct {
 
 func (x *ResultsResponse) Reset() {
 	*x = ResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3334,7 +3416,7 @@ func (x *ResultsResponse) String() string {
 func (*ResultsResponse) ProtoMessage() {}
 
 func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3347,7 +3429,7 @@ func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsResponse.ProtoReflect.Descriptor instead.
 func (*ResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ResultsResponse) GetResults() []*Result {
@@ -3394,7 +3476,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3406,7 +3488,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3419,7 +3501,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListResultsRequest) GetWorkflowId() string {
@@ -3474,7 +3556,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3486,7 +3568,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3499,7 +3581,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListResultsResponse) GetResults() []*Result {
@@ -3555,7 +3637,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3567,7 +3649,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3580,7 +3662,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CancelRequest) GetWorkflowId() string {
@@ -3631,7 +3713,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3643,7 +3725,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3656,7 +3738,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CancelResponse) GetStoppingFlows() int32 {
@@ -3702,7 +3784,7 @@ type RetryRequest struct {
 
 func (x *RetryRequest) Reset() {
 	*x = RetryRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3796,7 @@ func (x *RetryRequest) String() string {
 func (*RetryRequest) ProtoMessage() {}
 
 func (x *RetryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3809,7 @@ func (x *RetryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRequest.ProtoReflect.Descriptor instead.
 func (*RetryRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RetryRequest) GetWorkflowId() string {
@@ -3807,7 +3889,7 @@ type RerunRequest struct {
 
 func (x *RerunRequest) Reset() {
 	*x = RerunRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3819,7 +3901,7 @@ func (x *RerunRequest) String() string {
 func (*RerunRequest) ProtoMessage() {}
 
 func (x *RerunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3832,7 +3914,7 @@ func (x *RerunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunRequest.ProtoReflect.Descriptor instead.
 func (*RerunRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RerunRequest) GetWorkflowId() string {
@@ -3896,7 +3978,7 @@ type RerunResponse struct {
 
 func (x *RerunResponse) Reset() {
 	*x = RerunResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3908,7 +3990,7 @@ func (x *RerunResponse) String() string {
 func (*RerunResponse) ProtoMessage() {}
 
 func (x *RerunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3921,7 +4003,7 @@ func (x *RerunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunResponse.ProtoReflect.Descriptor instead.
 func (*RerunResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RerunResponse) GetJobs() int32 {
@@ -3951,7 +4033,7 @@ type RetryResponse struct {
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3963,7 +4045,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3976,7 +4058,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -4012,7 +4094,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4024,7 +4106,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4037,7 +4119,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -4090,14 +4172,16 @@ func (x *DismissRequest) GetStep() string {
 }
 
 type DismissResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Human-readable warnings, for example that the dismissal skips a half-done compensation.
+	Notes         []string `protobuf:"bytes,1,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4193,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4206,14 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *DismissResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
 }
 
 type DismissMarkRequest struct {
@@ -4140,7 +4231,7 @@ type DismissMarkRequest struct {
 
 func (x *DismissMarkRequest) Reset() {
 	*x = DismissMarkRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4152,7 +4243,7 @@ func (x *DismissMarkRequest) String() string {
 func (*DismissMarkRequest) ProtoMessage() {}
 
 func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4165,7 +4256,7 @@ func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkRequest.ProtoReflect.Descriptor instead.
 func (*DismissMarkRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DismissMarkRequest) GetWorkflowId() string {
@@ -4204,7 +4295,7 @@ type DismissMarkResponse struct {
 
 func (x *DismissMarkResponse) Reset() {
 	*x = DismissMarkResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4216,7 +4307,7 @@ func (x *DismissMarkResponse) String() string {
 func (*DismissMarkResponse) ProtoMessage() {}
 
 func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4229,7 +4320,7 @@ func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkResponse.ProtoReflect.Descriptor instead.
 func (*DismissMarkResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 type SignalRequest struct {
@@ -4253,7 +4344,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4265,7 +4356,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4278,7 +4369,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -4348,7 +4439,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4360,7 +4451,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4373,7 +4464,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -4428,7 +4519,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4440,7 +4531,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4453,7 +4544,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -4561,7 +4652,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4573,7 +4664,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4586,7 +4677,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -4673,7 +4764,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4685,7 +4776,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4698,7 +4789,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -4737,7 +4828,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4749,7 +4840,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4762,7 +4853,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -4806,7 +4897,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4818,7 +4909,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4831,7 +4922,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -4870,7 +4961,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4882,7 +4973,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4895,7 +4986,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
 }
 
 type LeaveOutRequest struct {
@@ -4919,7 +5010,7 @@ type LeaveOutRequest struct {
 
 func (x *LeaveOutRequest) Reset() {
 	*x = LeaveOutRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4931,7 +5022,7 @@ func (x *LeaveOutRequest) String() string {
 func (*LeaveOutRequest) ProtoMessage() {}
 
 func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4944,7 +5035,7 @@ func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
 func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LeaveOutRequest) GetWorkflowId() string {
@@ -5003,7 +5094,7 @@ type LeaveOutResponse struct {
 
 func (x *LeaveOutResponse) Reset() {
 	*x = LeaveOutResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5015,7 +5106,7 @@ func (x *LeaveOutResponse) String() string {
 func (*LeaveOutResponse) ProtoMessage() {}
 
 func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5028,7 +5119,7 @@ func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
 func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LeaveOutResponse) GetSucceeded() []int32 {
@@ -5063,7 +5154,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5075,7 +5166,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5088,7 +5179,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -5120,7 +5211,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5132,7 +5223,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5145,7 +5236,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
 }
 
 type PauseRequest struct {
@@ -5157,7 +5248,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5169,7 +5260,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5182,7 +5273,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -5200,7 +5291,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5212,7 +5303,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5225,7 +5316,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
 }
 
 type ResumeRequest struct {
@@ -5237,7 +5328,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5249,7 +5340,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5262,7 +5353,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -5280,7 +5371,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5292,7 +5383,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5305,7 +5396,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{67}
 }
 
 type DeleteRequest struct {
@@ -5320,7 +5411,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5332,7 +5423,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5345,7 +5436,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{67}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -5372,7 +5463,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5384,7 +5475,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5397,7 +5488,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{68}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DeleteResponse) GetRuns() int32 {
@@ -5422,7 +5513,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5434,7 +5525,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5447,7 +5538,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{69}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -5504,7 +5595,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5516,7 +5607,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5529,7 +5620,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{70}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -5630,7 +5721,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xd0\b\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xb6\t\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -5671,7 +5762,15 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vout_of_date\x18# \x03(\x05R\toutOfDate\x12*\n" +
 	"\x11members_to_update\x18$ \x01(\x05R\x0fmembersToUpdate\x12\x1a\n" +
 	"\bschedule\x18% \x01(\tR\bschedule\x127\n" +
-	"\tfire_time\x18& \x01(\v2\x1a.google.protobuf.TimestampR\bfireTime\"\xf8\x05\n" +
+	"\tfire_time\x18& \x01(\v2\x1a.google.protobuf.TimestampR\bfireTime\x129\n" +
+	"\n" +
+	"incomplete\x18' \x03(\v2\x19.heddle.v1.IncompleteNodeR\n" +
+	"incomplete\x12)\n" +
+	"\x10cancel_requested\x18( \x01(\bR\x0fcancelRequested\"L\n" +
+	"\x0eIncompleteNode\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\xf8\x05\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\x05R\x06parent\x12\x12\n" +
@@ -5902,8 +6001,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04node\x18\x05 \x01(\x05R\x04node\x12\x1f\n" +
 	"\vresult_json\x18\x06 \x01(\tR\n" +
 	"resultJson\x12\x12\n" +
-	"\x04step\x18\a \x01(\tR\x04step\"\x11\n" +
-	"\x0fDismissResponse\"q\n" +
+	"\x04step\x18\a \x01(\tR\x04step\"'\n" +
+	"\x0fDismissResponse\x12\x14\n" +
+	"\x05notes\x18\x01 \x03(\tR\x05notes\"q\n" +
 	"\x12DismissMarkRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -6093,7 +6193,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -6109,235 +6209,237 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*LeaseRef)(nil),              // 11: heddle.v1.LeaseRef
 	(*AppendResponse)(nil),        // 12: heddle.v1.AppendResponse
 	(*Workflow)(nil),              // 13: heddle.v1.Workflow
-	(*Batch)(nil),                 // 14: heddle.v1.Batch
-	(*GetRequest)(nil),            // 15: heddle.v1.GetRequest
-	(*GetResponse)(nil),           // 16: heddle.v1.GetResponse
-	(*Waiter)(nil),                // 17: heddle.v1.Waiter
-	(*FindRequest)(nil),           // 18: heddle.v1.FindRequest
-	(*FindResponse)(nil),          // 19: heddle.v1.FindResponse
-	(*FindRowsRequest)(nil),       // 20: heddle.v1.FindRowsRequest
-	(*FindRowsResponse)(nil),      // 21: heddle.v1.FindRowsResponse
-	(*HoldRowsRequest)(nil),       // 22: heddle.v1.HoldRowsRequest
-	(*HoldRowsResponse)(nil),      // 23: heddle.v1.HoldRowsResponse
-	(*FindIdsRequest)(nil),        // 24: heddle.v1.FindIdsRequest
-	(*FindIdsResponse)(nil),       // 25: heddle.v1.FindIdsResponse
-	(*ListRequest)(nil),           // 26: heddle.v1.ListRequest
-	(*ListResponse)(nil),          // 27: heddle.v1.ListResponse
-	(*NodesRequest)(nil),          // 28: heddle.v1.NodesRequest
-	(*NodesResponse)(nil),         // 29: heddle.v1.NodesResponse
-	(*WatchRequest)(nil),          // 30: heddle.v1.WatchRequest
-	(*WatchResponse)(nil),         // 31: heddle.v1.WatchResponse
-	(*WaitRequest)(nil),           // 32: heddle.v1.WaitRequest
-	(*WaitResponse)(nil),          // 33: heddle.v1.WaitResponse
-	(*WaitManyRequest)(nil),       // 34: heddle.v1.WaitManyRequest
-	(*AwaitedRun)(nil),            // 35: heddle.v1.AwaitedRun
-	(*WaitManyResponse)(nil),      // 36: heddle.v1.WaitManyResponse
-	(*RunEnd)(nil),                // 37: heddle.v1.RunEnd
-	(*ResultsRequest)(nil),        // 38: heddle.v1.ResultsRequest
-	(*Result)(nil),                // 39: heddle.v1.Result
-	(*ResultsResponse)(nil),       // 40: heddle.v1.ResultsResponse
-	(*ListResultsRequest)(nil),    // 41: heddle.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),   // 42: heddle.v1.ListResultsResponse
-	(*CancelRequest)(nil),         // 43: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 44: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 45: heddle.v1.RetryRequest
-	(*RerunRequest)(nil),          // 46: heddle.v1.RerunRequest
-	(*RerunResponse)(nil),         // 47: heddle.v1.RerunResponse
-	(*RetryResponse)(nil),         // 48: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 49: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 50: heddle.v1.DismissResponse
-	(*DismissMarkRequest)(nil),    // 51: heddle.v1.DismissMarkRequest
-	(*DismissMarkResponse)(nil),   // 52: heddle.v1.DismissMarkResponse
-	(*SignalRequest)(nil),         // 53: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 54: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 55: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 56: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 57: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 58: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 59: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 60: heddle.v1.GiveUpResponse
-	(*LeaveOutRequest)(nil),       // 61: heddle.v1.LeaveOutRequest
-	(*LeaveOutResponse)(nil),      // 62: heddle.v1.LeaveOutResponse
-	(*SealRequest)(nil),           // 63: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 64: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 65: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 66: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 67: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 68: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 69: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 70: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 71: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 72: heddle.v1.MembersResponse
-	nil,                           // 73: heddle.v1.Submission.HeadersEntry
-	nil,                           // 74: heddle.v1.PostRequest.HeadersEntry
-	(*JobSpec)(nil),               // 75: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 76: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 77: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 78: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 79: google.protobuf.Duration
-	(*NodeSpec)(nil),              // 80: heddle.v1.NodeSpec
-	(State)(0),                    // 81: heddle.v1.State
-	(*Counts)(nil),                // 82: heddle.v1.Counts
-	(Mark)(0),                     // 83: heddle.v1.Mark
-	(*Stuck)(nil),                 // 84: heddle.v1.Stuck
-	(*Standing)(nil),              // 85: heddle.v1.Standing
-	(*Target)(nil),                // 86: heddle.v1.Target
-	(*Job)(nil),                   // 87: heddle.v1.Job
-	(*Edge)(nil),                  // 88: heddle.v1.Edge
-	(Outcome)(0),                  // 89: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 90: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 91: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 92: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 93: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 94: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 95: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 96: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 97: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 98: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 99: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 100: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 101: heddle.v1.EventsResponse
+	(*IncompleteNode)(nil),        // 14: heddle.v1.IncompleteNode
+	(*Batch)(nil),                 // 15: heddle.v1.Batch
+	(*GetRequest)(nil),            // 16: heddle.v1.GetRequest
+	(*GetResponse)(nil),           // 17: heddle.v1.GetResponse
+	(*Waiter)(nil),                // 18: heddle.v1.Waiter
+	(*FindRequest)(nil),           // 19: heddle.v1.FindRequest
+	(*FindResponse)(nil),          // 20: heddle.v1.FindResponse
+	(*FindRowsRequest)(nil),       // 21: heddle.v1.FindRowsRequest
+	(*FindRowsResponse)(nil),      // 22: heddle.v1.FindRowsResponse
+	(*HoldRowsRequest)(nil),       // 23: heddle.v1.HoldRowsRequest
+	(*HoldRowsResponse)(nil),      // 24: heddle.v1.HoldRowsResponse
+	(*FindIdsRequest)(nil),        // 25: heddle.v1.FindIdsRequest
+	(*FindIdsResponse)(nil),       // 26: heddle.v1.FindIdsResponse
+	(*ListRequest)(nil),           // 27: heddle.v1.ListRequest
+	(*ListResponse)(nil),          // 28: heddle.v1.ListResponse
+	(*NodesRequest)(nil),          // 29: heddle.v1.NodesRequest
+	(*NodesResponse)(nil),         // 30: heddle.v1.NodesResponse
+	(*WatchRequest)(nil),          // 31: heddle.v1.WatchRequest
+	(*WatchResponse)(nil),         // 32: heddle.v1.WatchResponse
+	(*WaitRequest)(nil),           // 33: heddle.v1.WaitRequest
+	(*WaitResponse)(nil),          // 34: heddle.v1.WaitResponse
+	(*WaitManyRequest)(nil),       // 35: heddle.v1.WaitManyRequest
+	(*AwaitedRun)(nil),            // 36: heddle.v1.AwaitedRun
+	(*WaitManyResponse)(nil),      // 37: heddle.v1.WaitManyResponse
+	(*RunEnd)(nil),                // 38: heddle.v1.RunEnd
+	(*ResultsRequest)(nil),        // 39: heddle.v1.ResultsRequest
+	(*Result)(nil),                // 40: heddle.v1.Result
+	(*ResultsResponse)(nil),       // 41: heddle.v1.ResultsResponse
+	(*ListResultsRequest)(nil),    // 42: heddle.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),   // 43: heddle.v1.ListResultsResponse
+	(*CancelRequest)(nil),         // 44: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 45: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 46: heddle.v1.RetryRequest
+	(*RerunRequest)(nil),          // 47: heddle.v1.RerunRequest
+	(*RerunResponse)(nil),         // 48: heddle.v1.RerunResponse
+	(*RetryResponse)(nil),         // 49: heddle.v1.RetryResponse
+	(*DismissRequest)(nil),        // 50: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 51: heddle.v1.DismissResponse
+	(*DismissMarkRequest)(nil),    // 52: heddle.v1.DismissMarkRequest
+	(*DismissMarkResponse)(nil),   // 53: heddle.v1.DismissMarkResponse
+	(*SignalRequest)(nil),         // 54: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 55: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 56: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 57: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 58: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 59: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 60: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 61: heddle.v1.GiveUpResponse
+	(*LeaveOutRequest)(nil),       // 62: heddle.v1.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 63: heddle.v1.LeaveOutResponse
+	(*SealRequest)(nil),           // 64: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 65: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 66: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 67: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 68: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 69: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 70: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 71: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 72: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 73: heddle.v1.MembersResponse
+	nil,                           // 74: heddle.v1.Submission.HeadersEntry
+	nil,                           // 75: heddle.v1.PostRequest.HeadersEntry
+	(*JobSpec)(nil),               // 76: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 77: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 78: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 79: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 80: google.protobuf.Duration
+	(*NodeSpec)(nil),              // 81: heddle.v1.NodeSpec
+	(State)(0),                    // 82: heddle.v1.State
+	(*Counts)(nil),                // 83: heddle.v1.Counts
+	(Mark)(0),                     // 84: heddle.v1.Mark
+	(*Stuck)(nil),                 // 85: heddle.v1.Stuck
+	(*Standing)(nil),              // 86: heddle.v1.Standing
+	(*Target)(nil),                // 87: heddle.v1.Target
+	(*Job)(nil),                   // 88: heddle.v1.Job
+	(*Edge)(nil),                  // 89: heddle.v1.Edge
+	(Outcome)(0),                  // 90: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 91: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 92: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 93: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 94: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 95: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 96: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 97: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 98: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 99: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 100: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 101: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 102: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	75,  // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	76,  // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	75,  // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	77,  // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	73,  // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	78,  // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	79,  // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	76,  // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	77,  // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	76,  // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	78,  // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	74,  // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	79,  // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	80,  // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,   // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,   // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,   // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,   // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	76,  // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	76,  // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	77,  // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	77,  // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	11,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	80,  // 14: heddle.v1.AppendPartRequest.nodes:type_name -> heddle.v1.NodeSpec
+	81,  // 14: heddle.v1.AppendPartRequest.nodes:type_name -> heddle.v1.NodeSpec
 	11,  // 15: heddle.v1.AppendPartRequest.lease:type_name -> heddle.v1.LeaseRef
-	81,  // 16: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	78,  // 17: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	78,  // 18: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	82,  // 19: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	82,  // 20: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
-	14,  // 21: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	83,  // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	84,  // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	85,  // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	78,  // 25: heddle.v1.Workflow.fire_time:type_name -> google.protobuf.Timestamp
-	81,  // 26: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	82,  // 27: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	78,  // 28: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	78,  // 29: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	13,  // 30: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	17,  // 31: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	86,  // 32: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	81,  // 33: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	78,  // 34: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	78,  // 35: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	13,  // 36: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	78,  // 37: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	81,  // 38: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	87,  // 39: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	14,  // 40: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	88,  // 41: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	13,  // 42: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	79,  // 43: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	11,  // 44: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	81,  // 45: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	35,  // 46: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	79,  // 47: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	37,  // 48: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	89,  // 49: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	39,  // 50: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	39,  // 51: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
-	81,  // 52: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,   // 53: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	74,  // 54: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
-	79,  // 55: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,   // 56: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	81,  // 57: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	87,  // 58: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	14,  // 59: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,   // 60: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,   // 61: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,   // 62: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	9,   // 63: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
-	15,  // 64: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	18,  // 65: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	20,  // 66: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
-	22,  // 67: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
-	24,  // 68: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	26,  // 69: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	90,  // 70: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	28,  // 71: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	30,  // 72: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	32,  // 73: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	34,  // 74: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	38,  // 75: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	41,  // 76: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
-	43,  // 77: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	45,  // 78: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	46,  // 79: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
-	49,  // 80: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	51,  // 81: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	53,  // 82: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	55,  // 83: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	57,  // 84: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	59,  // 85: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	61,  // 86: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	63,  // 87: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	65,  // 88: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	67,  // 89: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	69,  // 90: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	91,  // 91: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	71,  // 92: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	92,  // 93: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	93,  // 94: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	94,  // 95: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	95,  // 96: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,   // 97: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,   // 98: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	12,  // 99: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	10,  // 100: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
-	16,  // 101: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	19,  // 102: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	21,  // 103: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
-	23,  // 104: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
-	25,  // 105: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	27,  // 106: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	96,  // 107: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	29,  // 108: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	31,  // 109: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	33,  // 110: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	36,  // 111: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	40,  // 112: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	42,  // 113: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
-	44,  // 114: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	48,  // 115: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	47,  // 116: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
-	50,  // 117: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	52,  // 118: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	54,  // 119: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	56,  // 120: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	58,  // 121: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	60,  // 122: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	62,  // 123: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	64,  // 124: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	66,  // 125: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	68,  // 126: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	70,  // 127: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	97,  // 128: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	72,  // 129: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	98,  // 130: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	99,  // 131: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	100, // 132: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	101, // 133: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	97,  // [97:134] is the sub-list for method output_type
-	60,  // [60:97] is the sub-list for method input_type
-	60,  // [60:60] is the sub-list for extension type_name
-	60,  // [60:60] is the sub-list for extension extendee
-	0,   // [0:60] is the sub-list for field type_name
+	82,  // 16: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	79,  // 17: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	79,  // 18: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	83,  // 19: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	83,  // 20: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	15,  // 21: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
+	84,  // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	85,  // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	86,  // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	79,  // 25: heddle.v1.Workflow.fire_time:type_name -> google.protobuf.Timestamp
+	14,  // 26: heddle.v1.Workflow.incomplete:type_name -> heddle.v1.IncompleteNode
+	82,  // 27: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	83,  // 28: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	79,  // 29: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	79,  // 30: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	13,  // 31: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
+	18,  // 32: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
+	87,  // 33: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	82,  // 34: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	79,  // 35: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	79,  // 36: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	13,  // 37: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	79,  // 38: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	82,  // 39: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	88,  // 40: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	15,  // 41: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	89,  // 42: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	13,  // 43: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	80,  // 44: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	11,  // 45: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	82,  // 46: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	36,  // 47: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	80,  // 48: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	38,  // 49: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	90,  // 50: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	40,  // 51: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	40,  // 52: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
+	82,  // 53: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,   // 54: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	75,  // 55: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	80,  // 56: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,   // 57: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	82,  // 58: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	88,  // 59: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	15,  // 60: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,   // 61: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,   // 62: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,   // 63: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	9,   // 64: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
+	16,  // 65: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	19,  // 66: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	21,  // 67: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
+	23,  // 68: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
+	25,  // 69: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	27,  // 70: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	91,  // 71: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	29,  // 72: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	31,  // 73: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	33,  // 74: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	35,  // 75: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	39,  // 76: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	42,  // 77: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
+	44,  // 78: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	46,  // 79: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	47,  // 80: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
+	50,  // 81: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	52,  // 82: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	54,  // 83: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	56,  // 84: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	58,  // 85: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	60,  // 86: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	62,  // 87: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	64,  // 88: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	66,  // 89: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	68,  // 90: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	70,  // 91: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	92,  // 92: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	72,  // 93: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	93,  // 94: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	94,  // 95: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	95,  // 96: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	96,  // 97: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,   // 98: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,   // 99: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	12,  // 100: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	10,  // 101: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
+	17,  // 102: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	20,  // 103: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	22,  // 104: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
+	24,  // 105: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
+	26,  // 106: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	28,  // 107: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	97,  // 108: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	30,  // 109: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	32,  // 110: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	34,  // 111: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	37,  // 112: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	41,  // 113: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	43,  // 114: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
+	45,  // 115: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	49,  // 116: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	48,  // 117: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
+	51,  // 118: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	53,  // 119: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	55,  // 120: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	57,  // 121: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	59,  // 122: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	61,  // 123: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	63,  // 124: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	65,  // 125: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	67,  // 126: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	69,  // 127: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	71,  // 128: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	98,  // 129: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	73,  // 130: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	99,  // 131: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	100, // 132: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	101, // 133: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	102, // 134: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	98,  // [98:135] is the sub-list for method output_type
+	61,  // [61:98] is the sub-list for method input_type
+	61,  // [61:61] is the sub-list for extension type_name
+	61,  // [61:61] is the sub-list for extension extendee
+	0,   // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -6362,7 +6464,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   73,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

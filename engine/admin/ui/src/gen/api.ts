@@ -188,7 +188,8 @@ export interface BatchSpec {
   priority?: number;
   /**
    * If true, the batch stops as soon as its failures exceed the tolerance or a producer job fails. Waiting members are
-   * cancelled, and resume when a repair brings the failures back within the tolerance. Not allowed on the root batch.
+   * cancelled, and resume when a repair brings the failures back within the tolerance. Members that can run only after
+   * another member has failed are not cancelled. Not allowed on the root batch.
    */
   failFast?: boolean;
   /**
@@ -326,7 +327,10 @@ export interface NodeSpec {
    * the node, cancels the dependents or calls GiveUp.
    */
   hold?: boolean;
-  /** If true, the node runs when its dependencies are satisfied, even if its batch was cancelled. */
+  /**
+   * If true, the node runs when its dependencies are satisfied, even if its batch was cancelled. It also waits for
+   * upstream jobs that are running, or that will run without a timer, signal or approval.
+   */
   cleanup?: boolean;
   /**
    * Marks the job as a producer, which adds the other jobs to its batch. The batch never tolerates a producer's failure
@@ -499,6 +503,11 @@ export interface Job {
   outOfDate?: boolean;
   /** True if the job's failure or cancellation was manually resolved; see JobFilter.resolved. */
   resolved?: boolean;
+  /**
+   * True if the job was skipped because its start condition, or that of its batch, no longer held after a repair.
+   * Unlike other skipped jobs, it runs if a retry names it. Set only by JobService.Get.
+   */
+  obsolete?: boolean;
   /** The awaited run, if this node is a wait for another run (kind "heddle.ended"). Set only by JobService.Get. */
   target?: Target;
   /**
@@ -1087,11 +1096,18 @@ export interface Reason {
    * - "declined": the job is waiting for newer code.
    * - "concurrency": the job's batch is at its concurrency limit.
    * - "failed fast": the job was stopped because its batch failed fast.
+   * - "upstream": a retried job or a cleanup job is waiting for unfinished upstream work.
+   * - "condition": the job was skipped because a parent's outcome does not meet its start condition.
+   * - "obsolete": the job was skipped after a repair, and runs if a retry names it; see Job.obsolete.
+   * - "stopping": the batch was cancelled, or the job is stopping and will then be retried.
    */
   code?: string;
   /** A human-readable explanation. */
   text?: string;
-  /** The nodes that the job is waiting for, at most 100. Set for the codes "parents", "batch" and "flow". */
+  /**
+   * The nodes that the job is waiting for, at most 100. Set for the codes "parents", "batch", "flow" and "upstream".
+   * For "condition" and "obsolete", it has the parent that caused the skip.
+   */
   nodes?: number[];
   /** Other runs mentioned in `text`, such as the holders of a lock. */
   runs?: RunName[];
@@ -1608,6 +1624,22 @@ export interface Workflow {
   /** The schedule that started the run, and the time of the scheduled occurrence. */
   schedule?: string;
   fireTime?: Timestamp;
+  /** The nodes that need their own retry to finish, at most 20. Omitted in lists. */
+  incomplete?: IncompleteNode[];
+  /** True if the workflow was cancelled, but has not finished yet. */
+  cancelRequested?: boolean;
+}
+
+/**
+ * IncompleteNode is a half-done compensation that was skipped after a repair, or the failed cleanup of a cancelled
+ * workflow. To finish it, retry the node itself, and not its workflow.
+ */
+export interface IncompleteNode {
+  node?: number;
+  /** Empty if the node or an enclosing batch has no name. */
+  path?: string;
+  /** A human-readable explanation that names the node. */
+  text?: string;
 }
 
 export interface Batch {
@@ -2047,6 +2079,8 @@ export interface DismissRequest {
 }
 
 export interface DismissResponse {
+  /** Human-readable warnings, for example that the dismissal skips a half-done compensation. */
+  notes?: string[];
 }
 
 export interface DismissMarkRequest {
@@ -2544,6 +2578,8 @@ export interface BatchServiceGetResponse {
    * longest.
    */
   blockers?: Job[];
+  /** Why the batch as a whole is waiting for upstream work, is stopping or was skipped. Otherwise empty. */
+  reasons?: Reason[];
 }
 
 export interface BatchServiceForecastRequest {

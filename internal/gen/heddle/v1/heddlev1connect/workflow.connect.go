@@ -168,6 +168,9 @@ type WorkflowServiceClient interface {
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
 	// Retry runs failed and cancelled jobs again. A flow's batch, or a member of that batch, can be retried even after
 	// the flow has continued past it. In that case, the flow keeps the batch's original result.
+	//
+	// Retried jobs wait for unfinished upstream work. A job whose start condition no longer holds is skipped, unless the
+	// request names it or its obsolete batch. A job that is still stopping is retried when its handler returns.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
 	// Rerun repeats a job or batch that has already run, along with everything inside it and downstream of it. The jobs
 	// get new idempotency keys.
@@ -743,6 +746,9 @@ type WorkflowServiceHandler interface {
 	Cancel(context.Context, *connect.Request[v1.CancelRequest]) (*connect.Response[v1.CancelResponse], error)
 	// Retry runs failed and cancelled jobs again. A flow's batch, or a member of that batch, can be retried even after
 	// the flow has continued past it. In that case, the flow keeps the batch's original result.
+	//
+	// Retried jobs wait for unfinished upstream work. A job whose start condition no longer holds is skipped, unless the
+	// request names it or its obsolete batch. A job that is still stopping is retried when its handler returns.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
 	// Rerun repeats a job or batch that has already run, along with everything inside it and downstream of it. The jobs
 	// get new idempotency keys.

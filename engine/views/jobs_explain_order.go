@@ -1,0 +1,177 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/advice"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// maxEdgesForSkip bounds the edges that are read to find the parent that caused a skip.
+const maxEdgesForSkip = 10_000
+
+// ancestry has a node and the batches and flows around it, the innermost first. It is never empty.
+type ancestry struct {
+	v     *Views
+	run   uid.Workflow
+	nodes []db.OrderAncestryRow
+}
+
+func (v *Views) readAncestry(ctx context.Context, id uid.Job) (*ancestry, error) {
+	nodes, err := v.mainDB.OrderAncestry(ctx, db.OrderAncestryParams{WorkflowID: id.Workflow, Node: id.Node})
+	if err != nil {
+		return nil, err
+	}
+	if len(nodes) == 0 {
+		return nil, notFoundJob(id)
+	}
+	return &ancestry{v: v, run: id.Workflow, nodes: nodes}, nil
+}
+
+// explainOrder says which upstream work a job or batch is waiting for, why it was skipped, or what happens once it has stopped.
+// It returns nil if none of these applies.
+func (v *Views) explainOrder(ctx context.Context, id uid.Job) ([]*heddlev1.Reason, error) {
+	a, err := v.readAncestry(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	self := &a.nodes[0]
+	outcome := dag.Outcome(self.Outcome)
+	isCancelled := self.Flags&tables.FlagCancelled != 0
+	switch {
+	case outcome == dag.Skipped, self.IsObsolete && isCancelled: // the skip of an obsolete node is stored as a cancel until it is complete
+		return a.explainSkip(ctx)
+	case outcome != dag.None:
+		return nil, nil
+	case self.IsRetryOwed && !self.IsBatch:
+		return []*heddlev1.Reason{{Code: "stopping", Text: "the job is stopping, and will be retried once it has stopped, unless it succeeds"}}, nil
+	case self.IsBatch && isCancelled:
+		return []*heddlev1.Reason{{Code: "stopping", Text: "the batch was cancelled, and finishes when its running jobs and cleanup jobs have finished"}}, nil
+	}
+	return a.explainBlocker(ctx)
+}
+
+// explainBlocker names the blocker of the outermost waiter.
+func (a *ancestry) explainBlocker(ctx context.Context) ([]*heddlev1.Reason, error) {
+	for i, waiter := range slices.Backward(a.nodes) {
+		if waiter.Blocker == 0 {
+			continue
+		}
+		subject, err := a.subject(ctx, i)
+		if err != nil {
+			return nil, err
+		}
+		blocker, err := a.v.readAncestry(ctx, uid.Job{Workflow: a.run, Node: waiter.Blocker})
+		if err != nil {
+			return nil, err
+		}
+		name, err := a.nameByPath(ctx, waiter.Blocker)
+		isHeld := dag.Outcome(blocker.nodes[0].Outcome) == dag.Failed
+		text := advice.WaitingForUpstream(subject, name, isHeld)
+		return []*heddlev1.Reason{{Code: "upstream", Text: text, Nodes: []int32{waiter.Blocker}}}, err
+	}
+	return nil, nil
+}
+
+// explainSkip names the parent whose outcome caused the skip of the node, or of the outermost batch that was skipped with it.
+func (a *ancestry) explainSkip(ctx context.Context) ([]*heddlev1.Reason, error) {
+	if a.isSkippedRegardlessOfEdges() {
+		return nil, nil
+	}
+	for i, node := range slices.Backward(a.nodes) {
+		if dag.Outcome(node.Outcome) != dag.Skipped && !node.IsObsolete {
+			continue
+		}
+		unmet, err := a.v.mainDB.UnmetParent(ctx, db.UnmetParentParams{WorkflowID: a.run, Node: node.Node, MaxEdges: maxEdgesForSkip})
+		if err != nil {
+			return nil, err
+		}
+		if len(unmet) > 0 {
+			return a.explainUnmetEdge(ctx, i, &unmet[0])
+		}
+	}
+	if !a.isObsolete() {
+		return nil, nil
+	}
+	return []*heddlev1.Reason{{Code: "obsolete", Text: a.noun() + " was skipped because its start condition no longer held after a repair"}}, nil
+}
+
+// explainUnmetEdge describes the edge that caused the skip of a.nodes[i].
+func (a *ancestry) explainUnmetEdge(ctx context.Context, i int, edge *db.UnmetParentRow) ([]*heddlev1.Reason, error) {
+	subject, err := a.subject(ctx, i)
+	if err != nil {
+		return nil, err
+	}
+	parent, err := a.nameByPath(ctx, edge.Parent)
+	verb := "was skipped"
+	if dag.Outcome(a.nodes[0].Outcome) == dag.None {
+		verb = "is being skipped"
+	}
+	if a.nodes[i].IsObsolete {
+		verb += " after a repair"
+	}
+	reason := &heddlev1.Reason{
+		Code:  "condition",
+		Text:  fmt.Sprintf("%[1]s %[2]s: it runs only if %[3]s %[4]s, but %[3]s %[5]s", subject, verb, parent, outcomesText(edge.OnSet), outcomesText(edge.Outcome)),
+		Nodes: []int32{edge.Parent},
+	}
+	if a.isObsolete() {
+		reason.Code = "obsolete"
+	}
+	return []*heddlev1.Reason{reason}, err
+}
+
+// isObsolete reports whether the node was skipped after a repair, and runs if a retry names it.
+func (a *ancestry) isObsolete() bool { return a.nodes[0].IsObsolete && !a.isSkippedRegardlessOfEdges() }
+
+func (a *ancestry) isSkippedRegardlessOfEdges() bool {
+	self := &a.nodes[0]
+	if self.IsBatch {
+		return self.Flags&tables.FlagBatchReplaced != 0
+	}
+	return self.Flags&(tables.FlagSelfSkipped|tables.FlagReplaced|tables.FlagLeftOut|tables.FlagWithdrawn) != 0
+}
+
+func (a *ancestry) noun() string {
+	if a.nodes[0].IsBatch {
+		return "the batch"
+	}
+	return "the job"
+}
+
+// subject returns a.nodes[i] as the subject of a sentence that explains the innermost node.
+func (a *ancestry) subject(ctx context.Context, i int) (string, error) {
+	if i == 0 {
+		return a.noun(), nil
+	}
+	name, err := a.nameByPath(ctx, a.nodes[i].Node)
+	return fmt.Sprintf("%s, which contains %s,", name, a.noun()), err
+}
+
+// nameByPath returns the path of a node in quotes, or its number if it has no path.
+func (a *ancestry) nameByPath(ctx context.Context, node int32) (string, error) {
+	path, err := a.v.mainDB.NodePath(ctx, db.NodePathParams{WorkflowID: a.run, Node: node})
+	return nodeName(path, node), err
+}
+
+// outcomesText returns a set of outcomes as a predicate, such as "failed or was cancelled".
+func outcomesText(set int16) string {
+	var verbs []string
+	for _, outcome := range []dag.Outcome{dag.Succeeded, dag.Failed, dag.Cancelled, dag.Skipped} {
+		switch dag.Outcome(set) & outcome {
+		case dag.None:
+		case dag.Succeeded, dag.Failed:
+			verbs = append(verbs, outcome.String())
+		default:
+			verbs = append(verbs, "was "+outcome.String())
+		}
+	}
+	return strings.Join(verbs, " or ")
+}
