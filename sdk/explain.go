@@ -18,6 +18,10 @@ type Reason struct {
 	// Code is a stable identifier that programs can branch on:
 	//   - "ended", "running": the job has finished, or is already running.
 	//   - "parents", "batch", "time": the job is waiting for its parents, its batch or its start time.
+	//   - "upstream": a retried job or a cleanup job is waiting for unfinished upstream work.
+	//   - "condition": the job was skipped because a parent's outcome does not meet its start condition.
+	//   - "obsolete": the job was skipped after a repair. To run it anyway, pass its path to [Run.Retry].
+	//   - "stopping": the batch was cancelled, or the job is stopping and will then be retried.
 	//   - "workflow paused", "queue paused": the job's workflow or queue is paused.
 	//   - "no worker for this queue", "no worker for this kind", "no free slot": no worker can run the job now.
 	//   - "no leader", "dispatching": the cluster has no leader, or the job is due and waiting for its turn.
@@ -42,7 +46,7 @@ type Reason struct {
 	Code string
 	// Text is a human-readable explanation.
 	Text string
-	// Nodes are the numbers of the nodes that the job is waiting for, at most 100.
+	// Nodes are the numbers of the nodes that the job is waiting for, at most 100, or of the parent that caused its skip.
 	Nodes []int
 }
 
@@ -89,17 +93,47 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 				continue
 			}
 			seen[m.GetText()] = true
-			reason := Reason{Code: m.GetCode(), Text: m.GetText()}
-			for _, n := range m.GetNodes() {
-				reason.Nodes = append(reason.Nodes, int(n))
-			}
-			all = append(all, reason)
+			all = append(all, reasonFromMessage(m))
 		}
 	}
-	if len(all) == 0 {
-		return append(explainWithoutJobs(w, path), explainFailedFast(w, path)...), nil
+	ofBatch, err := c.explainBatch(ctx, w, path)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(all) == 0:
+		return slices.Concat(explainWithoutJobs(w, path), ofBatch, explainFailedFast(w, path)), nil
+	case len(ofBatch) > 0 && ofBatch[0].Code == "upstream": // its members would only repeat that
+		all = slices.DeleteFunc(all, func(r Reason) bool { return r.Code == "upstream" })
 	}
-	return c.withLimitReasons(ctx, w, path, append(all, explainFailedFast(w, path)...))
+	return c.withLimitReasons(ctx, w, path, slices.Concat(ofBatch, all, explainFailedFast(w, path)))
+}
+
+func reasonFromMessage(m *heddlev1.Reason) Reason {
+	reason := Reason{Code: m.GetCode(), Text: m.GetText()}
+	for _, n := range m.GetNodes() {
+		reason.Nodes = append(reason.Nodes, int(n))
+	}
+	return reason
+}
+
+// explainBatch returns the reasons that concern the batch at path as a whole. It returns nil if path names no batch.
+func (c *Client) explainBatch(ctx context.Context, w *heddlev1.Workflow, path string) (reasons []Reason, err error) {
+	inside := batchesWithin(w.GetBatches(), path)
+	if path == "" || len(inside) == 0 {
+		return nil, nil
+	}
+	req := &heddlev1.BatchServiceGetRequest{WorkflowId: w.GetId(), Node: inside[0].GetNode()}
+	res, err := call(ctx, c, "explain", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.BatchServiceGetResponse, error) {
+		res, err := messageOf(rpc.API(e).Batches.Get(ctx, connect.NewRequest(req)))
+		if rpc.IsUnknownMethod(err) {
+			return &heddlev1.BatchServiceGetResponse{}, nil
+		}
+		return res, err
+	})
+	for _, m := range res.GetReasons() {
+		reasons = append(reasons, reasonFromMessage(m))
+	}
+	return reasons, err
 }
 
 // explainFailedFast names the batches at or within a path that have stopped members because of failures.

@@ -107,7 +107,8 @@ func Progress(ctx context.Context, done, total int64, note string) {
 // headers that propagators derive from the ctx of the first call to Then.
 //
 // Nodes added by a Cleanup job are also Cleanup nodes. If the workflow or batch was cancelled while the job ran, nodes
-// without Cleanup are added in the cancelled state, and run if you retry.
+// without Cleanup are added in the cancelled state, and run if you retry. If a retry with Downstream has replaced the
+// job in the meantime, its nodes are discarded.
 //
 // The group can hold as many jobs without dependencies as [Client.Submit] accepts, and they are added atomically. To
 // save memory, use sequences ([Group.AddSeq]). A sequence is read after the handler returns, so open and close files
@@ -166,7 +167,8 @@ func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Gr
 // are scoped to the job, and are reset when a retry with Downstream reruns the job.
 //
 // AddNow returns ErrLeaseLost if the engine has taken the job away from this worker. Unless the nodes are Cleanup
-// nodes, it returns ErrRefused after a cancellation or after the batch has failed fast.
+// nodes, it returns ErrRefused after a cancellation or after the batch has failed fast. A failure handler can still add
+// nodes to a batch that has failed fast. AddNow also returns an error if a retry with Downstream has replaced the job.
 func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	a := attempt.From(ctx)
 	if a == nil || a.Backend == nil {

@@ -42,7 +42,8 @@ type CancelJobsOptions struct {
 
 // RetryJobs retries the failed and cancelled jobs that match the filter, as [Run.Retry] does. To exclude cancelled
 // jobs, set States to StateFailed. It skips flows that have undone their work, and failed calls that their flow has
-// already continued past.
+// already continued past. It also misses jobs that are still stopping. If States has StateSkipped, it runs the jobs that
+// a repair has skipped as obsolete.
 //
 // The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
 // operator role. An empty filter returns ErrInvalid, unless its All field is set.

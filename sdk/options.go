@@ -46,7 +46,7 @@ type JobOptions struct {
 	// 1970.
 	RunAt time.Time
 	// Delay postpones the job. It is measured from submission or, if the job has parents, from when the last parent
-	// finishes.
+	// finishes. A retry or dismissal neither shortens nor repeats the delay.
 	Delay time.Duration
 	// Timeout limits the duration of one attempt, measured on the worker. When it expires, the handler's context is
 	// cancelled. If the handler has not returned 10 seconds later, it is abandoned and the attempt fails. By default,
@@ -336,7 +336,8 @@ type BatchOptions struct {
 	// FailFast stops the batch as soon as its failures exceed the tolerance, or a producer fails (see [Group.AddFrom]).
 	// Waiting members are cancelled, including jobs that are waiting for a retry. Running jobs finish their current
 	// attempt and are not retried. Nested batches and flows that have started run to completion, so also set
-	// Concurrency to limit how many of them start. The batch fails once all members have finished.
+	// Concurrency to limit how many of them start. The batch fails once all members have finished. Members that can
+	// run only after another member has failed, such as a rollback, are not stopped.
 	//
 	// A job counts as a failure only after its last attempt. A percentage tolerance is checked only once the batch is
 	// sealed and its producers have finished. If retrying or dismissing jobs brings the failures back within the

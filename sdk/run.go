@@ -376,6 +376,8 @@ func (r *Run) cancel(ctx context.Context, force bool, paths []string) error {
 // or None means no result. The note, of at most 8 KiB, is stored. A dismissed flow keeps its compensation status; see
 // [Run.DismissMark].
 //
+// The job's failure handlers are skipped if they are still waiting to run; the client logs a warning that names them.
+//
 // Dismiss returns ErrRefused if the job is neither failed nor cancelled, or if it is a flow that finished after someone
 // chose to skip its undo functions.
 //
@@ -396,8 +398,15 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 			return invalid(fmt.Errorf("result: %w", err))
 		}
 	}
+	c, err := r.client()
+	if err != nil {
+		return err
+	}
 	return r.callForPaths(ctx, "dismiss", rpc.OnceOnly, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
-		_, err := rpc.API(e).Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: r.id, Path: path, Result: body, Note: note}))
+		res, err := messageOf(rpc.API(e).Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: r.id, Path: path, Result: body, Note: note})))
+		for _, warning := range res.GetNotes() {
+			c.cfg.Logger.Warn("the dismissal skips work", "workflow", r.id, "note", warning)
+		}
 		return err
 	})
 }

@@ -378,6 +378,8 @@ func (n *Node) On(outcomes Outcome) Condition { return Condition{node: n, on: ou
 
 // Cleanup lets the node run when its dependencies are met, even if the enclosing batches were cancelled. Nodes that the
 // job adds with [Then] or [AddNow] inherit this setting.
+//
+// The node also waits for jobs further upstream that are running, or that will run without a timer, signal or approval.
 func (n *Node) Cleanup() *Node {
 	n.cleanup = true
 	return n
@@ -413,7 +415,7 @@ func (b *Batch) AfterAtLeast(k int, parents ...Parent) *Batch {
 func (b *Batch) On(outcomes Outcome) Condition { return b.batchNode.On(outcomes) }
 
 // Cleanup lets the batch run when its dependencies are met, even if the enclosing batches were cancelled. Its members
-// do not inherit this setting.
+// do not inherit this setting. Like [Node.Cleanup], it also makes the batch wait for jobs further upstream.
 func (b *Batch) Cleanup() *Batch {
 	b.batchNode.cleanup = true
 	return b

@@ -263,20 +263,3 @@ func (p *program) lookUpAdvice(ctx context.Context, e *dial.Engine, n node) stri
 	}
 	return p.adviceForJob(ctx, e, res.Msg.GetJob(), run)
 }
-
-// declinedText says why a plain job waits for newer code, and names the ways out. It is empty for other jobs, and after an error.
-func declinedText(ctx context.Context, e *dial.Engine, j *heddlev1.Job) string {
-	if hasEnded(j.GetState()) || len(j.GetAttempts()) == 0 || strings.HasPrefix(j.GetKind(), flow.Prefix) {
-		return ""
-	}
-	res, err := e.Jobs.Explain(ctx, connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: j.GetId()}))
-	if err != nil {
-		return ""
-	}
-	for _, reason := range res.Msg.GetReasons() {
-		if reason.GetCode() == "declined" {
-			return reason.GetText()
-		}
-	}
-	return ""
-}

@@ -16,7 +16,7 @@ func (p *program) explainCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain ID",
 		Short: "explain why a job, workflow or flow is not running",
-		Long: `Explains why a job is not running.
+		Long: `Explains why a job is not running, or why it was skipped.
 
 For a workflow or batch, it explains a sample of the jobs: one for each queue and job kind,
 preferring jobs that are due. It also lists the resources (such as a mail server) that delay the

@@ -410,12 +410,16 @@ func (c *change) orderOfChanges(n int, runOf func(i int) string) []int {
 // changeNamed changes what one id names, and returns the answer and a sentence about it.
 func (c *change) changeNamed(ctx context.Context, pl *changePlan, s snapshot) (proto.Message, string, error) {
 	// The engine would carry out a retry that is of no use, since programs may rely on that.
-	if why := pl.refusalOf(s); why != "" && c.isRetry() {
+	if why := pl.enginePlanOf(s).GetRefused(); why != "" && c.isRetry() {
 		return nil, "", errors.New(why)
 	}
 	command, err := c.buildRequest(ctx, s)
 	if err != nil {
 		return nil, "", err
 	}
-	return c.sendRequest(ctx, s, command)
+	answer, text, err := c.sendRequest(ctx, s, command)
+	if noted, ok := answer.(interface{ GetNotes() []string }); ok && pl.enginePlanOf(s).GetMore() { // a plan that is too large lacks notes
+		c.p.say(slices.DeleteFunc(slices.Clone(noted.GetNotes()), func(note string) bool { return slices.Contains(pl.enginePlanOf(s).GetNotes(), note) })...)
+	}
+	return answer, text, err
 }

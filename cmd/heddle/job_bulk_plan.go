@@ -183,12 +183,12 @@ func (c *change) affectsFollowers(pl *changePlan) bool {
 	return c.action == heddlev1.Action_ACTION_DISMISS || c.action == heddlev1.Action_ACTION_CANCEL && namesPart
 }
 
-// refusalOf returns why the engine would refuse the command for an id, or an empty text.
-func (pl *changePlan) refusalOf(s snapshot) string {
+// enginePlanOf returns the engine's plan of the command for an id, or nil if there is none.
+func (pl *changePlan) enginePlanOf(s snapshot) *heddlev1.Plan {
 	for i, p := range pl.enginePlans {
 		if pl.named[i].node == s.node && pl.named[i].callPath == s.callPath {
-			return p.GetRefused()
+			return p
 		}
 	}
-	return ""
+	return nil
 }

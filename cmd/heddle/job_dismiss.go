@@ -46,6 +46,8 @@ func (p *program) dismissCommand() *cobra.Command {
 continue. The ID of a batch or workflow selects its failed jobs. To include cancelled jobs, add
 --state failed,cancelled. The admin page calls this "Count as succeeded".
 
+On-failure jobs that are still waiting to run after a dismissed job are skipped.
+
 The command can also unblock a stuck flow. If the flow cannot decode the stored result of a step,
 child or Map job, pass the path of that call and a new result in --result. If the flow is stuck
 because undo functions are missing from its code, pass the flow's ID. The flow then runs only the

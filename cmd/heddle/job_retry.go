@@ -38,7 +38,8 @@ type retryChange struct {
 }
 
 func (p *program) retryCommand() *cobra.Command {
-	r := &retryChange{change: change{p: p, action: heddlev1.Action_ACTION_RETRY, verb: "retry", pastTense: "retried", allowedStates: failedOrCancelled}}
+	r := &retryChange{change: change{p: p, action: heddlev1.Action_ACTION_RETRY, verb: "retry", pastTense: "retried", defaultStates: failedOrCancelled}}
+	r.allowedStates = append(slices.Clone(failedOrCancelled), heddlev1.State_STATE_SKIPPED)
 	r.prepare = r.checkFlags
 	r.checkCallPath = r.requireDownstream
 	r.review = r.reviewPlan
@@ -49,6 +50,11 @@ func (p *program) retryCommand() *cobra.Command {
 		Long: `Runs failed or cancelled jobs again, with a full set of attempts. Jobs that were skipped because of
 them go back to waiting. Retried jobs keep their idempotency keys. To repeat work that succeeded,
 use "heddle rerun".
+
+Retried jobs wait for unfinished upstream work. A job whose start condition no longer holds, such as
+the rollback of a deploy that has now succeeded, is skipped. To run it anyway, pass its own path or
+ID, or select it with --state skipped. You can also pass the path of a cancelled run's failed
+cleanup job; the run stays cancelled.
 
 If some of the jobs are emails that may already have been delivered, the command shows how many and
 asks for confirmation. In a terminal, it also asks before it reverts a cancellation. It tells you if
@@ -99,6 +105,7 @@ func (r *retryChange) checkFlags() error {
 		return usageErrorf("--from cannot be combined with --fresh, --skip-delivered, --try-first, --args or --set")
 	}
 	r.action = heddlev1.Action_ACTION_RETRY_FROM
+	r.defaultStates = nil
 	r.allowedStates = slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED})
 	return nil
 }
@@ -130,6 +137,8 @@ func (r *retryChange) send(ctx context.Context, s snapshot, command *heddlev1.Pl
 		return res.Msg, "it runs again from " + r.fromCall, nil
 	case s.callPath != "":
 		return res.Msg, "the flow runs again from there", nil
+	case res.Msg.GetJobs() == 0:
+		return res.Msg, "retried; no job runs again right now", nil
 	}
 	return res.Msg, "retried " + howMany(int64(res.Msg.GetJobs()), "job"), nil
 }

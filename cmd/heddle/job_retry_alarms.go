@@ -20,9 +20,8 @@ import (
 // A dismissal lets a run go on too, and nothing can let the alarm wait again after that.
 
 // begunStates are those of an alarm that no longer waits for a failure.
-var begunStates = []heddlev1.State{
-	heddlev1.State_STATE_AVAILABLE, heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_RETRYABLE, heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_FAILED,
-}
+// A repair makes an alarm that is queued or in backoff wait again.
+var begunStates = []heddlev1.State{heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_FAILED}
 
 // reviewAlarms warns of the alarms that have run. On a terminal, it asks if another command would let them wait again,
 // since that command is of no use after this one.
@@ -33,9 +32,6 @@ func (r *retryChange) reviewAlarms(ctx context.Context, pl *changePlan) error {
 	canAddDownstream := !pl.usesOperations && !r.skipDelivered && !r.fresh && r.args == "" && len(r.set) == 0
 	needsQuestion := false
 	r.warnOfSpentAlarms(ctx, pl, func(target node, alarms []*heddlev1.Card) {
-		if target.number <= 0 && hasCardIn(alarms, heddlev1.State_STATE_FAILED) {
-			r.p.say("  the on-failure job also failed, so a plain retry runs it again now, although there has been no new failure")
-		}
 		if canAddDownstream && r.downstreamRepeatsOnly(ctx, target, alarms) {
 			needsQuestion = needsQuestion || hasCardIn(alarms, heddlev1.State_STATE_SUCCEEDED)
 			r.p.say("  if the on-failure job is safe to run twice (an alert, not a refund), use this command instead; " +
@@ -57,6 +53,9 @@ func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan, advise f
 	hasWarned := false
 	for _, target := range targets[:min(len(targets), maxRunsCompared)] {
 		alarms := spentAlarms(ctx, c.e, target)
+		if c.isRetry() && len(pl.named) > 0 && target.number <= 0 { // the retry of a run makes its failed alarms wait again
+			alarms = slices.DeleteFunc(alarms, func(alarm *heddlev1.Card) bool { return alarm.GetState() == heddlev1.State_STATE_FAILED })
+		}
 		if len(alarms) == 0 {
 			continue
 		}

@@ -72,7 +72,7 @@ func TestEachCommandThatLetsARunGoOnNamesItsAlarm(t *testing.T) {
 		want []string
 	}{
 		{"retry RUN --dry-run", "team", []string{spent, "--downstream"}},
-		{"retry RUN --dry-run", "gone", []string{spent, "the on-failure job also failed", "repeats nothing else"}},
+		{"retry RUN --dry-run", "gone", []string{"would retry 2 jobs"}},
 		{"retry RUN --state failed --dry-run", "team", []string{spent, "heddle status"}},
 		{"dismiss RUN --yes", "team", []string{spent, "heddle status"}},
 		{"dismiss RUN/offer --dry-run", "team", []string{spent, "heddle status"}},

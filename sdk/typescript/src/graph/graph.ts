@@ -23,6 +23,7 @@ export interface BatchOptions {
   /**
    * Stops the batch once its failures exceed its tolerance, or a producer fails. Waiting members are cancelled, and running jobs finish
    * their attempt. When a retry or a dismissal brings the failures back within the tolerance, the stopped members continue.
+   * Members that can run only after another member has failed, such as a rollback, are not stopped.
    */
   failFast?: boolean;
   /**
@@ -237,7 +238,10 @@ export class GraphNode {
     return new Condition(this, outcomes);
   }
 
-  /** Marks the node as cleanup: it runs when its dependencies are met, even if its enclosing batches were cancelled. */
+  /**
+   * Marks the node as cleanup: it runs when its dependencies are met, even if its enclosing batches were cancelled.
+   * It also waits for jobs further upstream that are still running.
+   */
   cleanup(): this {
     this.rules.cleanup = true;
     return this;

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+// whyText says what a job or flow is waiting for, or why it was skipped. f is nil unless the job is a flow.
+// The text is only an aid, so it omits the engine's explanation after an error.
+func (p *program) whyText(ctx context.Context, e *dial.Engine, j *heddlev1.Job, f *heddlev1.FlowServiceGetResponse) string {
+	hasRun := hasEnded(j.GetState()) && j.GetState() != heddlev1.State_STATE_SKIPPED
+	if hasRun || f.GetWaiting() != "" && !j.GetCancelRequested() {
+		return f.GetWaiting()
+	}
+	res, err := e.Jobs.Explain(ctx, connect.NewRequest(&heddlev1.JobServiceExplainRequest{Id: j.GetId()}))
+	if err != nil {
+		return f.GetWaiting()
+	}
+	texts := p.shownReasons(node{j.GetWorkflowId(), j.GetNode()}, res.Msg.GetReasons())
+	if f.GetWaiting() != "" {
+		texts = slices.Insert(texts, 0, f.GetWaiting())
+	}
+	return strings.Join(texts, "; ")
+}
+
+// shownReasons returns the texts of the reasons that the other fields of heddle show do not cover.
+func (p *program) shownReasons(n node, reasons []*heddlev1.Reason) (texts []string) {
+	for _, reason := range reasons {
+		switch reason.GetCode() {
+		case "declined", "parents", "upstream", "condition", "stopping":
+			texts = append(texts, reason.GetText())
+		case "obsolete":
+			texts = append(texts, reason.GetText(), "to run it anyway: "+p.commandLine("retry", p.shortID(n.String())))
+		}
+	}
+	return texts
+}
+
+// incompleteText names the compensation and cleanup of a run that need their own retry, with the commands. The run may be nil.
+func (p *program) incompleteText(w *heddlev1.Workflow) string {
+	return strings.Join(mapped(w.GetIncomplete(), func(n *heddlev1.IncompleteNode) string {
+		id := p.shortID(w.GetId()) + "/" + cmp.Or(n.GetPath(), decimal(n.GetNode()))
+		return n.GetText() + " (to finish it: " + p.commandLine("retry", output.ShellWord(id)) + ")"
+	}), "; ")
+}
