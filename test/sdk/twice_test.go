@@ -36,6 +36,7 @@ type staged interface {
 	// rerun returns "ok", or why it has failed.
 	rerun(path string, opts ...heddle.RerunOptions) string
 	stagedFlow
+	stagedOrder
 }
 
 // script is a job's arguments: what its attempts do, one word each. The last word also stands for all later attempts.
@@ -52,6 +53,8 @@ type actor struct {
 	calls []string
 	seen  map[string]int
 	noted chan struct{} // closed by the next note; nil: nobody is waiting for one
+
+	interlude func() // see meanwhile
 
 	flow     heddle.FlowKind[int, int]
 	function flowFunc // of the flow; a deploy replaces it
@@ -95,12 +98,20 @@ func (a *actor) do(ctx context.Context, s script) (string, error) {
 		does = s.Does[min(a.seen[s.Name], len(s.Does)-1)]
 	}
 	a.seen[s.Name]++
+	interlude := a.interlude
 	a.mu.Unlock()
 	if rest, ok := strings.CutPrefix(does, "step+"); ok {
 		does = rest
 		if _, err := heddle.Step(ctx, "charge", func(context.Context) (int, error) { a.note("charged"); return 1, nil }); err != nil {
 			return "", err
 		}
+	}
+	if rest, ok := strings.CutPrefix(does, "meanwhile+"); ok {
+		does = rest
+		interlude()
+	}
+	if itemDoes, ok := strings.CutPrefix(does, "item:"); ok {
+		heddle.Then(ctx).Add(a.job("item", thrice, itemDoes))
 	}
 	switch does {
 	case "fail":
@@ -283,7 +294,7 @@ func (r memoryRun) decide(path string, yes bool) {
 // The same cases give the same outcomes, errors and calls of handlers on an engine and in sdktest.
 func TestSdktestAgreesWithTheEngine(t *testing.T) {
 	shared := open(t)
-	for i, c := range slices.Concat(twiceCases, twiceKeyCases, twiceFlowCases, twiceTellCases, twiceWaitCases, twiceLimitCases, twiceBatchCases, twiceRepairCases) {
+	for i, c := range slices.Concat(twiceCases, twiceKeyCases, twiceFlowCases, twiceTellCases, twiceWaitCases, twiceLimitCases, twiceBatchCases, twiceRepairCases, twiceOrderCases) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			play := func(where string, s stage, a *actor) {
