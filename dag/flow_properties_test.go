@@ -159,7 +159,8 @@ func repairedFlowsHold(intn intn) error {
 			e = dag.Event{Kind: dag.Drop, Members: []dag.ID{job.ID}}
 		}
 		log = append(log, logged(e, 0))
-		if _, err = sim.Apply(e); err == nil || errors.Is(err, dag.ErrRefused) {
+		_, err = sim.Apply(e)
+		if err == nil || errors.Is(err, dag.ErrRefused) {
 			err = sim.Check()
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/flow"
+	"github.com/heddle-io/heddle/internal/rules/advice"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -216,11 +217,9 @@ func (r *Run) explainQueued(id dag.ID) heddle.Reason {
 
 func (r *Run) explainWaiter(id dag.ID) heddle.Reason {
 	blocker := r.sim.Blocker(id)
-	format := "%s is waiting for %s, which is upstream of it and has not finished"
-	if r.sim.Node(blocker).Outcome == dag.Failed {
-		format = "%s is waiting until %s, which failed and waits for a decision, is retried, cancelled or given up"
-	}
-	return heddle.Reason{Code: "upstream", Text: fmt.Sprintf(format, r.called(id), r.called(blocker)), Nodes: []int{int(blocker)}}
+	isHeld := r.sim.Node(blocker).Outcome == dag.Failed
+	text := advice.WaitingForUpstream(r.called(id), r.called(blocker), isHeld)
+	return heddle.Reason{Code: "upstream", Text: text, Nodes: []int{int(blocker)}}
 }
 
 // called names a node in a sentence.
