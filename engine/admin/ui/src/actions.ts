@@ -8,7 +8,7 @@ import { confirm, type Answer, type Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import { asksToPassOver } from "./errtext.ts";
 import { capital, plural } from "./format.ts";
-import type { CancelResponse, Job, JobFilter, Plan, PlannedCommand } from "./gen/api.ts";
+import type { CancelResponse, Job, JobFilter, Plan, PlannedCommand, RetryResponse } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
 import { extentOf, forceOption, listJobs, startBulk } from "./operations.ts";
 import { planOf } from "./plan.ts";
@@ -68,7 +68,7 @@ export interface Target {
   /** Failed with edges that wait for a decision. */
   held?: boolean;
   /** Of a flow: whether it is stuck, and its mark. Of any job: whether its failure is settled. */
-  trouble?: (Troubled & Pick<Job, "handled" | "resolved" | "replaced" | "argsJson" | "queue">) | undefined;
+  trouble?: (Troubled & Pick<Job, "handled" | "resolved" | "replaced" | "obsolete" | "cancelRequested" | "argsJson" | "queue">) | undefined;
   /** Of a job: it is a node of a graph, and was not submitted alone. */
   inGraph?: boolean;
   /** Of a run. */
@@ -76,7 +76,17 @@ export interface Target {
 }
 
 /** A batch or a graph, with how many of its jobs have failed and were cancelled. */
-type GroupTarget = Target & { open?: boolean; failed: number; cancelled: number; /** People have resolved all its failures. */ isResolved?: boolean };
+interface GroupTarget extends Target {
+  open?: boolean;
+  failed: number;
+  cancelled: number;
+  /** People have resolved all its failures. */
+  isResolved?: boolean;
+  /** It was cancelled, and has not finished yet. */
+  isStopping?: boolean;
+  /** A repair has skipped it. */
+  isObsolete?: boolean;
+}
 
 /** Gives the actions that are advised for a node their ranks, and the labels that the advice has for them. */
 function withAdvice(list: Action[], t: Target, more: Facts = []): Action[] {
@@ -111,6 +121,8 @@ export function jobActions(t: Target): Action[] {
   const list: Action[] = [];
   if (t.trouble?.leftOut) return list;
   if (t.state === "failed" || t.state === "cancelled") list.push(...(isFlow(t.kind) ? [retryFlow(t), startOver(t)] : [retry(t, "job")]), dismiss(t));
+  if (t.trouble?.obsolete) list.push(runAnyway(t));
+  if (t.trouble?.cancelRequested) list.push(retryOnceStopped(t));
   if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
   else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", command: "approve", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
@@ -128,6 +140,7 @@ export function loneFlowActions(t: Omit<Target, "node">): Action[] {
   const [run, job] = [{ ...t, node: 0 }, { ...t, node: 1 }];
   const list: Action[] = [];
   if (t.state === "failed" || t.state === "cancelled") list.push(retryFlow(run), startOver(run), dismiss(job));
+  if (t.trouble?.cancelRequested) list.push(retryOnceStopped(run));
   if (canResolve(t)) list.push(giveUp(job));
   if (t.state === "scheduled" || t.state === "retryable" || t.trouble?.stuck) list.push(runNow(job));
   list.push(...troubleActions(run));
@@ -162,6 +175,8 @@ export function batchActions(t: GroupTarget): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
   if (canRetry(t)) list.push(retry(t, "batch"));
+  else if (t.isObsolete && ended(t.state)) list.push(runAnyway(t));
+  else if (t.isStopping) list.push(retryOnceStopped(t));
   if (t.open && !ended(t.state)) list.push(seal(t));
   if (hasRun(t.state)) list.push(rerun(t));
   if (t.held || (t.state === "failed" && !t.isResolved)) list.push(giveUp(t));
@@ -175,6 +190,7 @@ export function workflowActions(t: Omit<GroupTarget, "node">): Action[] {
   const root = { ...t, node: 0 };
   const list: Action[] = [];
   if (canRetry(root)) list.push(retry(root, "workflow"));
+  else if (t.isStopping) list.push(retryOnceStopped(root));
   if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
@@ -230,16 +246,55 @@ function retry(t: Target & Partial<GroupTarget>, word: "job" | "batch" | "workfl
     title: wasCancelled ? `Resume the cancelled work of ${t.label}?` : word === "job" ? `Retry ${t.label}?` : `Retry everything that ${{ failed: "failed", cancelled: "was cancelled", "failed and cancelled": "failed or was cancelled" }[what]} in ${t.label}?`,
     text: word === "job"
       ? "The job runs again with its attempts reset. Jobs that were skipped because of it return to waiting, and its enclosing batches continue."
-      : "All failed and cancelled jobs in it run again with their attempts reset. Jobs that were skipped because of them return to waiting.",
+      : "All failed and cancelled jobs in it run again in dependency order, with their attempts reset, unless their start conditions no longer hold. Jobs that were skipped because of them return to waiting.",
     action: wasCancelled ? takeBack.label : "Retry",
     note: true,
     options: [downstream],
   }, async (a) => {
-    const { jobs = 0 } = await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
-    if (jobs === 0) return { warning: `Nothing of ${t.label} runs again` };
+    const response = await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
+    const { jobs = 0 } = response;
+    if (jobs === 0) return outcomeWithoutJobs(t.label, response);
     return word === "job" && jobs === 1 ? `${t.label} will run again` : `${plural(jobs, "job")} of ${t.label} will run again`;
   }, (options) => ({ retry: request(options) }));
   return word === "job" ? action : { ...action, run: () => void retryUnresolved(t, action).catch((e: unknown) => toast(explain(e), "error")) };
+}
+
+/** The outcome of a retry that restarts no job at once. The engine's notes say if it skipped jobs, or retries them later. */
+function outcomeWithoutJobs(label: string, { notes = [] }: RetryResponse): string | Warning {
+  return notes.length > 0 ? notes.join(" ") : { warning: `Nothing of ${label} runs again` };
+}
+
+type NamedNode = Pick<Target, "workflowId" | "node" | "label">;
+
+/** A retry without options. It is never the advised action. */
+function plainRetry(t: NamedNode, naming: Pick<Action, "label" | "effect">, question: { title: string; text: string }): Action {
+  const request = { workflowId: t.workflowId, node: t.node };
+  return actionWithQuestion(naming, { ...question, action: naming.label, note: true }, async (a) => {
+    const response = await call("WorkflowService/Retry", { ...request, ...noteIn(a) });
+    return response.jobs ? `${plural(response.jobs, "job")} of ${t.label} will run` : outcomeWithoutJobs(t.label, response);
+  }, () => ({ retry: request }));
+}
+
+function runAnyway(t: NamedNode): Action {
+  return plainRetry(t, { label: "Run anyway", effect: "Runs the work that a repair has skipped" }, {
+    title: `Run ${t.label} anyway?`,
+    text: "It runs although its start condition no longer holds. Work that has succeeded is not repeated.",
+  });
+}
+
+function retryOnceStopped(t: NamedNode): Action {
+  return plainRetry(t, { label: "Retry once stopped", effect: "Restarts the work that is still stopping" }, {
+    title: `Retry ${t.label} once it has stopped?`,
+    text: "A job that is still stopping restarts when its handler returns, unless it succeeds. A flow still undoes its work.",
+  });
+}
+
+/** Retries a node that the engine lists as incomplete. */
+export function finishIncomplete(t: NamedNode): Action {
+  return plainRetry(t, { label: "Finish it" }, {
+    title: `Finish ${t.label}?`,
+    text: "Its remaining work runs, even if its start condition no longer holds. Work that has succeeded is not repeated.",
+  });
 }
 
 /** Retries the failures of a batch or a workflow that nobody has resolved. A plain retry would repeat the resolved ones too. */

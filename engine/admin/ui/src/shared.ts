@@ -43,6 +43,8 @@ export { health, missingWorkflowId, refresh, refreshes, totals, useView, workflo
 export { useLoad } from "./load.ts";
 export { extentOf, isDangerous, progressOf, startBulk, verb } from "./operations.ts";
 export { FailedWaiters, TargetFact, targetHref, TargetLink, targetRun, useWaiters, Waiters, waitersTitle } from "./otherruns.tsx";
+export { Incomplete } from "./incomplete.tsx";
+export { needsExplanation, reasonsTitle, shownReasons } from "./reasons.ts";
 export { OutOfDate } from "./outofdate.tsx";
 export { isTolerated } from "./outages.ts";
 export { useList } from "./page.ts";

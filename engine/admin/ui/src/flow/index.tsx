@@ -9,6 +9,7 @@ import { useSubject } from "../frame.tsx";
 import type { FlowServiceGetResponse } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { FailedWaiters } from "../otherruns.tsx";
+import { Incomplete } from "../incomplete.tsx";
 import { OutOfDate } from "../outofdate.tsx";
 import { href, param, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -44,6 +45,7 @@ export function FlowPage(of: FlowPageProps): JSX.Element {
       {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
       {flow ? <Status subject={subject} flow={flow} remedies={troubled ? actions : []} /> : null}
       {subject.alone ? <FailedWaiters of={of.workflow} /> : null}
+      {subject.alone ? <Incomplete of={of.workflow} /> : null}
       {subject.alone ? <OutOfDate of={of.workflow} hrefOf={(node) => href(`/jobs/${of.workflow.id}/${node}`)} /> : null}
       {subject.alone ? <Views chain={Boolean(flow?.previousRun || flow?.firstRun || flow?.nextRun)} named={Boolean(of.workflow.name)} /> : null}
       {of.view ?? (subject.alone && param("view") === "runs" ? <Runs id={of.workflow.id ?? ""} />
@@ -64,7 +66,7 @@ function withErrorOfFailingChild(flow: FlowServiceGetResponse): FlowServiceGetRe
 /** An earlier run has no actions, since they would change a run that the page does not show. */
 function actionsOn({ job, alone, label }: Subject, of: FlowPageProps): ReturnType<typeof jobActions> {
   if (job.liveRun) return [];
-  const target = { workflowId: job.workflowId ?? "", label, state: stateName(job.state), kind: job.kind, trouble: { ...job, actions: of.job.actions ?? [] } };
+  const target = { workflowId: job.workflowId ?? "", label, state: stateName(job.state), kind: job.kind, trouble: { ...job, actions: of.job.actions ?? [], obsolete: of.job.obsolete ?? false } };
   const own = alone ? loneFlowActions({ ...target, paused: of.workflow.paused ?? false }) : jobActions({ ...target, node: job.node ?? 1, held: of.held ?? false, inGraph: !of.workflow.flow });
   const [last, others] = [own.filter((a) => a.label === "Delete"), own.filter((a) => a.label !== "Delete")];
   return [...others, ...formActions({ ...of.job, ...job }), ...last];

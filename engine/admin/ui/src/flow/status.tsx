@@ -34,6 +34,7 @@ export function Status(of: StatusProps): JSX.Element {
       {job.liveRun ? <Earlier liveRun={job.liveRun} /> : null}
       <Dismissal job={job} />
       {job.stuck ? <Stuck {...of} /> : null}
+      {job.state === "STATE_SKIPPED" ? <Skipped id={job.id ?? ""} /> : null}
       {job.finishedAt ? <Ended {...of} /> : <Waiting {...of} />}
       {flow.unreached ? <Notice kind="warn">The last replay did not reach {plural(flow.unreached, "stored call")}. Either the code has changed, or the flow was stopped earlier.</Notice> : null}
     </>
@@ -49,6 +50,12 @@ function Earlier({ liveRun }: { liveRun: string }): JSX.Element {
       </div>
     </Notice>
   );
+}
+
+function Skipped({ id }: { id: string }): JSX.Element | null {
+  const why = useLoad(`explain ${id} skipped`, (s) => call("JobService/Explain", { id }, s));
+  const reason = why.data?.reasons?.find((r) => r.code === "condition" || r.code === "obsolete");
+  return reason ? <Notice kind="info"><p><Sentence text={reason.text} />.</p></Notice> : null;
 }
 
 function Stuck({ subject: { job }, remedies }: StatusProps): JSX.Element {

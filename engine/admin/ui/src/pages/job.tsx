@@ -15,12 +15,13 @@ import { token } from "../filter.ts";
 import { Flow } from "../flow.tsx";
 import { kindLabel, millis } from "../format.ts";
 import { useCopy, useSubject } from "../frame.tsx";
-import type { GetResponse, Job, JobServiceExplainResponse, JobServiceRelativesResponse, Workflow } from "../gen/api.ts";
+import type { GetResponse, Job, JobServiceRelativesResponse, Reason, Workflow } from "../gen/api.ts";
 import { isFlow, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad, type Loaded } from "../load.ts";
 import { optionFacts } from "../options.ts";
 import { FailedWaiters, TargetFact, TargetLink, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
 import { go, href, query } from "../router.ts";
+import { needsExplanation, reasonsTitle, shownReasons } from "../reasons.ts";
 import { call } from "../rpc.ts";
 import { flowKindName } from "../standing.ts";
 import { ended, stateName } from "../state.ts";
@@ -57,8 +58,8 @@ function useJob(id: string): Loaded<Job> {
 function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativesResponse>; run: Loaded<GetResponse> }): JSX.Element {
   const runKey = j.unique || run.data?.workflow?.unique;
   const state = stateName(j.state);
-  const waits = !ended(state) && state !== "running";
-  const why = useLoad(waits ? `explain ${j.id} ${state}` : "", (signal) => call("JobService/Explain", { id: j.id ?? "" }, signal), 5000);
+  const isExplained = needsExplanation(j);
+  const why = useLoad(isExplained ? `explain ${j.id} ${state}` : "", (signal) => call("JobService/Explain", { id: j.id ?? "" }, signal), 5000);
   const caller = callerOf(j, around.data, run.data?.workflow);
   // A button that came later would move the others.
   const known = around.error || run.error || run.data || (around.data && isLone(around.data));
@@ -93,7 +94,7 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
       {j.handled && caller ? (
         <Notice><p>Its <a href={caller}>flow</a> handled this outcome and continued, so the job is not a problem and cannot be retried alone.</p></Notice>
       ) : null}
-      <WaitReasons of={why.data} workflowId={j.workflowId ?? ""} shown={waits} />
+      {isExplained ? <Reasons reasons={shownReasons(why.data?.reasons, state)} workflowId={j.workflowId ?? ""} /> : null}
       <div class="columns side">
         <div class="stack"><MainPanels j={j} /></div>
         <div class="stack"><SidePanels j={j} around={caller && !hasRelatives(around.data) ? undefined : around} /></div>
@@ -223,14 +224,14 @@ function Crumbs({ j, around, runKey }: { j: Job; around: JobServiceRelativesResp
   );
 }
 
-/** Why a job is not running, in words. */
-function WaitReasons({ of, workflowId, shown }: { of: JobServiceExplainResponse | undefined; workflowId: string; shown: boolean }): JSX.Element | null {
-  if (!of?.reasons?.length || !shown) return null;
+/** Why a job is not running, or why it was skipped. */
+function Reasons({ reasons, workflowId }: { reasons: Reason[]; workflowId: string }): JSX.Element | null {
+  if (reasons.length === 0) return null;
   return (
     <section class="panel" aria-labelledby="why">
-      <header><h2 id="why">Why it is not running</h2></header>
+      <header><h2 id="why">{reasonsTitle(reasons)}</h2></header>
       <ul class="list">
-        {of.reasons.map((r) => (
+        {reasons.map((r) => (
           <li key={r.code}>
             <span class="grow"><Sentence text={r.text ?? r.code} runs={r.runs} />
               {r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 20).map((n, i) => <>{i > 0 ? ", " : ""}<a href={href(`/workflows/${workflowId}`, { sel: n })}>node {n}</a></>)}{r.nodes.length > 20 ? ` and ${r.nodes.length - 20} more` : ""}</span> : null}

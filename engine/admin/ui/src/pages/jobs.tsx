@@ -39,7 +39,7 @@ const meanings: Record<StateName, string> = {
   succeeded: "The job has done its work, or somebody has dismissed it.",
   failed: "The job has no attempts left. It runs again only if somebody retries it.",
   cancelled: "Somebody, or its workflow, has cancelled the job.",
-  skipped: "The job can never start, because the outcomes of its dependencies do not meet its condition.",
+  skipped: "The job does not run, because the outcomes of its dependencies do not meet its condition.",
 };
 
 /** What the chosen state means. Without one, all states can be unfolded. */

@@ -18,6 +18,7 @@ import type { Batch, Workflow } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { FailedWaiters, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
 import { isTolerated } from "../outages.ts";
+import { Incomplete } from "../incomplete.tsx";
 import { OutOfDate } from "../outofdate.tsx";
 import { call } from "../rpc.ts";
 import { href, withQuery } from "../router.ts";
@@ -42,7 +43,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   const forecast = useForecast(id, 0, model.running && ((w?.nodes ?? 0) > 1 || Boolean(w?.name))); // a lone job has no batch
   const causes = useCauses(id, model, {}, t.failed > 0);
   const waiters = useWaiters(id, Boolean(w?.finishedAt));
-  const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, isResolved: areResolved(causes) }) : [];
+  const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, isResolved: areResolved(causes), isStopping: w.cancelRequested ?? false }) : [];
   return (
     <header class="wf-head">
       <div class="wf-title">
@@ -68,6 +69,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
       </div>
       <div class="wf-do"><ActionBar actions={actions} label={`Actions on ${name}`} /></div>
       <Failures model={model} root={model.state === "failed" ? root.data?.batch?.batch : undefined} causes={causes} />
+      <Incomplete of={w} />
       <OutOfDate of={model.workflow} labelOf={(node) => model.scene && cardOf(model.scene.graph, { node })?.label} hrefOf={(node) => withQuery({ sel: node, fold: null })} />
       <div class="wf-counts">
         <StackedBar counts={w?.jobs} class="thick" />

@@ -14,7 +14,7 @@ import { stateName, tally } from "../state.ts";
 import { ProgressAndLog } from "../told.tsx";
 import { areResolved, CauseList, jobsQuery, toleranceText, useCauses, WaitingList } from "./causes.tsx";
 import { FirstJobs } from "./jobs.tsx";
-import { RelativeList, Isolate, NodeLink, InspectorSection } from "./inspect_parts.tsx";
+import { ReasonList, RelativeList, Isolate, NodeLink, InspectorSection } from "./inspect_parts.tsx";
 import { countEnded } from "./status.ts";
 import { shownBatch, type Model } from "./model.ts";
 
@@ -30,6 +30,11 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
   const t = tally(b.members);
   const label = batchLabel(b);
   const held = (b.hold ?? false) && state === "failed" && (data.after ?? []).some((r) => !r.fired && !r.died);
+  const { reasons = [] } = data;
+  const actions = batchActions({
+    workflowId: id, node, label, state, failed: t.failed, cancelled: t.cancelled, open: b.open ?? false, held, isResolved: areResolved(causes),
+    isObsolete: reasons.some((r) => r.code === "obsolete"), isStopping: reasons.some((r) => r.code === "stopping"),
+  });
   return (
     <>
       <div class="wf-what">
@@ -38,9 +43,10 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
         {b.path && b.path !== b.name ? <p class="wf-inside muted">{b.path}</p> : null}
       </div>
       <div class="row">
-        <ActionBar small label={`Actions on ${label}`} actions={batchActions({ workflowId: id, node, label, state, failed: t.failed, cancelled: t.cancelled, open: b.open ?? false, held, isResolved: areResolved(causes) })} />
+        <ActionBar small label={`Actions on ${label}`} actions={actions} />
         <Isolate node={node} />
       </div>
+      <ReasonList reasons={reasons} />
       <InspectorSection title="Members" count={`${number(countEnded(t))} of ${number(t.total)}`}>
         <StackedBar counts={b.members} />
         <Legend counts={b.members} link={(s) => withQuery(jobsQuery(part, { state: s }))} />

@@ -8,20 +8,20 @@ import { Dismissal, JobHistory } from "../components/history.tsx";
 import { Icon } from "../components/icon.tsx";
 import { JsonView } from "../components/json.tsx";
 import { Failure } from "../components/notice.tsx";
-import { Sentence } from "../components/time.tsx";
 import { token } from "../filter.ts";
 import { duration, keyOfRun, kindLabel, millis, nodeLabel } from "../format.ts";
 import type { Job, Relative } from "../gen/api.ts";
 import { isFlow, jobHref, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { TargetFact } from "../otherruns.tsx";
+import { needsExplanation, shownReasons } from "../reasons.ts";
 import { call } from "../rpc.ts";
 import { href } from "../router.ts";
 import { ended, stateName } from "../state.ts";
 import { ProgressAndLog } from "../told.tsx";
 import type { Card } from "./graph.ts";
 import { InspectBatch } from "./inspect_batch.tsx";
-import { RelativeList, EnclosingBatches, Isolate, NodeLink, InspectorSection } from "./inspect_parts.tsx";
+import { ReasonList, RelativeList, EnclosingBatches, Isolate, NodeLink, InspectorSection } from "./inspect_parts.tsx";
 import type { Model } from "./model.ts";
 
 export function InspectJob({ id, node, model, card }: { id: string; node: number; model: Model; card: Card | undefined }): JSX.Element {
@@ -29,9 +29,9 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   const read = useLoad(`job ${name}`, async (s) => (await call("JobService/Get", { id: name }, s)).job ?? {}, model.running ? 1500 : 5000);
   const job = read.data;
   const state = job && stateName(job.state);
-  const isWaiting = state !== undefined && !ended(state) && state !== "running";
+  const isExplained = job !== undefined && needsExplanation(job);
   const relatives = useLoad(state ? `relatives ${name} ${state}` : "", (s) => call("JobService/Relatives", { id: name }, s));
-  const explanation = useLoad(isWaiting ? `explain ${name} ${state}` : "", (s) => call("JobService/Explain", { id: name }, s), 4000);
+  const explanation = useLoad(isExplained ? `explain ${name} ${state}` : "", (s) => call("JobService/Explain", { id: name }, s), 4000);
   const label = !job ? "" : card && card.node === 0 ? nodeLabel(job) : jobLabel(job);
   const isHeld = state === "failed" && (relatives.data?.after ?? []).some((r) => !r.fired && !r.died);
   const isInFlow = Boolean(model.workflow?.flow) || (relatives.data?.around ?? []).some((b) => b.flow);
@@ -44,6 +44,8 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   const took = millis(job.startedAt) !== undefined ? Math.max(0, (millis(job.finishedAt) ?? now.value) - millis(job.startedAt)!) : undefined;
   const nameOfParent = (parent: number): string => relatives.data?.before?.find((r) => r.node === parent)?.name || `number ${parent}`;
   const shownError = job.stuck?.error || job.error;
+  const reasons = isExplained ? shownReasons(explanation.data?.reasons, state) : [];
+  const hasNoReasons = reasons.length === 0 && Boolean(explanation.data ?? explanation.error);
   return (
     <>
       <div class="wf-what">
@@ -52,7 +54,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
         <EnclosingBatches around={relatives.data?.around} />
         <Dismissal job={job} />
       </div>
-      {state === "skipped" && !job.leftOut && !job.replaced ? <WhySkipped reason={shownError} parents={relatives.data && (relatives.data.before ?? [])} /> : shownError ? <ErrorText text={shownError} /> : null}
+      {state === "skipped" && !job.leftOut && !job.replaced ? hasNoReasons && <WhySkipped reason={shownError} parents={relatives.data && (relatives.data.before ?? [])} /> : shownError ? <ErrorText text={shownError} /> : null}
       <div class="row wf-acts">
         {relatives.data || relatives.error ? ( // one that came later would move the others
           <>
@@ -62,15 +64,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
           </>
         ) : null}
       </div>
-      {isWaiting && explanation.data?.reasons?.length ? (
-        <InspectorSection title="Why it is not running">
-          <ul class="wf-why">
-            {explanation.data.reasons.map((r) => (
-              <li key={r.text}><Sentence text={r.text ?? r.code} runs={r.runs} />{r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 8).map((n, i) => <>{i > 0 ? ", " : ""}<NodeLink node={n}>node {n}</NodeLink></>)}{r.nodes.length > 8 ? ` and ${r.nodes.length - 8} more` : ""}</span> : null}</li>
-            ))}
-          </ul>
-        </InspectorSection>
-      ) : null}
+      <ReasonList reasons={reasons} />
       <dl class="facts">
         <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{kindLabel(job.kind)}</a></dd>
         <TargetFact of={job.target} />
@@ -89,7 +83,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   );
 }
 
-/** Says why a job was skipped: it has skipped itself for a reason, a parent has ended otherwise than it needs, or its batch was skipped. */
+/** Says why a job was skipped if the engine gives no reason: the job has skipped itself, or the engine is older than 0.8.0. */
 function WhySkipped({ reason, parents }: { reason: string | undefined; parents: Relative[] | undefined }): JSX.Element {
   const parent = parents?.find((r) => r.died);
   return (

@@ -2,8 +2,10 @@
 import type { ComponentChildren, JSX } from "preact";
 import { conditionText, DeadEdgeTag } from "../components/relatives.tsx";
 import { StateIcon } from "../components/state.tsx";
+import { Sentence } from "../components/time.tsx";
 import { kindLabel, number } from "../format.ts";
-import type { BatchName, Relative, State } from "../gen/api.ts";
+import type { BatchName, Reason, Relative, State } from "../gen/api.ts";
+import { reasonsTitle } from "../reasons.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { isInternal } from "./records.ts";
 
@@ -59,5 +61,27 @@ export function Isolate({ node }: { node: number }): JSX.Element {
     <button type="button" class="small" aria-pressed={on} title="Show only this node, with everything before and after it" onClick={() => setQuery({ only: on ? null : node, view: null, sel: node, cam: null })}>
       {on ? "Show all" : "Isolate"}
     </button>
+  );
+}
+
+const MAX_LINKED_NODES = 8;
+
+/** The engine's explanation of a job or batch. */
+export function ReasonList({ reasons }: { reasons: Reason[] }): JSX.Element | null {
+  if (reasons.length === 0) return null;
+  return (
+    <InspectorSection title={reasonsTitle(reasons)}>
+      <ul class="wf-why">
+        {reasons.map(({ code, text, runs, nodes = [] }) => (
+          <li key={text}>
+            <Sentence text={text ?? code} runs={runs} />
+            <span class="muted">
+              {nodes.slice(0, MAX_LINKED_NODES).map((n, i) => <>{i > 0 ? ", " : ": "}<NodeLink node={n}>node {n}</NodeLink></>)}
+              {nodes.length > MAX_LINKED_NODES ? ` and ${nodes.length - MAX_LINKED_NODES} more` : ""}
+            </span>
+          </li>
+        ))}
+      </ul>
+    </InspectorSection>
   );
 }

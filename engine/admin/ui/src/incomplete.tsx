@@ -1,0 +1,25 @@
+import type { JSX } from "preact";
+import { isOperator } from "./access.ts";
+import { finishIncomplete } from "./actions.ts";
+import { Notice } from "./components/notice.tsx";
+import type { Workflow } from "./gen/api.ts";
+
+/** Lists the skipped half-done compensations and the failed cleanup of a run, and offers to finish each. */
+export function Incomplete({ of }: { of: Workflow | undefined }): JSX.Element | null {
+  if (!of?.incomplete?.length) return null;
+  return (
+    <Notice kind="warn">
+      <div class="stack tight">
+        {of.incomplete.map(({ node = 0, path, text }) => {
+          const finish = finishIncomplete({ workflowId: of.id ?? "", node, label: path || `node ${node}` });
+          return (
+            <p key={node} class="row">
+              <span><b>Incomplete:</b> {text}.</span>
+              {isOperator.value ? <button type="button" class="small" onClick={finish.run}>{finish.label}</button> : null}
+            </p>
+          );
+        })}
+      </div>
+    </Notice>
+  );
+}
