@@ -54,8 +54,27 @@ func (d *decider) followsFailure(edge Edge, batch ID) bool {
 	case p.State == Ended || d.isBeingSkipped(parent):
 		return d.endedByFailure(parent, map[ID]bool{})
 	}
-	survivesStop := m.Running || m.Cleanup || m.State == Released && (m.IsBatch || m.Begun) || d.isFailureBranch(member, batch)
+	survivesStop := m.Running || m.Cleanup || m.State == Released && (m.IsBatch || m.Begun) ||
+		d.isFailureBranch(member, batch) || d.hasPendingHandler(member)
 	return survivesStop && edge.On&Failed != 0
+}
+
+// hasPendingHandler reports whether a job is being retried, and the handler of its earlier failure has yet to do its work.
+// Stopping the job would make that handler obsolete, so the failure would be neither repaired nor handled.
+func (d *decider) hasPendingHandler(job nodeIndex) bool {
+	if n := &d.nodes[job]; !d.region.KeepsOrder || n.Life == 0 || !n.isUnderWay() {
+		return false
+	}
+	for edge := range concat(d.edgesOut(job)) {
+		child, loaded := d.require(edge.Child)
+		if !loaded || edge.On&(Succeeded|Failed) != Failed {
+			continue
+		}
+		if c := &d.nodes[child]; c.Released && c.Join == 0 && c.Outcome&(Succeeded|Skipped) == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // endedByFailure reports whether a node has failed, or is skipped because of a failure.

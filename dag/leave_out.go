@@ -42,12 +42,12 @@ func (d *decider) failureHadNoEffect(job nodeIndex) bool {
 }
 
 // mustSkipAsLeftOut reports whether n is a job that was left out and is to end now. A job with
-// children waits until it is released, or they would start too early.
+// children waits until it is released and is not a waiter, or they would start too early.
 func (n *Node) mustSkipAsLeftOut() bool {
 	if !n.LeftOut || n.IsBatch || n.State == Ended || n.Running {
 		return false
 	}
-	return n.Released || !n.HasChildren
+	return n.Released && !n.AwaitsUpstream || !n.HasChildren
 }
 
 // skipLeftOut ends a job that was left out. It counts as released, so that no retry takes the skip back.

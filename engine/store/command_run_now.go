@@ -63,8 +63,8 @@ func (s *Store) tryRunNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 		return effects, fmt.Errorf("%w: node %d is a batch", model.ErrRefused, job.Node)
 	case row.rowKind == kindFinishedJob:
 		return effects, fmt.Errorf("%w: the job has finished", model.ErrRefused)
-	case row.before.Queued && graphs.get(job.Workflow).rows[dag.Root].before.NumWaiters == 0: // otherwise, it may be in a waiter or be one
-		return effects, fmt.Errorf("%w: the job is waiting because of its batch's concurrency limit, not for a scheduled time", model.ErrRefused)
+	case row.before.Queued && !row.before.AwaitsUpstream:
+		return effects, fmt.Errorf("%w: the job is waiting because of its batch's concurrency limit or dependencies, not for a scheduled time", model.ErrRefused)
 	case stateOfRow(&row.before) == dag.Blocked:
 		return effects, fmt.Errorf("%w: the job is waiting for other jobs, not for a scheduled time", model.ErrRefused)
 	case row.before.Parked && row.before.Cancelled:
