@@ -13,6 +13,8 @@ const checksWarning = "it checks the warning"
 
 // retrySources has each file that prints a retry command or offers a retry button, and why that is safe after a refund.
 var retrySources = map[string]string{
+	"cmd/heddle/show_reasons.go":                 "it offers to finish skipped work or a cleanup, not to repeat what was compensated",
+	"engine/model/retry_findings.go":             "it says how to finish a compensation, and has the warning itself",
 	"cmd/heddle/advice.go":                       checksWarning,
 	"engine/admin/ui/src/components/actions.tsx": checksWarning,
 	"engine/admin/ui/src/pages/problems.tsx":     checksWarning,
