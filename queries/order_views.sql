@@ -57,8 +57,8 @@ WITH RECURSIVE up AS (
 SELECT coalesce(substr(up.path, 2), '')::text AS path FROM up ORDER BY up.depth DESC LIMIT 1;
 
 -- name: HalfDoneAmong :many
--- Which of some nodes have done part of their work: a begun flow, a job with a succeeded step, or a batch that has
--- one of these or a succeeded member, at any depth. See internal/payload/failedstep for chr(21).
+-- Which of some nodes have done part of their work: a begun flow that has not undone it (mark 1), a job with a succeeded
+-- step, or a batch that has one of these or a succeeded member, at any depth. See internal/payload/failedstep for chr(21).
 WITH RECURSIVE inside AS (
     SELECT r.node AS top, b.node AS batch, coalesce(b.lo, r.node) AS lo, coalesce(b.hi, r.node) AS hi, coalesce(b.succeeded, 0) AS succeeded
       FROM (SELECT unnest(@nodes::int4[]) AS node) r
@@ -72,7 +72,7 @@ SELECT DISTINCT o.top::int4 AS node FROM inside o
  WHERE o.succeeded > 0 OR EXISTS (
     SELECT FROM (SELECT s.node, true AS has_step FROM steps s WHERE s.workflow_id = @workflow_id AND s.node BETWEEN o.lo AND o.hi AND ascii(s.name) <> 21
                  UNION ALL
-                 SELECT x.node, false FROM flows x WHERE x.workflow_id = @workflow_id AND x.node BETWEEN o.lo AND o.hi) stored
+                 SELECT x.node, false FROM flows x WHERE x.workflow_id = @workflow_id AND x.node BETWEEN o.lo AND o.hi AND x.mark <> 1) stored
      CROSS JOIN LATERAL (
         SELECT j.batch, j.flags FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = stored.node
         UNION ALL

@@ -28,8 +28,12 @@ type RetryFindings struct {
 	KeepsAnswer bool
 	// StoppingJobs counts the jobs that are retried only once they have stopped.
 	StoppingJobs int64
+	// HasUndoingFlow is true if one of them is a flow that will keep its stored calls, including those of its undo functions.
+	HasUndoingFlow bool
 	// Obsolete are the nodes that are skipped at once, because their conditions no longer hold. A dismissal can do that too.
 	Obsolete Names
+	// ObsoleteButSelected are the nodes that run although their conditions no longer hold, because the retry names them.
+	ObsoleteButSelected Names
 	// HalfDoneSkipped are the half-done compensations that are skipped at once. They are not listed in Obsolete.
 	HalfDoneSkipped Names
 	// HalfDoneWaiting are the half-done compensations that are skipped if the work before them succeeds.
@@ -80,8 +84,14 @@ func (f *RetryFindings) Notes() []string {
 		notes = append(notes, warning)
 	}
 	notes = append(notes, f.SkipNotes()...)
+	if len(f.ObsoleteButSelected) > 0 {
+		notes = append(notes, fmt.Sprintf("This work runs because you selected it, although its start condition no longer holds: %s.", f.ObsoleteButSelected))
+	}
 	if f.StoppingJobs > 0 {
 		notes = append(notes, fmt.Sprintf("The retry includes %s still stopping. Each restarts once it has stopped, unless it succeeds.", countOf(f.StoppingJobs, "job")))
+	}
+	if f.HasUndoingFlow {
+		notes = append(notes, "A stopping flow still runs its undo functions. If it has any, retry it with the fresh option (--fresh) to do the undone work again.")
 	}
 	if f.CancelsTakenBack > 0 {
 		notes = append(notes, fmt.Sprintf("The retry reverts the cancellation of %s, so the cancelled work will run.", countOf(f.CancelsTakenBack, "job")))

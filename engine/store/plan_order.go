@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,16 +13,23 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// addOrderFindings adds the nodes that a repair skips as obsolete, the half-done compensations that it may skip later, and
-// the jobs that it retries once they have stopped. It reads nothing unless the decision skips or holds back a branch.
+// addOrderFindings adds the nodes that a repair skips or runs although they are obsolete, the half-done compensations that
+// it may skip later, and the jobs that it retries once they have stopped. It reads only to describe such nodes.
 func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, g *graph) error {
 	skips := newSkipForecast(g)
-	var skipped, compensations []int32
+	var skipped, compensations, selected []int32
 	for i := range g.decision.Changes {
 		node := &g.decision.Changes[i].Node
 		if node.RetryOwed && !node.IsBatch && !g.rows[node.ID].before.RetryOwed {
 			findings.StoppingJobs++
-			findings.CancelsTakenBack++
+			if node.Begun && !node.FreshOwed {
+				findings.HasUndoingFlow = true
+			} else {
+				findings.CancelsTakenBack++
+			}
+		}
+		if g.decision.Changes[i].Reset && skips.runsAlthoughObsolete(node) {
+			selected = append(selected, int32(node.ID))
 		}
 		isSkipped := skips.now[node.ID] && !skips.now[node.Batch]
 		if isSkipped {
@@ -40,22 +48,28 @@ func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.Retr
 		}
 	}
 	others := slices.DeleteFunc(skipped, func(node int32) bool { return slices.Contains(halfDone, node) })
-	for i, node := range slices.Concat(halfDone, others[:min(len(others), maxFollowersRead)]) {
+	isSkippedNow := func(node int32) bool { return skips.now[dag.ID(node)] }
+	waiting := slices.DeleteFunc(slices.Clone(halfDone), isSkippedNow)
+	halfDone = slices.DeleteFunc(halfDone, func(node int32) bool { return !isSkippedNow(node) })
+	return errors.Join(
+		g.addPaths(ctx, tx, &findings.HalfDoneSkipped, halfDone),
+		g.addPaths(ctx, tx, &findings.HalfDoneWaiting, waiting),
+		g.addPaths(ctx, tx, &findings.Obsolete, others),
+		g.addPaths(ctx, tx, &findings.ObsoleteButSelected, selected),
+	)
+}
+
+// addPaths adds the quoted paths of the first few nodes to names. A node without a path is named by its number.
+func (g *graph) addPaths(ctx context.Context, tx *pipelinedTx, names *model.Names, nodes []int32) error {
+	for _, node := range nodes[:min(len(nodes), maxFollowersRead)] {
 		path, err := tx.queries().NodePath(ctx, db.NodePathParams{WorkflowID: g.id, Node: node})
 		if err != nil {
 			return err
 		}
-		name := strconv.Quote(path)
 		if path == "" {
-			name = fmt.Sprint("node ", node)
-		}
-		switch {
-		case i >= len(halfDone):
-			findings.Obsolete.Add(name)
-		case skips.now[dag.ID(node)]:
-			findings.HalfDoneSkipped.Add(name)
-		default:
-			findings.HalfDoneWaiting.Add(name)
+			names.Add(fmt.Sprint("node ", node))
+		} else {
+			names.Add(strconv.Quote(path))
 		}
 	}
 	return nil
@@ -81,7 +95,7 @@ func newSkipForecast(g *graph) *skipForecast {
 	for i := range g.decision.Changes {
 		node := &g.decision.Changes[i].Node
 		if node.HasChildren {
-			f.outcomes[node.ID] = node.Outcome
+			f.outcomes[node.ID] = node.ForEdges()
 		}
 		switch {
 		case node.AwaitsUpstream && node.Released:
@@ -109,12 +123,33 @@ func (f *skipForecast) isSkippedAfterSuccess(node dag.ID) bool {
 	return missing > 0
 }
 
+// runsAlthoughObsolete reports whether a node may start although too many of its parents have finished with other outcomes.
+func (f *skipForecast) runsAlthoughObsolete(node *dag.Node) bool {
+	if node.State != dag.Released || node.AwaitsUpstream || node.Cancelled || node.Replaced {
+		return false
+	}
+	edges, _ := f.g.region.In(node.ID)
+	missing := cmp.Or(int(node.Join), len(edges))
+	for _, edge := range edges {
+		if outcome := f.outcomeOf(edge.Parent); outcome == dag.None || edge.On&outcome != 0 {
+			missing--
+		}
+	}
+	return len(edges) > 0 && missing > 0
+}
+
+// outcomeOf returns the outcome that the edges out of a parent see after the decision.
+func (f *skipForecast) outcomeOf(parent dag.ID) dag.Outcome {
+	if outcome, isChanged := f.outcomes[parent]; isChanged {
+		return outcome
+	}
+	before := f.g.rows[parent].before
+	return before.ForEdges()
+}
+
 // expectedOutcome returns the outcome that a parent has if all unfinished work succeeds.
 func (f *skipForecast) expectedOutcome(parent dag.ID) dag.Outcome {
-	outcome, isChanged := f.outcomes[parent]
-	if !isChanged {
-		outcome = f.g.rows[parent].before.Outcome
-	}
+	outcome := f.outcomeOf(parent)
 	if f.now[parent] || f.isSkippedAfterSuccess(parent) {
 		return cmp.Or(outcome, dag.Skipped)
 	}

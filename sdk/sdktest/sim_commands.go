@@ -131,10 +131,12 @@ func (s *simServer) rerun(req *heddlev1.RerunRequest) (*heddlev1.RerunResponse, 
 	return &heddlev1.RerunResponse{Jobs: r.countRevived(before)}, nil
 }
 
-// countRevived counts the jobs that had ended after a run or a cancel, and are open again.
+// countRevived counts the jobs that had ended after a run or a cancel, and are open again, and those newly owed a retry.
 func (r *Run) countRevived(before []dag.Node) (jobs int32) {
 	for _, n := range before {
-		if !n.IsBatch && n.State == dag.Ended && !n.SkippedWithoutRunning() && r.sim.Node(n.ID).State != dag.Ended {
+		now := r.sim.Node(n.ID)
+		isRevived := n.State == dag.Ended && !n.SkippedWithoutRunning() && now.State != dag.Ended
+		if !n.IsBatch && (isRevived || now.RetryOwed && !n.RetryOwed) {
 			jobs++
 		}
 	}

@@ -67,7 +67,9 @@ func TestOrderAfterRepairsIsExplained(t *testing.T) {
 	// A retry only skips it, and a filter selects it only on request.
 	failWithHalfOfTheRefunds()
 	says("dismiss RUN/ship", "counts as succeeded")
-	says("retry RUN", `half-done compensation is skipped, because its start condition no longer holds: "refunds"`, "no job runs again")
+	says("retry RUN/refunds/voucher --dry-run", `runs because you selected it, although its start condition no longer holds: "refunds"`)
+	says("retry workflow:RUN --dry-run", "although its start condition no longer holds")
+	says("retry RUN", `half-done compensation is skipped, because its start condition no longer holds: "refunds"`, "no job needs to run again")
 	says("retry workflow:RUN --dry-run", "would retry 0 jobs")
 	says("retry workflow:RUN --state skipped --yes", "1 job")
 	next() <- succeeds
@@ -102,7 +104,7 @@ func TestOrderAfterRepairsIsExplained(t *testing.T) {
 	id = c.Put(Graph(Job("export", "manual"), Job("other", "ok")))[0]
 	export := next()
 	says("cancel RUN/export")
-	says("retry RUN/export", "1 job still stopping", "retried")
+	says("retry RUN/export", "1 job still stopping", "retried 1 job")
 	says("show RUN/export", "will be retried once it has stopped")
 	export <- fails
 	next() <- succeeds

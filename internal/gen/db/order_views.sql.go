@@ -63,7 +63,7 @@ SELECT DISTINCT o.top::int4 AS node FROM inside o
  WHERE o.succeeded > 0 OR EXISTS (
     SELECT FROM (SELECT s.node, true AS has_step FROM steps s WHERE s.workflow_id = $1 AND s.node BETWEEN o.lo AND o.hi AND ascii(s.name) <> 21
                  UNION ALL
-                 SELECT x.node, false FROM flows x WHERE x.workflow_id = $1 AND x.node BETWEEN o.lo AND o.hi) stored
+                 SELECT x.node, false FROM flows x WHERE x.workflow_id = $1 AND x.node BETWEEN o.lo AND o.hi AND x.mark <> 1) stored
      CROSS JOIN LATERAL (
         SELECT j.batch, j.flags FROM jobs j WHERE j.workflow_id = $1 AND j.node = stored.node
         UNION ALL
@@ -79,8 +79,8 @@ type HalfDoneAmongParams struct {
 	Nodes      []int32
 }
 
-// Which of some nodes have done part of their work: a begun flow, a job with a succeeded step, or a batch that has
-// one of these or a succeeded member, at any depth. See internal/payload/failedstep for chr(21).
+// Which of some nodes have done part of their work: a begun flow that has not undone it (mark 1), a job with a succeeded
+// step, or a batch that has one of these or a succeeded member, at any depth. See internal/payload/failedstep for chr(21).
 func (q *Queries) HalfDoneAmong(ctx context.Context, arg HalfDoneAmongParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, halfDoneAmong, arg.WorkflowID, arg.MaxRows, arg.Nodes)
 	if err != nil {

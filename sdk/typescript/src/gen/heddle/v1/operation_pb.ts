@@ -836,6 +836,9 @@ export enum Action {
   UNSPECIFIED = 0,
 
   /**
+   * Applies to failed and cancelled jobs. It also applies to obsolete jobs (see Job.obsolete) if the selection has
+   * their IDs, or if its filter lists STATE_SKIPPED.
+   *
    * @generated from enum value: ACTION_RETRY = 1;
    */
   RETRY = 1,

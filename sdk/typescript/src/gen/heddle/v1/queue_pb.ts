@@ -926,6 +926,10 @@ export type Reason = Message<"heddle.v1.Reason"> & {
    * - "declined": the job is waiting for newer code.
    * - "concurrency": the job's batch is at its concurrency limit.
    * - "failed fast": the job was stopped because its batch failed fast.
+   * - "upstream": a retried job or a cleanup job is waiting for unfinished upstream work.
+   * - "condition": the job was skipped because a parent's outcome does not meet its start condition.
+   * - "obsolete": the job was skipped after a repair, and runs if a retry names it; see Job.obsolete.
+   * - "stopping": the batch was cancelled, or the job is stopping and will then be retried.
    *
    * @generated from field: string code = 1;
    */
@@ -939,7 +943,8 @@ export type Reason = Message<"heddle.v1.Reason"> & {
   text: string;
 
   /**
-   * The nodes that the job is waiting for, at most 100. Set for the codes "parents", "batch" and "flow".
+   * The nodes that the job is waiting for, at most 100. Set for the codes "parents", "batch", "flow" and "upstream".
+   * For "condition" and "obsolete", it has the parent that caused the skip.
    *
    * @generated from field: repeated int32 nodes = 3;
    */
