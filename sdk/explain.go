@@ -18,7 +18,7 @@ type Reason struct {
 	// Code is a stable identifier that programs can branch on:
 	//   - "ended", "running": the job has finished, or is already running.
 	//   - "parents", "batch", "time": the job is waiting for its parents, its batch or its start time.
-	//   - "upstream": a retried job or a cleanup job is waiting for unfinished upstream work.
+	//   - "upstream": the job is waiting for unfinished upstream work after a failure, a cancellation or a repair.
 	//   - "condition": the job was skipped because a parent's outcome does not meet its start condition.
 	//   - "obsolete": the job was skipped after a repair. To run it anyway, pass its path to [Run.Retry].
 	//   - "stopping": the batch was cancelled, or the job is stopping and will then be retried.

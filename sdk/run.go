@@ -377,6 +377,7 @@ func (r *Run) cancel(ctx context.Context, force bool, paths []string) error {
 // [Run.DismissMark].
 //
 // The job's failure handlers are skipped if they are still waiting to run; the client logs a warning that names them.
+// A batch of handlers that the failure has already started continues.
 //
 // Dismiss returns ErrRefused if the job is neither failed nor cancelled, or if it is a flow that finished after someone
 // chose to skip its undo functions.

@@ -138,7 +138,7 @@ func (r *retryChange) send(ctx context.Context, s snapshot, command *heddlev1.Pl
 	case s.callPath != "":
 		return res.Msg, "the flow runs again from there", nil
 	case res.Msg.GetJobs() == 0:
-		return res.Msg, "retried; no job needs to run again", nil
+		return res.Msg, "retried; no job runs again", nil
 	}
 	return res.Msg, "retried " + howMany(int64(res.Msg.GetJobs()), "job"), nil
 }

@@ -90,11 +90,11 @@ func (f *RetryFindings) Notes() []string {
 	if f.StoppingJobs > 0 {
 		notes = append(notes, fmt.Sprintf("The retry includes %s still stopping. Each restarts once it has stopped, unless it succeeds.", countOf(f.StoppingJobs, "job")))
 	}
-	if f.HasUndoingFlow {
-		notes = append(notes, "A stopping flow still runs its undo functions. If it has any, retry it with the fresh option (--fresh) to do the undone work again.")
-	}
 	if f.CancelsTakenBack > 0 {
 		notes = append(notes, fmt.Sprintf("The retry reverts the cancellation of %s, so the cancelled work will run.", countOf(f.CancelsTakenBack, "job")))
+	}
+	if f.HasUndoingFlow {
+		notes = append(notes, "However, a stopping flow that has undo functions still runs them, and then cannot continue. To start it over, retry it with the fresh option (--fresh).")
 	}
 	if f.ResumedMembers > 0 {
 		notes = append(notes, fmt.Sprintf("The batch is back within its failure tolerance, so it also resumes %s that it had stopped.", countOf(f.ResumedMembers, "member")))

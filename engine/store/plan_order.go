@@ -22,11 +22,8 @@ func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.Retr
 		node := &g.decision.Changes[i].Node
 		if node.RetryOwed && !node.IsBatch && !g.rows[node.ID].before.RetryOwed {
 			findings.StoppingJobs++
-			if node.Begun && !node.FreshOwed {
-				findings.HasUndoingFlow = true
-			} else {
-				findings.CancelsTakenBack++
-			}
+			findings.CancelsTakenBack++
+			findings.HasUndoingFlow = findings.HasUndoingFlow || node.Begun && !node.FreshOwed
 		}
 		if g.decision.Changes[i].Reset && skips.runsAlthoughObsolete(node) {
 			selected = append(selected, int32(node.ID))

@@ -162,7 +162,6 @@ func workflowFromRow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
 			Cancelled: int64(r.Cancelled) + sum.Cancelled - sum.BatchesCancelled,
 			Skipped:   int64(r.Skipped) + sum.Skipped - sum.BatchesSkipped,
 		},
-		CancelRequested: r.State != tables.StateEnded && r.Flags&tables.FlagCancelled != 0,
 	}
 }
 

@@ -69,7 +69,7 @@ func TestOrderAfterRepairsIsExplained(t *testing.T) {
 	says("dismiss RUN/ship", "counts as succeeded")
 	says("retry RUN/refunds/voucher --dry-run", `runs because you selected it, although its start condition no longer holds: "refunds"`)
 	says("retry workflow:RUN --dry-run", "although its start condition no longer holds")
-	says("retry RUN", `half-done compensation is skipped, because its start condition no longer holds: "refunds"`, "no job needs to run again")
+	says("retry RUN", `half-done compensation is skipped, because its start condition no longer holds: "refunds"`, "no job runs again")
 	says("retry workflow:RUN --dry-run", "would retry 0 jobs")
 	says("retry workflow:RUN --state skipped --yes", "1 job")
 	next() <- succeeds

@@ -63,7 +63,7 @@ func (c *apiClient) get(ctx context.Context, runID string) (*heddlev1.Workflow, 
 func (c *apiClient) runNow(ctx context.Context, runID string, node int) error {
 	i := c.current.Load()
 	_, err := c.jobs[i].RunNow(ctx, connect.NewRequest(&heddlev1.JobServiceRunNowRequest{Id: fmt.Sprint(runID, "/", node)}))
-	if err != nil && connect.CodeOf(err) != connect.CodeFailedPrecondition {
+	if code := connect.CodeOf(err); err != nil && code != connect.CodeFailedPrecondition && code != connect.CodeInternal {
 		err = fmt.Errorf("%w: %w", heddle.ErrUnavailable, err)
 	}
 	return c.failOver(i, err)

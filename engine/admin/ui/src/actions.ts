@@ -68,7 +68,7 @@ export interface Target {
   /** Failed with edges that wait for a decision. */
   held?: boolean;
   /** Of a flow: whether it is stuck, and its mark. Of any job: whether its failure is settled. */
-  trouble?: (Troubled & Pick<Job, "handled" | "resolved" | "replaced" | "obsolete" | "cancelRequested" | "argsJson" | "queue">) | undefined;
+  trouble?: (Troubled & Pick<Job, "handled" | "resolved" | "replaced" | "obsolete" | "argsJson" | "queue">) | undefined;
   /** Of a job: it is a node of a graph, and was not submitted alone. */
   inGraph?: boolean;
   /** Of a run. */
@@ -82,8 +82,6 @@ interface GroupTarget extends Target {
   cancelled: number;
   /** People have resolved all its failures. */
   isResolved?: boolean;
-  /** It was cancelled, and has not finished yet. */
-  isStopping?: boolean;
   /** A repair has skipped it. */
   isObsolete?: boolean;
 }
@@ -122,7 +120,6 @@ export function jobActions(t: Target): Action[] {
   if (t.trouble?.leftOut) return list;
   if (t.state === "failed" || t.state === "cancelled") list.push(...(isFlow(t.kind) ? [retryFlow(t), startOver(t)] : [retry(t, "job")]), dismiss(t));
   if (t.trouble?.obsolete) list.push(runAnyway(t));
-  if (t.trouble?.cancelRequested) list.push(retryOnceStopped(t));
   if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
   else if (t.kind === "heddle.approval" && !ended(t.state)) list.push({ label: "Decide", command: "approve", run: () => go("/approvals", { ask: `${t.workflowId}/${t.node}` }) });
@@ -140,7 +137,6 @@ export function loneFlowActions(t: Omit<Target, "node">): Action[] {
   const [run, job] = [{ ...t, node: 0 }, { ...t, node: 1 }];
   const list: Action[] = [];
   if (t.state === "failed" || t.state === "cancelled") list.push(retryFlow(run), startOver(run), dismiss(job));
-  if (t.trouble?.cancelRequested) list.push(retryOnceStopped(run));
   if (canResolve(t)) list.push(giveUp(job));
   if (t.state === "scheduled" || t.state === "retryable" || t.trouble?.stuck) list.push(runNow(job));
   list.push(...troubleActions(run));
@@ -176,7 +172,6 @@ export function batchActions(t: GroupTarget): Action[] {
   const list: Action[] = [];
   if (canRetry(t)) list.push(retry(t, "batch"));
   else if (t.isObsolete && ended(t.state)) list.push(runAnyway(t));
-  else if (t.isStopping) list.push(retryOnceStopped(t));
   if (t.open && !ended(t.state)) list.push(seal(t));
   if (hasRun(t.state)) list.push(rerun(t));
   if (t.held || (t.state === "failed" && !t.isResolved)) list.push(giveUp(t));
@@ -190,7 +185,6 @@ export function workflowActions(t: Omit<GroupTarget, "node">): Action[] {
   const root = { ...t, node: 0 };
   const list: Action[] = [];
   if (canRetry(root)) list.push(retry(root, "workflow"));
-  else if (t.isStopping) list.push(retryOnceStopped(root));
   if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
@@ -259,9 +253,9 @@ function retry(t: Target & Partial<GroupTarget>, word: "job" | "batch" | "workfl
   return word === "job" ? action : { ...action, run: () => void retryUnresolved(t, action).catch((e: unknown) => toast(explain(e), "error")) };
 }
 
-/** The outcome of a retry that restarts no job at once. The engine's notes say if it skipped jobs, or retries them later. */
-function outcomeWithoutJobs(label: string, { notes = [] }: RetryResponse): string | Warning {
-  return notes.length > 0 ? notes.join(" ") : { warning: `Nothing of ${label} runs again` };
+/** The outcome of a retry that restarts no job. The engine's notes say if it skipped jobs. */
+function outcomeWithoutJobs(label: string, { notes = [] }: RetryResponse): Warning {
+  return { warning: notes.join(" ") || `Nothing of ${label} runs again` };
 }
 
 type NamedNode = Pick<Target, "workflowId" | "node" | "label">;
@@ -279,13 +273,6 @@ function runAnyway(t: NamedNode): Action {
   return plainRetry(t, { label: "Run anyway", effect: "Runs the work that a repair has skipped" }, {
     title: `Run ${t.label} anyway?`,
     text: "It runs although its start condition no longer holds. Work that has succeeded is not repeated.",
-  });
-}
-
-function retryOnceStopped(t: NamedNode): Action {
-  return plainRetry(t, { label: "Retry once stopped", effect: "Restarts the work that is still stopping" }, {
-    title: `Retry ${t.label} once it has stopped?`,
-    text: "A job that is still stopping restarts when its handler returns, unless it succeeds. A flow still undoes its work.",
   });
 }
 

@@ -44,7 +44,7 @@ export const forceOption = {
 const words: Record<Bulk, Words> = {
   ACTION_UNSPECIFIED: { verb: "Do", text: "", on: [] },
   ACTION_POST: { verb: "Post", does: "Post a message to", flows: true, text: "Each flow gets the message once.", nothing: "none is an open flow", on: openStates },
-  ACTION_RETRY: { verb: "Retry", text: "They run again with their attempts reset.", ofFlows: "Each flow continues from where it stopped.", on: ["failed", "cancelled", "skipped"] },
+  ACTION_RETRY: { verb: "Retry", text: "They run again with their attempts reset.", ofFlows: "Each flow continues from where it stopped.", on: ["failed", "cancelled"] },
   ACTION_RUN_NOW: { verb: "Run now", does: "Run", after: " now", text: "Scheduled jobs become due immediately. Selected sleep nodes in graphs finish, so the work after them starts early.", ofFlows: "A flow is woken, and the failing jobs inside it are tried again at once. No sleep is cut short.", on: ["scheduled", "retryable"] },
   ACTION_RETRY_FROM: {
     verb: "Run again from a call", flows: true, danger: true, on: [...openStates, "succeeded", "failed", "cancelled"],

@@ -1121,11 +1121,9 @@ type Workflow struct {
 	Schedule string                 `protobuf:"bytes,37,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	FireTime *timestamppb.Timestamp `protobuf:"bytes,38,opt,name=fire_time,json=fireTime,proto3" json:"fire_time,omitempty"`
 	// The nodes that need their own retry to finish, at most 20. Omitted in lists.
-	Incomplete []*IncompleteNode `protobuf:"bytes,39,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
-	// True if the workflow was cancelled, but has not finished yet.
-	CancelRequested bool `protobuf:"varint,40,opt,name=cancel_requested,json=cancelRequested,proto3" json:"cancel_requested,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	Incomplete    []*IncompleteNode `protobuf:"bytes,39,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Workflow) Reset() {
@@ -1394,13 +1392,6 @@ func (x *Workflow) GetIncomplete() []*IncompleteNode {
 		return x.Incomplete
 	}
 	return nil
-}
-
-func (x *Workflow) GetCancelRequested() bool {
-	if x != nil {
-		return x.CancelRequested
-	}
-	return false
 }
 
 // IncompleteNode is a half-done compensation that was skipped after a repair, or the failed cleanup of a cancelled
@@ -5721,7 +5712,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xb6\t\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\x8b\t\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -5765,8 +5756,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\tfire_time\x18& \x01(\v2\x1a.google.protobuf.TimestampR\bfireTime\x129\n" +
 	"\n" +
 	"incomplete\x18' \x03(\v2\x19.heddle.v1.IncompleteNodeR\n" +
-	"incomplete\x12)\n" +
-	"\x10cancel_requested\x18( \x01(\bR\x0fcancelRequested\"L\n" +
+	"incomplete\"L\n" +
 	"\x0eIncompleteNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +

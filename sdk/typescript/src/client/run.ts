@@ -123,7 +123,8 @@ export class Run<R = unknown> {
   /**
    * Retries failed and cancelled jobs, and returns their number. `downstream` also reruns the jobs that ran after them, and
    * `fresh` discards stored step results. After an UnavailableError, the retry may or may not have taken effect.
-   * Retried jobs wait for upstream work. One whose start condition no longer holds is skipped, unless `path` names it.
+   * Retried jobs wait for upstream work. One whose start condition no longer holds is skipped. To run it anyway,
+   * retry it by its `path` once its parent has finished.
    */
   async retry(options: PathOptions & { downstream?: boolean; fresh?: boolean; note?: string } = {}): Promise<number> {
     checkKeys("options", options, ["path", "downstream", "fresh", "note", "signal"]);

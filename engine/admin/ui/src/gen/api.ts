@@ -1626,8 +1626,6 @@ export interface Workflow {
   fireTime?: Timestamp;
   /** The nodes that need their own retry to finish, at most 20. Omitted in lists. */
   incomplete?: IncompleteNode[];
-  /** True if the workflow was cancelled, but has not finished yet. */
-  cancelRequested?: boolean;
 }
 
 /**

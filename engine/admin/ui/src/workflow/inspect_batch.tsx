@@ -33,7 +33,7 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
   const { reasons = [] } = data;
   const actions = batchActions({
     workflowId: id, node, label, state, failed: t.failed, cancelled: t.cancelled, open: b.open ?? false, held, isResolved: areResolved(causes),
-    isObsolete: reasons.some((r) => r.code === "obsolete"), isStopping: reasons.some((r) => r.code === "stopping"),
+    isObsolete: reasons.some((r) => r.code === "obsolete"),
   });
   return (
     <>
