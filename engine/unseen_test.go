@@ -49,6 +49,8 @@ var waitsOfWork = map[string]string{
 	"no leader": passes + ", or the engine's health says why not; without a leader, nobody could be told",
 	"stuck":     "stuck", "cancel waits": "stuck", "mark": "mark", "mailbox": "mailbox", "circle": "circle",
 
+	"upstream": passes + ", with its blocker, which has its own reason", "stopping": passes, "condition": intended, "obsolete": intended,
+
 	"jobs.run_at": passes, "jobs.expires_at": passes, "jobs.deadline_at": passes, "finished_jobs.run_at": passes,
 	"run_waits.due_at": passes, "schedules.due_at": passes, "timely_runs.start_by": passes, "closings.until": passes,
 	"outbox.delayed": "mailbox", "keyed.held_until": passes, "unique_keys.expires_at": passes, "read_tokens.expires_at": intended,
