@@ -313,7 +313,7 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 		cure: "let them finish, or cancel them, while the engines are running",
 	},
 	58: {
-		// 7 stands for FlagAwaitsUpstream, FlagObsolete and FlagRetryOwed of package tables.
+		// The mask 7 combines FlagAwaitsUpstream, FlagObsolete and FlagRetryOwed of package tables.
 		workflows: `SELECT workflow_id FROM jobs WHERE order_flags & 7 <> 0
 			UNION SELECT workflow_id FROM batches WHERE order_flags & 7 <> 0 AND state <> 2`,
 		what: "workflows have jobs that are waiting for upstream work or for a retry, or are being skipped, which the earlier release cannot continue",

@@ -39,7 +39,7 @@ func (c *checker) checkOrder() {
 	}
 }
 
-// mustWaitAgain reports whether the current step takes back a node's permission to begin.
+// mustWaitAgain reports whether the current step revokes a node's permission to begin.
 func (c *checker) mustWaitAgain(n *node) bool {
 	switch {
 	case n.before.isFinished():
