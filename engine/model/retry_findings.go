@@ -19,13 +19,10 @@ type RetryFindings struct {
 	HandledCall string
 	// OvertakenRuns counts the runs that may take the last result of their schedule back from a later run. A dismissal can do that too.
 	OvertakenRuns int64
-	// OutOfDate are the continuations that have succeeded after the retried jobs, and do not run again.
-	OutOfDate Names
+	OutOfDateFindings
 	// Reactions are the nodes and calls that started after the failure being retried. The engine cannot
 	// tell a compensation, such as a refund, from an alert.
 	Reactions Names
-	// KeepsAnswer is true if the retry repairs a batch of a flow that keeps the earlier outcome of that batch.
-	KeepsAnswer bool
 	// StoppingJobs counts the jobs that are retried only once they have stopped.
 	StoppingJobs int64
 	// HasUndoingFlow is true if one of them is a flow that will keep its stored calls, including those of its undo functions.
@@ -104,13 +101,7 @@ func (f *RetryFindings) Notes() []string {
 			" succeeded most recently, so an old result (from stored steps or --result) could overwrite the newer one and make "+
 			"the next run repeat work. To avoid that, retry with --fresh, dismiss without a result, or give up the run.", countOf(f.OvertakenRuns, "run")))
 	}
-	if len(f.OutOfDate) > 0 {
-		notes = append(notes, fmt.Sprintf("These downstream jobs have already run with the earlier results, and will be out of date: %s. Use heddle rerun to repeat them afterwards.", f.OutOfDate))
-	}
-	if f.KeepsAnswer {
-		notes = append(notes, "The flow keeps the result that it already received from this batch. To make it read the new result, retry the flow "+
-			"with --from CALL, where CALL is the call that follows the batch.")
-	}
+	notes = append(notes, f.outOfDateNotes()...)
 	if f.FlowsWithoutRepeats == 0 {
 		return notes
 	}

@@ -27,7 +27,8 @@ type Action int32
 const (
 	Action_ACTION_UNSPECIFIED Action = 0
 	// Applies to failed and cancelled jobs. It also applies to obsolete jobs (see Job.obsolete) if the selection has
-	// their IDs, or if its filter lists STATE_SKIPPED.
+	// their IDs, or if its filter lists STATE_SKIPPED. The selected jobs of one run are retried together, oldest run
+	// first. It reaches a batch that its flow has continued past only by IDs, filter.id, filter.batch or filter.within.
 	Action_ACTION_RETRY   Action = 1
 	Action_ACTION_CANCEL  Action = 2
 	Action_ACTION_DISMISS Action = 3
@@ -221,7 +222,13 @@ type Operation struct {
 	FromCall string `protobuf:"bytes,21,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	// True if the remaining jobs belong to scheduled runs that must not overlap. The runs are retried one at a time,
 	// earliest occurrence first.
-	InTurn        bool `protobuf:"varint,22,opt,name=in_turn,json=inTurn,proto3" json:"in_turn,omitempty"`
+	InTurn bool `protobuf:"varint,22,opt,name=in_turn,json=inTurn,proto3" json:"in_turn,omitempty"`
+	// As in OperationServiceStartRequest.
+	Recommended bool `protobuf:"varint,23,opt,name=recommended,proto3" json:"recommended,omitempty"`
+	SkipInDoubt bool `protobuf:"varint,24,opt,name=skip_in_doubt,json=skipInDoubt,proto3" json:"skip_in_doubt,omitempty"`
+	// For ACTION_RETRY_FROM, the IDs of the first 10,000 flows that could not be restarted, for example because they were
+	// busy. To complete the operation, select only these, since the others would restart again. Omitted in lists.
+	Skipped       []string `protobuf:"bytes,25,rep,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -410,6 +417,27 @@ func (x *Operation) GetInTurn() bool {
 	return false
 }
 
+func (x *Operation) GetRecommended() bool {
+	if x != nil {
+		return x.Recommended
+	}
+	return false
+}
+
+func (x *Operation) GetSkipInDoubt() bool {
+	if x != nil {
+		return x.SkipInDoubt
+	}
+	return false
+}
+
+func (x *Operation) GetSkipped() []string {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
 type OperationServiceCountRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Action    Action                 `protobuf:"varint,1,opt,name=action,proto3,enum=heddle.v1.Action" json:"action,omitempty"`
@@ -423,6 +451,8 @@ type OperationServiceCountRequest struct {
 	Downstream    bool   `protobuf:"varint,5,opt,name=downstream,proto3" json:"downstream,omitempty"`
 	FromCall      string `protobuf:"bytes,6,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	Signal        string `protobuf:"bytes,7,opt,name=signal,proto3" json:"signal,omitempty"`
+	Recommended   bool   `protobuf:"varint,8,opt,name=recommended,proto3" json:"recommended,omitempty"`
+	SkipInDoubt   bool   `protobuf:"varint,9,opt,name=skip_in_doubt,json=skipInDoubt,proto3" json:"skip_in_doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -506,6 +536,20 @@ func (x *OperationServiceCountRequest) GetSignal() string {
 	return ""
 }
 
+func (x *OperationServiceCountRequest) GetRecommended() bool {
+	if x != nil {
+		return x.Recommended
+	}
+	return false
+}
+
+func (x *OperationServiceCountRequest) GetSkipInDoubt() bool {
+	if x != nil {
+		return x.SkipInDoubt
+	}
+	return false
+}
+
 type OperationServiceCountResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of jobs that would change. ACTION_DELETE removes entire workflows, so it counts all of their jobs. If
@@ -528,7 +572,11 @@ type OperationServiceCountResponse struct {
 	// The number of workflows selected through Selection.tagged_workflows. Their jobs are included in `jobs`.
 	TaggedWorkflows int64 `protobuf:"varint,20,opt,name=tagged_workflows,json=taggedWorkflows,proto3" json:"tagged_workflows,omitempty"`
 	// Set for ACTION_CANCEL and ACTION_DELETE.
-	StartedRuns   *StartedRuns `protobuf:"bytes,21,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
+	StartedRuns *StartedRuns `protobuf:"bytes,21,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
+	// As in Plan.
+	InDoubt       int64  `protobuf:"varint,22,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`
+	RetryWarning  string `protobuf:"bytes,23,opt,name=retry_warning,json=retryWarning,proto3" json:"retry_warning,omitempty"`
+	Omitted       int64  `protobuf:"varint,24,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -631,6 +679,27 @@ func (x *OperationServiceCountResponse) GetStartedRuns() *StartedRuns {
 		return x.StartedRuns
 	}
 	return nil
+}
+
+func (x *OperationServiceCountResponse) GetInDoubt() int64 {
+	if x != nil {
+		return x.InDoubt
+	}
+	return 0
+}
+
+func (x *OperationServiceCountResponse) GetRetryWarning() string {
+	if x != nil {
+		return x.RetryWarning
+	}
+	return ""
+}
+
+func (x *OperationServiceCountResponse) GetOmitted() int64 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
 }
 
 // StartedRuns lists runs that the selected runs started, directly or indirectly, but that will not be cancelled or
@@ -776,7 +845,8 @@ type OperationServiceStartRequest struct {
 	Force bool `protobuf:"varint,6,opt,name=force,proto3" json:"force,omitempty"`
 	// For ACTION_RETRY without `downstream`. The number of jobs to retry first as a trial, at most 100. The operation
 	// waits for the trial jobs to finish, and retries the rest only if none of them failed or was cancelled. If 0, there
-	// is no trial.
+	// is no trial. The trial takes the oldest failures that do not depend on other selected jobs. Their batches and
+	// dependents wait until it is over.
 	TryFirst int32 `protobuf:"varint,7,opt,name=try_first,json=tryFirst,proto3" json:"try_first,omitempty"`
 	// For ACTION_POST, the signal name and the value as JSON text.
 	Signal    string `protobuf:"bytes,8,opt,name=signal,proto3" json:"signal,omitempty"`
@@ -785,7 +855,12 @@ type OperationServiceStartRequest struct {
 	Headers map[string]string `protobuf:"bytes,60,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For ACTION_RETRY_FROM, the call name without its number suffix. Each flow restarts from its last call with this
 	// name.
-	FromCall      string `protobuf:"bytes,10,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
+	FromCall string `protobuf:"bytes,10,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
+	// For ACTION_RETRY without `downstream`. If true, a selected job is retried only if it is part of the recommended
+	// repair of its run, and does not follow a failure that is not selected; see RetryRequest.recommended.
+	Recommended bool `protobuf:"varint,11,opt,name=recommended,proto3" json:"recommended,omitempty"`
+	// For ACTION_RETRY, as in RetryRequest.
+	SkipInDoubt   bool `protobuf:"varint,12,opt,name=skip_in_doubt,json=skipInDoubt,proto3" json:"skip_in_doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -895,6 +970,20 @@ func (x *OperationServiceStartRequest) GetFromCall() string {
 		return x.FromCall
 	}
 	return ""
+}
+
+func (x *OperationServiceStartRequest) GetRecommended() bool {
+	if x != nil {
+		return x.Recommended
+	}
+	return false
+}
+
+func (x *OperationServiceStartRequest) GetSkipInDoubt() bool {
+	if x != nil {
+		return x.SkipInDoubt
+	}
+	return false
 }
 
 type OperationServiceStartResponse struct {
@@ -1528,8 +1617,16 @@ type Plan struct {
 	// number may be higher.
 	Resolved int64 `protobuf:"varint,7,opt,name=resolved,proto3" json:"resolved,omitempty"`
 	// Set if other work, such as a refund, started after the failure being retried. The warning names that work, and is
-	// also included in `notes`. Clients should not recommend a retry that has this warning.
-	RetryWarning  string `protobuf:"bytes,8,opt,name=retry_warning,json=retryWarning,proto3" json:"retry_warning,omitempty"`
+	// also included in `notes`. The engine cannot tell an alert from a refund, so ask the user for confirmation.
+	RetryWarning string `protobuf:"bytes,8,opt,name=retry_warning,json=retryWarning,proto3" json:"retry_warning,omitempty"`
+	// The number of emails that would be sent again although they may have been delivered. If it is not 0, ask the user
+	// for confirmation.
+	InDoubt int64 `protobuf:"varint,9,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`
+	// The number of jobs that a retry would omit because of `recommended`, `skip_in_doubt` or `skip_resolved`. It is also
+	// set if nothing is left to retry; `refused` then says what was omitted.
+	Omitted int64 `protobuf:"varint,10,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	// As in RetryResponse.
+	Results       []*RetryResult `protobuf:"bytes,11,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1627,6 +1724,27 @@ func (x *Plan) GetRetryWarning() string {
 	return ""
 }
 
+func (x *Plan) GetInDoubt() int64 {
+	if x != nil {
+		return x.InDoubt
+	}
+	return 0
+}
+
+func (x *Plan) GetOmitted() int64 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
+}
+
+func (x *Plan) GetResults() []*RetryResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
 var File_heddle_v1_operation_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_operation_proto_rawDesc = "" +
@@ -1638,7 +1756,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x03all\x18\x03 \x01(\bR\x03all\x12\x1f\n" +
 	"\vwhole_flows\x18\x04 \x01(\bR\n" +
 	"wholeFlows\x12)\n" +
-	"\x10tagged_workflows\x18\x05 \x01(\bR\x0ftaggedWorkflows\"\x9d\x05\n" +
+	"\x10tagged_workflows\x18\x05 \x01(\bR\x0ftaggedWorkflows\"\xfd\x05\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -1666,7 +1784,10 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05force\x18\x13 \x01(\bR\x05force\x12\x16\n" +
 	"\x06signal\x18\x14 \x01(\tR\x06signal\x12\x1b\n" +
 	"\tfrom_call\x18\x15 \x01(\tR\bfromCall\x12\x17\n" +
-	"\ain_turn\x18\x16 \x01(\bR\x06inTurn\"\x8f\x02\n" +
+	"\ain_turn\x18\x16 \x01(\bR\x06inTurn\x12 \n" +
+	"\vrecommended\x18\x17 \x01(\bR\vrecommended\x12\"\n" +
+	"\rskip_in_doubt\x18\x18 \x01(\bR\vskipInDoubt\x12\x18\n" +
+	"\askipped\x18\x19 \x03(\tR\askipped\"\xd5\x02\n" +
 	"\x1cOperationServiceCountRequest\x12)\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
 	"\tselection\x18\x02 \x01(\v2\x14.heddle.v1.SelectionR\tselection\x12\x14\n" +
@@ -1676,7 +1797,9 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"downstream\x18\x05 \x01(\bR\n" +
 	"downstream\x12\x1b\n" +
 	"\tfrom_call\x18\x06 \x01(\tR\bfromCall\x12\x16\n" +
-	"\x06signal\x18\a \x01(\tR\x06signal\"\xd3\x02\n" +
+	"\x06signal\x18\a \x01(\tR\x06signal\x12 \n" +
+	"\vrecommended\x18\b \x01(\bR\vrecommended\x12\"\n" +
+	"\rskip_in_doubt\x18\t \x01(\bR\vskipInDoubt\"\xad\x03\n" +
 	"\x1dOperationServiceCountResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
@@ -1689,7 +1812,10 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\vpassed_over\x18\b \x01(\x03R\n" +
 	"passedOver\x12)\n" +
 	"\x10tagged_workflows\x18\x14 \x01(\x03R\x0ftaggedWorkflows\x129\n" +
-	"\fstarted_runs\x18\x15 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns\"L\n" +
+	"\fstarted_runs\x18\x15 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns\x12\x19\n" +
+	"\bin_doubt\x18\x16 \x01(\x03R\ainDoubt\x12#\n" +
+	"\rretry_warning\x18\x17 \x01(\tR\fretryWarning\x12\x18\n" +
+	"\aomitted\x18\x18 \x01(\x03R\aomitted\"L\n" +
 	"\vStartedRuns\x12)\n" +
 	"\x04runs\x18\x01 \x03(\v2\x15.heddle.v1.StartedRunR\x04runs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\"\\\n" +
@@ -1698,7 +1824,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06unique\x18\x03 \x01(\tR\x06unique\x12\x12\n" +
-	"\x04open\x18\x04 \x01(\bR\x04open\"\xd4\x03\n" +
+	"\x04open\x18\x04 \x01(\bR\x04open\"\x9a\x04\n" +
 	"\x1cOperationServiceStartRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -1714,7 +1840,9 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"value_json\x18\t \x01(\tR\tvalueJson\x12N\n" +
 	"\aheaders\x18< \x03(\v24.heddle.v1.OperationServiceStartRequest.HeadersEntryR\aheaders\x12\x1b\n" +
 	"\tfrom_call\x18\n" +
-	" \x01(\tR\bfromCall\x1a:\n" +
+	" \x01(\tR\bfromCall\x12 \n" +
+	"\vrecommended\x18\v \x01(\bR\vrecommended\x12\"\n" +
+	"\rskip_in_doubt\x18\f \x01(\bR\vskipInDoubt\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"S\n" +
@@ -1752,7 +1880,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05rerun\x18\t \x01(\v2\x17.heddle.v1.RerunRequestH\x00R\x05rerunB\t\n" +
 	"\acommand\"E\n" +
 	"\x1cOperationServicePlanResponse\x12%\n" +
-	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xa2\x02\n" +
+	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\x89\x03\n" +
 	"\x04Plan\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
@@ -1762,7 +1890,11 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\fstarted_runs\x18\x14 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns\x12,\n" +
 	"\x12cancels_taken_back\x18\x06 \x01(\x03R\x10cancelsTakenBack\x12\x1a\n" +
 	"\bresolved\x18\a \x01(\x03R\bresolved\x12#\n" +
-	"\rretry_warning\x18\b \x01(\tR\fretryWarning*\xc1\x01\n" +
+	"\rretry_warning\x18\b \x01(\tR\fretryWarning\x12\x19\n" +
+	"\bin_doubt\x18\t \x01(\x03R\ainDoubt\x12\x18\n" +
+	"\aomitted\x18\n" +
+	" \x01(\x03R\aomitted\x120\n" +
+	"\aresults\x18\v \x03(\v2\x16.heddle.v1.RetryResultR\aresults*\xc1\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +
@@ -1827,6 +1959,7 @@ var file_heddle_v1_operation_proto_goTypes = []any{
 	(*DismissMarkRequest)(nil),            // 28: heddle.v1.DismissMarkRequest
 	(*GiveUpRequest)(nil),                 // 29: heddle.v1.GiveUpRequest
 	(*RerunRequest)(nil),                  // 30: heddle.v1.RerunRequest
+	(*RetryResult)(nil),                   // 31: heddle.v1.RetryResult
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
 	20, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
@@ -1856,23 +1989,24 @@ var file_heddle_v1_operation_proto_depIdxs = []int32{
 	30, // 24: heddle.v1.PlannedCommand.rerun:type_name -> heddle.v1.RerunRequest
 	18, // 25: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
 	5,  // 26: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
-	3,  // 27: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	15, // 28: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
-	7,  // 29: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	9,  // 30: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	11, // 31: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	13, // 32: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	4,  // 33: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	17, // 34: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
-	8,  // 35: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	10, // 36: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	12, // 37: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	14, // 38: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	33, // [33:39] is the sub-list for method output_type
-	27, // [27:33] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	31, // 27: heddle.v1.Plan.results:type_name -> heddle.v1.RetryResult
+	3,  // 28: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	15, // 29: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
+	7,  // 30: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	9,  // 31: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	11, // 32: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	13, // 33: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	4,  // 34: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	17, // 35: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
+	8,  // 36: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	10, // 37: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	12, // 38: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	14, // 39: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	34, // [34:40] is the sub-list for method output_type
+	28, // [28:34] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }

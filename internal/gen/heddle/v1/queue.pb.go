@@ -492,7 +492,9 @@ func (x *JobServiceRetryWithRequest) GetNote() string {
 }
 
 type JobServiceRetryWithResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in RetryResponse.
+	Notes         []string `protobuf:"bytes,1,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,6 +527,13 @@ func (x *JobServiceRetryWithResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use JobServiceRetryWithResponse.ProtoReflect.Descriptor instead.
 func (*JobServiceRetryWithResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_queue_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *JobServiceRetryWithResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
 }
 
 type JobServiceGetRequest struct {
@@ -2188,8 +2197,9 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x04args\x18\x02 \x01(\fR\x04args\x12\x1b\n" +
 	"\targs_json\x18\x03 \x01(\tR\bargsJson\x12\x14\n" +
 	"\x05fresh\x18\x04 \x01(\bR\x05fresh\x12\x12\n" +
-	"\x04note\x18\x05 \x01(\tR\x04note\"\x1d\n" +
-	"\x1bJobServiceRetryWithResponse\"&\n" +
+	"\x04note\x18\x05 \x01(\tR\x04note\"3\n" +
+	"\x1bJobServiceRetryWithResponse\x12\x14\n" +
+	"\x05notes\x18\x01 \x03(\tR\x05notes\"&\n" +
 	"\x14JobServiceGetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"9\n" +
 	"\x15JobServiceGetResponse\x12 \n" +

@@ -1121,7 +1121,13 @@ type Workflow struct {
 	Schedule string                 `protobuf:"bytes,37,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	FireTime *timestamppb.Timestamp `protobuf:"bytes,38,opt,name=fire_time,json=fireTime,proto3" json:"fire_time,omitempty"`
 	// The nodes that need their own retry to finish, at most 20. Omitted in lists.
-	Incomplete    []*IncompleteNode `protobuf:"bytes,39,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete []*IncompleteNode `protobuf:"bytes,39,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// The batches that were repaired after their flows had read their results. Omitted in lists.
+	OutOfDateCalls []*OutOfDateCall `protobuf:"bytes,40,rep,name=out_of_date_calls,json=outOfDateCalls,proto3" json:"out_of_date_calls,omitempty"`
+	// The paths of the nodes in `out_of_date`, in the same order.
+	OutOfDatePaths []string `protobuf:"bytes,41,rep,name=out_of_date_paths,json=outOfDatePaths,proto3" json:"out_of_date_paths,omitempty"`
+	// True if `out_of_date` or `out_of_date_calls` may be incomplete.
+	MoreOutOfDate bool `protobuf:"varint,42,opt,name=more_out_of_date,json=moreOutOfDate,proto3" json:"more_out_of_date,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1394,6 +1400,99 @@ func (x *Workflow) GetIncomplete() []*IncompleteNode {
 	return nil
 }
 
+func (x *Workflow) GetOutOfDateCalls() []*OutOfDateCall {
+	if x != nil {
+		return x.OutOfDateCalls
+	}
+	return nil
+}
+
+func (x *Workflow) GetOutOfDatePaths() []string {
+	if x != nil {
+		return x.OutOfDatePaths
+	}
+	return nil
+}
+
+func (x *Workflow) GetMoreOutOfDate() bool {
+	if x != nil {
+		return x.MoreOutOfDate
+	}
+	return false
+}
+
+// OutOfDateCall is a batch whose flow still uses the result from before a repair.
+type OutOfDateCall struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node number and the path of the batch.
+	Node int32  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// The node number of the flow.
+	Flow int32 `protobuf:"varint,3,opt,name=flow,proto3" json:"flow,omitempty"`
+	// The value of RetryRequest.from_call that makes the flow read the new result. Empty if there is no such call.
+	FromCall      string `protobuf:"bytes,4,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutOfDateCall) Reset() {
+	*x = OutOfDateCall{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutOfDateCall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutOfDateCall) ProtoMessage() {}
+
+func (x *OutOfDateCall) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutOfDateCall.ProtoReflect.Descriptor instead.
+func (*OutOfDateCall) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *OutOfDateCall) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *OutOfDateCall) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *OutOfDateCall) GetFlow() int32 {
+	if x != nil {
+		return x.Flow
+	}
+	return 0
+}
+
+func (x *OutOfDateCall) GetFromCall() string {
+	if x != nil {
+		return x.FromCall
+	}
+	return ""
+}
+
 // IncompleteNode is a half-done compensation that was skipped after a repair, or the failed cleanup of a cancelled
 // workflow. To finish it, retry the node itself, and not its workflow.
 type IncompleteNode struct {
@@ -1409,7 +1508,7 @@ type IncompleteNode struct {
 
 func (x *IncompleteNode) Reset() {
 	*x = IncompleteNode{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1520,7 @@ func (x *IncompleteNode) String() string {
 func (*IncompleteNode) ProtoMessage() {}
 
 func (x *IncompleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[12]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1533,7 @@ func (x *IncompleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncompleteNode.ProtoReflect.Descriptor instead.
 func (*IncompleteNode) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *IncompleteNode) GetNode() int32 {
@@ -1498,7 +1597,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1609,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[13]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1622,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Batch) GetNode() int32 {
@@ -1691,7 +1790,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1802,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[14]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1815,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetRequest) GetWorkflowId() string {
@@ -1745,7 +1844,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +1856,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[15]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +1869,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetResponse) GetWorkflow() *Workflow {
@@ -1814,7 +1913,7 @@ type Waiter struct {
 
 func (x *Waiter) Reset() {
 	*x = Waiter{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1826,7 +1925,7 @@ func (x *Waiter) String() string {
 func (*Waiter) ProtoMessage() {}
 
 func (x *Waiter) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[16]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1839,7 +1938,7 @@ func (x *Waiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiter.ProtoReflect.Descriptor instead.
 func (*Waiter) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Waiter) GetWorkflowId() string {
@@ -1900,7 +1999,7 @@ type FindRequest struct {
 
 func (x *FindRequest) Reset() {
 	*x = FindRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +2011,7 @@ func (x *FindRequest) String() string {
 func (*FindRequest) ProtoMessage() {}
 
 func (x *FindRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[17]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2024,7 @@ func (x *FindRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRequest.ProtoReflect.Descriptor instead.
 func (*FindRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FindRequest) GetUnique() string {
@@ -1946,7 +2045,7 @@ type FindResponse struct {
 
 func (x *FindResponse) Reset() {
 	*x = FindResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1958,7 +2057,7 @@ func (x *FindResponse) String() string {
 func (*FindResponse) ProtoMessage() {}
 
 func (x *FindResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[18]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1971,7 +2070,7 @@ func (x *FindResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindResponse.ProtoReflect.Descriptor instead.
 func (*FindResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FindResponse) GetWorkflowId() string {
@@ -2002,7 +2101,7 @@ type FindRowsRequest struct {
 
 func (x *FindRowsRequest) Reset() {
 	*x = FindRowsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +2113,7 @@ func (x *FindRowsRequest) String() string {
 func (*FindRowsRequest) ProtoMessage() {}
 
 func (x *FindRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[19]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +2126,7 @@ func (x *FindRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRowsRequest.ProtoReflect.Descriptor instead.
 func (*FindRowsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FindRowsRequest) GetName() string {
@@ -2067,7 +2166,7 @@ type FindRowsResponse struct {
 
 func (x *FindRowsResponse) Reset() {
 	*x = FindRowsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2178,7 @@ func (x *FindRowsResponse) String() string {
 func (*FindRowsResponse) ProtoMessage() {}
 
 func (x *FindRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[20]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2191,7 @@ func (x *FindRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindRowsResponse.ProtoReflect.Descriptor instead.
 func (*FindRowsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FindRowsResponse) GetNewRows() []string {
@@ -2136,7 +2235,7 @@ type HoldRowsRequest struct {
 
 func (x *HoldRowsRequest) Reset() {
 	*x = HoldRowsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2247,7 @@ func (x *HoldRowsRequest) String() string {
 func (*HoldRowsRequest) ProtoMessage() {}
 
 func (x *HoldRowsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[21]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2260,7 @@ func (x *HoldRowsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRowsRequest.ProtoReflect.Descriptor instead.
 func (*HoldRowsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HoldRowsRequest) GetName() string {
@@ -2195,7 +2294,7 @@ type HoldRowsResponse struct {
 
 func (x *HoldRowsResponse) Reset() {
 	*x = HoldRowsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2207,7 +2306,7 @@ func (x *HoldRowsResponse) String() string {
 func (*HoldRowsResponse) ProtoMessage() {}
 
 func (x *HoldRowsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[22]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2220,7 +2319,7 @@ func (x *HoldRowsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRowsResponse.ProtoReflect.Descriptor instead.
 func (*HoldRowsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HoldRowsResponse) GetChanged() int32 {
@@ -2247,7 +2346,7 @@ type FindIdsRequest struct {
 
 func (x *FindIdsRequest) Reset() {
 	*x = FindIdsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2358,7 @@ func (x *FindIdsRequest) String() string {
 func (*FindIdsRequest) ProtoMessage() {}
 
 func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[23]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2371,7 @@ func (x *FindIdsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsRequest.ProtoReflect.Descriptor instead.
 func (*FindIdsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FindIdsRequest) GetPrefix() string {
@@ -2300,7 +2399,7 @@ type FindIdsResponse struct {
 
 func (x *FindIdsResponse) Reset() {
 	*x = FindIdsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2312,7 +2411,7 @@ func (x *FindIdsResponse) String() string {
 func (*FindIdsResponse) ProtoMessage() {}
 
 func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[24]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2325,7 +2424,7 @@ func (x *FindIdsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindIdsResponse.ProtoReflect.Descriptor instead.
 func (*FindIdsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FindIdsResponse) GetIds() []string {
@@ -2363,7 +2462,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2375,7 +2474,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[25]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2388,7 +2487,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListRequest) GetStates() []State {
@@ -2480,7 +2579,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2492,7 +2591,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[26]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2505,7 +2604,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListResponse) GetWorkflows() []*Workflow {
@@ -2543,7 +2642,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2555,7 +2654,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[27]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2568,7 +2667,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodesRequest) GetWorkflowId() string {
@@ -2619,7 +2718,7 @@ type NodesResponse struct {
 
 func (x *NodesResponse) Reset() {
 	*x = NodesResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2730,7 @@ func (x *NodesResponse) String() string {
 func (*NodesResponse) ProtoMessage() {}
 
 func (x *NodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[28]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2743,7 @@ func (x *NodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesResponse.ProtoReflect.Descriptor instead.
 func (*NodesResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodesResponse) GetJobs() []*Job {
@@ -2684,7 +2783,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2696,7 +2795,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[29]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2709,7 +2808,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WatchRequest) GetWorkflowId() string {
@@ -2728,7 +2827,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2740,7 +2839,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[30]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2753,7 +2852,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WatchResponse) GetWorkflow() *Workflow {
@@ -2779,7 +2878,7 @@ type WaitRequest struct {
 
 func (x *WaitRequest) Reset() {
 	*x = WaitRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2791,7 +2890,7 @@ func (x *WaitRequest) String() string {
 func (*WaitRequest) ProtoMessage() {}
 
 func (x *WaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[31]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2804,7 +2903,7 @@ func (x *WaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitRequest.ProtoReflect.Descriptor instead.
 func (*WaitRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WaitRequest) GetWorkflowId() string {
@@ -2860,7 +2959,7 @@ type WaitResponse struct {
 
 func (x *WaitResponse) Reset() {
 	*x = WaitResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2872,7 +2971,7 @@ func (x *WaitResponse) String() string {
 func (*WaitResponse) ProtoMessage() {}
 
 func (x *WaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[32]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2885,7 +2984,7 @@ func (x *WaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitResponse.ProtoReflect.Descriptor instead.
 func (*WaitResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WaitResponse) GetEnded() bool {
@@ -2963,7 +3062,7 @@ type WaitManyRequest struct {
 
 func (x *WaitManyRequest) Reset() {
 	*x = WaitManyRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3074,7 @@ func (x *WaitManyRequest) String() string {
 func (*WaitManyRequest) ProtoMessage() {}
 
 func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[33]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3087,7 @@ func (x *WaitManyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyRequest.ProtoReflect.Descriptor instead.
 func (*WaitManyRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WaitManyRequest) GetRuns() []*AwaitedRun {
@@ -3017,7 +3116,7 @@ type AwaitedRun struct {
 
 func (x *AwaitedRun) Reset() {
 	*x = AwaitedRun{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3029,7 +3128,7 @@ func (x *AwaitedRun) String() string {
 func (*AwaitedRun) ProtoMessage() {}
 
 func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[34]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3042,7 +3141,7 @@ func (x *AwaitedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedRun.ProtoReflect.Descriptor instead.
 func (*AwaitedRun) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AwaitedRun) GetWorkflowId() []byte {
@@ -3070,7 +3169,7 @@ type WaitManyResponse struct {
 
 func (x *WaitManyResponse) Reset() {
 	*x = WaitManyResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3181,7 @@ func (x *WaitManyResponse) String() string {
 func (*WaitManyResponse) ProtoMessage() {}
 
 func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[35]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3194,7 @@ func (x *WaitManyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitManyResponse.ProtoReflect.Descriptor instead.
 func (*WaitManyResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WaitManyResponse) GetEnds() []*RunEnd {
@@ -3120,7 +3219,7 @@ type RunEnd struct {
 
 func (x *RunEnd) Reset() {
 	*x = RunEnd{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3132,7 +3231,7 @@ func (x *RunEnd) String() string {
 func (*RunEnd) ProtoMessage() {}
 
 func (x *RunEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[36]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3145,7 +3244,7 @@ func (x *RunEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
 func (*RunEnd) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RunEnd) GetPlace() int32 {
@@ -3196,7 +3295,7 @@ type ResultsRequest struct {
 
 func (x *ResultsRequest) Reset() {
 	*x = ResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3307,7 @@ func (x *ResultsRequest) String() string {
 func (*ResultsRequest) ProtoMessage() {}
 
 func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[37]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3320,7 @@ func (x *ResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsRequest.ProtoReflect.Descriptor instead.
 func (*ResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ResultsRequest) GetWorkflowId() string {
@@ -3275,7 +3374,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3287,7 +3386,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[38]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3300,7 +3399,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Result) GetNode() int32 {
@@ -3395,7 +3494,7 @@ type ResultsResponse struct {
 
 func (x *ResultsResponse) Reset() {
 	*x = ResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3506,7 @@ func (x *ResultsResponse) String() string {
 func (*ResultsResponse) ProtoMessage() {}
 
 func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3519,7 @@ func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsResponse.ProtoReflect.Descriptor instead.
 func (*ResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ResultsResponse) GetResults() []*Result {
@@ -3467,7 +3566,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3479,7 +3578,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3492,7 +3591,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListResultsRequest) GetWorkflowId() string {
@@ -3547,7 +3646,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3559,7 +3658,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3572,7 +3671,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListResultsResponse) GetResults() []*Result {
@@ -3628,7 +3727,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3640,7 +3739,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3653,7 +3752,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CancelRequest) GetWorkflowId() string {
@@ -3704,7 +3803,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3716,7 +3815,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3729,7 +3828,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CancelResponse) GetStoppingFlows() int32 {
@@ -3768,14 +3867,28 @@ type RetryRequest struct {
 	FromCall string `protobuf:"bytes,7,opt,name=from_call,json=fromCall,proto3" json:"from_call,omitempty"`
 	// The node numbers of failed or cancelled jobs to exclude from the batch or workflow retry, at most 10,000. These
 	// jobs finish as cancelled. Cannot be combined with `downstream`, `fresh` or `from_call`.
-	Except        []int32 `protobuf:"varint,8,rep,packed,name=except,proto3" json:"except,omitempty"`
+	Except []int32 `protobuf:"varint,8,rep,packed,name=except,proto3" json:"except,omitempty"`
+	// More nodes to retry in the same transaction, at most 100,000, so that no batch finishes between two of them. A node
+	// that cannot be retried does not stop the others; see RetryResponse.results. Cannot be combined with `except`.
+	OtherNodes []int32 `protobuf:"varint,9,rep,packed,name=other_nodes,json=otherNodes,proto3" json:"other_nodes,omitempty"`
+	// If true, the engine selects the recommended repair: the failures that keep the run from succeeding, and failed
+	// compensation and cleanup. It omits tolerated and resolved failures, cancelled work, and emails that may have been
+	// delivered. With `path` or `node`, it takes only the jobs in that node, and omits those that follow a failure
+	// outside it. Cannot be combined with `downstream`, `fresh`, `from_call` or `except`.
+	Recommended bool `protobuf:"varint,10,opt,name=recommended,proto3" json:"recommended,omitempty"`
+	// If true, emails that may have been delivered are not retried, and keep their outcome. Cannot be combined with
+	// `fresh`, `from_call` or `except`.
+	SkipInDoubt bool `protobuf:"varint,11,opt,name=skip_in_doubt,json=skipInDoubt,proto3" json:"skip_in_doubt,omitempty"`
+	// Like `skip_in_doubt`, for resolved jobs (see JobFilter.resolved). The cancellation of the batch that is being
+	// retried does not count as resolving its jobs.
+	SkipResolved  bool `protobuf:"varint,12,opt,name=skip_resolved,json=skipResolved,proto3" json:"skip_resolved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetryRequest) Reset() {
 	*x = RetryRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +3900,7 @@ func (x *RetryRequest) String() string {
 func (*RetryRequest) ProtoMessage() {}
 
 func (x *RetryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +3913,7 @@ func (x *RetryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRequest.ProtoReflect.Descriptor instead.
 func (*RetryRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RetryRequest) GetWorkflowId() string {
@@ -3859,6 +3972,34 @@ func (x *RetryRequest) GetExcept() []int32 {
 	return nil
 }
 
+func (x *RetryRequest) GetOtherNodes() []int32 {
+	if x != nil {
+		return x.OtherNodes
+	}
+	return nil
+}
+
+func (x *RetryRequest) GetRecommended() bool {
+	if x != nil {
+		return x.Recommended
+	}
+	return false
+}
+
+func (x *RetryRequest) GetSkipInDoubt() bool {
+	if x != nil {
+		return x.SkipInDoubt
+	}
+	return false
+}
+
+func (x *RetryRequest) GetSkipResolved() bool {
+	if x != nil {
+		return x.SkipResolved
+	}
+	return false
+}
+
 type RerunRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -3880,7 +4021,7 @@ type RerunRequest struct {
 
 func (x *RerunRequest) Reset() {
 	*x = RerunRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +4033,7 @@ func (x *RerunRequest) String() string {
 func (*RerunRequest) ProtoMessage() {}
 
 func (x *RerunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4046,7 @@ func (x *RerunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunRequest.ProtoReflect.Descriptor instead.
 func (*RerunRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RerunRequest) GetWorkflowId() string {
@@ -3969,7 +4110,7 @@ type RerunResponse struct {
 
 func (x *RerunResponse) Reset() {
 	*x = RerunResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3981,7 +4122,7 @@ func (x *RerunResponse) String() string {
 func (*RerunResponse) ProtoMessage() {}
 
 func (x *RerunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3994,7 +4135,7 @@ func (x *RerunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunResponse.ProtoReflect.Descriptor instead.
 func (*RerunResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RerunResponse) GetJobs() int32 {
@@ -4016,15 +4157,18 @@ type RetryResponse struct {
 	// The number of jobs that will run again.
 	Jobs int32 `protobuf:"varint,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// Human-readable warnings, for example that the retry reverts a cancellation, or does not repeat any of a flow's
-	// calls.
-	Notes         []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
+	// calls. They also say which jobs were omitted.
+	Notes []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
+	// One result for each distinct node of the request, if it has `other_nodes`. The call itself fails only if all of
+	// the nodes are rejected.
+	Results       []*RetryResult `protobuf:"bytes,3,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4036,7 +4180,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4049,7 +4193,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -4064,6 +4208,84 @@ func (x *RetryResponse) GetNotes() []string {
 		return x.Notes
 	}
 	return nil
+}
+
+func (x *RetryResponse) GetResults() []*RetryResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+type RetryResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	// This node's share of RetryResponse.jobs.
+	Jobs int32 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// Why the node was not retried. Empty if it was.
+	Refused string `protobuf:"bytes,3,opt,name=refused,proto3" json:"refused,omitempty"`
+	// True if `recommended`, `skip_in_doubt` or `skip_resolved` is the reason.
+	Omitted       bool `protobuf:"varint,4,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryResult) Reset() {
+	*x = RetryResult{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryResult) ProtoMessage() {}
+
+func (x *RetryResult) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryResult.ProtoReflect.Descriptor instead.
+func (*RetryResult) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *RetryResult) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *RetryResult) GetJobs() int32 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *RetryResult) GetRefused() string {
+	if x != nil {
+		return x.Refused
+	}
+	return ""
+}
+
+func (x *RetryResult) GetOmitted() bool {
+	if x != nil {
+		return x.Omitted
+	}
+	return false
 }
 
 type DismissRequest struct {
@@ -4085,7 +4307,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4097,7 +4319,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4110,7 +4332,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -4172,7 +4394,7 @@ type DismissResponse struct {
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4184,7 +4406,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4197,7 +4419,7 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DismissResponse) GetNotes() []string {
@@ -4222,7 +4444,7 @@ type DismissMarkRequest struct {
 
 func (x *DismissMarkRequest) Reset() {
 	*x = DismissMarkRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4234,7 +4456,7 @@ func (x *DismissMarkRequest) String() string {
 func (*DismissMarkRequest) ProtoMessage() {}
 
 func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4247,7 +4469,7 @@ func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkRequest.ProtoReflect.Descriptor instead.
 func (*DismissMarkRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DismissMarkRequest) GetWorkflowId() string {
@@ -4286,7 +4508,7 @@ type DismissMarkResponse struct {
 
 func (x *DismissMarkResponse) Reset() {
 	*x = DismissMarkResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4298,7 +4520,7 @@ func (x *DismissMarkResponse) String() string {
 func (*DismissMarkResponse) ProtoMessage() {}
 
 func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4311,7 +4533,7 @@ func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkResponse.ProtoReflect.Descriptor instead.
 func (*DismissMarkResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 type SignalRequest struct {
@@ -4335,7 +4557,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4347,7 +4569,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4360,7 +4582,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -4430,7 +4652,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4442,7 +4664,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4455,7 +4677,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -4510,7 +4732,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4522,7 +4744,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4535,7 +4757,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -4643,7 +4865,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4877,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4668,7 +4890,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -4755,7 +4977,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4767,7 +4989,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4780,7 +5002,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -4819,7 +5041,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4831,7 +5053,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4844,7 +5066,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -4888,7 +5110,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4900,7 +5122,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4913,7 +5135,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -4952,7 +5174,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4964,7 +5186,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4977,7 +5199,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
 }
 
 type LeaveOutRequest struct {
@@ -5001,7 +5223,7 @@ type LeaveOutRequest struct {
 
 func (x *LeaveOutRequest) Reset() {
 	*x = LeaveOutRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5013,7 +5235,7 @@ func (x *LeaveOutRequest) String() string {
 func (*LeaveOutRequest) ProtoMessage() {}
 
 func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5026,7 +5248,7 @@ func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
 func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LeaveOutRequest) GetWorkflowId() string {
@@ -5085,7 +5307,7 @@ type LeaveOutResponse struct {
 
 func (x *LeaveOutResponse) Reset() {
 	*x = LeaveOutResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5097,7 +5319,7 @@ func (x *LeaveOutResponse) String() string {
 func (*LeaveOutResponse) ProtoMessage() {}
 
 func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5110,7 +5332,7 @@ func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
 func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LeaveOutResponse) GetSucceeded() []int32 {
@@ -5145,7 +5367,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5157,7 +5379,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5170,7 +5392,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -5202,7 +5424,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5214,7 +5436,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5227,7 +5449,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
 }
 
 type PauseRequest struct {
@@ -5239,7 +5461,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5251,7 +5473,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5264,7 +5486,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -5282,7 +5504,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5294,7 +5516,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5307,7 +5529,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{67}
 }
 
 type ResumeRequest struct {
@@ -5319,7 +5541,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5331,7 +5553,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5344,7 +5566,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -5362,7 +5584,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5374,7 +5596,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5387,7 +5609,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{67}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{69}
 }
 
 type DeleteRequest struct {
@@ -5402,7 +5624,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5414,7 +5636,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5427,7 +5649,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{68}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -5454,7 +5676,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5466,7 +5688,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5479,7 +5701,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{69}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeleteResponse) GetRuns() int32 {
@@ -5504,7 +5726,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5516,7 +5738,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5529,7 +5751,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{70}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -5586,7 +5808,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5598,7 +5820,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5611,7 +5833,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{71}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -5712,7 +5934,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\x8b\t\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xa4\n" +
+	"\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -5756,7 +5979,15 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\tfire_time\x18& \x01(\v2\x1a.google.protobuf.TimestampR\bfireTime\x129\n" +
 	"\n" +
 	"incomplete\x18' \x03(\v2\x19.heddle.v1.IncompleteNodeR\n" +
-	"incomplete\"L\n" +
+	"incomplete\x12C\n" +
+	"\x11out_of_date_calls\x18( \x03(\v2\x18.heddle.v1.OutOfDateCallR\x0eoutOfDateCalls\x12)\n" +
+	"\x11out_of_date_paths\x18) \x03(\tR\x0eoutOfDatePaths\x12'\n" +
+	"\x10more_out_of_date\x18* \x01(\bR\rmoreOutOfDate\"h\n" +
+	"\rOutOfDateCall\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04flow\x18\x03 \x01(\x05R\x04flow\x12\x1b\n" +
+	"\tfrom_call\x18\x04 \x01(\tR\bfromCall\"L\n" +
 	"\x0eIncompleteNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -5953,7 +6184,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04note\x18\x05 \x01(\tR\x04note\"Q\n" +
 	"\x0eCancelResponse\x12%\n" +
 	"\x0estopping_flows\x18\x01 \x01(\x05R\rstoppingFlows\x12\x18\n" +
-	"\awaiting\x18\x02 \x01(\tR\awaiting\"\xd6\x01\n" +
+	"\awaiting\x18\x02 \x01(\tR\awaiting\"\xe2\x02\n" +
 	"\fRetryRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -5965,7 +6196,13 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x12\x14\n" +
 	"\x05fresh\x18\x06 \x01(\bR\x05fresh\x12\x1b\n" +
 	"\tfrom_call\x18\a \x01(\tR\bfromCall\x12\x16\n" +
-	"\x06except\x18\b \x03(\x05R\x06except\"\xbd\x01\n" +
+	"\x06except\x18\b \x03(\x05R\x06except\x12\x1f\n" +
+	"\vother_nodes\x18\t \x03(\x05R\n" +
+	"otherNodes\x12 \n" +
+	"\vrecommended\x18\n" +
+	" \x01(\bR\vrecommended\x12\"\n" +
+	"\rskip_in_doubt\x18\v \x01(\bR\vskipInDoubt\x12#\n" +
+	"\rskip_resolved\x18\f \x01(\bR\fskipResolved\"\xbd\x01\n" +
 	"\fRerunRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -5978,10 +6215,16 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"otherNodes\"9\n" +
 	"\rRerunResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\x12\x14\n" +
-	"\x05notes\x18\x02 \x03(\tR\x05notes\"9\n" +
+	"\x05notes\x18\x02 \x03(\tR\x05notes\"k\n" +
 	"\rRetryResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\x12\x14\n" +
-	"\x05notes\x18\x02 \x03(\tR\x05notes\"\xba\x01\n" +
+	"\x05notes\x18\x02 \x03(\tR\x05notes\x120\n" +
+	"\aresults\x18\x03 \x03(\v2\x16.heddle.v1.RetryResultR\aresults\"i\n" +
+	"\vRetryResult\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
+	"\x04jobs\x18\x02 \x01(\x05R\x04jobs\x12\x18\n" +
+	"\arefused\x18\x03 \x01(\tR\arefused\x12\x18\n" +
+	"\aomitted\x18\x04 \x01(\bR\aomitted\"\xba\x01\n" +
 	"\x0eDismissRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -6183,7 +6426,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -6199,237 +6442,241 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*LeaseRef)(nil),              // 11: heddle.v1.LeaseRef
 	(*AppendResponse)(nil),        // 12: heddle.v1.AppendResponse
 	(*Workflow)(nil),              // 13: heddle.v1.Workflow
-	(*IncompleteNode)(nil),        // 14: heddle.v1.IncompleteNode
-	(*Batch)(nil),                 // 15: heddle.v1.Batch
-	(*GetRequest)(nil),            // 16: heddle.v1.GetRequest
-	(*GetResponse)(nil),           // 17: heddle.v1.GetResponse
-	(*Waiter)(nil),                // 18: heddle.v1.Waiter
-	(*FindRequest)(nil),           // 19: heddle.v1.FindRequest
-	(*FindResponse)(nil),          // 20: heddle.v1.FindResponse
-	(*FindRowsRequest)(nil),       // 21: heddle.v1.FindRowsRequest
-	(*FindRowsResponse)(nil),      // 22: heddle.v1.FindRowsResponse
-	(*HoldRowsRequest)(nil),       // 23: heddle.v1.HoldRowsRequest
-	(*HoldRowsResponse)(nil),      // 24: heddle.v1.HoldRowsResponse
-	(*FindIdsRequest)(nil),        // 25: heddle.v1.FindIdsRequest
-	(*FindIdsResponse)(nil),       // 26: heddle.v1.FindIdsResponse
-	(*ListRequest)(nil),           // 27: heddle.v1.ListRequest
-	(*ListResponse)(nil),          // 28: heddle.v1.ListResponse
-	(*NodesRequest)(nil),          // 29: heddle.v1.NodesRequest
-	(*NodesResponse)(nil),         // 30: heddle.v1.NodesResponse
-	(*WatchRequest)(nil),          // 31: heddle.v1.WatchRequest
-	(*WatchResponse)(nil),         // 32: heddle.v1.WatchResponse
-	(*WaitRequest)(nil),           // 33: heddle.v1.WaitRequest
-	(*WaitResponse)(nil),          // 34: heddle.v1.WaitResponse
-	(*WaitManyRequest)(nil),       // 35: heddle.v1.WaitManyRequest
-	(*AwaitedRun)(nil),            // 36: heddle.v1.AwaitedRun
-	(*WaitManyResponse)(nil),      // 37: heddle.v1.WaitManyResponse
-	(*RunEnd)(nil),                // 38: heddle.v1.RunEnd
-	(*ResultsRequest)(nil),        // 39: heddle.v1.ResultsRequest
-	(*Result)(nil),                // 40: heddle.v1.Result
-	(*ResultsResponse)(nil),       // 41: heddle.v1.ResultsResponse
-	(*ListResultsRequest)(nil),    // 42: heddle.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),   // 43: heddle.v1.ListResultsResponse
-	(*CancelRequest)(nil),         // 44: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 45: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 46: heddle.v1.RetryRequest
-	(*RerunRequest)(nil),          // 47: heddle.v1.RerunRequest
-	(*RerunResponse)(nil),         // 48: heddle.v1.RerunResponse
-	(*RetryResponse)(nil),         // 49: heddle.v1.RetryResponse
-	(*DismissRequest)(nil),        // 50: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 51: heddle.v1.DismissResponse
-	(*DismissMarkRequest)(nil),    // 52: heddle.v1.DismissMarkRequest
-	(*DismissMarkResponse)(nil),   // 53: heddle.v1.DismissMarkResponse
-	(*SignalRequest)(nil),         // 54: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 55: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 56: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 57: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 58: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 59: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 60: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 61: heddle.v1.GiveUpResponse
-	(*LeaveOutRequest)(nil),       // 62: heddle.v1.LeaveOutRequest
-	(*LeaveOutResponse)(nil),      // 63: heddle.v1.LeaveOutResponse
-	(*SealRequest)(nil),           // 64: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 65: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 66: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 67: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 68: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 69: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 70: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 71: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 72: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 73: heddle.v1.MembersResponse
-	nil,                           // 74: heddle.v1.Submission.HeadersEntry
-	nil,                           // 75: heddle.v1.PostRequest.HeadersEntry
-	(*JobSpec)(nil),               // 76: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 77: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 78: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 79: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 80: google.protobuf.Duration
-	(*NodeSpec)(nil),              // 81: heddle.v1.NodeSpec
-	(State)(0),                    // 82: heddle.v1.State
-	(*Counts)(nil),                // 83: heddle.v1.Counts
-	(Mark)(0),                     // 84: heddle.v1.Mark
-	(*Stuck)(nil),                 // 85: heddle.v1.Stuck
-	(*Standing)(nil),              // 86: heddle.v1.Standing
-	(*Target)(nil),                // 87: heddle.v1.Target
-	(*Job)(nil),                   // 88: heddle.v1.Job
-	(*Edge)(nil),                  // 89: heddle.v1.Edge
-	(Outcome)(0),                  // 90: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 91: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 92: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 93: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 94: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 95: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 96: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 97: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 98: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 99: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 100: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 101: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 102: heddle.v1.EventsResponse
+	(*OutOfDateCall)(nil),         // 14: heddle.v1.OutOfDateCall
+	(*IncompleteNode)(nil),        // 15: heddle.v1.IncompleteNode
+	(*Batch)(nil),                 // 16: heddle.v1.Batch
+	(*GetRequest)(nil),            // 17: heddle.v1.GetRequest
+	(*GetResponse)(nil),           // 18: heddle.v1.GetResponse
+	(*Waiter)(nil),                // 19: heddle.v1.Waiter
+	(*FindRequest)(nil),           // 20: heddle.v1.FindRequest
+	(*FindResponse)(nil),          // 21: heddle.v1.FindResponse
+	(*FindRowsRequest)(nil),       // 22: heddle.v1.FindRowsRequest
+	(*FindRowsResponse)(nil),      // 23: heddle.v1.FindRowsResponse
+	(*HoldRowsRequest)(nil),       // 24: heddle.v1.HoldRowsRequest
+	(*HoldRowsResponse)(nil),      // 25: heddle.v1.HoldRowsResponse
+	(*FindIdsRequest)(nil),        // 26: heddle.v1.FindIdsRequest
+	(*FindIdsResponse)(nil),       // 27: heddle.v1.FindIdsResponse
+	(*ListRequest)(nil),           // 28: heddle.v1.ListRequest
+	(*ListResponse)(nil),          // 29: heddle.v1.ListResponse
+	(*NodesRequest)(nil),          // 30: heddle.v1.NodesRequest
+	(*NodesResponse)(nil),         // 31: heddle.v1.NodesResponse
+	(*WatchRequest)(nil),          // 32: heddle.v1.WatchRequest
+	(*WatchResponse)(nil),         // 33: heddle.v1.WatchResponse
+	(*WaitRequest)(nil),           // 34: heddle.v1.WaitRequest
+	(*WaitResponse)(nil),          // 35: heddle.v1.WaitResponse
+	(*WaitManyRequest)(nil),       // 36: heddle.v1.WaitManyRequest
+	(*AwaitedRun)(nil),            // 37: heddle.v1.AwaitedRun
+	(*WaitManyResponse)(nil),      // 38: heddle.v1.WaitManyResponse
+	(*RunEnd)(nil),                // 39: heddle.v1.RunEnd
+	(*ResultsRequest)(nil),        // 40: heddle.v1.ResultsRequest
+	(*Result)(nil),                // 41: heddle.v1.Result
+	(*ResultsResponse)(nil),       // 42: heddle.v1.ResultsResponse
+	(*ListResultsRequest)(nil),    // 43: heddle.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),   // 44: heddle.v1.ListResultsResponse
+	(*CancelRequest)(nil),         // 45: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 46: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 47: heddle.v1.RetryRequest
+	(*RerunRequest)(nil),          // 48: heddle.v1.RerunRequest
+	(*RerunResponse)(nil),         // 49: heddle.v1.RerunResponse
+	(*RetryResponse)(nil),         // 50: heddle.v1.RetryResponse
+	(*RetryResult)(nil),           // 51: heddle.v1.RetryResult
+	(*DismissRequest)(nil),        // 52: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 53: heddle.v1.DismissResponse
+	(*DismissMarkRequest)(nil),    // 54: heddle.v1.DismissMarkRequest
+	(*DismissMarkResponse)(nil),   // 55: heddle.v1.DismissMarkResponse
+	(*SignalRequest)(nil),         // 56: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 57: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 58: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 59: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 60: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 61: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 62: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 63: heddle.v1.GiveUpResponse
+	(*LeaveOutRequest)(nil),       // 64: heddle.v1.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 65: heddle.v1.LeaveOutResponse
+	(*SealRequest)(nil),           // 66: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 67: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 68: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 69: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 70: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 71: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 72: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 73: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 74: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 75: heddle.v1.MembersResponse
+	nil,                           // 76: heddle.v1.Submission.HeadersEntry
+	nil,                           // 77: heddle.v1.PostRequest.HeadersEntry
+	(*JobSpec)(nil),               // 78: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 79: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 80: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 81: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 82: google.protobuf.Duration
+	(*NodeSpec)(nil),              // 83: heddle.v1.NodeSpec
+	(State)(0),                    // 84: heddle.v1.State
+	(*Counts)(nil),                // 85: heddle.v1.Counts
+	(Mark)(0),                     // 86: heddle.v1.Mark
+	(*Stuck)(nil),                 // 87: heddle.v1.Stuck
+	(*Standing)(nil),              // 88: heddle.v1.Standing
+	(*Target)(nil),                // 89: heddle.v1.Target
+	(*Job)(nil),                   // 90: heddle.v1.Job
+	(*Edge)(nil),                  // 91: heddle.v1.Edge
+	(Outcome)(0),                  // 92: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 93: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 94: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 95: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 96: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 97: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 98: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 99: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 100: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 101: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 102: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 103: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 104: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	76,  // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	77,  // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	76,  // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	78,  // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	74,  // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	79,  // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	80,  // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	78,  // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	79,  // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	78,  // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	80,  // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	76,  // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	81,  // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	82,  // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,   // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,   // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,   // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,   // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	77,  // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	77,  // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	79,  // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	79,  // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	11,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	81,  // 14: heddle.v1.AppendPartRequest.nodes:type_name -> heddle.v1.NodeSpec
+	83,  // 14: heddle.v1.AppendPartRequest.nodes:type_name -> heddle.v1.NodeSpec
 	11,  // 15: heddle.v1.AppendPartRequest.lease:type_name -> heddle.v1.LeaseRef
-	82,  // 16: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	79,  // 17: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	79,  // 18: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	83,  // 19: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	83,  // 20: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
-	15,  // 21: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	84,  // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	85,  // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	86,  // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	79,  // 25: heddle.v1.Workflow.fire_time:type_name -> google.protobuf.Timestamp
-	14,  // 26: heddle.v1.Workflow.incomplete:type_name -> heddle.v1.IncompleteNode
-	82,  // 27: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	83,  // 28: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	79,  // 29: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	79,  // 30: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	13,  // 31: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	18,  // 32: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	87,  // 33: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	82,  // 34: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	79,  // 35: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	79,  // 36: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	13,  // 37: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	79,  // 38: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	82,  // 39: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	88,  // 40: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	15,  // 41: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	89,  // 42: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	13,  // 43: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	80,  // 44: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	11,  // 45: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	82,  // 46: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	36,  // 47: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	80,  // 48: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	38,  // 49: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	90,  // 50: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	40,  // 51: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	40,  // 52: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
-	82,  // 53: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,   // 54: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	75,  // 55: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
-	80,  // 56: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,   // 57: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	82,  // 58: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	88,  // 59: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	15,  // 60: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,   // 61: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,   // 62: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,   // 63: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	9,   // 64: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
-	16,  // 65: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	19,  // 66: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	21,  // 67: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
-	23,  // 68: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
-	25,  // 69: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	27,  // 70: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	91,  // 71: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	29,  // 72: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	31,  // 73: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	33,  // 74: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	35,  // 75: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	39,  // 76: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	42,  // 77: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
-	44,  // 78: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	46,  // 79: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	47,  // 80: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
-	50,  // 81: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	52,  // 82: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	54,  // 83: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	56,  // 84: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	58,  // 85: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	60,  // 86: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	62,  // 87: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	64,  // 88: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	66,  // 89: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	68,  // 90: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	70,  // 91: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	92,  // 92: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	72,  // 93: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	93,  // 94: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	94,  // 95: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	95,  // 96: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	96,  // 97: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,   // 98: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,   // 99: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	12,  // 100: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	10,  // 101: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
-	17,  // 102: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	20,  // 103: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	22,  // 104: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
-	24,  // 105: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
-	26,  // 106: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	28,  // 107: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	97,  // 108: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	30,  // 109: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	32,  // 110: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	34,  // 111: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	37,  // 112: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	41,  // 113: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	43,  // 114: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
-	45,  // 115: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	49,  // 116: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	48,  // 117: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
-	51,  // 118: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	53,  // 119: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	55,  // 120: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	57,  // 121: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	59,  // 122: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	61,  // 123: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	63,  // 124: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	65,  // 125: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	67,  // 126: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	69,  // 127: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	71,  // 128: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	98,  // 129: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	73,  // 130: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	99,  // 131: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	100, // 132: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	101, // 133: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	102, // 134: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	98,  // [98:135] is the sub-list for method output_type
-	61,  // [61:98] is the sub-list for method input_type
-	61,  // [61:61] is the sub-list for extension type_name
-	61,  // [61:61] is the sub-list for extension extendee
-	0,   // [0:61] is the sub-list for field type_name
+	84,  // 16: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	81,  // 17: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	81,  // 18: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	85,  // 19: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	85,  // 20: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	16,  // 21: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
+	86,  // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	87,  // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	88,  // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	81,  // 25: heddle.v1.Workflow.fire_time:type_name -> google.protobuf.Timestamp
+	15,  // 26: heddle.v1.Workflow.incomplete:type_name -> heddle.v1.IncompleteNode
+	14,  // 27: heddle.v1.Workflow.out_of_date_calls:type_name -> heddle.v1.OutOfDateCall
+	84,  // 28: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	85,  // 29: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	81,  // 30: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	81,  // 31: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	13,  // 32: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
+	19,  // 33: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
+	89,  // 34: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	84,  // 35: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	81,  // 36: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	81,  // 37: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	13,  // 38: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	81,  // 39: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	84,  // 40: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	90,  // 41: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	16,  // 42: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	91,  // 43: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	13,  // 44: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	82,  // 45: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	11,  // 46: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	84,  // 47: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	37,  // 48: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	82,  // 49: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	39,  // 50: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	92,  // 51: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	41,  // 52: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	41,  // 53: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
+	51,  // 54: heddle.v1.RetryResponse.results:type_name -> heddle.v1.RetryResult
+	84,  // 55: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,   // 56: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	77,  // 57: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	82,  // 58: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,   // 59: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	84,  // 60: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	90,  // 61: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	16,  // 62: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,   // 63: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,   // 64: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,   // 65: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	9,   // 66: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
+	17,  // 67: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	20,  // 68: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	22,  // 69: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
+	24,  // 70: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
+	26,  // 71: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	28,  // 72: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	93,  // 73: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	30,  // 74: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	32,  // 75: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	34,  // 76: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	36,  // 77: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	40,  // 78: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	43,  // 79: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
+	45,  // 80: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	47,  // 81: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	48,  // 82: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
+	52,  // 83: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	54,  // 84: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	56,  // 85: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	58,  // 86: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	60,  // 87: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	62,  // 88: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	64,  // 89: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	66,  // 90: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	68,  // 91: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	70,  // 92: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	72,  // 93: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	94,  // 94: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	74,  // 95: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	95,  // 96: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	96,  // 97: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	97,  // 98: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	98,  // 99: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,   // 100: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,   // 101: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	12,  // 102: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	10,  // 103: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
+	18,  // 104: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	21,  // 105: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	23,  // 106: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
+	25,  // 107: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
+	27,  // 108: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	29,  // 109: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	99,  // 110: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	31,  // 111: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	33,  // 112: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	35,  // 113: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	38,  // 114: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	42,  // 115: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	44,  // 116: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
+	46,  // 117: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	50,  // 118: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	49,  // 119: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
+	53,  // 120: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	55,  // 121: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	57,  // 122: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	59,  // 123: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	61,  // 124: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	63,  // 125: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	65,  // 126: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	67,  // 127: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	69,  // 128: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	71,  // 129: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	73,  // 130: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	100, // 131: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	75,  // 132: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	101, // 133: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	102, // 134: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	103, // 135: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	104, // 136: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	100, // [100:137] is the sub-list for method output_type
+	63,  // [63:100] is the sub-list for method input_type
+	63,  // [63:63] is the sub-list for extension type_name
+	63,  // [63:63] is the sub-list for extension extendee
+	0,   // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -6454,7 +6701,7 @@ func file_heddle_v1_workflow_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   74,
+			NumMessages:   76,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

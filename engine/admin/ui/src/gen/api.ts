@@ -864,6 +864,8 @@ export interface JobServiceRetryWithRequest {
 }
 
 export interface JobServiceRetryWithResponse {
+  /** As in RetryResponse. */
+  notes?: string[];
 }
 
 export interface JobServiceGetRequest {
@@ -1626,6 +1628,23 @@ export interface Workflow {
   fireTime?: Timestamp;
   /** The nodes that need their own retry to finish, at most 20. Omitted in lists. */
   incomplete?: IncompleteNode[];
+  /** The batches that were repaired after their flows had read their results. Omitted in lists. */
+  outOfDateCalls?: OutOfDateCall[];
+  /** The paths of the nodes in `out_of_date`, in the same order. */
+  outOfDatePaths?: string[];
+  /** True if `out_of_date` or `out_of_date_calls` may be incomplete. */
+  moreOutOfDate?: boolean;
+}
+
+/** OutOfDateCall is a batch whose flow still uses the result from before a repair. */
+export interface OutOfDateCall {
+  /** The node number and the path of the batch. */
+  node?: number;
+  path?: string;
+  /** The node number of the flow. */
+  flow?: number;
+  /** The value of RetryRequest.from_call that makes the flow read the new result. Empty if there is no such call. */
+  fromCall?: string;
 }
 
 /**
@@ -2023,6 +2042,28 @@ export interface RetryRequest {
    * jobs finish as cancelled. Cannot be combined with `downstream`, `fresh` or `from_call`.
    */
   except?: number[];
+  /**
+   * More nodes to retry in the same transaction, at most 100,000, so that no batch finishes between two of them. A node
+   * that cannot be retried does not stop the others; see RetryResponse.results. Cannot be combined with `except`.
+   */
+  otherNodes?: number[];
+  /**
+   * If true, the engine selects the recommended repair: the failures that keep the run from succeeding, and failed
+   * compensation and cleanup. It omits tolerated and resolved failures, cancelled work, and emails that may have been
+   * delivered. With `path` or `node`, it takes only the jobs in that node, and omits those that follow a failure
+   * outside it. Cannot be combined with `downstream`, `fresh`, `from_call` or `except`.
+   */
+  recommended?: boolean;
+  /**
+   * If true, emails that may have been delivered are not retried, and keep their outcome. Cannot be combined with
+   * `fresh`, `from_call` or `except`.
+   */
+  skipInDoubt?: boolean;
+  /**
+   * Like `skip_in_doubt`, for resolved jobs (see JobFilter.resolved). The cancellation of the batch that is being
+   * retried does not count as resolving its jobs.
+   */
+  skipResolved?: boolean;
 }
 
 export interface RerunRequest {
@@ -2055,9 +2096,24 @@ export interface RetryResponse {
   jobs?: number;
   /**
    * Human-readable warnings, for example that the retry reverts a cancellation, or does not repeat any of a flow's
-   * calls.
+   * calls. They also say which jobs were omitted.
    */
   notes?: string[];
+  /**
+   * One result for each distinct node of the request, if it has `other_nodes`. The call itself fails only if all of
+   * the nodes are rejected.
+   */
+  results?: RetryResult[];
+}
+
+export interface RetryResult {
+  node?: number;
+  /** This node's share of RetryResponse.jobs. */
+  jobs?: number;
+  /** Why the node was not retried. Empty if it was. */
+  refused?: string;
+  /** True if `recommended`, `skip_in_doubt` or `skip_resolved` is the reason. */
+  omitted?: boolean;
 }
 
 export interface DismissRequest {
@@ -4401,6 +4457,14 @@ export interface Operation {
    * earliest occurrence first.
    */
   inTurn?: boolean;
+  /** As in OperationServiceStartRequest. */
+  recommended?: boolean;
+  skipInDoubt?: boolean;
+  /**
+   * For ACTION_RETRY_FROM, the IDs of the first 10,000 flows that could not be restarted, for example because they were
+   * busy. To complete the operation, select only these, since the others would restart again. Omitted in lists.
+   */
+  skipped?: string[];
 }
 
 export interface OperationServiceCountRequest {
@@ -4417,6 +4481,8 @@ export interface OperationServiceCountRequest {
   downstream?: boolean;
   fromCall?: string;
   signal?: string;
+  recommended?: boolean;
+  skipInDoubt?: boolean;
 }
 
 export interface OperationServiceCountResponse {
@@ -4445,6 +4511,10 @@ export interface OperationServiceCountResponse {
   taggedWorkflows?: Int64;
   /** Set for ACTION_CANCEL and ACTION_DELETE. */
   startedRuns?: StartedRuns;
+  /** As in Plan. */
+  inDoubt?: Int64;
+  retryWarning?: string;
+  omitted?: Int64;
 }
 
 /**
@@ -4486,7 +4556,8 @@ export interface OperationServiceStartRequest {
   /**
    * For ACTION_RETRY without `downstream`. The number of jobs to retry first as a trial, at most 100. The operation
    * waits for the trial jobs to finish, and retries the rest only if none of them failed or was cancelled. If 0, there
-   * is no trial.
+   * is no trial. The trial takes the oldest failures that do not depend on other selected jobs. Their batches and
+   * dependents wait until it is over.
    */
   tryFirst?: number;
   /** For ACTION_POST, the signal name and the value as JSON text. */
@@ -4499,6 +4570,13 @@ export interface OperationServiceStartRequest {
    * name.
    */
   fromCall?: string;
+  /**
+   * For ACTION_RETRY without `downstream`. If true, a selected job is retried only if it is part of the recommended
+   * repair of its run, and does not follow a failure that is not selected; see RetryRequest.recommended.
+   */
+  recommended?: boolean;
+  /** For ACTION_RETRY, as in RetryRequest. */
+  skipInDoubt?: boolean;
 }
 
 export interface OperationServiceStartResponse {
@@ -4580,9 +4658,21 @@ export interface Plan {
   resolved?: Int64;
   /**
    * Set if other work, such as a refund, started after the failure being retried. The warning names that work, and is
-   * also included in `notes`. Clients should not recommend a retry that has this warning.
+   * also included in `notes`. The engine cannot tell an alert from a refund, so ask the user for confirmation.
    */
   retryWarning?: string;
+  /**
+   * The number of emails that would be sent again although they may have been delivered. If it is not 0, ask the user
+   * for confirmation.
+   */
+  inDoubt?: Int64;
+  /**
+   * The number of jobs that a retry would omit because of `recommended`, `skip_in_doubt` or `skip_resolved`. It is also
+   * set if nothing is left to retry; `refused` then says what was omitted.
+   */
+  omitted?: Int64;
+  /** As in RetryResponse. */
+  results?: RetryResult[];
 }
 
 export interface ProgressServiceGetRequest {

@@ -8,7 +8,7 @@ import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
 import type { JobFilter, JobServiceRetryWithRequest, JobServiceRunNowRequest } from "./queue_pb.js";
 import { file_heddle_v1_queue } from "./queue_pb.js";
-import type { CancelRequest, DeleteRequest, DismissMarkRequest, DismissRequest, GiveUpRequest, RerunRequest, RetryRequest } from "./workflow_pb.js";
+import type { CancelRequest, DeleteRequest, DismissMarkRequest, DismissRequest, GiveUpRequest, RerunRequest, RetryRequest, RetryResult } from "./workflow_pb.js";
 import { file_heddle_v1_workflow } from "./workflow_pb.js";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file heddle/v1/operation.proto.
  */
 export const file_heddle_v1_operation: GenFile = /*@__PURE__*/
-  fileDesc("ChloZWRkbGUvdjEvb3BlcmF0aW9uLnByb3RvEgloZWRkbGUudjEiegoJU2VsZWN0aW9uEgsKA2lkcxgBIAMoCRIkCgZmaWx0ZXIYAiABKAsyFC5oZWRkbGUudjEuSm9iRmlsdGVyEgsKA2FsbBgDIAEoCBITCgt3aG9sZV9mbG93cxgEIAEoCBIYChB0YWdnZWRfd29ya2Zsb3dzGAUgASgIIuADCglPcGVyYXRpb24SCgoCaWQYASABKAkSIQoGYWN0aW9uGAIgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAyABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEgwKBG5vdGUYBCABKAkSDgoGYXV0aG9yGAUgASgJEi4KCmNyZWF0ZWRfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgV0b3RhbBgIIAEoAxIMCgRtb3JlGAkgASgIEgwKBGRvbmUYCiABKAMSDwoHY2hhbmdlZBgLIAEoAxITCgtwYXNzZWRfb3ZlchgMIAEoAxIOCgZmYWlsZWQYDSABKAMSDQoFZXJyb3IYDiABKAkSFgoOc3RvcF9yZXF1ZXN0ZWQYDyABKAgSEgoKc3RvcHBlZF9ieRgQIAEoCRINCgV0cmllZBgRIAMoCRIOCgZ0cnlpbmcYEiABKAgSDQoFZm9yY2UYEyABKAgSDgoGc2lnbmFsGBQgASgJEhEKCWZyb21fY2FsbBgVIAEoCRIPCgdpbl90dXJuGBYgASgIIsgBChxPcGVyYXRpb25TZXJ2aWNlQ291bnRSZXF1ZXN0EiEKBmFjdGlvbhgBIAEoDjIRLmhlZGRsZS52MS5BY3Rpb24SJwoJc2VsZWN0aW9uGAIgASgLMhQuaGVkZGxlLnYxLlNlbGVjdGlvbhINCgVmb3JjZRgDIAEoCBIWCg5jYW5jZWxsZWRfbm9kZRgEIAEoBRISCgpkb3duc3RyZWFtGAUgASgIEhEKCWZyb21fY2FsbBgGIAEoCRIOCgZzaWduYWwYByABKAki7wEKHU9wZXJhdGlvblNlcnZpY2VDb3VudFJlc3BvbnNlEgwKBGpvYnMYASABKAMSDAoEbW9yZRgCIAEoCBIRCgl3b3JrZmxvd3MYAyABKAMSDgoGc3BhcmVkGAQgASgDEhIKCm9wZW5fbWFya3MYBSABKAMSDQoFbm90ZXMYBiADKAkSDwoHcmVwZWF0cxgHIAEoAxITCgtwYXNzZWRfb3ZlchgIIAEoAxIYChB0YWdnZWRfd29ya2Zsb3dzGBQgASgDEiwKDHN0YXJ0ZWRfcnVucxgVIAEoCzIWLmhlZGRsZS52MS5TdGFydGVkUnVucyJACgtTdGFydGVkUnVucxIjCgRydW5zGAEgAygLMhUuaGVkZGxlLnYxLlN0YXJ0ZWRSdW4SDAoEbW9yZRgCIAEoCCJECgpTdGFydGVkUnVuEgoKAmlkGAEgASgJEgwKBGtpbmQYAiABKAkSDgoGdW5pcXVlGAMgASgJEgwKBG9wZW4YBCABKAgi6AIKHE9wZXJhdGlvblNlcnZpY2VTdGFydFJlcXVlc3QSCgoCaWQYASABKAkSIQoGYWN0aW9uGAIgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAyABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEgwKBG5vdGUYBCABKAkSEgoKZG93bnN0cmVhbRgFIAEoCBINCgVmb3JjZRgGIAEoCBIRCgl0cnlfZmlyc3QYByABKAUSDgoGc2lnbmFsGAggASgJEhIKCnZhbHVlX2pzb24YCSABKAkSRQoHaGVhZGVycxg8IAMoCzI0LmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0LkhlYWRlcnNFbnRyeRIRCglmcm9tX2NhbGwYCiABKAkaLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiSAodT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVzcG9uc2USJwoJb3BlcmF0aW9uGAEgASgLMhQuaGVkZGxlLnYxLk9wZXJhdGlvbiIoChpPcGVyYXRpb25TZXJ2aWNlR2V0UmVxdWVzdBIKCgJpZBgBIAEoCSJGChtPcGVyYXRpb25TZXJ2aWNlR2V0UmVzcG9uc2USJwoJb3BlcmF0aW9uGAEgASgLMhQuaGVkZGxlLnYxLk9wZXJhdGlvbiJVChtPcGVyYXRpb25TZXJ2aWNlTGlzdFJlcXVlc3QSDwoHcnVubmluZxgBIAEoCBIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJhChxPcGVyYXRpb25TZXJ2aWNlTGlzdFJlc3BvbnNlEigKCm9wZXJhdGlvbnMYASADKAsyFC5oZWRkbGUudjEuT3BlcmF0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIpChtPcGVyYXRpb25TZXJ2aWNlU3RvcFJlcXVlc3QSCgoCaWQYASABKAkiHgocT3BlcmF0aW9uU2VydmljZVN0b3BSZXNwb25zZSJKChtPcGVyYXRpb25TZXJ2aWNlUGxhblJlcXVlc3QSKwoIY29tbWFuZHMYASADKAsyGS5oZWRkbGUudjEuUGxhbm5lZENvbW1hbmQizQMKDlBsYW5uZWRDb21tYW5kEioKBmNhbmNlbBgBIAEoCzIYLmhlZGRsZS52MS5DYW5jZWxSZXF1ZXN0SAASKAoFcmV0cnkYAiABKAsyFy5oZWRkbGUudjEuUmV0cnlSZXF1ZXN0SAASLAoHZGlzbWlzcxgDIAEoCzIZLmhlZGRsZS52MS5EaXNtaXNzUmVxdWVzdEgAEioKBmRlbGV0ZRgEIAEoCzIYLmhlZGRsZS52MS5EZWxldGVSZXF1ZXN0SAASNQoHcnVuX25vdxgFIAEoCzIiLmhlZGRsZS52MS5Kb2JTZXJ2aWNlUnVuTm93UmVxdWVzdEgAEjsKCnJldHJ5X3dpdGgYBiABKAsyJS5oZWRkbGUudjEuSm9iU2VydmljZVJldHJ5V2l0aFJlcXVlc3RIABI1CgxkaXNtaXNzX21hcmsYByABKAsyHS5oZWRkbGUudjEuRGlzbWlzc01hcmtSZXF1ZXN0SAASKwoHZ2l2ZV91cBgIIAEoCzIYLmhlZGRsZS52MS5HaXZlVXBSZXF1ZXN0SAASKAoFcmVydW4YCSABKAsyFy5oZWRkbGUudjEuUmVydW5SZXF1ZXN0SABCCQoHY29tbWFuZCI+ChxPcGVyYXRpb25TZXJ2aWNlUGxhblJlc3BvbnNlEh4KBXBsYW5zGAEgAygLMg8uaGVkZGxlLnYxLlBsYW4ixgEKBFBsYW4SDwoHcmVmdXNlZBgBIAEoCRIMCgRqb2JzGAIgASgDEgwKBG1vcmUYAyABKAgSDQoFbm90ZXMYBCADKAkSDwoHcmVwZWF0cxgFIAEoAxIsCgxzdGFydGVkX3J1bnMYFCABKAsyFi5oZWRkbGUudjEuU3RhcnRlZFJ1bnMSGgoSY2FuY2Vsc190YWtlbl9iYWNrGAYgASgDEhAKCHJlc29sdmVkGAcgASgDEhUKDXJldHJ5X3dhcm5pbmcYCCABKAkqwQEKBkFjdGlvbhIWChJBQ1RJT05fVU5TUEVDSUZJRUQQABIQCgxBQ1RJT05fUkVUUlkQARIRCg1BQ1RJT05fQ0FOQ0VMEAISEgoOQUNUSU9OX0RJU01JU1MQAxIRCg1BQ1RJT05fREVMRVRFEAQSEgoOQUNUSU9OX1JVTl9OT1cQBRIXChNBQ1RJT05fRElTTUlTU19NQVJLEAYSDwoLQUNUSU9OX1BPU1QQBxIVChFBQ1RJT05fUkVUUllfRlJPTRAIMroEChBPcGVyYXRpb25TZXJ2aWNlEl8KBUNvdW50EicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VDb3VudFJlcXVlc3QaKC5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUNvdW50UmVzcG9uc2UiA5ACARJXCgRQbGFuEiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VQbGFuUmVxdWVzdBonLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlUGxhblJlc3BvbnNlEloKBVN0YXJ0EicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdGFydFJlcXVlc3QaKC5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVzcG9uc2USWQoDR2V0EiUuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VHZXRSZXF1ZXN0GiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VHZXRSZXNwb25zZSIDkAIBElwKBExpc3QSJi5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUxpc3RSZXF1ZXN0GicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VMaXN0UmVzcG9uc2UiA5ACARJXCgRTdG9wEiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdG9wUmVxdWVzdBonLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RvcFJlc3BvbnNlQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_heddle_v1_queue, file_heddle_v1_workflow]);
+  fileDesc("ChloZWRkbGUvdjEvb3BlcmF0aW9uLnByb3RvEgloZWRkbGUudjEiegoJU2VsZWN0aW9uEgsKA2lkcxgBIAMoCRIkCgZmaWx0ZXIYAiABKAsyFC5oZWRkbGUudjEuSm9iRmlsdGVyEgsKA2FsbBgDIAEoCBITCgt3aG9sZV9mbG93cxgEIAEoCBIYChB0YWdnZWRfd29ya2Zsb3dzGAUgASgIIp0ECglPcGVyYXRpb24SCgoCaWQYASABKAkSIQoGYWN0aW9uGAIgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAyABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEgwKBG5vdGUYBCABKAkSDgoGYXV0aG9yGAUgASgJEi4KCmNyZWF0ZWRfYXQYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC2ZpbmlzaGVkX2F0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgV0b3RhbBgIIAEoAxIMCgRtb3JlGAkgASgIEgwKBGRvbmUYCiABKAMSDwoHY2hhbmdlZBgLIAEoAxITCgtwYXNzZWRfb3ZlchgMIAEoAxIOCgZmYWlsZWQYDSABKAMSDQoFZXJyb3IYDiABKAkSFgoOc3RvcF9yZXF1ZXN0ZWQYDyABKAgSEgoKc3RvcHBlZF9ieRgQIAEoCRINCgV0cmllZBgRIAMoCRIOCgZ0cnlpbmcYEiABKAgSDQoFZm9yY2UYEyABKAgSDgoGc2lnbmFsGBQgASgJEhEKCWZyb21fY2FsbBgVIAEoCRIPCgdpbl90dXJuGBYgASgIEhMKC3JlY29tbWVuZGVkGBcgASgIEhUKDXNraXBfaW5fZG91YnQYGCABKAgSDwoHc2tpcHBlZBgZIAMoCSL0AQocT3BlcmF0aW9uU2VydmljZUNvdW50UmVxdWVzdBIhCgZhY3Rpb24YASABKA4yES5oZWRkbGUudjEuQWN0aW9uEicKCXNlbGVjdGlvbhgCIAEoCzIULmhlZGRsZS52MS5TZWxlY3Rpb24SDQoFZm9yY2UYAyABKAgSFgoOY2FuY2VsbGVkX25vZGUYBCABKAUSEgoKZG93bnN0cmVhbRgFIAEoCBIRCglmcm9tX2NhbGwYBiABKAkSDgoGc2lnbmFsGAcgASgJEhMKC3JlY29tbWVuZGVkGAggASgIEhUKDXNraXBfaW5fZG91YnQYCSABKAgiqQIKHU9wZXJhdGlvblNlcnZpY2VDb3VudFJlc3BvbnNlEgwKBGpvYnMYASABKAMSDAoEbW9yZRgCIAEoCBIRCgl3b3JrZmxvd3MYAyABKAMSDgoGc3BhcmVkGAQgASgDEhIKCm9wZW5fbWFya3MYBSABKAMSDQoFbm90ZXMYBiADKAkSDwoHcmVwZWF0cxgHIAEoAxITCgtwYXNzZWRfb3ZlchgIIAEoAxIYChB0YWdnZWRfd29ya2Zsb3dzGBQgASgDEiwKDHN0YXJ0ZWRfcnVucxgVIAEoCzIWLmhlZGRsZS52MS5TdGFydGVkUnVucxIQCghpbl9kb3VidBgWIAEoAxIVCg1yZXRyeV93YXJuaW5nGBcgASgJEg8KB29taXR0ZWQYGCABKAMiQAoLU3RhcnRlZFJ1bnMSIwoEcnVucxgBIAMoCzIVLmhlZGRsZS52MS5TdGFydGVkUnVuEgwKBG1vcmUYAiABKAgiRAoKU3RhcnRlZFJ1bhIKCgJpZBgBIAEoCRIMCgRraW5kGAIgASgJEg4KBnVuaXF1ZRgDIAEoCRIMCgRvcGVuGAQgASgIIpQDChxPcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0EgoKAmlkGAEgASgJEiEKBmFjdGlvbhgCIAEoDjIRLmhlZGRsZS52MS5BY3Rpb24SJwoJc2VsZWN0aW9uGAMgASgLMhQuaGVkZGxlLnYxLlNlbGVjdGlvbhIMCgRub3RlGAQgASgJEhIKCmRvd25zdHJlYW0YBSABKAgSDQoFZm9yY2UYBiABKAgSEQoJdHJ5X2ZpcnN0GAcgASgFEg4KBnNpZ25hbBgIIAEoCRISCgp2YWx1ZV9qc29uGAkgASgJEkUKB2hlYWRlcnMYPCADKAsyNC5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVxdWVzdC5IZWFkZXJzRW50cnkSEQoJZnJvbV9jYWxsGAogASgJEhMKC3JlY29tbWVuZGVkGAsgASgIEhUKDXNraXBfaW5fZG91YnQYDCABKAgaLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiSAodT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVzcG9uc2USJwoJb3BlcmF0aW9uGAEgASgLMhQuaGVkZGxlLnYxLk9wZXJhdGlvbiIoChpPcGVyYXRpb25TZXJ2aWNlR2V0UmVxdWVzdBIKCgJpZBgBIAEoCSJGChtPcGVyYXRpb25TZXJ2aWNlR2V0UmVzcG9uc2USJwoJb3BlcmF0aW9uGAEgASgLMhQuaGVkZGxlLnYxLk9wZXJhdGlvbiJVChtPcGVyYXRpb25TZXJ2aWNlTGlzdFJlcXVlc3QSDwoHcnVubmluZxgBIAEoCBIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJhChxPcGVyYXRpb25TZXJ2aWNlTGlzdFJlc3BvbnNlEigKCm9wZXJhdGlvbnMYASADKAsyFC5oZWRkbGUudjEuT3BlcmF0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSIpChtPcGVyYXRpb25TZXJ2aWNlU3RvcFJlcXVlc3QSCgoCaWQYASABKAkiHgocT3BlcmF0aW9uU2VydmljZVN0b3BSZXNwb25zZSJKChtPcGVyYXRpb25TZXJ2aWNlUGxhblJlcXVlc3QSKwoIY29tbWFuZHMYASADKAsyGS5oZWRkbGUudjEuUGxhbm5lZENvbW1hbmQizQMKDlBsYW5uZWRDb21tYW5kEioKBmNhbmNlbBgBIAEoCzIYLmhlZGRsZS52MS5DYW5jZWxSZXF1ZXN0SAASKAoFcmV0cnkYAiABKAsyFy5oZWRkbGUudjEuUmV0cnlSZXF1ZXN0SAASLAoHZGlzbWlzcxgDIAEoCzIZLmhlZGRsZS52MS5EaXNtaXNzUmVxdWVzdEgAEioKBmRlbGV0ZRgEIAEoCzIYLmhlZGRsZS52MS5EZWxldGVSZXF1ZXN0SAASNQoHcnVuX25vdxgFIAEoCzIiLmhlZGRsZS52MS5Kb2JTZXJ2aWNlUnVuTm93UmVxdWVzdEgAEjsKCnJldHJ5X3dpdGgYBiABKAsyJS5oZWRkbGUudjEuSm9iU2VydmljZVJldHJ5V2l0aFJlcXVlc3RIABI1CgxkaXNtaXNzX21hcmsYByABKAsyHS5oZWRkbGUudjEuRGlzbWlzc01hcmtSZXF1ZXN0SAASKwoHZ2l2ZV91cBgIIAEoCzIYLmhlZGRsZS52MS5HaXZlVXBSZXF1ZXN0SAASKAoFcmVydW4YCSABKAsyFy5oZWRkbGUudjEuUmVydW5SZXF1ZXN0SABCCQoHY29tbWFuZCI+ChxPcGVyYXRpb25TZXJ2aWNlUGxhblJlc3BvbnNlEh4KBXBsYW5zGAEgAygLMg8uaGVkZGxlLnYxLlBsYW4ikgIKBFBsYW4SDwoHcmVmdXNlZBgBIAEoCRIMCgRqb2JzGAIgASgDEgwKBG1vcmUYAyABKAgSDQoFbm90ZXMYBCADKAkSDwoHcmVwZWF0cxgFIAEoAxIsCgxzdGFydGVkX3J1bnMYFCABKAsyFi5oZWRkbGUudjEuU3RhcnRlZFJ1bnMSGgoSY2FuY2Vsc190YWtlbl9iYWNrGAYgASgDEhAKCHJlc29sdmVkGAcgASgDEhUKDXJldHJ5X3dhcm5pbmcYCCABKAkSEAoIaW5fZG91YnQYCSABKAMSDwoHb21pdHRlZBgKIAEoAxInCgdyZXN1bHRzGAsgAygLMhYuaGVkZGxlLnYxLlJldHJ5UmVzdWx0KsEBCgZBY3Rpb24SFgoSQUNUSU9OX1VOU1BFQ0lGSUVEEAASEAoMQUNUSU9OX1JFVFJZEAESEQoNQUNUSU9OX0NBTkNFTBACEhIKDkFDVElPTl9ESVNNSVNTEAMSEQoNQUNUSU9OX0RFTEVURRAEEhIKDkFDVElPTl9SVU5fTk9XEAUSFwoTQUNUSU9OX0RJU01JU1NfTUFSSxAGEg8KC0FDVElPTl9QT1NUEAcSFQoRQUNUSU9OX1JFVFJZX0ZST00QCDK6BAoQT3BlcmF0aW9uU2VydmljZRJfCgVDb3VudBInLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlQ291bnRSZXF1ZXN0GiguaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VDb3VudFJlc3BvbnNlIgOQAgESVwoEUGxhbhImLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlUGxhblJlcXVlc3QaJy5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVBsYW5SZXNwb25zZRJaCgVTdGFydBInLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0GiguaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdGFydFJlc3BvbnNlElkKA0dldBIlLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlR2V0UmVxdWVzdBomLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlR2V0UmVzcG9uc2UiA5ACARJcCgRMaXN0EiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VMaXN0UmVxdWVzdBonLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlTGlzdFJlc3BvbnNlIgOQAgESVwoEU3RvcBImLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RvcFJlcXVlc3QaJy5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0b3BSZXNwb25zZUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_heddle_v1_queue, file_heddle_v1_workflow]);
 
 /**
  * Selection specifies the jobs for an operation: a list of IDs, a filter, or all jobs.
@@ -205,6 +205,26 @@ export type Operation = Message<"heddle.v1.Operation"> & {
    * @generated from field: bool in_turn = 22;
    */
   inTurn: boolean;
+
+  /**
+   * As in OperationServiceStartRequest.
+   *
+   * @generated from field: bool recommended = 23;
+   */
+  recommended: boolean;
+
+  /**
+   * @generated from field: bool skip_in_doubt = 24;
+   */
+  skipInDoubt: boolean;
+
+  /**
+   * For ACTION_RETRY_FROM, the IDs of the first 10,000 flows that could not be restarted, for example because they were
+   * busy. To complete the operation, select only these, since the others would restart again. Omitted in lists.
+   *
+   * @generated from field: repeated string skipped = 25;
+   */
+  skipped: string[];
 };
 
 /**
@@ -259,6 +279,16 @@ export type OperationServiceCountRequest = Message<"heddle.v1.OperationServiceCo
    * @generated from field: string signal = 7;
    */
   signal: string;
+
+  /**
+   * @generated from field: bool recommended = 8;
+   */
+  recommended: boolean;
+
+  /**
+   * @generated from field: bool skip_in_doubt = 9;
+   */
+  skipInDoubt: boolean;
 };
 
 /**
@@ -341,6 +371,23 @@ export type OperationServiceCountResponse = Message<"heddle.v1.OperationServiceC
    * @generated from field: heddle.v1.StartedRuns started_runs = 21;
    */
   startedRuns?: StartedRuns | undefined;
+
+  /**
+   * As in Plan.
+   *
+   * @generated from field: int64 in_doubt = 22;
+   */
+  inDoubt: bigint;
+
+  /**
+   * @generated from field: string retry_warning = 23;
+   */
+  retryWarning: string;
+
+  /**
+   * @generated from field: int64 omitted = 24;
+   */
+  omitted: bigint;
 };
 
 /**
@@ -464,7 +511,8 @@ export type OperationServiceStartRequest = Message<"heddle.v1.OperationServiceSt
   /**
    * For ACTION_RETRY without `downstream`. The number of jobs to retry first as a trial, at most 100. The operation
    * waits for the trial jobs to finish, and retries the rest only if none of them failed or was cancelled. If 0, there
-   * is no trial.
+   * is no trial. The trial takes the oldest failures that do not depend on other selected jobs. Their batches and
+   * dependents wait until it is over.
    *
    * @generated from field: int32 try_first = 7;
    */
@@ -496,6 +544,21 @@ export type OperationServiceStartRequest = Message<"heddle.v1.OperationServiceSt
    * @generated from field: string from_call = 10;
    */
   fromCall: string;
+
+  /**
+   * For ACTION_RETRY without `downstream`. If true, a selected job is retried only if it is part of the recommended
+   * repair of its run, and does not follow a failure that is not selected; see RetryRequest.recommended.
+   *
+   * @generated from field: bool recommended = 11;
+   */
+  recommended: boolean;
+
+  /**
+   * For ACTION_RETRY, as in RetryRequest.
+   *
+   * @generated from field: bool skip_in_doubt = 12;
+   */
+  skipInDoubt: boolean;
 };
 
 /**
@@ -812,11 +875,34 @@ export type Plan = Message<"heddle.v1.Plan"> & {
 
   /**
    * Set if other work, such as a refund, started after the failure being retried. The warning names that work, and is
-   * also included in `notes`. Clients should not recommend a retry that has this warning.
+   * also included in `notes`. The engine cannot tell an alert from a refund, so ask the user for confirmation.
    *
    * @generated from field: string retry_warning = 8;
    */
   retryWarning: string;
+
+  /**
+   * The number of emails that would be sent again although they may have been delivered. If it is not 0, ask the user
+   * for confirmation.
+   *
+   * @generated from field: int64 in_doubt = 9;
+   */
+  inDoubt: bigint;
+
+  /**
+   * The number of jobs that a retry would omit because of `recommended`, `skip_in_doubt` or `skip_resolved`. It is also
+   * set if nothing is left to retry; `refused` then says what was omitted.
+   *
+   * @generated from field: int64 omitted = 10;
+   */
+  omitted: bigint;
+
+  /**
+   * As in RetryResponse.
+   *
+   * @generated from field: repeated heddle.v1.RetryResult results = 11;
+   */
+  results: RetryResult[];
 };
 
 /**
@@ -837,7 +923,8 @@ export enum Action {
 
   /**
    * Applies to failed and cancelled jobs. It also applies to obsolete jobs (see Job.obsolete) if the selection has
-   * their IDs, or if its filter lists STATE_SKIPPED.
+   * their IDs, or if its filter lists STATE_SKIPPED. The selected jobs of one run are retried together, oldest run
+   * first. It reaches a batch that its flow has continued past only by IDs, filter.id, filter.batch or filter.within.
    *
    * @generated from enum value: ACTION_RETRY = 1;
    */
