@@ -46,3 +46,12 @@ SELECT m.node FROM (
       WHERE b.workflow_id = @id AND b.node BETWEEN @low AND @high AND b.parent = @batch::int4 AND (b.state <> 2 OR b.flags & FlagBatchStopped() <> 0)
       ORDER BY b.node LIMIT @lim)
 ) m ORDER BY m.node LIMIT @lim;
+
+-- name: CascadeProgress :many
+-- For each cascade of a workflow, its cursor, and the last number and the member count of its batch. details has the cursor of a pending reset.
+SELECT c.kind, c.cursor, coalesce(b.hi, w.next_node - 1)::int4 AS hi, coalesce(b.total, w.total)::int4 AS total,
+       (CASE WHEN c.node = 0 THEN w.details ELSE b.details END)::bytea AS details
+  FROM cascades c
+ CROSS JOIN LATERAL (SELECT i.next_node, i.total, i.details FROM workflows i WHERE i.id = c.workflow_id LIMIT 1) w
+  LEFT JOIN LATERAL (SELECT i.hi, i.total, i.details FROM batches i WHERE i.workflow_id = c.workflow_id AND i.node = c.node LIMIT 1) b ON true
+ WHERE c.workflow_id = @id LIMIT @max_rows;

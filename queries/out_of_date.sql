@@ -1,57 +1,185 @@
--- Results from before a repair.
+-- The facts from which package outofdate decides which results predate a repair.
 
--- name: OutOfDateNodes :many
--- The continuations that have succeeded, and whose parent has been reset since they started. One that needs only some of its parents
--- depends on the parent that has released it. The times of jobs are estimates, so a second of overlap does not count.
--- It reads nothing unless somebody has reset a node of the workflow. If there are more than max_edges edges, it reads the first
--- ones, plus up to max_edges whose parents were reset. A failure branch reads no results, so it is never out of date.
--- Neither is a node in a batch that its flow has discarded.
-WITH RECURSIVE first_edges AS (
-    SELECT i.parent, i.child, i.on_set FROM edges i
-     WHERE i.workflow_id = @id AND i.child BETWEEN @low::int4 AND @high::int4
-       AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = @id AND a.action IN ('retry', 'rerun', 'dismiss'))
-     LIMIT @max_edges::int4
-), reset_nodes AS (
-    (SELECT b.node FROM batches b WHERE b.workflow_id = @id AND b.life > 0 ORDER BY b.life DESC, b.node LIMIT @max_edges::int4)
-    UNION ALL
-    (SELECT a.node FROM attempts a WHERE a.workflow_id = @id AND a.undone_at IS NOT NULL LIMIT @max_edges::int4)
-), stale AS (
-    SELECT DISTINCT e.child AS node, c.batch
-      FROM (SELECT f.parent, f.child, f.on_set FROM first_edges f
-            UNION ALL
-            (SELECT o.parent, o.child, o.on_set FROM reset_nodes r
-              CROSS JOIN LATERAL (SELECT i.parent, i.child, i.on_set FROM edges i
-                                   WHERE i.workflow_id = @id AND i.parent = r.node AND i.child + 0 BETWEEN @low::int4 AND @high::int4 OFFSET 0) o
-              WHERE (SELECT count(*) FROM first_edges) = @max_edges::int4
-              LIMIT @max_edges::int4)) e
-     CROSS JOIN LATERAL (
-        SELECT j.life, NULL::timestamptz AS finished_at FROM jobs j WHERE j.workflow_id = @id AND j.node = e.parent
-        UNION ALL
-        SELECT f.life, f.finished_at FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = e.parent
-        UNION ALL
-        SELECT b.life, b.finished_at FROM batches b WHERE b.workflow_id = @id AND b.node = e.parent
-        LIMIT 1) p
-     CROSS JOIN LATERAL (
-        SELECT f.batch, f.join_k, f.released_by, least(f.finished_at, f.started_at + interval '1 second') AS started_at FROM finished_jobs f
-         WHERE p.life > 0 AND f.workflow_id = @id AND f.node = e.child AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & FlagReplaced() = 0
-        UNION ALL
-        SELECT b.parent, b.join_k, b.released_by, b.started_at FROM batches b
-         WHERE p.life > 0 AND b.workflow_id = @id AND b.node = e.child AND b.outcome = 1 AND b.flags & FlagBatchReplaced() = 0
-        LIMIT 1) c
-     WHERE e.on_set & 1 <> 0 AND (coalesce(c.join_k, 0) = 0 OR c.released_by = e.parent) AND (p.finished_at IS NULL OR p.finished_at > c.started_at)
-), enclosing AS (
-    SELECT s.batch AS start, s.batch AS next, false AS discarded FROM stale s
+-- name: RunsAffectedByRepairs :many
+-- The graphs among some runs that were repaired, or that have a wait for a repaired run. No other run can be out of date.
+SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
+ WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
+   AND EXISTS (SELECT FROM (SELECT r.id AS run UNION ALL (SELECT i.target FROM run_waits i WHERE i.workflow_id = r.id LIMIT @max_rows::int4)) t
+                WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = t.run AND a.action IN ('retry', 'rerun', 'dismiss') OFFSET 0) OFFSET 0);
+
+-- name: MayBeOutOfDate :one
+-- Whether a job is a wait for another run, or has a parent in a repaired run.
+SELECT (EXISTS (SELECT FROM run_waits w WHERE w.workflow_id = @id AND w.node = @node::int4)
+     OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = @id AND a.action IN ('retry', 'rerun', 'dismiss'))
+    AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.child = @node::int4))::bool;
+
+-- name: RecentlyRepairedRuns :many
+-- The runs with a repair among the newest audit entries of the last day, latest first. The inner condition is that of the index audit_by_time.
+SELECT a.workflow_id
+  FROM (SELECT i.workflow_id, i.action, i.at FROM audit i
+         WHERE i.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND i.at > now() - interval '1 day'
+         ORDER BY i.at DESC LIMIT @max_entries::int4) a
+ WHERE a.action IN ('retry', 'rerun', 'dismiss')
+ GROUP BY a.workflow_id ORDER BY max(a.at) DESC LIMIT @max_rows::int4;
+
+-- name: ResetParents :many
+-- The reset nodes that have children. finished_at is infinity for an unfinished batch. Unfinished jobs are omitted.
+-- Beyond the first max_rows edges, it finds only those jobs that had run before their reset.
+WITH first_edges AS (
+    SELECT e.parent FROM edges e WHERE e.workflow_id = @id LIMIT @max_rows::int4
+), parents AS (
+    SELECT e.parent AS node FROM first_edges e
     UNION
-    SELECT u.start, b.parent,
-           b.flags & FlagCall() <> 0 AND NOT EXISTS (SELECT FROM calls c WHERE c.workflow_id = @id AND c.node = b.parent AND c.child = u.next OFFSET 0)
-      FROM enclosing u CROSS JOIN LATERAL (SELECT i.parent, i.flags FROM batches i WHERE i.workflow_id = @id AND i.node = u.next LIMIT 1) b
+    (SELECT a.node FROM attempts a
+      WHERE a.workflow_id = @id AND a.undone_at IS NOT NULL AND (SELECT count(*) FROM first_edges) = @max_rows::int4 LIMIT @max_rows::int4)
 )
-SELECT s.node FROM stale s WHERE s.batch NOT IN (SELECT u.start FROM enclosing u WHERE u.discarded)
-UNION
--- A wait is out of date if it has succeeded before its other run was retried. Calls of flows and replaced waits cannot be rerun.
-SELECT w.node
-  FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = @id AND i.node BETWEEN @low::int4 AND @high::int4 LIMIT @max_edges::int4) w
+SELECT b.node, coalesce(b.finished_at, 'infinity')::timestamptz AS finished_at FROM batches b
+ WHERE b.workflow_id = @id AND b.life > 0 AND b.flags & FlagChildren() <> 0
+UNION ALL
+SELECT p.node, f.finished_at FROM parents p
+ CROSS JOIN LATERAL (SELECT i.finished_at FROM finished_jobs i
+                      WHERE i.workflow_id = @id AND i.node = p.node AND i.life > 0 AND i.flags & FlagChildren() <> 0 LIMIT 1) f
+ LIMIT @max_rows::int4;
+
+-- name: ReadersOf :many
+-- The nodes that can read the results of some sources: their children, with each wait replaced by its own children.
+-- A failure edge passes no result, and a node that needs only some of its parents reads the one that released it.
+WITH RECURSIVE reached AS (
+    SELECT r.node AS source, r.node, true AS passes_on, false AS has_result, false AS is_open FROM (SELECT unnest(@sources::int4[]) AS node) r
+    UNION
+    SELECT p.source, e.child, c.is_wait, c.has_result, c.is_open FROM reached p
+     CROSS JOIN LATERAL (SELECT i.child FROM edges i WHERE p.passes_on AND i.workflow_id = @id AND i.parent = p.node AND i.on_set & 1 <> 0 OFFSET 0) e
+     CROSS JOIN LATERAL (
+        SELECT f.join_k, f.released_by, f.route < 0 AS is_wait, f.outcome = 1 OR coalesce(f.flags, 0) & FlagSelfSkipped() <> 0 AS has_result, false AS is_open
+          FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = e.child AND coalesce(f.flags, 0) & FlagReplaced() = 0
+        UNION ALL
+        SELECT b.join_k, b.released_by, false, b.outcome = 1, b.state <> 2
+          FROM batches b WHERE b.workflow_id = @id AND b.node = e.child AND b.flags & FlagBatchReplaced() = 0
+        UNION ALL
+        SELECT j.join_k, j.released_by, j.route < 0, false, true FROM jobs j WHERE j.workflow_id = @id AND j.node = e.child
+        LIMIT 1) c
+     WHERE coalesce(c.join_k, 0) = 0 OR c.released_by = p.node
+)
+SELECT reached.source::int4 AS source, reached.node::int4 AS node, reached.has_result::bool AS has_result, reached.is_open::bool AS is_open
+  FROM reached WHERE NOT reached.passes_on LIMIT @max_rows::int4;
+
+-- name: StartsOfKeptWork :many
+-- When the oldest work that each node keeps was started: a successful attempt, or a stored step. A batch is
+-- represented by its first successful jobs, since a retry resets its own start time. A flow also has its first call, unless that is large.
+-- ready_at is the current time for a job that is due or running.
+-- started_at is computed from a worker's durations, so run_at bounds it. See internal/payload/failedstep for chr(21).
+WITH RECURSIVE inside AS (
+    SELECT r.node AS top, b.node AS batch, coalesce(b.lo, r.node) AS lo, coalesce(b.hi, r.node) AS hi
+      FROM (SELECT unnest(@nodes::int4[]) AS node) r
+      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = @id AND i.node = r.node LIMIT 1) b ON true
+    UNION ALL
+    SELECT o.top, b.node, b.lo, b.hi FROM inside o CROSS JOIN LATERAL (
+        SELECT i.node, i.lo, i.hi FROM batches i
+         WHERE i.workflow_id = @id AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.flags & FlagBatchReplaced() = 0 LIMIT @max_members::int4) b
+)
+SELECT o.top::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz AS ready_at,
+       least(w.started_at, (SELECT min(s.stored_at - s.ran_us * interval '1 microsecond') FROM steps s
+                             WHERE s.workflow_id = @id AND s.node = w.node AND ascii(s.name) <> 21 AND NOT w.is_dismissed))::timestamptz AS started_at,
+       (SELECT c.body FROM calls c
+         WHERE c.workflow_id = @id AND c.node = w.node AND c.place = 0 AND octet_length(c.body) <= 8192 AND NOT w.is_dismissed)::bytea AS first_call
+  FROM inside o CROSS JOIN LATERAL (
+    (SELECT f.node, false AS is_ready, f.outcome = 1 AND f.started_at IS NULL AS is_dismissed,
+            CASE WHEN f.outcome = 1 OR f.flags & FlagSelfSkipped() <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
+       FROM finished_jobs f
+      WHERE f.workflow_id = @id AND f.node BETWEEN o.lo AND o.hi AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0
+        AND (o.batch IS NULL OR f.batch + 0 = o.batch AND (f.outcome + 0 = 1 OR f.flags & FlagSelfSkipped() <> 0))
+      ORDER BY f.node LIMIT @max_members::int4)
+    UNION ALL
+    SELECT j.node, j.state = 1 AND j.run_at <= now(), false, NULL FROM jobs j WHERE o.batch IS NULL AND j.workflow_id = @id AND j.node = o.top) w
+ LIMIT @max_rows::int4;
+
+-- name: LastChanges :many
+-- When a reset job last produced a result, for each node that is or contains such a job. Node 0 is the run.
+-- In a large batch, it examines the jobs that had run before their reset, and the last members, since a cancel hits those first.
+WITH RECURSIVE inside AS (
+    SELECT r.node AS top, CASE WHEN r.node = 0 THEN 0 ELSE b.node END AS batch, coalesce(b.lo, r.node) AS lo,
+           CASE WHEN r.node = 0 THEN 2147483647 ELSE coalesce(b.hi, r.node) END AS hi, coalesce(b.total, @max_members::int4) AS total
+      FROM (SELECT unnest(@nodes::int4[]) AS node) r
+      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi, i.total FROM batches i WHERE i.workflow_id = @id AND i.node = r.node LIMIT 1) b ON true
+    UNION ALL
+    SELECT o.top, b.node, b.lo, b.hi, b.total FROM inside o CROSS JOIN LATERAL (
+        SELECT i.node, i.lo, i.hi, i.total FROM batches i WHERE i.workflow_id = @id AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.life > 0 OFFSET 0) b
+)
+SELECT o.top::int4 AS node, max(m.finished_at)::timestamptz AS changed_at
+  FROM inside o CROSS JOIN LATERAL (
+    (SELECT f.life, f.outcome, f.flags, f.finished_at FROM finished_jobs f
+      WHERE f.workflow_id = @id AND f.node BETWEEN o.lo AND o.hi AND (o.batch IS NULL OR coalesce(f.batch, 0) = o.batch)
+      ORDER BY f.node DESC LIMIT least(o.total, @max_members::int4))
+    UNION ALL
+    SELECT f.life, f.outcome, f.flags, f.finished_at
+      FROM (SELECT i.node FROM attempts i WHERE o.batch IS NOT NULL AND o.total >= @max_members::int4
+               AND i.workflow_id = @id AND i.node BETWEEN o.lo AND o.hi AND i.undone_at IS NOT NULL LIMIT @max_members::int4) a
+     CROSS JOIN LATERAL (SELECT i.life, i.outcome, i.flags, i.finished_at FROM finished_jobs i
+                          WHERE i.workflow_id = @id AND i.node = a.node AND i.batch + 0 = o.batch LIMIT 1) f) m
+ WHERE m.life > 0 AND (m.outcome = 1 OR m.flags & FlagSelfSkipped() <> 0) AND coalesce(m.flags, 0) & FlagReplaced() = 0
+ GROUP BY o.top;
+
+-- name: WaitsBeforeRepairs :many
+-- The waits that succeeded before the other run was repaired. Calls of flows and replaced waits are omitted, because they cannot be rerun.
+SELECT w.node, ended.finished_at, w.target::uuid AS target,
+       (CASE WHEN w.path = '' THEN w.target_node ELSE coalesce(heddle_node_at(w.target, w.path), -1) END)::int4 AS target_node
+  FROM (SELECT i.node, i.target, i.target_node, i.path FROM run_waits i WHERE i.workflow_id = @id LIMIT @max_waits::int4) w
  CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
                       WHERE f.workflow_id = @id AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (FlagReplaced() | FlagCall()) = 0 LIMIT 1) ended
- WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun') AND a.at > ended.finished_at OFFSET 0)
- ORDER BY 1 LIMIT @max_rows;
+ WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > ended.finished_at OFFSET 0)
+ LIMIT @max_rows::int4;
+
+-- name: DetachedCalls :many
+-- The repaired batches whose flows still remember an earlier result.
+SELECT b.node, b.parent AS flow, c.place, c.answer FROM batches b
+ CROSS JOIN LATERAL (SELECT i.place, i.answer FROM calls i WHERE i.workflow_id = @id AND i.node = b.parent AND i.child = b.node LIMIT 1) c
+ WHERE b.workflow_id = @id AND b.flags & FlagBatchDetached() <> 0 ORDER BY b.node LIMIT @max_rows::int4;
+
+-- name: CallsAfter :many
+SELECT c.place, c.body FROM calls c WHERE c.workflow_id = @id AND c.node = @flow::int4 AND c.place > @place::int4 ORDER BY c.place LIMIT @max_rows::int4;
+
+-- name: PathsOfCurrentNodes :many
+-- The paths of some nodes, except those inside a call that its flow has discarded. A node without a name appears as "kind#number".
+-- A standalone flow is not part of paths.
+WITH RECURSIVE up AS (
+    SELECT r.node, r.node AS next, ''::text COLLATE "C" AS path FROM (SELECT unnest(@nodes::int4[]) AS node) r
+    UNION ALL
+    SELECT up.node, coalesce(n.parent, 0),
+           CASE WHEN up.next = 1 AND EXISTS (SELECT FROM workflows w WHERE w.id = @id AND w.flags & FlagFlow() <> 0) THEN up.path
+                ELSE '/' || coalesce(nullif(n.name, ''), coalesce((SELECT t.kind FROM routes t WHERE t.id = n.route), 'batch') || '#' || up.next) || up.path END
+      FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.name, b.flags, NULL::int4 AS route FROM batches b WHERE b.workflow_id = @id AND b.node = up.next
+        UNION ALL
+        SELECT f.batch, f.name, f.flags, f.route FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = up.next
+        UNION ALL
+        SELECT j.batch, j.name, j.flags, j.route FROM jobs j WHERE j.workflow_id = @id AND j.node = up.next
+        LIMIT 1) n
+     WHERE up.next > 0 AND (coalesce(n.flags, 0) & FlagCall() = 0
+                            OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = @id AND c.node = n.parent AND c.child = up.next OFFSET 0))
+)
+SELECT up.node::int4 AS node, substr(up.path, 2)::text AS path FROM up WHERE up.next = 0 ORDER BY 1;
+
+-- name: WorkDownstreamOf :many
+-- The jobs and batches that the results of some nodes reach, along edges and through enclosing batches, nearest first.
+WITH RECURSIVE down AS (
+    SELECT r.node, false AS by_edge FROM (SELECT unnest(@nodes::int4[]) AS node) r
+    UNION
+    SELECT n.node, n.by_edge FROM down d CROSS JOIN LATERAL (
+        SELECT e.child AS node, true AS by_edge FROM edges e WHERE e.workflow_id = @id AND e.parent = d.node AND e.on_set & 1 <> 0
+        UNION ALL
+        SELECT b.parent, false FROM batches b WHERE b.workflow_id = @id AND b.node = d.node
+        UNION ALL
+        SELECT f.batch, false FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = d.node
+        UNION ALL
+        SELECT j.batch, false FROM jobs j WHERE j.workflow_id = @id AND j.node = d.node
+        OFFSET 0) n
+     WHERE n.node > 0
+)
+SELECT d.node::int4 AS node, n.is_blocked::bool AS is_blocked FROM down d CROSS JOIN LATERAL (
+    SELECT b.state = 0 AS is_blocked FROM batches b WHERE b.workflow_id = @id AND b.node = d.node
+    UNION ALL
+    SELECT false FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = d.node AND f.route > 0
+    UNION ALL
+    SELECT j.state = 0 FROM jobs j WHERE j.workflow_id = @id AND j.node = d.node AND j.route + 0 > 0
+    LIMIT 1) n
+ WHERE d.by_edge LIMIT @max_rows::int4;

@@ -191,3 +191,16 @@ SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
                 OR f.members = 1 AND f.stand_since < now() - interval '1 minute'
                    AND f.route IN (SELECT r.id FROM routes r WHERE r.kind IN ('flow:sdklock.acquire', 'flow:sdklock.keeper')))
         OFFSET 0));
+
+-- name: RunsCancelledByFailedTargets :many
+-- Those of some runs with a wait that was cancelled because the other run failed, and so skipped the awaited node.
+-- That run may have been repaired since. A wait that a person cancelled has no error.
+SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
+ WHERE EXISTS (
+    SELECT FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = r.id LIMIT @max_waits::int4) w
+     CROSS JOIN LATERAL (SELECT i.finished_at FROM finished_jobs i
+                          WHERE i.workflow_id = r.id AND i.node = w.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
+                            AND i.outcome + 0 = 4 AND i.error IS NOT NULL LIMIT 1) f
+     WHERE EXISTS (SELECT FROM workflows t WHERE t.id = w.target AND t.outcome + 0 = 2 OFFSET 0)
+        OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > f.finished_at OFFSET 0)
+    OFFSET 0);

@@ -95,6 +95,32 @@ type Status struct {
 	// Error is the start of the error message that caused the run to fail, and ErrorJob is the ID of the job with that
 	// error. In listings, they are set only for flows.
 	Error, ErrorJob string
+	// OutOfDate lists the nodes that used results which a repair has changed since. If they are safe to repeat, use [Run.Rerun].
+	// OutOfDateCalls lists the repaired batches whose flows still use the earlier results. MoreOutOfDate is true if
+	// either list may be incomplete. All three are omitted in listings.
+	OutOfDate      []OutOfDateNode
+	OutOfDateCalls []OutOfDateCall
+	MoreOutOfDate  bool
+}
+
+// OutOfDateNode is a job, a batch or a wait for another run whose result predates a repair.
+type OutOfDateNode struct {
+	Node int
+	// Path is the node's path. A node without a name appears in it as "kind#number", which is only for display.
+	// Engines before 0.8.0 leave it empty.
+	Path string
+}
+
+// OutOfDateCall is a batch that was repaired after its flow had received its result.
+type OutOfDateCall struct {
+	// Node and Path identify the batch, as in [OutOfDateNode].
+	Node int
+	Path string
+	// Flow is the flow's node number.
+	Flow int
+	// FromCall is the call from which to restart the flow so that it reads the new result. It is empty if the flow
+	// made no call after it read the batch's result.
+	FromCall string
 }
 
 // Outcome returns the workflow's outcome, or zero if it has not finished.
@@ -156,7 +182,16 @@ func statusOf(w *heddlev1.Workflow) *Status {
 		Mark: markOfStatus(w), MarkReason: w.GetMarkReason(), MarkOpen: w.GetMarkOpen(), Stuck: stuckOf(w.GetStuck()),
 		StuckFlows: int(w.GetStuckFlows()), OpenMarks: int(w.GetOpenMarks()),
 		Unique: w.GetUnique(), Tags: w.GetTags(), FirstRun: w.GetFirstRun(), LiveRun: w.GetLiveRun(), Error: w.GetError(), ErrorJob: w.GetErrorJob(),
-		Standing: standingOf(w.GetStanding()),
+		Standing: standingOf(w.GetStanding()), MoreOutOfDate: w.GetMoreOutOfDate(),
+	}
+	for i, node := range w.GetOutOfDate() {
+		s.OutOfDate = append(s.OutOfDate, OutOfDateNode{Node: int(node)})
+		if paths := w.GetOutOfDatePaths(); i < len(paths) {
+			s.OutOfDate[i].Path = paths[i]
+		}
+	}
+	for _, c := range w.GetOutOfDateCalls() {
+		s.OutOfDateCalls = append(s.OutOfDateCalls, OutOfDateCall{Node: int(c.GetNode()), Path: c.GetPath(), Flow: int(c.GetFlow()), FromCall: c.GetFromCall()})
 	}
 	for _, b := range w.GetBatches() {
 		s.Batches = append(s.Batches, BatchStatus{

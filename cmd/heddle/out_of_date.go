@@ -1,51 +1,92 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"path"
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// outOfDateText names the continuations of a run that are out of date, and offers their rerun.
+// outOfDateText names the out-of-date results of a run, and offers the commands that update them. The run may be nil.
 func (p *program) outOfDateText(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) string {
 	const maxNamed = 5
-	nodes := w.GetOutOfDate()
-	if len(nodes) == 0 {
-		return ""
-	}
-	batchPaths := map[int32]string{}
-	for _, b := range w.GetBatches() {
-		batchPaths[b.GetNode()] = b.GetPath()
-	}
-	names := mapped(nodes[:min(len(nodes), maxNamed)], func(number int32) string {
-		if batchPath, isBatch := batchPaths[number]; isBatch {
-			return cmp.Or(batchPath, decimal(number))
+	var lines []string
+	if nodes := w.GetOutOfDate(); len(nodes) > 0 {
+		names := w.GetOutOfDatePaths()
+		if len(names) == 0 { // engines before 0.8.0 send no paths
+			names = mapped(nodes, func(number int32) string { return "node " + decimal(number) })
 		}
-		j, _ := getJob(ctx, e, node{w.GetId(), number}) // without it, the number will do
-		return path.Join(batchPaths[j.GetBatch()], cmp.Or(j.GetName(), j.GetKind(), decimal(number)))
-	})
-	if len(nodes) > maxNamed {
-		names = append(names, "and others")
+		text := strings.Join(names[:min(len(names), maxNamed)], ", ")
+		if len(names) > maxNamed {
+			text += fmt.Sprintf(", and %d more", len(names)-maxNamed)
+		}
+		lines = append(lines, text+" "+p.offerRerun(ctx, e, w.GetId(), nodes))
 	}
-	return strings.Join(names, ", ") + " " + p.rerunOffer(w.GetId(), nodes)
+	for _, call := range w.GetOutOfDateCalls() {
+		lines = append(lines, call.GetPath()+" (the flow still uses this batch's result from before the repair"+p.offerRestart(ctx, e, w, call)+")")
+	}
+	const maxListedByOlderEngines = 100
+	if w.GetMoreOutOfDate() || len(w.GetOutOfDatePaths()) == 0 && len(w.GetOutOfDate()) == maxListedByOlderEngines {
+		lines = append(lines, "the run is too large to check in full, so unlisted results may be out of date")
+	}
+	return strings.Join(lines, "\n")
 }
 
-// rerunOffer says why nodes of a run are out of date, and how to repeat them. The rerun is only offered, since they may have
+// outOfDateJobText is for the state of an out-of-date job.
+func (p *program) outOfDateJobText(ctx context.Context, e *dial.Engine, j *heddlev1.Job) string {
+	nodes := append([]int32{j.GetNode()}, runOrNil(ctx, e, j.GetWorkflowId()).GetOutOfDate()...)
+	slices.Sort(nodes)
+	return "out of date " + p.offerRerun(ctx, e, j.GetWorkflowId(), slices.Compact(nodes))
+}
+
+// outOfDateRunsText points to the runs that have out-of-date results.
+func (p *program) outOfDateRunsText(runs []string) string {
+	return strings.Join(mapped(runs, func(run string) string {
+		return "a repaired run still has earlier results; see " + p.commandLine("show", p.shortID(run))
+	}), "\n")
+}
+
+// offerRerun says why nodes of a run are out of date, and how to repeat them. The rerun is only offered, since they may have
 // sent emails. One command names them all, because a node that is rerun alone may read the stale result of another.
-func (p *program) rerunOffer(run string, outOfDate []int32) string {
-	const maxListed = 100 // see Workflow.out_of_date
-	if len(outOfDate) >= maxListed {
-		return "(an upstream job ran again, and too many jobs are out of date to list; if they are safe to repeat, rerun those furthest upstream: " +
-			p.commandLine("rerun", "workflow:"+p.shortID(run), "kind:KIND") + ")"
+func (p *program) offerRerun(ctx context.Context, e *dial.Engine, run string, nodes []int32) string {
+	request := &heddlev1.RerunRequest{WorkflowId: run, Node: nodes[0], OtherNodes: nodes[1:]}
+	plan := planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Rerun{Rerun: request}})
+	if plan.GetRefused() != "" {
+		return "(an upstream job ran again; a rerun is not possible now: " + plan.GetRefused() + ")"
 	}
-	ids := mapped(outOfDate, func(number int32) string { return p.shortID(node{run, number}.String()) })
-	command := p.commandLine(append([]string{"rerun"}, ids...)...)
-	if len(ids) == 1 {
-		return "(an upstream job ran again after this one; if this job is safe to repeat: " + command + ")"
+	ids := mapped(nodes, func(number int32) string { return p.shortID(node{run, number}.String()) })
+	return fmt.Sprintf("(an upstream job ran again; a rerun would repeat %s; if that is safe: %s)",
+		repeatedWorkText(plan), p.commandLine(append([]string{"rerun"}, ids...)...))
+}
+
+// offerRestart returns a clause that says how to make a flow read the new result of its batch, or "" if no restart does that.
+func (p *program) offerRestart(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow, call *heddlev1.OutOfDateCall) string {
+	if call.GetFromCall() == "" {
+		return ""
 	}
-	return "(an upstream job ran again; if the run's out-of-date jobs are all safe to repeat, rerun them together: " + command + ")"
+	if slices.ContainsFunc(w.GetOutOfDatePaths(), func(path string) bool { return strings.HasPrefix(path, call.GetPath()+"/") }) {
+		return "; first rerun the out-of-date jobs in the batch"
+	}
+	request := &heddlev1.RetryRequest{WorkflowId: w.GetId(), Node: call.GetFlow(), FromCall: call.GetFromCall()}
+	plan := planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: request}})
+	if plan.GetRefused() != "" {
+		return "; a restart is not possible now: " + plan.GetRefused()
+	}
+	return fmt.Sprintf("; a restart would repeat %s; if that is safe: %s", repeatedWorkText(plan),
+		p.commandLine("retry", p.shortID(node{w.GetId(), call.GetFlow()}.String()), "--from", output.ShellWord(call.GetFromCall())))
+}
+
+// repeatedWorkText says how much successful work a command would repeat. The plan is nil if the engine returned none.
+func repeatedWorkText(plan *heddlev1.Plan) string {
+	switch {
+	case plan == nil || plan.GetMore():
+		return "an unknown number of succeeded jobs"
+	case plan.GetRepeats() == 1:
+		return "1 succeeded job or step"
+	}
+	return numberText(int(plan.GetRepeats())) + " succeeded jobs or steps"
 }

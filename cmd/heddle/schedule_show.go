@@ -275,6 +275,9 @@ func (p *program) fireDetails(f *heddlev1.Fire, now time.Time) string {
 			add(when.Span(late.Truncate(time.Second)) + " late")
 		}
 	}
+	if f.GetOutOfDate() {
+		add("has out-of-date results")
+	}
 	if f.GetTriggered() {
 		add("triggered")
 	}

@@ -78,6 +78,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 		{"jobs", totalsText("running available retryable waiting", t.GetRunning(), t.GetAvailable(), t.GetRetryable(), waiting)},
 		{"last 24 h", totalsText("succeeded failed cancelled skipped", t.GetSucceeded(), t.GetFailed(), t.GetCancelled(), t.GetSkipped())},
 		{"questions", countUnlessZero(t.GetApprovals().GetN(), "waiting; see "+p.commandLine("approval", "list"))},
+		{"out of date", p.outOfDateRunsText(s.GetOverview().GetOutOfDateRuns())},
 	}); err != nil {
 		return err
 	}

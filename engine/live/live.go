@@ -57,6 +57,7 @@ type Store interface {
 	LastDay(ctx context.Context) (*heddlev1.Minute, error)
 	LastMinutes(ctx context.Context, n int) ([]*heddlev1.Minute, error)
 	Problems(ctx context.Context, search model.ProblemSearch) (*model.Problems, error)
+	OutOfDateRuns(ctx context.Context) ([]string, error)
 	Queues(ctx context.Context) ([]*heddlev1.Queue, error)
 	Workflows(ctx context.Context, req *heddlev1.ListRequest) (*heddlev1.ListResponse, error)
 	WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int) (*heddlev1.Workflow, *heddlev1.GraphResponse, error)
@@ -98,6 +99,8 @@ type Pages struct {
 	running  *pace.Reading[[]*heddlev1.Workflow]
 	due      *pace.Reading[*forecast.Due]
 
+	outOfDate *pace.Reading[[]string]
+
 	mu          sync.Mutex
 	byScope     map[access.Scope]*Pages
 	workflows   map[workflowKey]*sharedWorkflow
@@ -122,6 +125,7 @@ func newPages(ctx context.Context, store Store, node Node, wg *sync.WaitGroup) *
 	p.problems = newReading(p, problemsInterval, func(ctx context.Context) (*model.Problems, error) {
 		return store.Problems(ctx, node.ProblemSearch())
 	})
+	p.outOfDate = newReading(p, problemsInterval, func(ctx context.Context) ([]string, error) { return store.OutOfDateRuns(ctx) })
 	p.slowest = newReading(p, queuesInterval, p.readSlowest)
 	p.running = newReading(p, runningInterval, func(ctx context.Context) ([]*heddlev1.Workflow, error) {
 		res, err := store.Workflows(ctx, &heddlev1.ListRequest{States: []heddlev1.State{heddlev1.State_STATE_RUNNING}, PageSize: overviewRunning, WholeFlows: true})
@@ -239,7 +243,12 @@ func (p *Pages) overview(ctx context.Context) (*heddlev1.Overview, error) {
 
 // Look implements api.Live.
 func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight, error) {
-	return p.readSight(ctx, view, time.Now().Add(-refreshInterval))
+	sight, err := p.readSight(ctx, view, time.Now().Add(-refreshInterval))
+	if err != nil || !view.GetOverview() {
+		return sight, err
+	}
+	sight.Overview.OutOfDateRuns, err = p.pagesFor(ctx).outOfDate.Recent(ctx) // too costly to repeat in Watch
+	return sight, err
 }
 
 // readSight returns the data that view asks for. If it names a workflow, that comes from a read which began at since

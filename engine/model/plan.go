@@ -28,6 +28,8 @@ type Plan struct {
 	Jobs int64
 	// More is true if the work was too large to plan in full, so that more jobs may change.
 	More bool
+	// SkippedAfterSuccess counts those of Jobs that are skipped if the work before them succeeds.
+	SkippedAfterSuccess int64
 	// WhyNoEffect says why the command would change nothing, although it is not refused.
 	WhyNoEffect string
 
@@ -47,6 +49,10 @@ type Plan struct {
 	CancelledRows int64
 	// HasUncountedRepeats is true if flows would forget more calls than the plan could read and count.
 	HasUncountedRepeats bool
+	// MayRepeatJobs is true if a command that repeats succeeded jobs was too large for the plan to count them.
+	MayRepeatJobs bool
+	// RestartsFlowBatches is true if flows would start batches again, whose jobs are not included in Jobs.
+	RestartsFlowBatches bool
 	// ForgottenUndos counts the flows that would forget work for which they have an undo function.
 	ForgottenUndos int64
 	// ReceivedAgain counts the messages that would return to their mailboxes.
@@ -207,6 +213,12 @@ func (p *Plan) Notes() []string {
 			notes = append(notes, strings.Replace(format, "%s", countOf(n, noun), 1))
 		}
 	}
+	if p.More {
+		notes = append(notes, "This plan is incomplete, because the work is too large to examine in full. More jobs may change than shown, and warnings may be missing.")
+	}
+	if p.MayRepeatJobs {
+		notes = append(notes, "All affected jobs that had succeeded would run again, including those downstream. There are too many jobs to count them.")
+	}
 	noteCount(p.RepeatedCalls, "call", "%s that had succeeded would be executed again: "+p.repeatedCalls.String()+".")
 	if p.HasUncountedRepeats {
 		notes = append(notes, "More flow calls may be executed again; there are too many to count.")
@@ -222,28 +234,32 @@ func (p *Plan) Notes() []string {
 		notes = append(notes, "Work that a flow or another job starts again gets new idempotency keys, so its effects happen a second time. "+
 			"The other jobs keep their idempotency keys, so a service that deduplicates by key will ignore their repeated requests.")
 	case p.KeepsKeys:
-		notes = append(notes, "Jobs keep their idempotency keys in a retry, so a service that deduplicates by key will ignore the repeated request. To get new keys, use heddle rerun.")
+		notes = append(notes, "Jobs keep their idempotency keys in a retry, so a service that deduplicates by key will ignore the repeated request. To get new keys, rerun the jobs instead.")
 	}
+	if p.RestartsFlowBatches {
+		notes = append(notes, "The total counts a restarted flow as one job. It does not include the jobs of the batches that the flow would start again.")
+	}
+	noteCount(p.SkippedAfterSuccess, "job", "The total includes %s in failure branches, which will be skipped if the upstream work succeeds.")
 	if p.ReplacesAdditions {
 		notes = append(notes, "Jobs that were added by other jobs would be replaced with new ones. The total does not include the new jobs.")
 	}
-	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, use heddle rerun with the new arguments.")
-	noteCount(p.KeptAdditions, "node", "The job would keep %s that it added to the workflow with its old arguments. To replace those nodes, use heddle rerun with the new arguments.")
-	resolved := "%s that somebody already resolved (gave up, cancelled individually or marked as dealt with) would run again. To omit such jobs, search with resolved:no."
+	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, rerun it with the new arguments.")
+	noteCount(p.KeptAdditions, "node", "The job would keep %s that it added to the workflow with its old arguments. To replace those nodes, rerun the job with the new arguments.")
+	resolved := "%s that somebody already resolved (gave up, cancelled or marked as dealt with) would run again. To omit such jobs, select only unresolved ones (resolved:no)."
 	if p.HasUncountedResolved {
 		resolved = "At least " + resolved
 	}
 	noteCount(p.Resolved, "job", resolved)
 	noteCount(p.runsInTurn(), "run", "%s would be retried one at a time per schedule, oldest first, because their schedules do not allow overlapping runs.")
-	noteCount(p.CancelledRows, "cancelled row", "%s would run after all. To exclude a row permanently, use heddle leave-out before you retry.")
+	noteCount(p.CancelledRows, "cancelled row", "%s would run after all. To exclude a row permanently, leave it out before you retry.")
 	noteCount(p.RepeatedSteps, "stored step", "%s would run again.")
 	noteCount(p.ReceivedAgain, "message", "%s would be received again.")
-	noteCount(p.UndoneFlows, "flow", "%s would finish with the same outcome as before, because compensation has already undone the work. To start over, retry with the fresh option (--fresh).")
+	noteCount(p.UndoneFlows, "flow", "%s would finish with the same outcome as before, because compensation has already undone the work. To start over, retry with the fresh option.")
 	noteCount(p.UndoingFlows, "flow", "%s would resume compensation (the undo functions), and then finish without succeeding.")
 	notes = append(notes, p.Retry.Notes()...)
 	noteCount(p.DismissedProducers, "producer", "A producer is a job that fills a batch. %s would not add the jobs that are still missing, so the batch could succeed without them. To add those jobs, retry instead of dismissing.")
 	if len(p.ReadersOfZero) > 0 {
-		notes = append(notes, fmt.Sprintf("You gave no result, so these downstream jobs would read a zero value: %s. To provide a result, dismiss a single job with --result.", p.ReadersOfZero))
+		notes = append(notes, fmt.Sprintf("You gave no result, so these downstream jobs would read a zero value: %s. To provide a result, dismiss one job at a time.", p.ReadersOfZero))
 	}
 	if len(p.StillStarting) > 0 {
 		notes = append(notes, fmt.Sprintf("These downstream jobs do not need the cancelled work to succeed, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
@@ -272,7 +288,7 @@ func (p *Plan) Notes() []string {
 			notes = append(notes, fmt.Sprintf("%s jobs would be left unchanged, such as %s: %s.", withCommas(o.jobs), o.example, o.why))
 		}
 	}
-	noteCount(p.Unchecked, "job", "The dry run timed out before checking %s, so fewer jobs may change than shown, and these notes may be incomplete.")
+	noteCount(p.Unchecked, "job", "This plan is incomplete, because it timed out before checking %s. Fewer jobs may change than shown, and warnings may be missing.")
 	return notes
 }
 

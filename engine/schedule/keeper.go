@@ -25,11 +25,13 @@ type Keeper struct {
 	limits wire.Limits
 	// queries runs reads and cleanups, which need no transaction of the leader.
 	queries *db.Queries
+	// readQueries are for searches that must not hold up the work.
+	readQueries *db.Queries
 }
 
 // New returns a Keeper. The work of each schedule must stay within limits, like any submission.
 func New(s *store.Store, limits wire.Limits, server *pg.Server) *Keeper {
-	return &Keeper{store: s, limits: limits, queries: db.New(server.Main)}
+	return &Keeper{store: s, limits: limits, queries: db.New(server.Main), readQueries: db.New(server.Read)}
 }
 
 // TickResult says what a transaction on schedules has done, and what the leader has to do after its commit.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/internal/outofdate"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -273,10 +274,28 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 	if err != nil {
 		return nil, err
 	}
+	outOfDate, err := k.outOfDateRuns(ctx, found)
+	if err != nil {
+		return nil, fmt.Errorf("runs of schedule %q: %w", req.GetName(), err)
+	}
 	for i := range found {
-		out.Fires = append(out.Fires, fireToProto(&found[i], states))
+		fire := fireToProto(&found[i], states)
+		fire.OutOfDate = hasRun(&found[i]) && slices.Contains(outOfDate, *found[i].Run)
+		out.Fires = append(out.Fires, fire)
 	}
 	return out, nil
+}
+
+// outOfDateRuns returns the runs of fires that have out-of-date results.
+func (k *Keeper) outOfDateRuns(ctx context.Context, fires []db.ScheduleFire) ([]uid.Workflow, error) {
+	const maxRepairedRuns = 50 // see Fire.out_of_date
+	var runs []uid.Workflow
+	for i := range fires {
+		if f := &fires[i]; hasRun(f) {
+			runs = append(runs, *f.Run)
+		}
+	}
+	return outofdate.Among(ctx, k.readQueries, slices.Compact(runs), maxRepairedRuns)
 }
 
 // parseRunsPageToken returns the columns fire_at and times of the last row of the previous page.

@@ -16,7 +16,7 @@ import (
 
 // reasonAlreadyUndone is why a retry of a flow with the mark "undone" is of no use.
 const reasonAlreadyUndone = "the flow has undone its work, so a retry would have the same outcome; " +
-	"to start over, retry it with the fresh option (--fresh), or from its first call"
+	"to start over, retry it with the fresh option, or from its first call"
 
 // describeCommand fills in the plan of a command that the rules have decided.
 func (cmd *lockedCommand) describeCommand(c *command) error {
@@ -59,6 +59,8 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 func (cmd *lockedCommand) describeTooLarge(c *command) {
 	plan := cmd.tx.plan
 	*plan = model.Plan{More: true, HasUncountedSkips: cmd.graph.isForcedCancel()}
+	plan.MayRepeatJobs = c.name == nameRerun || cmd.graph.retriesDownstream()
+	plan.HasUncountedRepeats = len(cmd.writer.flows.forgottenCalls.Ids) > 0
 	for _, row := range cmd.graph.rows {
 		wouldCancel := row.rowKind == kindOpenJob && !row.before.Cleanup
 		wouldRetry := row.rowKind == kindFinishedJob && row.before.Outcome&(dag.Failed|dag.Cancelled) != 0 && !row.before.Used
@@ -121,6 +123,7 @@ func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
 		for i := range g.decision.Changes {
 			d.describeChange(g, &g.decision.Changes[i])
 		}
+		d.countFailureBranches(g)
 		for _, event := range g.events {
 			if event.Kind == dag.Dismiss && g.rows[event.Node].before.Producer {
 				d.tx.plan.DismissedProducers++
@@ -137,6 +140,19 @@ func (d *planDescriber) describe(ctx context.Context, graphs ...*graph) error {
 	}
 	d.markReached()
 	return addRetryFindings(ctx, d.tx, d.writer, &d.tx.plan.Retry, graphs...)
+}
+
+// countFailureBranches counts the revived jobs that are skipped if the work before them succeeds.
+func (d *planDescriber) countFailureBranches(g *graph) {
+	isSkipped := g.skipsAfterSuccess()
+	for i := range g.decision.Changes {
+		change := &g.decision.Changes[i]
+		was := g.rows[change.Node.ID].before
+		isRevived := change.Reset && !was.IsBatch && was.State == dag.Ended && !was.SkippedWithoutRunning() && change.Node.State != dag.Ended
+		if isRevived && isSkipped(was.ID) && !d.tx.plan.Reached[uid.Job{Workflow: g.id, Node: int32(was.ID)}] {
+			d.tx.plan.SkippedAfterSuccess++
+		}
+	}
 }
 
 // markReached records the nodes that the decisions end or reset, so that later pages of an operation do not count them again.
@@ -166,6 +182,10 @@ func (d *planDescriber) describeChange(g *graph, change *dag.Change) {
 		cancelsMembers := node.Cascade == dag.CascadeCancel || node.Cascade == dag.CascadeForceCancel
 		if cancelsMembers && node.Cascade != was.Cascade {
 			d.addCascade(g, node)
+		}
+		startsOver := !node.Released || change.Released
+		if g.isRerun() && was.FailedFast && !node.FailedFast && !startsOver { // addRetryFindings covers the other repairs
+			plan.Retry.ResumedMembers += int64(was.NumStopped)
 		}
 	case node.LeftOut && change.Reset: // it never runs
 	case change.Reset:

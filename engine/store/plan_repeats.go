@@ -5,7 +5,6 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -31,6 +30,7 @@ func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
 		plan.KeepsKeys = plan.KeepsKeys || g.retriesDownstream() && (len(ranges) > 0 || len(batches) > 0)
 		plan.ReplacesAdditions = plan.ReplacesAdditions || g.isRerun() && len(g.replaced.ranges) > 0
 		plan.AddsJobsAgain = plan.AddsJobsAgain || len(g.replaced.ranges) > 0
+		plan.RestartsFlowBatches = plan.RestartsFlowBatches || len(batchesOf[g.id]) > 0
 		batches = append(batches, batchesOf[g.id]...)
 		if len(batches) == 0 && !g.isRerun() {
 			plan.RepeatedJobs += ranges.size()
@@ -85,41 +85,5 @@ func (cmd *lockedCommand) describeKeptWork(plan *model.Plan, fresh bool) error {
 	}
 	steps, err := cmd.tx.queries().CountStoredSteps(cmd.ctx, db.CountStoredStepsParams{Ids: []uid.Workflow{id}, Nodes: []int32{int32(cmd.node)}, MaxRows: maxPlanRows})
 	plan.KeptSteps = steps
-	return err
-}
-
-// addOutdatedContinuations names the continuations that have succeeded after a node which the decisions reset, and stay as they are.
-func addOutdatedContinuations(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph) error {
-	var parents nodeList
-	outdated := map[uid.Job]bool{}
-	for _, g := range graphs {
-		isReset := map[dag.ID]bool{}
-		for i := range g.decision.Changes {
-			isReset[g.decision.Changes[i].Node.ID] = g.decision.Changes[i].Reset
-		}
-		for i := range g.decision.Changes {
-			change := &g.decision.Changes[i]
-			edges, _ := g.region.Out(change.Node.ID)
-			for _, edge := range edges {
-				child := g.rows[edge.Child].before
-				readsResults := edge.On&dag.Succeeded != 0 && (child.Join == 0 || child.ReleasedBy == edge.Parent)
-				if change.Reset && readsResults && child.Outcome == dag.Succeeded && !child.Wait && !child.Replaced && !isReset[child.ID] && len(outdated) < maxFollowersRead {
-					outdated[uid.Job{Workflow: g.id, Node: int32(child.ID)}] = true
-					parents.add(g.id, edge.Parent)
-				}
-			}
-		}
-	}
-	if len(outdated) == 0 {
-		return nil
-	}
-	params := db.ContinuationsOfParams{Ids: parents.ids, Nodes: parents.nodes, Outcomes: int16(dag.Succeeded), MaxRows: maxFollowersRead}
-	params.First, params.Last = tables.BoundsOf(params.Ids)
-	continuations, err := tx.queries().ContinuationsOf(ctx, params)
-	for _, c := range continuations {
-		if outdated[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
-			findings.OutOfDate.Add(nameOfContinuation(c))
-		}
-	}
 	return err
 }

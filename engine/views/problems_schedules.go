@@ -107,12 +107,23 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 		return nil, nil, err
 	}
 	states := make(map[uid.Workflow]heddlev1.State, len(ends))
-	var failed []uid.Workflow
+	var failed, cancelled []uid.Workflow
 	for _, r := range ends {
 		states[r.ID] = tables.BatchState(r.State, r.Outcome)
-		if states[r.ID] == heddlev1.State_STATE_FAILED {
+		switch states[r.ID] {
+		case heddlev1.State_STATE_FAILED:
 			failed = append(failed, r.ID)
+		case heddlev1.State_STATE_CANCELLED:
+			cancelled = append(cancelled, r.ID)
 		}
+	}
+	cancelledByFailure, err := v.runsCancelledByFailedTargets(ctx, cancelled)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, run := range cancelledByFailure { // nobody chose to cancel it, and its work is missing
+		states[run] = heddlev1.State_STATE_FAILED
+		failed = append(failed, run)
 	}
 	givenUp, err := v.readDB.GivenUpRuns(ctx, db.GivenUpRunsParams(tables.SpanOf(failed)))
 	if err != nil {
@@ -122,7 +133,7 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 		states[run] = heddlev1.State_STATE_CANCELLED
 	}
 	for _, s := range all {
-		if p := problemOfSchedule(s.Name, fires[s.ID], states, int(times)); p != nil {
+		if p := problemOfSchedule(s.Name, fires[s.ID], states, int(times), cancelledByFailure...); p != nil {
 			if !scopeOf(ctx).IsZero() {
 				p.Cause = errtext.WithoutKeyHolder(p.GetCause())
 			}
@@ -133,9 +144,20 @@ func (v *Views) problemsOfSchedules(ctx context.Context, all []db.ActiveSchedule
 	return problems, troubled, nil
 }
 
+// runsCancelledByFailedTargets returns those of some cancelled runs that waited for a node which another run's failure skipped.
+func (v *Views) runsCancelledByFailedTargets(ctx context.Context, runs []uid.Workflow) ([]uid.Workflow, error) {
+	if len(runs) == 0 {
+		return nil, nil
+	}
+	const maxWaitsPerRun = 100
+	params := db.RunsCancelledByFailedTargetsParams{Ids: runs, MaxWaits: maxWaitsPerRun}
+	params.First, params.Last = tables.BoundsOf(runs)
+	return v.readDB.RunsCancelledByFailedTargets(ctx, params)
+}
+
 // problemOfSchedule returns the problem of a schedule, or nil. fires has its last times, newest first,
-// and limit is how many were asked for.
-func problemOfSchedule(name string, fires []db.ScheduleFire, states map[uid.Workflow]heddlev1.State, limit int) *heddlev1.Problem {
+// and limit is how many were asked for. The runs in cancelledByFailure count as failed in states.
+func problemOfSchedule(name string, fires []db.ScheduleFire, states map[uid.Workflow]heddlev1.State, limit int, cancelledByFailure ...uid.Workflow) *heddlev1.Problem {
 	skips, fails := streak{}, streak{}
 	for i := range fires {
 		f := &fires[i]
@@ -180,6 +202,9 @@ func problemOfSchedule(name string, fires []db.ScheduleFire, states map[uid.Work
 	}
 	if heddlev1.Fate(s.last.Fate) == heddlev1.Fate_FATE_STARTED {
 		p.Cause = "its last run has failed"
+		if slices.Contains(cancelledByFailure, *s.last.Run) {
+			p.Cause = "its last run was cancelled, because the run that it waited for failed"
+		}
 	}
 	return p
 }

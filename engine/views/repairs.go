@@ -6,21 +6,13 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// This file has what people see of repairs: resolved jobs, continuations that are out of date, and the progress in large batches.
-
-const (
-	// maxEdgesForOutOfDate bounds the edges that are read to find the continuations that are out of date.
-	maxEdgesForOutOfDate = 10_000
-	// maxOutOfDate is how many of those a workflow lists.
-	maxOutOfDate = 100
-)
+// This file has what people see of repairs: resolved and obsolete jobs, and the progress in large batches.
 
 // filterByResolved keeps the rows that meet the filter's condition on resolved jobs, if it has one.
 func (f *jobFilter) filterByResolved(ctx context.Context, q *db.Queries, rows []jobRow) ([]jobRow, error) {
@@ -86,34 +78,24 @@ func (v *Views) showResolved(ctx context.Context, jobs []*heddlev1.Job) error {
 	return err
 }
 
-// showRepairs sets OutOfDate and MembersToUpdate of a workflow.
-func (v *Views) showRepairs(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) (err error) {
-	if w.GetNodes() <= 1 {
+// showMembersToUpdate sets MembersToUpdate of a workflow.
+func (v *Views) showMembersToUpdate(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
+	if w.GetNodes() <= 1 || w.GetFinishedAt() != nil {
 		return nil
 	}
-	w.OutOfDate, err = v.readDB.OutOfDateNodes(ctx, db.OutOfDateNodesParams{ID: id, Low: 1, High: maxNode, MaxEdges: maxEdgesForOutOfDate, MaxRows: maxOutOfDate})
-	if err != nil || w.GetFinishedAt() != nil {
-		return err
-	}
-	cascades, err := v.readDB.MembersToUpdate(ctx, db.MembersToUpdateParams{ID: id, MaxRows: maxBatchesOfWorkflow})
+	cascades, err := v.readDB.CascadeProgress(ctx, db.CascadeProgressParams{ID: id, MaxRows: maxBatchesOfWorkflow})
 	for _, c := range cascades {
-		if pending := decodeDetails(c.Details).PendingReset; pending.Exists() {
-			w.MembersToUpdate += max(c.Hi-int32(pending.Next)+1, 1)
+		batch := decodeDetails(c.Details)
+		var numbersLeft int32
+		if batch.PendingReset.Exists() {
+			numbersLeft = max(c.Hi-int32(batch.PendingReset.Next)+1, 1)
 		}
 		if dag.Cascade(c.Kind) != dag.NoCascade {
-			w.MembersToUpdate += max(c.Hi-c.Cursor+1, 1)
+			numbersLeft = max(numbersLeft, c.Hi-c.Cursor+1, 1)
 		}
+		// The range of a batch also contains replaced jobs, and the nodes of other batches.
+		w.MembersToUpdate += min(numbersLeft, max(c.Total-batch.NumReplaced, 1))
 	}
-	return err
-}
-
-// showIfOutOfDate sets OutOfDate of a job.
-func (v *Views) showIfOutOfDate(ctx context.Context, id uid.Job, job *heddlev1.Job) error {
-	if job.GetState() != heddlev1.State_STATE_SUCCEEDED || job.GetReleasedBy() == 0 && id.Node == 1 && job.GetKind() != model.KindEnded {
-		return nil
-	}
-	found, err := v.readDB.OutOfDateNodes(ctx, db.OutOfDateNodesParams{ID: id.Workflow, Low: id.Node, High: id.Node, MaxEdges: maxEdgesForOutOfDate, MaxRows: 1})
-	job.OutOfDate = len(found) > 0
 	return err
 }
 

@@ -40,7 +40,11 @@ func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workfl
 	ids := []uid.Workflow{id}
 	one := []*heddlev1.Workflow{w}
 	const onlyFlows = false
-	if err := errors.Join(v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows), v.showRepairs(ctx, id, w), v.showSchedules(ctx, ids, one)); err != nil {
+	err = errors.Join(
+		v.showChains(ctx, ids, one), v.showCauses(ctx, ids, one, onlyFlows), v.showSchedules(ctx, ids, one),
+		v.showOutOfDate(ctx, id, w), v.showMembersToUpdate(ctx, id, w),
+	)
+	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	return w, v.showWhoCancelled(ctx, id, w)

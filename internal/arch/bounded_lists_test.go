@@ -13,7 +13,7 @@ import (
 
 // boundedLists has each list of the API that has a bound, and says why nothing goes wrong beyond it.
 var boundedLists = map[string]string{
-	"Workflow.out_of_date":                 onlyShown,
+	"Workflow.out_of_date":                 saysMore,
 	"Workflow.incomplete":                  onlyShown,
 	"Workflow.batches":                     "see readersOfBatches",
 	"BatchServiceGetResponse.nested":       "see readersOfBatches",

@@ -94,13 +94,14 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	s.want(run("give-up RUN/parts/part4"), exitDone)
 	s.want(run("show RUN/parts/part4"), exitDone, "given up by")
 	s.want(run("retry RUN --downstream --dry-run"), exitDone, "keep their idempotency keys")
-	s.want(run("show RUN"), exitDone, "retry the unresolved failures: heddle retry workflow:", " resolved:no\n")
+	s.want(run("show RUN"), exitDone, "retry failed: heddle retry ", " --recommended")
 	s.want(run("retry RUN --dry-run"), exitDone, "1 job that somebody already resolved", `out of date: "report"`)
 	s.limit.Store(4)
 	s.want(run("retry workflow:RUN resolved:no -y"), exitDone, "retried 1 job")
-	s.until("show "+id, "report (an upstream job ran again after this one; if this job is safe to repeat: heddle rerun ")
+	s.until("show "+id, "report (an upstream job ran again; a rerun would repeat 1 succeeded job or step; if that is safe: heddle rerun ")
 	s.want(run("watch RUN"), exitFailed)
 	s.want(run("show RUN/report"), exitDone, "succeeded, out of date")
+	s.until("status", "a repaired run still has earlier results; see heddle show ")
 
 	s.want(s.heddle("n\n", "rerun", id+"/report"), exitRefused, "1 job that had succeeded would run again", "nothing was changed")
 	s.want(run("rerun RUN/report --wait"), exitFailed, "running 1 job again")
@@ -176,7 +177,7 @@ func TestOfferedRerunIncludesStaleSubtotals(t *testing.T) {
 	s.want(s.line("retry "+id+" --wait"), exitDone)
 
 	offerOf := func(shown string) string {
-		_, offer, _ := strings.Cut(s.line("show "+shown).out, "rerun them together: heddle ")
+		_, offer, _ := strings.Cut(s.line("show "+shown).out, "repeat 2 succeeded jobs or steps; if that is safe: heddle ")
 		offer, _, _ = strings.Cut(offer, ")")
 		return offer
 	}
@@ -209,7 +210,7 @@ func TestAdviceRepairsTheBatchOfAFlow(t *testing.T) {
 	s.limit.Store(3)
 	partlyResolved := s.runToEnd(campaign.Job(heddle.None{}))
 	s.want(s.line("give-up "+partlyResolved+"/emails/part4"), exitDone)
-	s.want(s.line("show "+partlyResolved), exitDone, "resolved:no --state failed,cancelled -q | heddle retry -")
+	s.want(s.line("show "+partlyResolved), exitDone, "retry the unresolved failures in emails: heddle retry workflow:", " within:2 resolved:no")
 	s.calls.Store(0)
 	id := s.runToEnd(campaign.Job(heddle.None{}))
 
@@ -221,6 +222,32 @@ func TestAdviceRepairsTheBatchOfAFlow(t *testing.T) {
 		t.Errorf("after %q, the parts have run %d times, want 5 and 2", advised, calls)
 	}
 	s.want(s.line("rerun "+id+"/emails"), exitRefused, "flow")
+}
+
+func TestOfferedRestartRepeatsOnlyWhatFollowsTheBatch(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	var reports atomic.Int32
+	campaign := heddle.NewFlowKind[heddle.None, heddle.None]("campaign")
+	campaign.Do(s.worker, func(f *heddle.Flow, _ heddle.None) error {
+		emails := f.Batch("emails", func(_ context.Context, g *heddle.Group) { g.AddAll(slices.Values(s.parts(5))) })
+		_, _ = emails.Get() // the flow accepts failures
+		_, err := heddle.RunStep(f, "report", func(context.Context) (int32, error) { return reports.Add(1), nil })
+		return err
+	})
+	works(t, s.worker)
+	s.limit.Store(3)
+	id := s.runToEnd(campaign.Job(heddle.None{}))
+	s.limit.Store(5)
+	s.want(s.line("retry "+id+"/emails --wait"), exitDone)
+
+	reports.Store(0)
+	_, offer, _ := strings.Cut(s.line("show "+id).out, "a restart would repeat 1 succeeded job or step; if that is safe: heddle ")
+	offer, _, _ = strings.Cut(offer, ")")
+	s.want(s.line(offer+" -y --wait"), exitDone)
+	if shown := s.line("show " + id).out; reports.Load() != 1 || s.calls.Load() != 7 || strings.Contains(shown, "out of date") {
+		t.Errorf("%q has run %d reports and %d more parts, want 1 and 0:\n%s", offer, reports.Load(), s.calls.Load()-7, shown)
+	}
 }
 
 func TestScheduledRunsAreRerunInTurn(t *testing.T) {

@@ -201,6 +201,7 @@ func TestRerun(t *testing.T) {
 			run := s.submit(wf)
 			s.repair(run, "")
 			s.wantOutOfDate(run, 2) // one follows a batch, and one a job
+			s.planSays(&heddlev1.RerunRequest{WorkflowId: run.ID()}, "warnings may be missing. All affected jobs that had succeeded would run again")
 		},
 		"the plan counts the repeated jobs by kind": func(host *scene) {
 			s := beginParts(host, 3)

@@ -11,6 +11,55 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+const cascadeProgress = `-- name: CascadeProgress :many
+SELECT c.kind, c.cursor, coalesce(b.hi, w.next_node - 1)::int4 AS hi, coalesce(b.total, w.total)::int4 AS total,
+       (CASE WHEN c.node = 0 THEN w.details ELSE b.details END)::bytea AS details
+  FROM cascades c
+ CROSS JOIN LATERAL (SELECT i.next_node, i.total, i.details FROM workflows i WHERE i.id = c.workflow_id LIMIT 1) w
+  LEFT JOIN LATERAL (SELECT i.hi, i.total, i.details FROM batches i WHERE i.workflow_id = c.workflow_id AND i.node = c.node LIMIT 1) b ON true
+ WHERE c.workflow_id = $1 LIMIT $2
+`
+
+type CascadeProgressParams struct {
+	ID      uid.Workflow
+	MaxRows int32
+}
+
+type CascadeProgressRow struct {
+	Kind    int16
+	Cursor  int32
+	Hi      int32
+	Total   int32
+	Details []byte
+}
+
+// For each cascade of a workflow, its cursor, and the last number and the member count of its batch. details has the cursor of a pending reset.
+func (q *Queries) CascadeProgress(ctx context.Context, arg CascadeProgressParams) ([]CascadeProgressRow, error) {
+	rows, err := q.db.Query(ctx, cascadeProgress, arg.ID, arg.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []CascadeProgressRow
+	for rows.Next() {
+		var i CascadeProgressRow
+		if err := rows.Scan(
+			&i.Kind,
+			&i.Cursor,
+			&i.Hi,
+			&i.Total,
+			&i.Details,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const cascades = `-- name: Cascades :many
 SELECT node, cursor FROM cascades WHERE workflow_id = $1 AND node = ANY($2::int4[]) ORDER BY node
 `

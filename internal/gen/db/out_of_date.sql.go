@@ -9,94 +9,578 @@ import (
 	"context"
 
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
-const outOfDateNodes = `-- name: OutOfDateNodes :many
-
-WITH RECURSIVE first_edges AS (
-    SELECT i.parent, i.child, i.on_set FROM edges i
-     WHERE i.workflow_id = $2 AND i.child BETWEEN $3::int4 AND $4::int4
-       AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = $2 AND a.action IN ('retry', 'rerun', 'dismiss'))
-     LIMIT $5::int4
-), reset_nodes AS (
-    (SELECT b.node FROM batches b WHERE b.workflow_id = $2 AND b.life > 0 ORDER BY b.life DESC, b.node LIMIT $5::int4)
-    UNION ALL
-    (SELECT a.node FROM attempts a WHERE a.workflow_id = $2 AND a.undone_at IS NOT NULL LIMIT $5::int4)
-), stale AS (
-    SELECT DISTINCT e.child AS node, c.batch
-      FROM (SELECT f.parent, f.child, f.on_set FROM first_edges f
-            UNION ALL
-            (SELECT o.parent, o.child, o.on_set FROM reset_nodes r
-              CROSS JOIN LATERAL (SELECT i.parent, i.child, i.on_set FROM edges i
-                                   WHERE i.workflow_id = $2 AND i.parent = r.node AND i.child + 0 BETWEEN $3::int4 AND $4::int4 OFFSET 0) o
-              WHERE (SELECT count(*) FROM first_edges) = $5::int4
-              LIMIT $5::int4)) e
-     CROSS JOIN LATERAL (
-        SELECT j.life, NULL::timestamptz AS finished_at FROM jobs j WHERE j.workflow_id = $2 AND j.node = e.parent
-        UNION ALL
-        SELECT f.life, f.finished_at FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = e.parent
-        UNION ALL
-        SELECT b.life, b.finished_at FROM batches b WHERE b.workflow_id = $2 AND b.node = e.parent
-        LIMIT 1) p
-     CROSS JOIN LATERAL (
-        SELECT f.batch, f.join_k, f.released_by, least(f.finished_at, f.started_at + interval '1 second') AS started_at FROM finished_jobs f
-         WHERE p.life > 0 AND f.workflow_id = $2 AND f.node = e.child AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & 16 = 0
-        UNION ALL
-        SELECT b.parent, b.join_k, b.released_by, b.started_at FROM batches b
-         WHERE p.life > 0 AND b.workflow_id = $2 AND b.node = e.child AND b.outcome = 1 AND b.flags & 8388608 = 0
-        LIMIT 1) c
-     WHERE e.on_set & 1 <> 0 AND (coalesce(c.join_k, 0) = 0 OR c.released_by = e.parent) AND (p.finished_at IS NULL OR p.finished_at > c.started_at)
-), enclosing AS (
-    SELECT s.batch AS start, s.batch AS next, false AS discarded FROM stale s
-    UNION
-    SELECT u.start, b.parent,
-           b.flags & 268435456 <> 0 AND NOT EXISTS (SELECT FROM calls c WHERE c.workflow_id = $2 AND c.node = b.parent AND c.child = u.next OFFSET 0)
-      FROM enclosing u CROSS JOIN LATERAL (SELECT i.parent, i.flags FROM batches i WHERE i.workflow_id = $2 AND i.node = u.next LIMIT 1) b
-)
-SELECT s.node FROM stale s WHERE s.batch NOT IN (SELECT u.start FROM enclosing u WHERE u.discarded)
-UNION
-SELECT w.node
-  FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = $2 AND i.node BETWEEN $3::int4 AND $4::int4 LIMIT $5::int4) w
- CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
-                      WHERE f.workflow_id = $2 AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (16 | 268435456) = 0 LIMIT 1) ended
- WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun') AND a.at > ended.finished_at OFFSET 0)
- ORDER BY 1 LIMIT $1
+const callsAfter = `-- name: CallsAfter :many
+SELECT c.place, c.body FROM calls c WHERE c.workflow_id = $1 AND c.node = $2::int4 AND c.place > $3::int4 ORDER BY c.place LIMIT $4::int4
 `
 
-type OutOfDateNodesParams struct {
-	MaxRows  int32
-	ID       uid.Workflow
-	Low      int32
-	High     int32
-	MaxEdges int32
+type CallsAfterParams struct {
+	ID      uid.Workflow
+	Flow    int32
+	Place   int32
+	MaxRows int32
 }
 
-// Results from before a repair.
-// The continuations that have succeeded, and whose parent has been reset since they started. One that needs only some of its parents
-// depends on the parent that has released it. The times of jobs are estimates, so a second of overlap does not count.
-// It reads nothing unless somebody has reset a node of the workflow. If there are more than max_edges edges, it reads the first
-// ones, plus up to max_edges whose parents were reset. A failure branch reads no results, so it is never out of date.
-// Neither is a node in a batch that its flow has discarded.
-// A wait is out of date if it has succeeded before its other run was retried. Calls of flows and replaced waits cannot be rerun.
-func (q *Queries) OutOfDateNodes(ctx context.Context, arg OutOfDateNodesParams) ([]int32, error) {
-	rows, err := q.db.Query(ctx, outOfDateNodes,
-		arg.MaxRows,
+type CallsAfterRow struct {
+	Place int32
+	Body  []byte
+}
+
+func (q *Queries) CallsAfter(ctx context.Context, arg CallsAfterParams) ([]CallsAfterRow, error) {
+	rows, err := q.db.Query(ctx, callsAfter,
 		arg.ID,
-		arg.Low,
-		arg.High,
-		arg.MaxEdges,
+		arg.Flow,
+		arg.Place,
+		arg.MaxRows,
 	)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items []int32
+	var items []CallsAfterRow
 	for rows.Next() {
-		var node int32
-		if err := rows.Scan(&node); err != nil {
+		var i CallsAfterRow
+		if err := rows.Scan(&i.Place, &i.Body); err != nil {
 			return nil, err
 		}
-		items = append(items, node)
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const detachedCalls = `-- name: DetachedCalls :many
+SELECT b.node, b.parent AS flow, c.place, c.answer FROM batches b
+ CROSS JOIN LATERAL (SELECT i.place, i.answer FROM calls i WHERE i.workflow_id = $1 AND i.node = b.parent AND i.child = b.node LIMIT 1) c
+ WHERE b.workflow_id = $1 AND b.flags & 4194304 <> 0 ORDER BY b.node LIMIT $2::int4
+`
+
+type DetachedCallsParams struct {
+	ID      uid.Workflow
+	MaxRows int32
+}
+
+type DetachedCallsRow struct {
+	Node   int32
+	Flow   int32
+	Place  int32
+	Answer []byte
+}
+
+// The repaired batches whose flows still remember an earlier result.
+func (q *Queries) DetachedCalls(ctx context.Context, arg DetachedCallsParams) ([]DetachedCallsRow, error) {
+	rows, err := q.db.Query(ctx, detachedCalls, arg.ID, arg.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []DetachedCallsRow
+	for rows.Next() {
+		var i DetachedCallsRow
+		if err := rows.Scan(
+			&i.Node,
+			&i.Flow,
+			&i.Place,
+			&i.Answer,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const lastChanges = `-- name: LastChanges :many
+WITH RECURSIVE inside AS (
+    SELECT r.node AS top, CASE WHEN r.node = 0 THEN 0 ELSE b.node END AS batch, coalesce(b.lo, r.node) AS lo,
+           CASE WHEN r.node = 0 THEN 2147483647 ELSE coalesce(b.hi, r.node) END AS hi, coalesce(b.total, $2::int4) AS total
+      FROM (SELECT unnest($3::int4[]) AS node) r
+      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi, i.total FROM batches i WHERE i.workflow_id = $1 AND i.node = r.node LIMIT 1) b ON true
+    UNION ALL
+    SELECT o.top, b.node, b.lo, b.hi, b.total FROM inside o CROSS JOIN LATERAL (
+        SELECT i.node, i.lo, i.hi, i.total FROM batches i WHERE i.workflow_id = $1 AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.life > 0 OFFSET 0) b
+)
+SELECT o.top::int4 AS node, max(m.finished_at)::timestamptz AS changed_at
+  FROM inside o CROSS JOIN LATERAL (
+    (SELECT f.life, f.outcome, f.flags, f.finished_at FROM finished_jobs f
+      WHERE f.workflow_id = $1 AND f.node BETWEEN o.lo AND o.hi AND (o.batch IS NULL OR coalesce(f.batch, 0) = o.batch)
+      ORDER BY f.node DESC LIMIT least(o.total, $2::int4))
+    UNION ALL
+    SELECT f.life, f.outcome, f.flags, f.finished_at
+      FROM (SELECT i.node FROM attempts i WHERE o.batch IS NOT NULL AND o.total >= $2::int4
+               AND i.workflow_id = $1 AND i.node BETWEEN o.lo AND o.hi AND i.undone_at IS NOT NULL LIMIT $2::int4) a
+     CROSS JOIN LATERAL (SELECT i.life, i.outcome, i.flags, i.finished_at FROM finished_jobs i
+                          WHERE i.workflow_id = $1 AND i.node = a.node AND i.batch + 0 = o.batch LIMIT 1) f) m
+ WHERE m.life > 0 AND (m.outcome = 1 OR m.flags & 67108864 <> 0) AND coalesce(m.flags, 0) & 16 = 0
+ GROUP BY o.top
+`
+
+type LastChangesParams struct {
+	ID         uid.Workflow
+	MaxMembers int32
+	Nodes      []int32
+}
+
+type LastChangesRow struct {
+	Node      int32
+	ChangedAt pgtype.Timestamptz
+}
+
+// When a reset job last produced a result, for each node that is or contains such a job. Node 0 is the run.
+// In a large batch, it examines the jobs that had run before their reset, and the last members, since a cancel hits those first.
+func (q *Queries) LastChanges(ctx context.Context, arg LastChangesParams) ([]LastChangesRow, error) {
+	rows, err := q.db.Query(ctx, lastChanges, arg.ID, arg.MaxMembers, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []LastChangesRow
+	for rows.Next() {
+		var i LastChangesRow
+		if err := rows.Scan(&i.Node, &i.ChangedAt); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const mayBeOutOfDate = `-- name: MayBeOutOfDate :one
+SELECT (EXISTS (SELECT FROM run_waits w WHERE w.workflow_id = $1 AND w.node = $2::int4)
+     OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = $1 AND a.action IN ('retry', 'rerun', 'dismiss'))
+    AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = $1 AND e.child = $2::int4))::bool
+`
+
+type MayBeOutOfDateParams struct {
+	ID   uid.Workflow
+	Node int32
+}
+
+// Whether a job is a wait for another run, or has a parent in a repaired run.
+func (q *Queries) MayBeOutOfDate(ctx context.Context, arg MayBeOutOfDateParams) (bool, error) {
+	row := q.db.QueryRow(ctx, mayBeOutOfDate, arg.ID, arg.Node)
+	var column_1 bool
+	err := row.Scan(&column_1)
+	return column_1, err
+}
+
+const pathsOfCurrentNodes = `-- name: PathsOfCurrentNodes :many
+WITH RECURSIVE up AS (
+    SELECT r.node, r.node AS next, ''::text COLLATE "C" AS path FROM (SELECT unnest($1::int4[]) AS node) r
+    UNION ALL
+    SELECT up.node, coalesce(n.parent, 0),
+           CASE WHEN up.next = 1 AND EXISTS (SELECT FROM workflows w WHERE w.id = $2 AND w.flags & 4096 <> 0) THEN up.path
+                ELSE '/' || coalesce(nullif(n.name, ''), coalesce((SELECT t.kind FROM routes t WHERE t.id = n.route), 'batch') || '#' || up.next) || up.path END
+      FROM up CROSS JOIN LATERAL (
+        SELECT b.parent, b.name, b.flags, NULL::int4 AS route FROM batches b WHERE b.workflow_id = $2 AND b.node = up.next
+        UNION ALL
+        SELECT f.batch, f.name, f.flags, f.route FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = up.next
+        UNION ALL
+        SELECT j.batch, j.name, j.flags, j.route FROM jobs j WHERE j.workflow_id = $2 AND j.node = up.next
+        LIMIT 1) n
+     WHERE up.next > 0 AND (coalesce(n.flags, 0) & 268435456 = 0
+                            OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = $2 AND c.node = n.parent AND c.child = up.next OFFSET 0))
+)
+SELECT up.node::int4 AS node, substr(up.path, 2)::text AS path FROM up WHERE up.next = 0 ORDER BY 1
+`
+
+type PathsOfCurrentNodesParams struct {
+	Nodes []int32
+	ID    uid.Workflow
+}
+
+type PathsOfCurrentNodesRow struct {
+	Node int32
+	Path string
+}
+
+// The paths of some nodes, except those inside a call that its flow has discarded. A node without a name appears as "kind#number".
+// A standalone flow is not part of paths.
+func (q *Queries) PathsOfCurrentNodes(ctx context.Context, arg PathsOfCurrentNodesParams) ([]PathsOfCurrentNodesRow, error) {
+	rows, err := q.db.Query(ctx, pathsOfCurrentNodes, arg.Nodes, arg.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []PathsOfCurrentNodesRow
+	for rows.Next() {
+		var i PathsOfCurrentNodesRow
+		if err := rows.Scan(&i.Node, &i.Path); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const readersOf = `-- name: ReadersOf :many
+WITH RECURSIVE reached AS (
+    SELECT r.node AS source, r.node, true AS passes_on, false AS has_result, false AS is_open FROM (SELECT unnest($2::int4[]) AS node) r
+    UNION
+    SELECT p.source, e.child, c.is_wait, c.has_result, c.is_open FROM reached p
+     CROSS JOIN LATERAL (SELECT i.child FROM edges i WHERE p.passes_on AND i.workflow_id = $3 AND i.parent = p.node AND i.on_set & 1 <> 0 OFFSET 0) e
+     CROSS JOIN LATERAL (
+        SELECT f.join_k, f.released_by, f.route < 0 AS is_wait, f.outcome = 1 OR coalesce(f.flags, 0) & 67108864 <> 0 AS has_result, false AS is_open
+          FROM finished_jobs f WHERE f.workflow_id = $3 AND f.node = e.child AND coalesce(f.flags, 0) & 16 = 0
+        UNION ALL
+        SELECT b.join_k, b.released_by, false, b.outcome = 1, b.state <> 2
+          FROM batches b WHERE b.workflow_id = $3 AND b.node = e.child AND b.flags & 8388608 = 0
+        UNION ALL
+        SELECT j.join_k, j.released_by, j.route < 0, false, true FROM jobs j WHERE j.workflow_id = $3 AND j.node = e.child
+        LIMIT 1) c
+     WHERE coalesce(c.join_k, 0) = 0 OR c.released_by = p.node
+)
+SELECT reached.source::int4 AS source, reached.node::int4 AS node, reached.has_result::bool AS has_result, reached.is_open::bool AS is_open
+  FROM reached WHERE NOT reached.passes_on LIMIT $1::int4
+`
+
+type ReadersOfParams struct {
+	MaxRows int32
+	Sources []int32
+	ID      uid.Workflow
+}
+
+type ReadersOfRow struct {
+	Source    int32
+	Node      int32
+	HasResult bool
+	IsOpen    bool
+}
+
+// The nodes that can read the results of some sources: their children, with each wait replaced by its own children.
+// A failure edge passes no result, and a node that needs only some of its parents reads the one that released it.
+func (q *Queries) ReadersOf(ctx context.Context, arg ReadersOfParams) ([]ReadersOfRow, error) {
+	rows, err := q.db.Query(ctx, readersOf, arg.MaxRows, arg.Sources, arg.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []ReadersOfRow
+	for rows.Next() {
+		var i ReadersOfRow
+		if err := rows.Scan(
+			&i.Source,
+			&i.Node,
+			&i.HasResult,
+			&i.IsOpen,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const recentlyRepairedRuns = `-- name: RecentlyRepairedRuns :many
+SELECT a.workflow_id
+  FROM (SELECT i.workflow_id, i.action, i.at FROM audit i
+         WHERE i.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND i.at > now() - interval '1 day'
+         ORDER BY i.at DESC LIMIT $1::int4) a
+ WHERE a.action IN ('retry', 'rerun', 'dismiss')
+ GROUP BY a.workflow_id ORDER BY max(a.at) DESC LIMIT $2::int4
+`
+
+type RecentlyRepairedRunsParams struct {
+	MaxEntries int32
+	MaxRows    int32
+}
+
+// The runs with a repair among the newest audit entries of the last day, latest first. The inner condition is that of the index audit_by_time.
+func (q *Queries) RecentlyRepairedRuns(ctx context.Context, arg RecentlyRepairedRunsParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, recentlyRepairedRuns, arg.MaxEntries, arg.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var workflow_id uid.Workflow
+		if err := rows.Scan(&workflow_id); err != nil {
+			return nil, err
+		}
+		items = append(items, workflow_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const resetParents = `-- name: ResetParents :many
+WITH first_edges AS (
+    SELECT e.parent FROM edges e WHERE e.workflow_id = $2 LIMIT $1::int4
+), parents AS (
+    SELECT e.parent AS node FROM first_edges e
+    UNION
+    (SELECT a.node FROM attempts a
+      WHERE a.workflow_id = $2 AND a.undone_at IS NOT NULL AND (SELECT count(*) FROM first_edges) = $1::int4 LIMIT $1::int4)
+)
+SELECT b.node, coalesce(b.finished_at, 'infinity')::timestamptz AS finished_at FROM batches b
+ WHERE b.workflow_id = $2 AND b.life > 0 AND b.flags & 2 <> 0
+UNION ALL
+SELECT p.node, f.finished_at FROM parents p
+ CROSS JOIN LATERAL (SELECT i.finished_at FROM finished_jobs i
+                      WHERE i.workflow_id = $2 AND i.node = p.node AND i.life > 0 AND i.flags & 2 <> 0 LIMIT 1) f
+ LIMIT $1::int4
+`
+
+type ResetParentsParams struct {
+	MaxRows int32
+	ID      uid.Workflow
+}
+
+type ResetParentsRow struct {
+	Node       int32
+	FinishedAt pgtype.Timestamptz
+}
+
+// The reset nodes that have children. finished_at is infinity for an unfinished batch. Unfinished jobs are omitted.
+// Beyond the first max_rows edges, it finds only those jobs that had run before their reset.
+func (q *Queries) ResetParents(ctx context.Context, arg ResetParentsParams) ([]ResetParentsRow, error) {
+	rows, err := q.db.Query(ctx, resetParents, arg.MaxRows, arg.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []ResetParentsRow
+	for rows.Next() {
+		var i ResetParentsRow
+		if err := rows.Scan(&i.Node, &i.FinishedAt); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const runsAffectedByRepairs = `-- name: RunsAffectedByRepairs :many
+
+SELECT r.id::uuid FROM unnest($1::uuid[]) r (id)
+ WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
+   AND EXISTS (SELECT FROM (SELECT r.id AS run UNION ALL (SELECT i.target FROM run_waits i WHERE i.workflow_id = r.id LIMIT $2::int4)) t
+                WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = t.run AND a.action IN ('retry', 'rerun', 'dismiss') OFFSET 0) OFFSET 0)
+`
+
+type RunsAffectedByRepairsParams struct {
+	Ids     []uid.Workflow
+	MaxRows int32
+}
+
+// The facts from which package outofdate decides which results predate a repair.
+// The graphs among some runs that were repaired, or that have a wait for a repaired run. No other run can be out of date.
+func (q *Queries) RunsAffectedByRepairs(ctx context.Context, arg RunsAffectedByRepairsParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsAffectedByRepairs, arg.Ids, arg.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var r_id uid.Workflow
+		if err := rows.Scan(&r_id); err != nil {
+			return nil, err
+		}
+		items = append(items, r_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const startsOfKeptWork = `-- name: StartsOfKeptWork :many
+WITH RECURSIVE inside AS (
+    SELECT r.node AS top, b.node AS batch, coalesce(b.lo, r.node) AS lo, coalesce(b.hi, r.node) AS hi
+      FROM (SELECT unnest($4::int4[]) AS node) r
+      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = $1 AND i.node = r.node LIMIT 1) b ON true
+    UNION ALL
+    SELECT o.top, b.node, b.lo, b.hi FROM inside o CROSS JOIN LATERAL (
+        SELECT i.node, i.lo, i.hi FROM batches i
+         WHERE i.workflow_id = $1 AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.flags & 8388608 = 0 LIMIT $2::int4) b
+)
+SELECT o.top::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz AS ready_at,
+       least(w.started_at, (SELECT min(s.stored_at - s.ran_us * interval '1 microsecond') FROM steps s
+                             WHERE s.workflow_id = $1 AND s.node = w.node AND ascii(s.name) <> 21 AND NOT w.is_dismissed))::timestamptz AS started_at,
+       (SELECT c.body FROM calls c
+         WHERE c.workflow_id = $1 AND c.node = w.node AND c.place = 0 AND octet_length(c.body) <= 8192 AND NOT w.is_dismissed)::bytea AS first_call
+  FROM inside o CROSS JOIN LATERAL (
+    (SELECT f.node, false AS is_ready, f.outcome = 1 AND f.started_at IS NULL AS is_dismissed,
+            CASE WHEN f.outcome = 1 OR f.flags & 67108864 <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
+       FROM finished_jobs f
+      WHERE f.workflow_id = $1 AND f.node BETWEEN o.lo AND o.hi AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0
+        AND (o.batch IS NULL OR f.batch + 0 = o.batch AND (f.outcome + 0 = 1 OR f.flags & 67108864 <> 0))
+      ORDER BY f.node LIMIT $2::int4)
+    UNION ALL
+    SELECT j.node, j.state = 1 AND j.run_at <= now(), false, NULL FROM jobs j WHERE o.batch IS NULL AND j.workflow_id = $1 AND j.node = o.top) w
+ LIMIT $3::int4
+`
+
+type StartsOfKeptWorkParams struct {
+	ID         uid.Workflow
+	MaxMembers int32
+	MaxRows    int32
+	Nodes      []int32
+}
+
+type StartsOfKeptWorkRow struct {
+	Node      int32
+	ReadyAt   pgtype.Timestamptz
+	StartedAt pgtype.Timestamptz
+	FirstCall []byte
+}
+
+// When the oldest work that each node keeps was started: a successful attempt, or a stored step. A batch is
+// represented by its first successful jobs, since a retry resets its own start time. A flow also has its first call, unless that is large.
+// ready_at is the current time for a job that is due or running.
+// started_at is computed from a worker's durations, so run_at bounds it. See internal/payload/failedstep for chr(21).
+func (q *Queries) StartsOfKeptWork(ctx context.Context, arg StartsOfKeptWorkParams) ([]StartsOfKeptWorkRow, error) {
+	rows, err := q.db.Query(ctx, startsOfKeptWork,
+		arg.ID,
+		arg.MaxMembers,
+		arg.MaxRows,
+		arg.Nodes,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []StartsOfKeptWorkRow
+	for rows.Next() {
+		var i StartsOfKeptWorkRow
+		if err := rows.Scan(
+			&i.Node,
+			&i.ReadyAt,
+			&i.StartedAt,
+			&i.FirstCall,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const waitsBeforeRepairs = `-- name: WaitsBeforeRepairs :many
+SELECT w.node, ended.finished_at, w.target::uuid AS target,
+       (CASE WHEN w.path = '' THEN w.target_node ELSE coalesce(heddle_node_at(w.target, w.path), -1) END)::int4 AS target_node
+  FROM (SELECT i.node, i.target, i.target_node, i.path FROM run_waits i WHERE i.workflow_id = $1 LIMIT $2::int4) w
+ CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
+                      WHERE f.workflow_id = $1 AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (16 | 268435456) = 0 LIMIT 1) ended
+ WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > ended.finished_at OFFSET 0)
+ LIMIT $3::int4
+`
+
+type WaitsBeforeRepairsParams struct {
+	ID       uid.Workflow
+	MaxWaits int32
+	MaxRows  int32
+}
+
+type WaitsBeforeRepairsRow struct {
+	Node       int32
+	FinishedAt pgtype.Timestamptz
+	Target     uid.Workflow
+	TargetNode int32
+}
+
+// The waits that succeeded before the other run was repaired. Calls of flows and replaced waits are omitted, because they cannot be rerun.
+func (q *Queries) WaitsBeforeRepairs(ctx context.Context, arg WaitsBeforeRepairsParams) ([]WaitsBeforeRepairsRow, error) {
+	rows, err := q.db.Query(ctx, waitsBeforeRepairs, arg.ID, arg.MaxWaits, arg.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []WaitsBeforeRepairsRow
+	for rows.Next() {
+		var i WaitsBeforeRepairsRow
+		if err := rows.Scan(
+			&i.Node,
+			&i.FinishedAt,
+			&i.Target,
+			&i.TargetNode,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const workDownstreamOf = `-- name: WorkDownstreamOf :many
+WITH RECURSIVE down AS (
+    SELECT r.node, false AS by_edge FROM (SELECT unnest($3::int4[]) AS node) r
+    UNION
+    SELECT n.node, n.by_edge FROM down d CROSS JOIN LATERAL (
+        SELECT e.child AS node, true AS by_edge FROM edges e WHERE e.workflow_id = $1 AND e.parent = d.node AND e.on_set & 1 <> 0
+        UNION ALL
+        SELECT b.parent, false FROM batches b WHERE b.workflow_id = $1 AND b.node = d.node
+        UNION ALL
+        SELECT f.batch, false FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = d.node
+        UNION ALL
+        SELECT j.batch, false FROM jobs j WHERE j.workflow_id = $1 AND j.node = d.node
+        OFFSET 0) n
+     WHERE n.node > 0
+)
+SELECT d.node::int4 AS node, n.is_blocked::bool AS is_blocked FROM down d CROSS JOIN LATERAL (
+    SELECT b.state = 0 AS is_blocked FROM batches b WHERE b.workflow_id = $1 AND b.node = d.node
+    UNION ALL
+    SELECT false FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = d.node AND f.route > 0
+    UNION ALL
+    SELECT j.state = 0 FROM jobs j WHERE j.workflow_id = $1 AND j.node = d.node AND j.route + 0 > 0
+    LIMIT 1) n
+ WHERE d.by_edge LIMIT $2::int4
+`
+
+type WorkDownstreamOfParams struct {
+	ID      uid.Workflow
+	MaxRows int32
+	Nodes   []int32
+}
+
+type WorkDownstreamOfRow struct {
+	Node      int32
+	IsBlocked bool
+}
+
+// The jobs and batches that the results of some nodes reach, along edges and through enclosing batches, nearest first.
+func (q *Queries) WorkDownstreamOf(ctx context.Context, arg WorkDownstreamOfParams) ([]WorkDownstreamOfRow, error) {
+	rows, err := q.db.Query(ctx, workDownstreamOf, arg.ID, arg.MaxRows, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []WorkDownstreamOfRow
+	for rows.Next() {
+		var i WorkDownstreamOfRow
+		if err := rows.Scan(&i.Node, &i.IsBlocked); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

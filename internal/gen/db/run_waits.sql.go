@@ -579,6 +579,52 @@ func (q *Queries) RunWaitsFor(ctx context.Context, arg RunWaitsForParams) ([]Run
 	return items, nil
 }
 
+const runsCancelledByFailedTargets = `-- name: RunsCancelledByFailedTargets :many
+SELECT r.id::uuid FROM unnest($1::uuid[]) r (id)
+ WHERE EXISTS (
+    SELECT FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = r.id LIMIT $2::int4) w
+     CROSS JOIN LATERAL (SELECT i.finished_at FROM finished_jobs i
+                          WHERE i.workflow_id = r.id AND i.node = w.node AND i.workflow_id BETWEEN $3::uuid AND $4::uuid
+                            AND i.outcome + 0 = 4 AND i.error IS NOT NULL LIMIT 1) f
+     WHERE EXISTS (SELECT FROM workflows t WHERE t.id = w.target AND t.outcome + 0 = 2 OFFSET 0)
+        OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > f.finished_at OFFSET 0)
+    OFFSET 0)
+`
+
+type RunsCancelledByFailedTargetsParams struct {
+	Ids      []uid.Workflow
+	MaxWaits int32
+	First    uid.Workflow
+	Last     uid.Workflow
+}
+
+// Those of some runs with a wait that was cancelled because the other run failed, and so skipped the awaited node.
+// That run may have been repaired since. A wait that a person cancelled has no error.
+func (q *Queries) RunsCancelledByFailedTargets(ctx context.Context, arg RunsCancelledByFailedTargetsParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsCancelledByFailedTargets,
+		arg.Ids,
+		arg.MaxWaits,
+		arg.First,
+		arg.Last,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var r_id uid.Workflow
+		if err := rows.Scan(&r_id); err != nil {
+			return nil, err
+		}
+		items = append(items, r_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const setErrorsWithCodes = `-- name: SetErrorsWithCodes :exec
 UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = r.error, error_codes = r.error_codes
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::text[]) AS error, unnest($4::text[]) AS error_codes) r

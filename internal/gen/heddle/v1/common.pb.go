@@ -1913,8 +1913,9 @@ type Job struct {
 	Stopped bool `protobuf:"varint,53,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// True if this job no longer counts, because the job that added it has since run again.
 	Replaced bool `protobuf:"varint,54,opt,name=replaced,proto3" json:"replaced,omitempty"`
-	// True if the job succeeded, but one of its parents was retried, rerun or dismissed after the job started. A wait for
-	// another run is out of date if that run was retried or rerun after the wait finished. Jobs that wait only for a
+	// True if the job succeeded or skipped itself, but a repair changed the result of a parent after the job, or its
+	// oldest stored step, started. Timers, signals and approvals are never out of date, but the jobs behind them can be.
+	// A wait for another run is out of date if a repair has changed what it waited for. Jobs that wait only for a
 	// failure, and jobs in a batch that its flow has discarded, are never out of date. Set only by JobService.Get.
 	OutOfDate bool `protobuf:"varint,55,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	// True if the job's failure or cancellation was manually resolved; see JobFilter.resolved.

@@ -824,7 +824,10 @@ type Overview struct {
 	// have stopped.
 	Problems []*Problem `protobuf:"bytes,7,rep,name=problems,proto3" json:"problems,omitempty"`
 	// The number of additional problems that were omitted.
-	MoreProblems  int32 `protobuf:"varint,8,opt,name=more_problems,json=moreProblems,proto3" json:"more_problems,omitempty"`
+	MoreProblems int32 `protobuf:"varint,8,opt,name=more_problems,json=moreProblems,proto3" json:"more_problems,omitempty"`
+	// The IDs of the runs with out-of-date results, among the 20 most recently repaired workflows of the last day. Set
+	// only by Look.
+	OutOfDateRuns []string `protobuf:"bytes,9,rep,name=out_of_date_runs,json=outOfDateRuns,proto3" json:"out_of_date_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -913,6 +916,13 @@ func (x *Overview) GetMoreProblems() int32 {
 		return x.MoreProblems
 	}
 	return 0
+}
+
+func (x *Overview) GetOutOfDateRuns() []string {
+	if x != nil {
+		return x.OutOfDateRuns
+	}
+	return nil
 }
 
 // Problem is an entry in the overview's problem list.
@@ -1665,7 +1675,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\treachable\x18\x06 \x01(\x05R\treachable\x12\x18\n" +
 	"\atrouble\x18\a \x01(\tR\atrouble\x12\x1b\n" +
 	"\tread_only\x18\b \x01(\bR\breadOnly\x12\x14\n" +
-	"\x05moved\x18\t \x01(\tR\x05moved\"\xee\x02\n" +
+	"\x05moved\x18\t \x01(\tR\x05moved\"\x97\x03\n" +
 	"\bOverview\x12%\n" +
 	"\x05rates\x18\x01 \x03(\v2\x0f.heddle.v1.RateR\x05rates\x12+\n" +
 	"\aminutes\x18\x02 \x03(\v2\x11.heddle.v1.MinuteR\aminutes\x123\n" +
@@ -1674,7 +1684,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\arunning\x18\x05 \x03(\v2\x13.heddle.v1.WorkflowR\arunning\x12)\n" +
 	"\x04open\x18\x06 \x03(\v2\x15.heddle.v1.OpenSampleR\x04open\x12.\n" +
 	"\bproblems\x18\a \x03(\v2\x12.heddle.v1.ProblemR\bproblems\x12#\n" +
-	"\rmore_problems\x18\b \x01(\x05R\fmoreProblems\"\xbf\x03\n" +
+	"\rmore_problems\x18\b \x01(\x05R\fmoreProblems\x12'\n" +
+	"\x10out_of_date_runs\x18\t \x03(\tR\routOfDateRuns\"\xbf\x03\n" +
 	"\aProblem\x12*\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x16.heddle.v1.ProblemTypeR\x04type\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +

@@ -376,7 +376,10 @@ type Fire struct {
 	Backfilled bool `protobuf:"varint,9,opt,name=backfilled,proto3" json:"backfilled,omitempty"`
 	// The state of the run that was started or joined: running, succeeded, failed or cancelled. Unset if there is no run,
 	// or the run is no longer retained.
-	State         State `protobuf:"varint,10,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	State State `protobuf:"varint,10,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	// True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs, which examines the first 50
+	// runs of a page that a repair may have affected.
+	OutOfDate     bool `protobuf:"varint,11,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -479,6 +482,13 @@ func (x *Fire) GetState() State {
 		return x.State
 	}
 	return State_STATE_UNSPECIFIED
+}
+
+func (x *Fire) GetOutOfDate() bool {
+	if x != nil {
+		return x.OutOfDate
+	}
+	return false
 }
 
 // NextTime is an upcoming occurrence.
@@ -2258,7 +2268,7 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\x03end\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x12)\n" +
 	"\x04work\x18\v \x01(\v2\x15.heddle.v1.SubmissionR\x04work\x12\"\n" +
-	"\rrun_on_create\x18\f \x01(\bR\vrunOnCreate\"\xf9\x02\n" +
+	"\rrun_on_create\x18\f \x01(\bR\vrunOnCreate\"\x99\x03\n" +
 	"\x04Fire\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12#\n" +
 	"\x04fate\x18\x02 \x01(\x0e2\x0f.heddle.v1.FateR\x04fate\x12\x1f\n" +
@@ -2274,7 +2284,8 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"backfilled\x18\t \x01(\bR\n" +
 	"backfilled\x12&\n" +
 	"\x05state\x18\n" +
-	" \x01(\x0e2\x10.heddle.v1.StateR\x05state\"L\n" +
+	" \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x1e\n" +
+	"\vout_of_date\x18\v \x01(\bR\toutOfDate\"L\n" +
 	"\bNextTime\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\bR\x05moved\"\xd1\x05\n" +

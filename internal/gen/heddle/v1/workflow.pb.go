@@ -1112,7 +1112,7 @@ type Workflow struct {
 	ErrorJob string `protobuf:"bytes,33,opt,name=error_job,json=errorJob,proto3" json:"error_job,omitempty"`
 	// The number of jobs from large appends that are still being added to the root batch.
 	Incoming int32 `protobuf:"varint,34,opt,name=incoming,proto3" json:"incoming,omitempty"`
-	// The node numbers of out-of-date continuations, at most 100; see Job.out_of_date. Omitted in lists.
+	// The node numbers of out-of-date continuations, at most 1,000; see Job.out_of_date. Omitted in lists.
 	OutOfDate []int32 `protobuf:"varint,35,rep,packed,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	// The approximate number of members of large batches that an action, such as a cancellation or retry, has not yet
 	// been applied to. Omitted in lists.
@@ -1124,7 +1124,8 @@ type Workflow struct {
 	Incomplete []*IncompleteNode `protobuf:"bytes,39,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// The batches that were repaired after their flows had read their results. Omitted in lists.
 	OutOfDateCalls []*OutOfDateCall `protobuf:"bytes,40,rep,name=out_of_date_calls,json=outOfDateCalls,proto3" json:"out_of_date_calls,omitempty"`
-	// The paths of the nodes in `out_of_date`, in the same order.
+	// The paths of the nodes in `out_of_date`, in the same order. A node without a name appears as "kind#number", which
+	// is only for display.
 	OutOfDatePaths []string `protobuf:"bytes,41,rep,name=out_of_date_paths,json=outOfDatePaths,proto3" json:"out_of_date_paths,omitempty"`
 	// True if `out_of_date` or `out_of_date_calls` may be incomplete.
 	MoreOutOfDate bool `protobuf:"varint,42,opt,name=more_out_of_date,json=moreOutOfDate,proto3" json:"more_out_of_date,omitempty"`

@@ -1165,8 +1165,9 @@ export type Job = Message<"heddle.v1.Job"> & {
   replaced: boolean;
 
   /**
-   * True if the job succeeded, but one of its parents was retried, rerun or dismissed after the job started. A wait for
-   * another run is out of date if that run was retried or rerun after the wait finished. Jobs that wait only for a
+   * True if the job succeeded or skipped itself, but a repair changed the result of a parent after the job, or its
+   * oldest stored step, started. Timers, signals and approvals are never out of date, but the jobs behind them can be.
+   * A wait for another run is out of date if a repair has changed what it waited for. Jobs that wait only for a
    * failure, and jobs in a batch that its flow has discarded, are never out of date. Set only by JobService.Get.
    *
    * @generated from field: bool out_of_date = 55;

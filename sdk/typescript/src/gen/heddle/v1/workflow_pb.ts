@@ -681,7 +681,7 @@ export type Workflow = Message<"heddle.v1.Workflow"> & {
   incoming: number;
 
   /**
-   * The node numbers of out-of-date continuations, at most 100; see Job.out_of_date. Omitted in lists.
+   * The node numbers of out-of-date continuations, at most 1,000; see Job.out_of_date. Omitted in lists.
    *
    * @generated from field: repeated int32 out_of_date = 35;
    */
@@ -722,7 +722,8 @@ export type Workflow = Message<"heddle.v1.Workflow"> & {
   outOfDateCalls: OutOfDateCall[];
 
   /**
-   * The paths of the nodes in `out_of_date`, in the same order.
+   * The paths of the nodes in `out_of_date`, in the same order. A node without a name appears as "kind#number", which
+   * is only for display.
    *
    * @generated from field: repeated string out_of_date_paths = 41;
    */

@@ -1,0 +1,73 @@
+package outofdate
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+)
+
+const (
+	// maxCalls bounds Results.Calls.
+	maxCalls = 20
+	// maxCallsPerPage ends the search for the call that read a batch, whose pages double in size.
+	maxCallsPerPage = 512
+)
+
+// findCalls returns the batches that changed after their flows had received their results.
+func (s *search) findCalls(ctx context.Context) (calls []*heddlev1.OutOfDateCall, err error) {
+	rows, err := s.q.DetachedCalls(ctx, db.DetachedCallsParams{ID: s.run, MaxRows: maxCalls})
+	if err != nil {
+		return nil, err
+	}
+	s.noteLimit(len(rows), maxCalls)
+	batches := map[int32]db.DetachedCallsRow{}
+	for _, row := range rows {
+		batches[row.Node] = row
+	}
+	changeTimes, err := s.readChangeTimes(ctx, s.run, slices.Collect(maps.Keys(batches))...)
+	if err != nil {
+		return nil, err
+	}
+	var changed []int32
+	for node, changedAt := range changeTimes {
+		kept, _ := tables.DecodeCall(batches[node].Answer, nil) // a damaged result counts as out of date
+		if changedAt.UnixMicro() > kept.GetEndedUs() {
+			changed = append(changed, node)
+		}
+	}
+	nodes, err := s.readPaths(ctx, changed)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range nodes {
+		fromCall, err := s.findReadingCall(ctx, batches[n.Node])
+		if err != nil {
+			return nil, err
+		}
+		calls = append(calls, &heddlev1.OutOfDateCall{Node: n.Node, Path: n.Path, Flow: batches[n.Node].Flow, FromCall: fromCall})
+	}
+	return calls, nil
+}
+
+// findReadingCall returns the name of the first call that a flow made after it had read a batch's result, or "".
+// That is usually the next call, and calls can be large, so it starts with a small page.
+func (s *search) findReadingCall(ctx context.Context, batch db.DetachedCallsRow) (string, error) {
+	params := db.CallsAfterParams{ID: s.run, Flow: batch.Flow, Place: batch.Place}
+	for params.MaxRows = 2; params.MaxRows <= maxCallsPerPage; params.MaxRows *= 2 {
+		rows, err := s.q.CallsAfter(ctx, params)
+		if err != nil || len(rows) == 0 {
+			return "", err
+		}
+		for _, row := range rows {
+			if call, _ := tables.DecodeCall(row.Body, nil); slices.Contains(call.GetAfter(), batch.Place) {
+				return call.GetName(), nil
+			}
+			params.Place = row.Place
+		}
+	}
+	return "", nil
+}
