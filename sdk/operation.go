@@ -28,6 +28,9 @@ type RetryJobsOptions struct {
 	TryFirst int
 	// Note records the reason for the operation, in at most 8 KiB.
 	Note string
+	// Recommended retries a matching job only if it is part of the recommended repair of its run, and does not follow a
+	// failure that the filter excludes; see [RetryOptions]. Set Recommended or Downstream, not both.
+	Recommended bool
 }
 
 // CancelJobsOptions are the settings of [Client.CancelJobs]. If several options are passed, only the last is used.
@@ -45,6 +48,9 @@ type CancelJobsOptions struct {
 // already continued past. It also misses jobs that are still stopping. If States has StateSkipped, it runs the jobs that
 // a repair has skipped as obsolete.
 //
+// The matching jobs of one run are retried together. The client logs the same warnings as [Run.Retry], unless the
+// engine cannot provide them within ten seconds.
+//
 // The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
 // operator role. An empty filter returns ErrInvalid, unless its All field is set.
 func (c *Client) RetryJobs(ctx context.Context, f JobFilter, opts ...RetryJobsOptions) (*Operation, error) {
@@ -56,8 +62,35 @@ func (c *Client) RetryJobs(ctx context.Context, f JobFilter, opts ...RetryJobsOp
 	if o.TryFirst < 0 || o.TryFirst > 100 {
 		return nil, fmt.Errorf("%s: %w", op, invalid(fmt.Errorf("try first %d: must be 0 to 100", o.TryFirst)))
 	}
-	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_RETRY, Note: o.Note, Downstream: o.Downstream, TryFirst: int32(o.TryFirst)}
-	return c.startOperation(ctx, op, &f, req, StateFailed, StateCancelled)
+	req := &heddlev1.OperationServiceStartRequest{
+		Action: heddlev1.Action_ACTION_RETRY, Note: o.Note, Downstream: o.Downstream, TryFirst: int32(o.TryFirst), Recommended: o.Recommended,
+	}
+	return c.startOperation(ctx, op, &f, req, StateFailed, StateCancelled, StateSkipped)
+}
+
+// retryNotesTimeout limits how long a bulk retry waits for its warnings.
+const retryNotesTimeout = 10 * time.Second
+
+// retryNotes returns the engine's warnings about a bulk retry that has not started yet. It returns nil for other
+// operations, and after any error, because a missing warning must not prevent the retry.
+func (c *Client) retryNotes(ctx context.Context, req *heddlev1.OperationServiceStartRequest) []string {
+	isRetry := req.GetAction() == heddlev1.Action_ACTION_RETRY || req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM
+	if !isRetry || ctx == nil { // call reports a nil context
+		return nil
+	}
+	timeout := retryNotesTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/2) // leave time for the retry itself
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	count, _ := call(ctx, c, "count jobs", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceCountResponse, error) {
+		return messageOf(rpc.API(e).Operations.Count(ctx, connect.NewRequest(&heddlev1.OperationServiceCountRequest{
+			Action: req.GetAction(), Selection: req.GetSelection(), Downstream: req.GetDownstream(),
+			FromCall: req.GetFromCall(), Recommended: req.GetRecommended(),
+		})))
+	})
+	return count.GetNotes()
 }
 
 // CancelJobs cancels the unfinished jobs that match the filter, as [Run.Cancel] does.
@@ -99,12 +132,21 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 			return nil, err
 		}
 	}
+	if req.GetRecommended() {
+		if err := c.requireLevel(ctx, op, ability.Order, recommendedRepair); err != nil {
+			return nil, err
+		}
+	}
+	notes := c.retryNotes(ctx, req)
 	req.Id = cmp.Or(req.Id, uid.New().String()) // so that a repeated call starts nothing, also if middleware repeats it
 	_, err = call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceStartResponse, error) {
 		return messageOf(rpc.API(e).Operations.Start(ctx, connect.NewRequest(req)))
 	})
 	if err != nil {
 		return nil, err
+	}
+	for _, note := range notes {
+		c.cfg.Logger.Warn("the retry may not do what you expect", "operation", req.GetId(), "note", note)
 	}
 	return c.Operation(req.GetId()), nil
 }

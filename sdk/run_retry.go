@@ -8,8 +8,12 @@ import (
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
+
+// recommendedRepair names the option Recommended in the error for an older engine.
+const recommendedRepair = "the recommended repair"
 
 // RetryOptions say what to retry.
 type RetryOptions struct {
@@ -29,11 +33,19 @@ type RetryOptions struct {
 	// Fresh discards the stored step results of the jobs (see [Step]), so that they repeat all their work. Flows
 	// discard all their stored calls.
 	Fresh bool
+	// Recommended retries only the failures that keep the run from succeeding, and failed compensation and cleanup. It
+	// omits tolerated and resolved failures, cancelled work, and emails that may have been delivered. With a Path, it
+	// also omits the jobs that follow a failure outside that path.
+	//
+	// The client logs what was omitted. If nothing is left to retry, as in a healthy run, Retry returns ErrRefused.
+	// Recommended cannot be combined with Downstream or Fresh, and all engines must be newer than release 0.7.0.
+	Recommended bool
 }
 
 // Retry resets failed and cancelled jobs, along with the nodes that finished as a consequence. It returns the number of
-// jobs that will run again, or ErrRefused if there is nothing to retry. The client logs a warning if the retry reverts
-// a cancellation, leaves a dependent job with an outdated result, or retries a flow without repeating any of its calls.
+// jobs that will run again, or ErrRefused if there is nothing to retry. The client logs the engine's warnings, for
+// example if the retry reverts a cancellation, resends an email that may have been delivered, or leaves a dependent job
+// with an outdated result. To repair a run after an outage, set [RetryOptions.Recommended].
 //
 // Retried jobs wait for unfinished upstream work. A job whose start condition no longer holds, such as the rollback of
 // a deploy that has now succeeded, is skipped; the client logs a warning if it is half done. To run it anyway, retry it
@@ -49,9 +61,14 @@ func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if opts.Recommended {
+		if err := c.requireLevel(ctx, "retry", ability.Order, recommendedRepair); err != nil {
+			return 0, err
+		}
+	}
 	return call(ctx, c, "retry", rpc.OnceOnly, func(ctx context.Context, e *rpc.Engine, _ int) (int, error) {
 		res, err := rpc.API(e).Workflows.Retry(ctx, connect.NewRequest(&heddlev1.RetryRequest{
-			WorkflowId: r.id, Path: opts.Path, Downstream: opts.Downstream, Fresh: opts.Fresh,
+			WorkflowId: r.id, Path: opts.Path, Downstream: opts.Downstream, Fresh: opts.Fresh, Recommended: opts.Recommended,
 		}))
 		if err != nil {
 			return 0, err

@@ -107,6 +107,9 @@ func (s *simServer) retry(req *heddlev1.RetryRequest) (*heddlev1.RetryResponse, 
 	if req.GetFromCall() != "" || len(req.GetExcept()) > 0 {
 		return nil, notSimulated("a retry with from_call or except")
 	}
+	if req.GetRecommended() || req.GetSkipInDoubt() || req.GetSkipResolved() || len(req.GetOtherNodes()) > 0 {
+		return nil, notSimulated("a retry with recommended, skip_in_doubt, skip_resolved or other_nodes")
+	}
 	r, err := s.findRunWithPath(req)
 	if err != nil {
 		return nil, err
