@@ -20,132 +20,107 @@ import (
 // unique key of the node's run, if that is known.
 func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, key string, facts []string) string {
 	for _, row := range advice.For(facts) {
-		var plan *heddlev1.Plan
-		if row.Command == "retry" {
-			plan = planOfRetry(ctx, e, n)
-			if warning := retryWarning(ctx, e, n, plan); warning != "" {
-				return "none. " + warning
-			}
+		name := p.nameOfNode(ctx, e, n, key)
+		if row.Command != "retry" {
+			return strings.ToLower(row.Label) + ": " + p.commandLine(row.Command, name)
 		}
-		switch {
-		case plan.GetRefused() != "": // as for a call of an open flow
-		case plan.GetResolved() > 0, row.Command == "retry" && (plan == nil || plan.GetMore()) && advice.IsOfGroup(facts) && mayHaveResolved(ctx, e, n):
-			return p.adviceWithoutResolved(ctx, e, n, advice.IsOfGroup(facts))
+		switch r := planRepair(ctx, e, n); {
+		case r.plan.GetRefused() != "" && r.plan.GetOmitted() > 0 && advice.HasEnded(facts):
+			return p.repairOffer(r, name)
+		case r.plan.GetRefused() != "": // as for a healthy run, or a call of an open flow
+		case !r.isSelectedByEngine() && !advice.HasEnded(facts) && !hasUntoleratedFailures(ctx, e, n):
 		default:
-			return strings.ToLower(row.Label) + ": " + p.commandLine(row.Command, p.nameOfNode(ctx, e, n, key))
+			return strings.ToLower(row.Label) + ": " + p.repairOffer(r, name)
 		}
 	}
 	return ""
 }
 
-// planOfRetry returns the plan of a plain retry. It is nil for a caller who may not ask for plans.
-func planOfRetry(ctx context.Context, e *dial.Engine, n node) *heddlev1.Plan {
-	retry := &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: n.workflow, Node: n.numberOrRoot()}}
-	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: retry})
+// advisedRetry is the retry that is advised for a node.
+type advisedRetry struct {
+	// plan is nil for a caller who may not ask for plans.
+	plan *heddlev1.Plan
+	// isPlain is true if an engine is too old for the recommended repair.
+	isPlain bool
 }
 
-// retryWarning says why the retry of a node must not be advised, or returns "". Without a complete plan, it reads the graph.
-func retryWarning(ctx context.Context, e *dial.Engine, n node, plan *heddlev1.Plan) string {
-	if plan.GetRetryWarning() != "" || plan != nil && !plan.GetMore() {
-		return plan.GetRetryWarning()
-	}
-	if started := spentAlarms(ctx, e, n); len(started) > 0 {
-		return advice.RetryWarning(labelsOf(started))
-	}
-	return ""
+func (r advisedRetry) isSelectedByEngine() bool { return r.plan != nil && !r.isPlain }
+
+func planRepair(ctx context.Context, e *dial.Engine, n node) advisedRetry {
+	isOlder, _ := hasOlderEngine(ctx, e) // after an error, the advised command checks again
+	return advisedRetry{planOfRetry(ctx, e, n, !isOlder), isOlder}
 }
 
-// retryOffer returns the command that retries a node, or the reason why that is not advised.
-func (p *program) retryOffer(ctx context.Context, e *dial.Engine, n node) string {
-	if warning := retryWarning(ctx, e, n, planOfRetry(ctx, e, n)); warning != "" {
-		return "not advised. " + warning
-	}
-	return p.commandLine("retry", p.shortID(n.String()))
+func planOfRetry(ctx context.Context, e *dial.Engine, n node, recommended bool) *heddlev1.Plan {
+	retry := &heddlev1.RetryRequest{WorkflowId: n.workflow, Node: n.numberOrRoot(), Recommended: recommended}
+	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: retry}})
 }
 
-// filterOfFailures selects the failed and cancelled jobs of a run or a batch that are resolved, or those that are not.
-func filterOfFailures(n node, resolved bool) *heddlev1.JobFilter {
-	filter := &heddlev1.JobFilter{WorkflowId: &n.workflow, States: failedOrCancelled, Resolved: &resolved}
-	if n.number > 0 {
-		filter.Within = &n.number
-	}
-	return filter
+// hasUntoleratedFailures reports whether a run or batch is known to have unresolved failures outside succeeded batches.
+func hasUntoleratedFailures(ctx context.Context, e *dial.Engine, n node) bool {
+	groups := readCauses(ctx, e, n).GetGroups()
+	return len(groups) > 0 && !isTolerated(groups[0])
 }
 
-// mayMatch reports whether a search has found a job, which it returns, or has run out of time. After an error, it reports false.
-func mayMatch(ctx context.Context, e *dial.Engine, filter *heddlev1.JobFilter) (first []*heddlev1.Job, may bool) {
-	res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: filter, PageSize: 1}))
-	if err != nil {
-		return nil, false
+// repairOffer returns the command for a repair. If the repair would omit everything, it says what, and how to retry that.
+func (p *program) repairOffer(r advisedRetry, name string) string {
+	switch {
+	case r.isPlain && (r.plan == nil || r.plan.GetMore() || r.plan.GetResolved() > 0): // it may repeat what somebody has resolved
+		return p.commandLine("retry", name, "--dry-run")
+	case r.plan.GetRefused() != "" && r.plan.GetOmitted() > 0:
+		return r.plan.GetRefused() + "; " + p.explicitRetryText(name)
+	case r.isPlain || r.plan.GetRefused() != "":
+		return p.commandLine("retry", name)
 	}
-	return res.Msg.GetJobs(), len(res.Msg.GetJobs()) > 0 || res.Msg.GetNextPageToken() != ""
+	return p.commandLine("retry", name, "--recommended")
 }
 
-// mayHaveResolved searches a run or a batch for resolved jobs. It is for callers who get no plan, or an incomplete one.
-func mayHaveResolved(ctx context.Context, e *dial.Engine, n node) bool {
-	const resolved = true
-	_, may := mayMatch(ctx, e, filterOfFailures(n, resolved))
-	return may
+func (p *program) explicitRetryText(name string) string {
+	return "to retry the omitted jobs anyway: " + p.commandLine("retry", name)
 }
 
-// adviceWithoutResolved returns the advice for a node whose plain retry may repeat what a person has resolved. It is empty
-// unless the node is a batch or a graph with other failures.
-func (p *program) adviceWithoutResolved(ctx context.Context, e *dial.Engine, n node, isGroup bool) string {
-	if !isGroup {
-		return ""
+// retryOffer returns the command that lets a failed or cancelled node continue.
+func (p *program) retryOffer(ctx context.Context, e *dial.Engine, n node, state heddlev1.State) string {
+	name := p.shortID(n.String())
+	if state != heddlev1.State_STATE_FAILED { // the recommended repair reverts no cancellation
+		return p.commandLine("retry", name)
 	}
-	const resolved = false
-	filter := filterOfFailures(n, resolved)
-	first, may := mayMatch(ctx, e, filter)
-	if !may || n.number <= 0 && hasOnlyToleratedLeft(ctx, e, n) {
-		return ""
-	}
-	words := []string{"workflow:" + p.shortID(n.workflow), "resolved:no"}
-	if filter.Within != nil {
-		words = slices.Insert(words, 1, "within:"+decimal(n.number))
-	}
-	command := p.commandLine(slices.Concat([]string{"retry"}, words)...)
-	if slices.ContainsFunc(first, (*heddlev1.Job).GetHandled) { // only ids reach the jobs of a flow that has gone on
-		command = p.commandLine(slices.Concat([]string{"list"}, words, []string{"--state", "failed,cancelled", "-q"})...) + " | " + p.commandLine("retry", "-")
-	}
-	return "retry the unresolved failures: " + command
-}
-
-// hasOnlyToleratedLeft reports whether people have resolved everything in a run but its tolerated failures.
-func hasOnlyToleratedLeft(ctx context.Context, e *dial.Engine, n node) bool {
-	causes := readCauses(ctx, e, n)
-	if causes.GetResolved() == 0 || causes.GetMore() || len(causes.GetGroups()) == 0 || !isTolerated(causes.GetGroups()[0]) {
-		return false
-	}
-	const resolved = false
-	cancelled := filterOfFailures(n, resolved)
-	cancelled.States = []heddlev1.State{heddlev1.State_STATE_CANCELLED}
-	_, may := mayMatch(ctx, e, cancelled)
-	return !may
+	return p.repairOffer(planRepair(ctx, e, n), name)
 }
 
 // repairText offers the retry of the first batch of a flow that has failed jobs, if the engine would carry it out.
-func (p *program) repairText(ctx context.Context, e *dial.Engine, j *heddlev1.Job, f *heddlev1.FlowServiceGetResponse) string {
+// isAdvised is false if the recommended repair omits those jobs, for example because the flow has handled them.
+func (p *program) repairText(ctx context.Context, e *dial.Engine, j *heddlev1.Job, f *heddlev1.FlowServiceGetResponse) (text string, isAdvised bool) {
 	for _, call := range f.GetCalls() {
 		failed := call.GetMembers().GetFailed()
 		if failed == 0 || call.GetFinishedAt() == nil {
 			continue
 		}
 		batch := node{j.GetWorkflowId(), call.GetNode()}
-		switch plan := planOfRetry(ctx, e, batch); {
-		case plan == nil || plan.GetRefused() != "":
-		case plan.GetRetryWarning() != "":
-			return fmt.Sprintf("%s has %s. %s", call.GetName(), howMany(failed, "failed job"), plan.GetRetryWarning())
-		case plan.GetResolved() == 0:
-			return fmt.Sprintf("retry the %s in %s: %s", howMany(failed, "failed job"), call.GetName(), p.commandLine("retry", p.shortID(batch.String())))
-		case j.GetState() != heddlev1.State_STATE_FAILED: // a retry of a failed flow would take the resolved jobs along
-			const isGroup = true
-			if text := p.adviceWithoutResolved(ctx, e, batch, isGroup); text != "" {
-				return text
+		name := p.shortID(batch.String())
+		label := fmt.Sprintf("retry the %s in %s: ", howMany(failed, "failed job"), call.GetName())
+		if r := planRepair(ctx, e, batch); r.plan != nil && r.plan.GetRefused() == "" {
+			if r.plan.GetOmitted() > 0 {
+				label = "retry failed jobs in " + call.GetName() + ": "
 			}
+			return label + p.repairOffer(r, name), true
+		}
+		const recommended = false
+		plan := planOfRetry(ctx, e, batch, recommended)
+		warning := plan.GetRetryWarning()
+		if warning != "" {
+			warning += " If it is harmless, "
+		}
+		switch {
+		case plan == nil || plan.GetRefused() != "":
+		case plan.GetResolved() == 0:
+			return warning + label + p.commandLine("retry", name), false
+		case plan.GetResolved() < failed:
+			command := p.commandLine("retry", "workflow:"+p.shortID(batch.workflow), "within:"+decimal(batch.number), "resolved:no")
+			return warning + "retry the unresolved failures in " + call.GetName() + ": " + command, false
 		}
 	}
-	return ""
+	return "", false
 }
 
 // planOrNil returns the plan of one command, or nil after any error. It is for remarks that may be left out.
@@ -200,10 +175,14 @@ func openCallsOf(ctx context.Context, e *dial.Engine, jobID string) []*heddlev1.
 }
 
 func (p *program) adviceForGraph(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) string {
-	return p.adviceText(ctx, e, node{w.GetId(), wholeRun}, w.GetUnique(), advice.FactsOfGroup(w.GetState(), w.GetJobs(), w.GetPaused()))
+	state := w.GetState()
+	if !hasEnded(state) && !w.GetPaused() && slices.ContainsFunc(w.GetBatches(), isHeld) {
+		state = heddlev1.State_STATE_FAILED // the run needs a decision, even if the repair would omit every failure
+	}
+	return p.adviceText(ctx, e, node{w.GetId(), wholeRun}, w.GetUnique(), advice.FactsOfGroup(state, w.GetJobs(), w.GetPaused()))
 }
 
-// lookUpAdvice reads a run or a job for its advice. That is only an aid, so it is empty after an error.
+// lookUpAdvice reads a run, batch or job for its advice. That is only an aid, so it is empty after an error.
 func (p *program) lookUpAdvice(ctx context.Context, e *dial.Engine, n node) string {
 	var run *heddlev1.Workflow
 	if n.number <= 0 {
@@ -216,9 +195,12 @@ func (p *program) lookUpAdvice(ctx context.Context, e *dial.Engine, n node) stri
 			return p.adviceForGraph(ctx, e, run)
 		}
 	}
-	res, err := e.Jobs.Get(ctx, connect.NewRequest(&heddlev1.JobServiceGetRequest{Id: node{n.workflow, max(n.number, 1)}.String()}))
+	job, batch, err := getJobOrBatch(ctx, e, node{n.workflow, max(n.number, 1)})
 	if err != nil {
 		return ""
 	}
-	return p.adviceForJob(ctx, e, res.Msg.GetJob(), run)
+	if b := batch.GetBatch().GetBatch(); b != nil {
+		return p.adviceText(ctx, e, n, "", advice.FactsOfGroup(b.GetState(), b.GetMembers(), false))
+	}
+	return p.adviceForJob(ctx, e, job.GetJob(), run)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -224,22 +225,30 @@ func (r *retryChange) reviewOtherArgs(ctx context.Context, s snapshot) error {
 	case job.GetKind() == "smtp":
 		return r.reviewRecipients(ctx, s, job)
 	case !placeholder.Ready(job.GetKind()) && job.GetKind() != placeholder.RunKind: // the built-in worker rejects unknown fields
-		r.warnOfNewFields(job.GetArgs())
+		return r.reviewNewFields(job.GetArgs())
 	}
 	return nil
 }
 
-// warnOfNewFields names the fields of --set that a job's arguments lack. They may be optional, or misspelt.
-func (r *retryChange) warnOfNewFields(args []byte) {
+// reviewNewFields names the fields of --set that a job's arguments lack. They may be optional, or misspelt, so a
+// terminal asks.
+func (r *retryChange) reviewNewFields(args []byte) error {
 	var fields map[string]json.RawMessage
 	_ = json.Unmarshal(args, &fields) // withFields reports arguments that are not an object
+	hasNewField := false
 	for _, pair := range r.set {
 		key, _, _ := strings.Cut(pair, "=")
 		key = strings.TrimSuffix(key, ":")
 		if len(fields) > 0 && fields[key] == nil {
 			r.p.say(fmt.Sprintf("warning: --set adds the new field %q, which the handler may ignore; the existing fields are %q", key, slices.Sorted(maps.Keys(fields))))
+			hasNewField = true
 		}
 	}
+	if !hasNewField || !r.p.canAsk || r.dryRun {
+		return nil
+	}
+	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
+	return r.p.confirm(r.yes, "Add the new field?")
 }
 
 // requestWithOtherArgs returns the command that retries one job with those arguments.

@@ -49,6 +49,8 @@ type change struct {
 	name, noun string
 	// review may change the plan before anybody is asked.
 	review func(ctx context.Context, pl *changePlan) error
+	// hints, if set, returns the lines that follow the engine's notes. isPreview is true if the user can still change the command.
+	hints func(count *heddlev1.OperationServiceCountResponse, isPreview bool) []string
 	// afterwards is called when everything has been changed.
 	afterwards func(ctx context.Context, pl *changePlan) error
 
@@ -56,6 +58,8 @@ type change struct {
 	states            []heddlev1.State
 	note              string
 	downstream, force bool
+	recommended       bool
+	skipInDoubt       bool
 	tryFirst          int32
 	fromCall          string
 	signal, valueJSON string
@@ -63,7 +67,7 @@ type change struct {
 	repeatsOnPurpose bool
 	// idsCameFromSearch is set if the user has not typed the ids, and so has to confirm them.
 	idsCameFromSearch bool
-	// otherNodes has, by run, the nodes that a rerun changes together with the first one that was named.
+	// otherNodes has, by run, the nodes that a retry or rerun changes together with the first one that was named.
 	otherNodes map[string][]int32
 	// awaitedRuns are the runs for whose end awaitTurn has waited.
 	awaitedRuns []string
@@ -72,6 +76,7 @@ type change struct {
 // changePlan is what a change is about to do.
 type changePlan struct {
 	named             []snapshot                    // what the ids name; nil for search words
+	unmerged          []snapshot                    // named before mergeRequests; nil if that was not called
 	selections        []*heddlev1.Selection         // the jobs to change
 	nodeOfSelection   map[*heddlev1.Selection]int32 // the node whose id has led to each selection
 	usesOperations    bool                          // if false, each of named gets a call of its own
@@ -141,7 +146,8 @@ func (c *change) run(ctx context.Context, args []string) error {
 			c.p.say("cleanup or compensation work that is not cancelled: " + howMany(count.GetSpared(), "job") + "; to cancel that too, add --force, which skips the undo functions of flows")
 		}
 		if c.action != heddlev1.Action_ACTION_DELETE || pl.usesOperations { // for ids, its warnings say the same
-			c.p.say(count.GetNotes()...)
+			const isPreview = true
+			c.sayNotes(count, isPreview)
 		}
 		switch {
 		case c.dryRun:
@@ -333,11 +339,24 @@ func (c *change) amountText(count *heddlev1.OperationServiceCountResponse) strin
 	return text
 }
 
+// changeOutcome is the result of changing one ID: either a response and a sentence about it, or an error.
+type changeOutcome struct {
+	target   snapshot
+	response proto.Message
+	text     string
+	err      error
+}
+
 // changeEachNamed changes what the ids name, one after the other. One that is refused does not stop the others.
 func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
-	named := pl.named
+	named, all := pl.named, pl.named
+	if pl.unmerged != nil {
+		all = pl.unmerged
+	}
+	printsArray := len(all) > 1 && c.p.format == output.JSON && !c.p.quiet
+	idOf := func(s snapshot) string { return path.Join(s.node.String(), s.callPath) }
 	var faults []error
-	answers := make([]proto.Message, len(named))
+	responses := map[string]proto.Message{}
 	hasChanged := false
 	order := c.orderOfChanges(len(named), func(i int) string { return named[i].node.workflow })
 	if c.isRetry() && len(named) > 1 {
@@ -351,23 +370,26 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 			answer, text, err = c.changeNamed(ctx, pl, s)
 		}
 		hasChanged = hasChanged || err == nil
-		if dial.MayHaveArrived(err) || err != nil && len(named) > 1 && (dial.NoAnswer(err) || ctx.Err() != nil) {
+		if dial.MayHaveArrived(err) || err != nil && len(all) > 1 && (dial.NoAnswer(err) || ctx.Err() != nil) {
 			c.sayWhatRemains(faults, err, mapped(order[position:], func(i int) snapshot { return named[i] }))
 			interruption = err
 			break
 		}
-		switch {
-		case err != nil && len(named) == 1:
-			return err
-		case err != nil:
-			faults = append(faults, fmt.Errorf("%s: %s", cmp.Or(s.typedKey, s.node.String()), c.p.engine.Explain(err).Error())) // of several wrapped errors, only one would be shown
-		case len(named) > 1 && c.p.format == output.JSON && !c.p.quiet:
-			answers[i] = answer
-		default:
-			faults = append(faults, c.p.printResult(answer, s.node.String(), "%s: %s", path.Join(c.p.nameOfSnapshot(s), s.callPath), text))
+		for _, o := range c.splitOutcome(pl, changeOutcome{s, answer, text, err}) {
+			switch s := o.target; {
+			case o.err != nil && len(all) == 1:
+				return o.err
+			case o.err != nil:
+				faults = append(faults, fmt.Errorf("%s: %s", cmp.Or(s.typedKey, s.node.String()), c.p.engine.Explain(o.err).Error())) // of several wrapped errors, only one would be shown
+			case printsArray:
+				responses[idOf(s)] = o.response
+			default:
+				faults = append(faults, c.p.printResult(o.response, s.node.String(), "%s: %s", path.Join(c.p.nameOfSnapshot(s), s.callPath), o.text))
+			}
 		}
 	}
-	if len(named) > 1 && c.p.format == output.JSON && !c.p.quiet {
+	if printsArray {
+		answers := mapped(all, func(s snapshot) proto.Message { return responses[idOf(s)] })
 		answers = slices.DeleteFunc(answers, func(answer proto.Message) bool { return answer == nil })
 		faults = append(faults, c.p.out.Messages(answers))
 	}
@@ -381,7 +403,7 @@ func (c *change) sayWhatRemains(earlierErrors []error, interruption error, remai
 		c.p.say(strings.Split(err.Error(), "\n")...)
 	}
 	idsOf := func(s snapshot) string {
-		others := mapped(c.otherNodes[s.node.workflow], func(number int32) string { return node{s.node.workflow, number}.String() })
+		others := mapped(c.nodesSentWith(s), func(number int32) string { return node{s.node.workflow, number}.String() })
 		return strings.Join(slices.Insert(others, 0, path.Join(s.node.String(), s.callPath)), " ")
 	}
 	if dial.MayHaveArrived(interruption) {
@@ -409,17 +431,28 @@ func (c *change) orderOfChanges(n int, runOf func(i int) string) []int {
 
 // changeNamed changes what one id names, and returns the answer and a sentence about it.
 func (c *change) changeNamed(ctx context.Context, pl *changePlan, s snapshot) (proto.Message, string, error) {
+	plan := pl.enginePlanOf(s)
 	// The engine would carry out a retry that is of no use, since programs may rely on that.
-	if why := pl.enginePlanOf(s).GetRefused(); why != "" && c.isRetry() {
+	switch why := plan.GetRefused(); {
+	case why == "" || !c.isRetry():
+	case plan.GetOmitted() == 0:
 		return nil, "", errors.New(why)
+	case c.recommended:
+		return nil, "", fmt.Errorf("%s; %s", why, c.p.explicitRetryText(c.p.shortID(s.node.String())))
+	default: // --skip-delivered succeeds even if it omits every job
+		c.p.say(why)
+		return &heddlev1.RetryResponse{Notes: []string{why}}, "nothing was changed", nil
 	}
 	command, err := c.buildRequest(ctx, s)
 	if err != nil {
 		return nil, "", err
 	}
+	if retry := command.GetRetry(); retry != nil {
+		dropRefusedNodes(retry, plan)
+	}
 	answer, text, err := c.sendRequest(ctx, s, command)
-	if noted, ok := answer.(interface{ GetNotes() []string }); ok && pl.enginePlanOf(s).GetMore() { // a plan that is too large lacks notes
-		c.p.say(slices.DeleteFunc(slices.Clone(noted.GetNotes()), func(note string) bool { return slices.Contains(pl.enginePlanOf(s).GetNotes(), note) })...)
+	if noted, ok := answer.(interface{ GetNotes() []string }); ok && plan.GetMore() { // a plan that is too large lacks notes
+		c.p.say(slices.DeleteFunc(slices.Clone(noted.GetNotes()), func(note string) bool { return slices.Contains(plan.GetNotes(), note) })...)
 	}
 	return answer, text, err
 }

@@ -16,10 +16,10 @@ import (
 // runOperations starts an operation for each selection in turn, waits for it, and prints the result.
 func (c *change) runOperations(ctx context.Context, selections []*heddlev1.Selection) error {
 	var all []*heddlev1.Operation
-	for _, i := range c.orderOfChanges(len(selections), func(i int) string { return selections[i].GetFilter().GetWorkflowId() }) {
+	for _, i := range c.orderOfChanges(len(selections), func(i int) string { return runOfSelection(selections[i]) }) {
 		req := &heddlev1.OperationServiceStartRequest{
 			Id: newID(), Action: c.action, Selection: selections[i], Note: c.note, Downstream: c.downstream, Force: c.force, TryFirst: c.tryFirst,
-			FromCall: c.fromCall, Signal: c.signal, ValueJson: c.valueJSON,
+			FromCall: c.fromCall, Signal: c.signal, ValueJson: c.valueJSON, Recommended: c.recommended, SkipInDoubt: c.skipInDoubt,
 		}
 		op, err := c.startOperation(ctx, req)
 		if selections[i].GetTaggedWorkflows() && connect.CodeOf(err) == connect.CodeFailedPrecondition { // an engine may be too old for them
@@ -90,9 +90,11 @@ func (c *change) awaitOperation(ctx context.Context, op *heddlev1.Operation) (*h
 func (c *change) reportOperations(all []*heddlev1.Operation) error {
 	var changed, passedOver int64
 	var faults []error
+	var skipped []string
 	for _, op := range all {
 		changed = changed + op.GetChanged()
 		passedOver = passedOver + op.GetPassedOver()
+		skipped = append(skipped, op.GetSkipped()...)
 		if op.GetFailed() > 0 {
 			faults = append(faults, fmt.Errorf("%s could not be %s; the first error: %s", howMany(op.GetFailed(), "job"), c.pastTense, op.GetError()))
 		}
@@ -116,6 +118,17 @@ func (c *change) reportOperations(all []*heddlev1.Operation) error {
 	} else if changed == 0 && len(faults) == 0 {
 		text = fmt.Sprintf("no matching %s can be %s; nothing was changed", cmp.Or(c.noun, "job"), c.pastTense)
 		defer c.p.sayIfTakenForKind(c.words)
+	}
+	if len(skipped) > 0 {
+		command := c.p.restartCommand(all[0], skipped)
+		if c.downstream {
+			command += " --downstream"
+		}
+		if c.yes {
+			command += " --yes"
+		}
+		defer c.p.say(fmt.Sprintf("skipped %s; repeating this command would restart the other flows again", skippedFlowsText(skipped)),
+			"  to restart only the skipped flows: "+command)
 	}
 	if c.p.quiet {
 		return errors.Join(append(faults, printIDs(c.p, all, (*heddlev1.Operation).GetId))...)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -73,10 +74,38 @@ func (c *change) count(ctx context.Context, pl *changePlan) (*heddlev1.Operation
 		sum.More = false
 	}
 	sum.Repeats = planned.GetRepeats()
-	sum.PassedOver = planned.GetPassedOver()
+	sum.PassedOver = 0
 	sum.Notes = planned.GetNotes()
 	sum.StartedRuns = planned.GetStartedRuns()
+	sum.InDoubt, sum.Omitted, sum.RetryWarning = planned.GetInDoubt(), planned.GetOmitted(), planned.GetRetryWarning()
+	c.addRefusals(sum, pl)
 	return sum, nil
+}
+
+// addRefusals counts the IDs that the engine's plans refuse, and adds a note for each.
+func (c *change) addRefusals(sum *heddlev1.OperationServiceCountResponse, pl *changePlan) {
+	add := func(id, why string) {
+		if why != "" {
+			sum.PassedOver++
+			sum.Notes = append(sum.Notes, fmt.Sprintf("%s would not be changed: %s.", id, why))
+		}
+	}
+	for i, p := range pl.enginePlans {
+		if len(p.GetResults()) == 0 {
+			add(c.p.nameOfSnapshot(pl.named[i]), p.GetRefused())
+		}
+		for _, result := range p.GetResults() {
+			add(c.p.shortID(node{pl.named[i].node.workflow, result.GetNode()}.String()), result.GetRefused())
+		}
+	}
+}
+
+// sayNotes prints the engine's notes and the command's hints.
+func (c *change) sayNotes(count *heddlev1.OperationServiceCountResponse, isPreview bool) {
+	c.p.say(count.GetNotes()...)
+	if c.hints != nil {
+		c.p.say(c.hints(count, isPreview)...)
+	}
 }
 
 // sumOfPlans adds up the plans of the ids.
@@ -85,13 +114,12 @@ func (c *change) sumOfPlans(pl *changePlan, plans []*heddlev1.Plan) *heddlev1.Op
 	for i, p := range plans {
 		sum.Jobs += p.GetJobs()
 		sum.Repeats += p.GetRepeats()
+		sum.InDoubt += p.GetInDoubt()
+		sum.Omitted += p.GetOmitted()
+		sum.RetryWarning = cmp.Or(sum.GetRetryWarning(), p.GetRetryWarning())
 		sum.More = sum.GetMore() || p.GetMore()
 		addStartedRuns(sum, p.GetStartedRuns())
 		id := c.p.nameOfSnapshot(pl.named[i])
-		if p.GetRefused() != "" {
-			sum.PassedOver++
-			sum.Notes = append(sum.Notes, fmt.Sprintf("%s would not be changed: %s.", id, p.GetRefused()))
-		}
 		for _, note := range p.GetNotes() {
 			if len(plans) > 1 {
 				note = id + ": " + note
@@ -107,6 +135,7 @@ func (c *change) countSelections(ctx context.Context, pl *changePlan) (*heddlev1
 	for _, sel := range pl.selections {
 		req := &heddlev1.OperationServiceCountRequest{
 			Action: c.action, Selection: sel, Force: c.force, Downstream: c.downstream, FromCall: c.fromCall, Signal: c.signal,
+			Recommended: c.recommended, SkipInDoubt: c.skipInDoubt,
 		}
 		if !pl.usesOperations && c.action == heddlev1.Action_ACTION_CANCEL {
 			req.CancelledNode = pl.nodeOfSelection[sel]
@@ -133,6 +162,9 @@ func (c *change) countSelections(ctx context.Context, pl *changePlan) (*heddlev1
 		sum.Spared += n.GetSpared()
 		sum.OpenMarks += n.GetOpenMarks()
 		sum.Repeats += n.GetRepeats()
+		sum.InDoubt += n.GetInDoubt()
+		sum.Omitted += n.GetOmitted()
+		sum.RetryWarning = cmp.Or(sum.GetRetryWarning(), n.GetRetryWarning())
 		sum.PassedOver += n.GetPassedOver()
 		sum.Notes = append(sum.Notes, n.GetNotes()...)
 	}
@@ -150,8 +182,11 @@ func (c *change) warnOfSideEffects(ctx context.Context, pl *changePlan) error {
 		return nil
 	case pl.usesOperations:
 		count, err := c.count(ctx, pl)
-		c.p.say(count.GetNotes()...)
-		return err
+		if err != nil {
+			return err
+		}
+		const needsQuestion = false
+		return c.sayNotesAndAsk(count, needsQuestion)
 	case !c.force && !c.isRetry() && !c.affectsFollowers(pl):
 		return nil
 	}
@@ -168,10 +203,16 @@ func (c *change) warnOfSideEffects(ctx context.Context, pl *changePlan) error {
 		}
 	}
 	count := c.sumOfPlans(allowed, allowed.enginePlans)
-	c.p.say(count.GetNotes()...)
 	mayRepeat := count.GetRepeats() > 0 || count.GetMore() && c.repeatsOnPurpose
 	takesBackCancel := slices.ContainsFunc(allowed.enginePlans, func(p *heddlev1.Plan) bool { return p.GetCancelsTakenBack() > 0 })
-	if !mayRepeat && !takesBackCancel || !c.p.canAsk || c.yes {
+	return c.sayNotesAndAsk(count, mayRepeat || takesBackCancel)
+}
+
+// sayNotesAndAsk prints the notes. On a terminal, it then asks if the caller or a warning of the engine requires that.
+func (c *change) sayNotesAndAsk(count *heddlev1.OperationServiceCountResponse, needsQuestion bool) error {
+	asks := (needsQuestion || count.GetInDoubt() > 0 || count.GetRetryWarning() != "") && c.p.canAsk && !c.yes
+	c.sayNotes(count, asks)
+	if !asks {
 		return nil
 	}
 	return c.confirmCount(count)

@@ -37,7 +37,7 @@ func (p *program) dismissCommand() *cobra.Command {
 			return usageErrorf("stuck flows can only be dismissed by ID; dismissing a flow skips any undo functions that were removed from its code; to dismiss all of them: %s | %s",
 				p.commandLine("list", "problem:stuck", "-q"), p.commandLine("dismiss", "-"))
 		}
-		d.warnOfSpentAlarms(ctx, pl, func(node, []*heddlev1.Card) { p.say(p.laterFailuresAdvice()) })
+		d.warnOfSpentAlarms(ctx, pl)
 		return nil
 	}
 	cmd := d.completeCommand(&cobra.Command{

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -14,22 +12,18 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/cmd/internal/workfile/account"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/protocol/errcode"
-	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
-// maxIDsPerOperation is how many ids an operation takes.
-const maxIDsPerOperation = 10_000
-
 var failedOrCancelled = []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED}
+
+// restartableStates are the states of the flows that --from applies to.
+var restartableStates = slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED})
 
 // retryChange is one run of heddle retry.
 type retryChange struct {
 	change
-	except                     []int32
+	except                     []int32 // only for older engines
 	fresh, skipDelivered, wait bool
 	followOptions              followOptions
 	followsRun                 bool // --wait follows the whole run, and not only the named node
@@ -43,6 +37,7 @@ func (p *program) retryCommand() *cobra.Command {
 	r.prepare = r.checkFlags
 	r.checkCallPath = r.requireDownstream
 	r.review = r.reviewPlan
+	r.hints = r.hintsFor
 	r.afterwards = r.followIfWaiting
 	r.buildRequest, r.sendRequest = r.retryRequest, r.send
 	cmd := r.completeCommand(&cobra.Command{
@@ -51,14 +46,21 @@ func (p *program) retryCommand() *cobra.Command {
 them go back to waiting. Retried jobs keep their idempotency keys. To repeat work that succeeded,
 use "heddle rerun".
 
+After an outage, use --recommended. It retries the failures that keep a run from succeeding, and
+failed compensation and cleanup. It omits tolerated and resolved failures, cancelled work, and
+emails that may have been delivered, and tells you what it omitted.
+
+The jobs that you select in one run are retried together, so no batch finishes between two of them.
+
 Retried jobs wait for unfinished upstream work. A job whose start condition no longer holds, such as
 the rollback of a deploy that has now succeeded, is skipped. To run it anyway, pass its own path or
 ID, or select it with --state skipped. You can also pass the path of a cancelled run's failed
 cleanup job; the run stays cancelled.
 
 If some of the jobs are emails that may already have been delivered, the command shows how many and
-asks for confirmation. In a terminal, it also asks before it reverts a cancellation. It tells you if
-retrying a failed flow would not repeat any of the flow's calls.
+asks for confirmation. In a terminal, it also asks before it reverts a cancellation, and if work
+such as an alert or a refund has started after the failure. It tells you if retrying a failed flow
+would not repeat any of the flow's calls.
 
 To retry only the failures in a batch that a flow started, pass the path of the batch or of one
 member. This works even after the flow has continued or finished.
@@ -68,10 +70,11 @@ time.
 
 --from resets flows to an earlier call. The stored results of that call and all later calls are
 discarded, and the flow runs again from there. No undo functions run first. You can reset finished
-flows, even successful ones, and open flows, whose unfinished calls are cancelled. With search
-terms, each flow is reset to its last call with that name. In a terminal, the command asks before it
-repeats work that succeeded.`,
-		Example: `heddle retry 01a28975-77c2
+flows, even successful ones, and open flows, whose unfinished calls are cancelled. With IDs alone,
+each flow is reset to its first call with exactly that name. With search terms or --state, it is
+reset to its last call with that name; busy flows are skipped, and you get a command that restarts
+only those. In a terminal, the command asks before it repeats work that succeeded.`,
+		Example: `heddle retry 01a28975-77c2 --recommended
 heddle retry 01a28975-77c2 --skip-delivered --dry-run
 heddle retry kind:smtp error:timeout ended:2h
 heddle retry kind:flow:sell at:label --from label --dry-run`,
@@ -84,6 +87,7 @@ heddle retry kind:flow:sell at:label --from label --dry-run`,
 		return nil
 	}
 	flags := cmd.Flags()
+	flags.BoolVar(&r.recommended, "recommended", false, "retry only the failures that keep a run from succeeding, and failed compensation and cleanup")
 	flags.BoolVar(&r.skipDelivered, "skip-delivered", false, "do not retry emails that may already have been delivered")
 	flags.BoolVar(&r.downstream, "downstream", false, "also repeat downstream jobs that have already run")
 	flags.StringVar(&r.fromCall, "from", "", "run flows again from this `call`: the name of a step or child job")
@@ -98,6 +102,9 @@ heddle retry kind:flow:sell at:label --from label --dry-run`,
 
 func (r *retryChange) checkFlags() error {
 	r.repeatsOnPurpose = r.downstream || r.fresh || r.fromCall != ""
+	if r.recommended && (r.repeatsOnPurpose || r.args != "" || len(r.set) > 0) {
+		return usageErrorf("--recommended cannot be combined with --downstream, --fresh, --from, --args or --set")
+	}
 	if r.fromCall == "" {
 		return nil
 	}
@@ -106,7 +113,7 @@ func (r *retryChange) checkFlags() error {
 	}
 	r.action = heddlev1.Action_ACTION_RETRY_FROM
 	r.defaultStates = nil
-	r.allowedStates = slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED})
+	r.allowedStates = restartableStates
 	return nil
 }
 
@@ -122,6 +129,7 @@ func (r *retryChange) retryRequest(_ context.Context, s snapshot) (*heddlev1.Pla
 	return &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{
 		WorkflowId: s.node.workflow, Node: s.node.numberOrRoot(), Path: s.callPath, FromCall: r.fromCall,
 		Downstream: r.downstream, Fresh: r.fresh, Note: r.note, Except: r.except,
+		OtherNodes: r.nodesSentWith(s), Recommended: r.recommended, SkipInDoubt: r.skipInDoubt,
 	}}}, nil
 }
 
@@ -130,27 +138,27 @@ func (r *retryChange) send(ctx context.Context, s snapshot, command *heddlev1.Pl
 		return describeResponse(r.e.Jobs.RetryWith(ctx, connect.NewRequest(with)))("retried with new arguments")
 	}
 	res, err := r.e.Workflows.Retry(ctx, connect.NewRequest(command.GetRetry()))
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, "", err
-	case r.fromCall != "":
-		return res.Msg, "it runs again from " + r.fromCall, nil
-	case s.callPath != "":
-		return res.Msg, "the flow runs again from there", nil
-	case res.Msg.GetJobs() == 0:
-		return res.Msg, "retried; no job runs again", nil
 	}
-	return res.Msg, "retried " + howMany(int64(res.Msg.GetJobs()), "job"), nil
+	return res.Msg, r.retriedText(s, res.Msg.GetJobs()), nil
 }
 
-func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
-	if r.tryFirst != 0 {
-		pl.usesOperations, pl.needsConfirmation = true, true
+// retriedText describes the retry of one ID.
+func (c *change) retriedText(s snapshot, jobs int32) string {
+	switch {
+	case c.fromCall != "":
+		return "it runs again from " + c.fromCall
+	case s.callPath != "":
+		return "the flow runs again from there"
+	case jobs == 0:
+		return "retried; no job runs again"
 	}
-	changesArgs := r.args != "" || len(r.set) > 0
-	if changesArgs {
-		r.buildRequest = r.requestWithOtherArgs
-	}
+	return "retried " + howMany(int64(jobs), "job")
+}
+
+// checkTargets rejects the flags that do not fit the selected work.
+func (r *retryChange) checkTargets(pl *changePlan, changesArgs bool) error {
 	switch {
 	case r.args != "" && len(r.set) > 0:
 		return usageErrorf("use --args or --set, not both")
@@ -165,116 +173,115 @@ func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	case r.fresh && (pl.usesOperations || r.skipDelivered):
 		return usageErrorf("--fresh needs IDs, and cannot be combined with search terms, --state, --try-first or --skip-delivered")
 	}
-	if r.fromCall != "" {
-		if pl.usesOperations {
-			r.noun = "flow"
-		}
-		return nil // the plan names the calls that would be repeated
+	return nil
+}
+
+func (r *retryChange) reviewPlan(ctx context.Context, pl *changePlan) error {
+	if r.tryFirst != 0 {
+		pl.usesOperations, pl.needsConfirmation = true, true
+	}
+	changesArgs := r.args != "" || len(r.set) > 0
+	if err := r.checkTargets(pl, changesArgs); err != nil {
+		return err
+	}
+	isOlder, err := hasOlderEngine(ctx, r.e)
+	if err != nil {
+		return err
+	}
+	if isOlder && r.recommended {
+		return errors.New("an engine is too old for --recommended; upgrade all engines, or preview a plain retry with --dry-run")
+	}
+	if r.fromCall != "" && pl.usesOperations {
+		r.noun = "flow"
 	}
 	if changesArgs {
+		r.buildRequest = r.requestWithOtherArgs
 		if err := r.reviewOtherArgs(ctx, pl.named[0]); err != nil {
 			return err
 		}
 	}
+	if err := r.reviewRows(ctx, pl); err != nil {
+		return err
+	}
+	if isOlder {
+		return r.reviewOnOlderEngine(ctx, pl)
+	}
+	r.skipInDoubt = r.skipDelivered && !r.recommended // the recommended repair omits those emails anyway
+	if pl.usesOperations {
+		return r.reviewOperations(ctx, pl)
+	}
+	return r.reviewRequests(ctx, pl)
+}
+
+// reviewRows warns about the rows that came from workflow files.
+func (r *retryChange) reviewRows(ctx context.Context, pl *changePlan) error {
+	if r.fromCall != "" {
+		return nil // the plan names the calls that would be repeated
+	}
 	if err := r.reviewFiles(ctx, pl); err != nil {
 		return err
+	}
+	if r.recommended {
+		return nil // it reverts no cancellation
 	}
 	if err := r.reviewCancelledRows(ctx, pl); err != nil {
 		return err
 	}
-	if err := r.warnOfSkippedWork(ctx, pl); err != nil {
+	return r.warnOfSkippedWork(ctx, pl)
+}
+
+// reviewRequests prepares one request for each run, and reads the engine's plans for them.
+func (r *retryChange) reviewRequests(ctx context.Context, pl *changePlan) error {
+	r.mergeRequests(pl)
+	plans, err := r.readEnginePlans(ctx, pl)
+	if err != nil {
 		return err
 	}
-	if err := r.reviewAlarms(ctx, pl); err != nil {
-		return err
-	}
-	inDoubt, err := r.findMailsInDoubt(ctx, pl)
-	if err != nil || len(inDoubt) == 0 {
-		return err
-	}
-	mails := when.Number(int64(len(inDoubt))) + " of these emails " + errcode.MayHaveBeenDelivered + " already"
-	if !r.skipDelivered {
-		pl.needsConfirmation, pl.warnings = true, []string{mails + ", and would then arrive twice", "  to skip them, add --skip-delivered"}
-		ids := slices.Sorted(maps.Keys(inDoubt))
-		named := mapped(ids[:min(len(ids), maxNamedInDoubt)], r.p.shortID)
-		pl.warnings = append(pl.warnings, "  they include: "+strings.Join(named, ", "))
-		return nil
-	}
-	if !pl.usesOperations && slices.ContainsFunc(pl.named, func(s snapshot) bool { return s.hasMembers() && s.state == heddlev1.State_STATE_CANCELLED }) {
-		// The jobs of a cancelled batch or workflow cannot be retried one by one.
-		pl.warnings = []string{mails + "; they are not retried, and count as cancelled"}
-		return r.exceptJobs(ctx, pl, inDoubt)
-	}
-	var others []string
-	for _, sel := range pl.selections {
-		if err := r.eachJob(ctx, sel.GetFilter(), mailsInDoubt, func(j *heddlev1.Job) error {
-			if !inDoubt[j.GetId()] {
-				others = append(others, j.GetId())
-			}
-			return nil
-		}); err != nil {
-			return err
-		}
-	}
-	pl.usesOperations = true
-	pl.selections = nil
-	pl.warnings = []string{mails + "; they are not retried"}
-	for ids := range slices.Chunk(others, maxIDsPerOperation) {
-		pl.selections = append(pl.selections, &heddlev1.Selection{Ids: ids})
+	switch sum := r.sumOfPlans(pl, plans); {
+	case r.skipInDoubt && sum.GetOmitted() > 0 && !slices.ContainsFunc(pl.unmerged, isCancelledGroup):
+		// Scripts expect the output of a bulk operation whenever --skip-delivered omits an email.
+		pl.named, pl.enginePlans, pl.usesOperations = pl.unmerged, nil, true
+		return r.reviewOperations(ctx, pl)
+	case sum.GetInDoubt() > 0:
+		return r.stopScriptAtMailsInDoubt(ctx, pl)
 	}
 	return nil
 }
 
-// exceptJobs notes which jobs the retry of a batch or workflow must not run again.
-func (r *retryChange) exceptJobs(ctx context.Context, pl *changePlan, jobs map[string]bool) error {
-	if len(pl.named) > 1 {
-		return usageErrorf("with --skip-delivered, retry a cancelled workflow or batch in a separate command")
-	}
-	for id := range jobs {
-		n, err := findNode(ctx, r.e, id)
-		if err != nil {
-			return err
-		}
-		r.except = append(r.except, n.number)
-	}
-	return nil
+// isCancelledGroup reports whether s is a cancelled batch or workflow. A bulk operation cannot retry its jobs.
+func isCancelledGroup(s snapshot) bool {
+	return s.hasMembers() && s.state == heddlev1.State_STATE_CANCELLED
 }
 
-// findMailsInDoubt returns the ids of the mails that may have been delivered: the smtp jobs that the account
-// has in doubt, and jobs of any kind whose error says so.
-func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map[string]bool, error) {
-	found := map[string]bool{}
-	noteIfInDoubt := func(j *heddlev1.Job) (err error) {
-		doubt := found[j.GetId()] || errtext.MayHaveBeenDelivered(j)
-		if !doubt && j.GetKind() == "smtp" {
-			doubt, err = account.InDoubt(ctx, r.e.Jobs, j)
-		}
-		if doubt {
-			found[j.GetId()] = true
-		}
+// reviewOperations prepares one operation for each run, or none if the engine would omit every job.
+func (r *retryChange) reviewOperations(ctx context.Context, pl *changePlan) error {
+	if err := r.mergeSelections(ctx, pl); err != nil {
 		return err
 	}
-	for _, sel := range pl.selections {
-		withDoubtInError := proto.CloneOf(sel.GetFilter())
-		mails := proto.CloneOf(sel.GetFilter())
-		withDoubtInError.Error = new(withDoubtInError.GetError() + " " + errcode.MayHaveBeenDelivered) // the engine finds these words in any order
-		mails.Kind = cmp.Or(mails.Kind, new("smtp"))
-		err := r.eachJob(ctx, withDoubtInError, mailsInDoubt, noteIfInDoubt)
-		if err == nil && mails.GetKind() == "smtp" {
-			err = r.eachJob(ctx, mails, mailsInDoubt, noteIfInDoubt)
-		}
-		if err != nil {
-			return nil, err
-		}
+	count, err := r.count(ctx, pl)
+	if count.GetOmitted() > 0 && count.GetJobs() == 0 && !count.GetMore() {
+		pl.selections = nil
 	}
-	return found, nil
+	return err
 }
 
-// maxNamedInDoubt is how many emails in doubt a warning names.
-const maxNamedInDoubt = 5
-
-// mailsInDoubt names what findMailsInDoubt looks for.
-const mailsInDoubt = "emails that " + errcode.MayHaveBeenDelivered
+// hintsFor names the flags and commands that go with the engine's notes.
+func (r *retryChange) hintsFor(count *heddlev1.OperationServiceCountResponse, isPreview bool) (hints []string) {
+	if r.recommended && count.GetOmitted() > 0 {
+		hints = append(hints, "  to retry omitted jobs anyway, select them without --recommended")
+	}
+	keepsArgsAndSteps := !r.fresh && r.fromCall == "" && r.args == "" && len(r.set) == 0
+	if count.GetInDoubt() > 0 && isPreview && keepsArgsAndSteps {
+		hints = append(hints, "  to skip the "+mailsInDoubt+", add --skip-delivered")
+	}
+	if count.GetRetryWarning() == "" || r.downstream {
+		return hints
+	}
+	if isPreview && keepsArgsAndSteps && !r.recommended {
+		hints = append(hints, "  --downstream lets on-failure jobs run again at the next failure, but may repeat other work too")
+	}
+	return append(hints, r.p.laterFailuresAdvice())
+}
 
 func (r *retryChange) eachJob(ctx context.Context, f *heddlev1.JobFilter, wanted string, do func(*heddlev1.Job) error) error {
 	return r.p.eachJobOf(ctx, r.e, f, wanted, do)

@@ -178,12 +178,11 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		state += ", dismissed"
 	}
 	if j.GetOutOfDate() {
-		outOfDate := append([]int32{j.GetNode()}, runOrNil(ctx, e, j.GetWorkflowId()).GetOutOfDate()...)
-		slices.Sort(outOfDate)
-		state += ", out of date " + p.rerunOffer(j.GetWorkflowId(), slices.Compact(outOfDate))
+		state += ", " + p.outOfDateJobText(ctx, e, j)
 	}
-	advised, repair := p.adviceForJob(ctx, e, j, run), p.repairText(ctx, e, j, f)
-	if repair != "" && j.GetState() == heddlev1.State_STATE_FAILED && j.GetMark() == 0 { // a retry of the flow may not reach the batch
+	advised := p.adviceForJob(ctx, e, j, run)
+	repair, isAdvised := p.repairText(ctx, e, j, f)
+	if isAdvised && j.GetState() == heddlev1.State_STATE_FAILED && j.GetMark() == 0 { // a retry of the flow may not reach the batch
 		advised, repair = repair, ""
 	}
 	defer p.sayStateOfLiveRun(ctx, e, j.GetLiveRun())

@@ -36,7 +36,7 @@ jobs:
 	o.want(o.line("show offer/paid"), 0, "send signal: heddle signal offer/paid\n")
 	o.want(o.line("reject offer/paid declined"), 0)
 	o.until("show offer", "retry failed: heddle retry")
-	o.want(o.line("show "+id), 0, "heddle retry offer\n", "offer/paid: ")
+	o.want(o.line("show "+id), 0, "heddle retry offer --recommended\n", "offer/paid: ")
 
 	// The rows of a file that is read later cannot be counted.
 	o.write("later.yaml", `name: later
@@ -47,7 +47,7 @@ jobs:
 	o.want(o.line("trigger chain/rest --dry-run"), 0, `"remind" with one job for each row that later.yaml reads for it.`)
 }
 
-func TestNoRetryIsAdvisedAfterARefund(t *testing.T) {
+func TestARetryAfterARefundNeedsConfirmation(t *testing.T) {
 	t.Parallel()
 	s := newRepairScene(t)
 	s.limit.Store(1)
@@ -77,27 +77,34 @@ func TestNoRetryIsAdvisedAfterARefund(t *testing.T) {
 	}
 	const warning = `A retry does not revert work that started after the failure: "refund"`
 	refunded := order(heddle.Failed, partArgs{})
-	for line, want := range map[string]string{
-		"show " + refunded:                          warning,
-		"show " + refunded + "/parcels":             warning,
-		"show " + refunded + "/parcels/part2":       warning,
-		"explain " + refunded:                       warning,
-		"explain " + refunded + "/parcels/part2":    warning,
-		"show " + order(heddle.Failed, partArgs{9}): warning, // the refund has failed, and would be retried too
-		"show " + s.runToEnd(sell.Job(false)):       warning,
-		"show " + s.runToEnd(sell.Job(true)):        "heddle give-up",
-	} {
-		result := s.line(line)
-		s.want(result, exitDone, want)
-		if strings.Contains(result.out, "heddle retry") {
-			t.Errorf("%q advises a retry:\n%s", line, result.out)
-		}
+	for _, id := range []string{refunded, refunded + "/parcels", refunded + "/parcels/part2", order(heddle.Failed, partArgs{9})} {
+		s.want(s.line("show "+id), exitDone, " --recommended\n")
+		s.want(s.line("explain "+id), exitDone, " --recommended\n")
+		s.want(s.heddle("n\n", "retry", id, "--recommended"), exitRefused, warning, "[y/N]")
 	}
-	s.want(s.line("retry --dry-run "+refunded), exitDone, warning)
 	s.want(s.line("retry --dry-run workflow:"+refunded), exitDone, warning)
+	s.want(s.line("show "+s.runToEnd(sell.Job(false))), exitDone, warning)
+	undone := s.line("show " + s.runToEnd(sell.Job(true)))
+	s.want(undone, exitDone, "heddle give-up")
+	wantNone(t, undone, "heddle retry")
+
+	// A script gets the warning, but no hint that it is too late to follow.
+	proceeded := s.line("retry " + refunded)
+	s.want(proceeded, exitDone, warning, "retried 2 jobs")
+	wantNone(t, proceeded, "--downstream")
 
 	// Work that follows every outcome, or that has not started, is no reaction to the failure. A failed refund may be retried alone.
-	s.want(s.line("show "+order(heddle.Failed|heddle.Succeeded, partArgs{})), exitDone, "heddle retry")
-	s.want(s.line("show "+order(heddle.Cancelled, partArgs{})), exitDone, "heddle retry")
-	s.want(s.line("show "+order(heddle.Failed, partArgs{9})+"/refund"), exitDone, "heddle retry")
+	for _, id := range []string{
+		order(heddle.Failed|heddle.Succeeded, partArgs{}), order(heddle.Cancelled, partArgs{}), order(heddle.Failed, partArgs{9}) + "/refund",
+	} {
+		s.want(s.line("show "+id), exitDone, "heddle retry")
+		s.want(s.heddle("n\n", "retry", id), exitDone, "retried")
+	}
+}
+
+func wantNone(t *testing.T, got said, text string) {
+	t.Helper()
+	if strings.Contains(got.out+got.err, text) {
+		t.Errorf("the output should not contain %q:\n%s%s", text, got.err, got.out)
+	}
 }

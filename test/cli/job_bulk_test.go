@@ -78,7 +78,7 @@ func TestChanges(t *testing.T) {
 		if got := typed(t, at, "n\n", true, "retry "+id); got.code != exitRefused || !strings.Contains(got.err, "Retry 5 jobs? [y/N] ") {
 			t.Errorf("answered with no: %+v", got)
 		}
-		want("retry "+id+" --skip-delivered --yes --wait", exitFailed, "they are not retried", "retried 2 jobs", "3 failed, 2 succeeded")
+		want("retry "+id+" --skip-delivered --yes --wait", exitFailed, "omits 3 emails that may have been delivered", "retried 2 jobs", "3 failed, 2 succeeded")
 		if n := mails.count("unsure"); n != 3 {
 			t.Errorf("the 3 mails that may have been delivered were sent %d times", n)
 		}
@@ -97,7 +97,9 @@ func TestChanges(t *testing.T) {
 		id := c.Put(Lone("smtp", "", &heddlev1.JobOptions{Retry: &heddlev1.RetryPolicy{Backoff: heddlev1.Backoff_BACKOFF_FIXED, Initial: durationpb.New(time.Millisecond)}}))[0]
 		c.Want(id, "", heddlev1.State_STATE_FAILED)
 		want("retry "+id, exitUsage, "1 of these emails")
-		want("retry kind:smtp --skip-delivered -y", exitDone, "1 of these emails", "nothing was changed")
+		want("retry kind:smtp --skip-delivered -y", exitDone, "1 email that may have been delivered", "nothing was changed")
+		want("retry "+id+" --skip-delivered", exitDone, "1 email that may have been delivered", "nothing was changed")
+		want("retry "+id+" --skip-delivered -o json", exitDone, `"operations": []`)
 	})
 
 	t.Run("an id is changed at once", func(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 func TestARetryNamesTheAlarmsThatHaveRun(t *testing.T) {
 	t.Parallel()
 	o := chainOffice(t)
-	const warning = "have already run, and will not run again at the next failure: alarm"
+	const warning = `have already run, and will not run again at the next failure: "alarm"`
+	const hint = "--downstream lets on-failure jobs run again at the next failure, but may repeat other work"
 
 	t.Run("in a series, downstream lets the alarm wait again and repeats no letter", func(t *testing.T) {
 		o.t = t
@@ -26,15 +27,15 @@ func TestARetryNamesTheAlarmsThatHaveRun(t *testing.T) {
 		o.wantMails("ann", "team")
 		job := o.table("two", "heddle_job")[1]
 		run, _, _ := strings.Cut(job, "/")
-		o.want(o.heddle("", "retry", run, "--dry-run"), exitDone, warning, "repeats nothing else", " --downstream\n")
-		o.want(o.heddle("", "retry", job, "--dry-run"), exitDone, warning, job[strings.Index(job, "/"):]+" --downstream\n")
+		o.want(o.heddle("", "retry", run, "--dry-run"), exitDone, warning, hint)
+		o.want(o.heddle("", "retry", job, "--dry-run"), exitDone, warning, hint)
 		o.want(o.heddle("", "retry", "kind:smtp", "--dry-run"), exitDone, warning, "heddle status")
-		o.want(o.heddle("no\n", "retry", run), exitRefused, "Retry without --downstream?")
+		o.want(o.heddle("no\n", "retry", run), exitRefused, warning, hint, "[y/N]")
 		o.want(o.heddle("", "retry", run, "--downstream", "--wait"), exitFailed)
 		o.wantMails("team")
 	})
 
-	t.Run("downstream is not advised if it would repeat letters", func(t *testing.T) {
+	t.Run("downstream on one batch repeats no email of another", func(t *testing.T) {
 		o.t = t
 		o.write("some.csv", people("ann", "gone"))
 		file := o.write("some.yaml", `{name: some, once: some, jobs: {
@@ -43,8 +44,8 @@ func TestARetryNamesTheAlarmsThatHaveRun(t *testing.T) {
 			alarm: {after: {offer: failed, remind: failed}, need: 1, kind: smtp, args: {to: team@example.com, text: Hello}}}}`)
 		o.reads("", file, exitFailed)
 		o.wantMails("ann", "ann", "team")
-		o.want(o.heddle("", "retry", "some", "--dry-run"), exitDone, warning, "--downstream lets on-failure jobs run again at the next failure, but may repeat other work")
-		o.want(o.heddle("", "retry", "some/remind", "--dry-run"), exitDone, warning, "repeats nothing else")
+		o.want(o.heddle("", "retry", "some", "--dry-run"), exitDone, warning, hint)
+		o.want(o.heddle("", "retry", "some/remind", "--dry-run"), exitDone, warning, hint)
 		o.want(o.heddle("", "retry", "some/remind", "--downstream", "--wait"), exitFailed)
 		o.settle()
 		o.wantMails("team")
@@ -55,6 +56,7 @@ func TestEachCommandThatLetsARunGoOnNamesItsAlarm(t *testing.T) {
 	t.Parallel()
 	o := newOffice(t)
 	const spent = "have already run, and will not run again at the next failure: alarm"
+	const spentInPlan = `have already run, and will not run again at the next failure: "alarm"`
 	// start runs a file whose offer fails, and whose alarm goes to this address.
 	start := func(name, team string) string {
 		o.write(name+".csv", people("gone"))
@@ -71,9 +73,9 @@ func TestEachCommandThatLetsARunGoOnNamesItsAlarm(t *testing.T) {
 		// want is empty for a command that starts nothing which was skipped.
 		want []string
 	}{
-		{"retry RUN --dry-run", "team", []string{spent, "--downstream"}},
+		{"retry RUN --dry-run", "team", []string{spentInPlan, "--downstream"}},
 		{"retry RUN --dry-run", "gone", []string{"would retry 2 jobs"}},
-		{"retry RUN --state failed --dry-run", "team", []string{spent, "heddle status"}},
+		{"retry RUN --state failed --dry-run", "team", []string{spentInPlan, "heddle status"}},
 		{"dismiss RUN --yes", "team", []string{spent, "heddle status"}},
 		{"dismiss RUN/offer --dry-run", "team", []string{spent, "heddle status"}},
 		{"dismiss RUN --dry-run", "gone", []string{spent, "heddle status"}},

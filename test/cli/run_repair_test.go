@@ -29,10 +29,10 @@ func TestRepairsOfACampaign(t *testing.T) {
 	o.want(o.heddle("", "retry", "kind:smtp", "error:such", "--yes"), exitRefused, "retry the workflow or batch by its ID")
 
 	// The first stage fails again, with one job more than it tolerates, until the address is corrected.
-	o.want(o.heddle("", "retry", id, "--skip-delivered", "--yes"), exitDone, "they are not retried")
+	o.want(o.heddle("", "retry", id, "--skip-delivered", "--yes"), exitDone, "omits 1 email that may have been delivered")
 	o.want(o.heddle("", "watch", gone), exitFailed)
 	o.want(o.heddle("", "retry", gone, "--set", "Email=here@example.com"), exitDone)
-	o.want(o.heddle("", "run", file), exitDone, "3 succeeded + 0 failed + 1 cancelled", "1 may have been delivered")
+	o.want(o.heddle("", "run", file), exitDone, "3 succeeded + 1 failed", "1 may have been delivered")
 	o.wantMails("bob", "here")
 	table := o.table(id, "email", "heddle_status", "heddle_doubt", "heddle_error")
 	o.wantTable(table[:2], "ada@example.com|succeeded||", `gone@example.com|succeeded||retried with other values: {"email":"here@example.com"}`)

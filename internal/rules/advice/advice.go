@@ -19,7 +19,6 @@ const (
 	openMark      = "open mark"
 	paused        = "paused"
 	hasFailedJobs = "has failed jobs"
-	hasCancelled  = "has cancelled jobs"
 	isGroup       = "group"   // it is a batch or a graph
 	isSettled     = "settled" // its flow has handled its failure, or somebody has resolved it or left it out
 )
@@ -34,7 +33,7 @@ type Row struct {
 }
 
 // Table has the rows in their order. The first that applies, and whose command the engine would carry out, wins.
-// A retry is never advised if its plan has a retry warning.
+// The command "retry" always means the recommended repair, which the engine refuses for a healthy run.
 var Table = []Row{
 	{When: []string{stuck}, Command: "trigger", Label: "Run now"},
 	{When: []string{ended, openMark, "undo failed"}, Command: "retry", Label: "Retry compensation"},
@@ -48,13 +47,11 @@ var Table = []Row{
 	{When: []string{ended, "undo skipped"}},
 
 	{When: []string{"failed", "undone"}, Command: "give-up", Label: "Resolve"},
-	{When: []string{"failed", isGroup, hasCancelled}, Command: "retry", Label: "Retry failed and cancelled"},
 	{When: []string{"failed", isGroup}, Command: "retry", Label: "Retry failed"},
 	{When: []string{"failed"}, Command: "retry", Label: "Retry"},
 	{When: []string{ended}},
 
 	{When: []string{paused}, Command: "resume", Label: "Resume"},
-	{When: []string{hasFailedJobs, hasCancelled}, Command: "retry", Label: "Retry failed and cancelled"},
 	{When: []string{hasFailedJobs}, Command: "retry", Label: "Retry failed"},
 	{When: []string{builtin.SignalKind}, Command: "signal", Label: "Send signal"},
 	{When: []string{builtin.ApprovalKind}, Command: "approve", Label: "Decide"},
@@ -95,7 +92,7 @@ func FactsOfJob(j *heddlev1.Job, isPaused bool) []string {
 
 // FactsOfGroup returns the facts of a batch or a graph.
 func FactsOfGroup(state heddlev1.State, jobs *heddlev1.Counts, isPaused bool) []string {
-	return factsThatHold(state, map[string]bool{isGroup: true, hasFailedJobs: jobs.GetFailed() > 0, hasCancelled: jobs.GetCancelled() > 0, paused: isPaused})
+	return factsThatHold(state, map[string]bool{isGroup: true, hasFailedJobs: jobs.GetFailed() > 0, paused: isPaused})
 }
 
 func factsThatHold(state heddlev1.State, holds map[string]bool) []string {
@@ -112,10 +109,10 @@ func factsThatHold(state heddlev1.State, holds map[string]bool) []string {
 	return facts
 }
 
-// IsOfGroup reports whether facts are those of a batch or a graph.
-func IsOfGroup(facts []string) bool { return slices.Contains(facts, isGroup) }
+// HasEnded reports whether facts are those of a node that has finished.
+func HasEnded(facts []string) bool { return slices.Contains(facts, ended) }
 
-// RetryWarning explains why a retry is not advised. reactions names the work that has started after the failure.
+// RetryWarning is the warning that a user confirms before a retry. reactions names the work that has started after the failure.
 func RetryWarning(reactions string) string {
 	return "A retry does not revert work that started after the failure: " + reactions + ". That is harmless for an alert, but not for a compensation such as a refund."
 }

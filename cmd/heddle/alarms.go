@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"slices"
@@ -15,53 +14,25 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// An alarm is a job that waits only for a failure. A retry leaves it alone once it has succeeded, so it does not report the
-// next failure. A retry with downstream lets it wait again, but also repeats all else that has run after the retried jobs.
-// A dismissal lets a run go on too, and nothing can let the alarm wait again after that.
+// An alarm is a job that waits only for a failure. Once it has run, it does not report the next failure. This file warns
+// of that when a dismissal or added rows let a run continue. For a retry, the engine's plan has the warning.
 
 // begunStates are those of an alarm that no longer waits for a failure.
 // A repair makes an alarm that is queued or in backoff wait again.
 var begunStates = []heddlev1.State{heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_FAILED}
 
-// reviewAlarms warns of the alarms that have run. On a terminal, it asks if another command would let them wait again,
-// since that command is of no use after this one.
-func (r *retryChange) reviewAlarms(ctx context.Context, pl *changePlan) error {
-	if r.downstream {
-		return nil
-	}
-	canAddDownstream := !pl.usesOperations && !r.skipDelivered && !r.fresh && r.args == "" && len(r.set) == 0
-	needsQuestion := false
-	r.warnOfSpentAlarms(ctx, pl, func(target node, alarms []*heddlev1.Card) {
-		if canAddDownstream && r.downstreamRepeatsOnly(ctx, target, alarms) {
-			needsQuestion = needsQuestion || hasCardIn(alarms, heddlev1.State_STATE_SUCCEEDED)
-			r.p.say("  if the on-failure job is safe to run twice (an alert, not a refund), use this command instead; " +
-				"it lets that job run again at the next failure, and repeats nothing else: " + r.p.commandLine("retry", r.p.shortID(target.String()), "--downstream"))
-		} else {
-			r.p.say("  --downstream lets on-failure jobs run again at the next failure, but may repeat other work too", r.p.laterFailuresAdvice())
-		}
-	})
-	if !needsQuestion || !r.p.canAsk || r.dryRun {
-		return nil
-	}
-	r.p.in = bufio.NewReader(r.p.in) // Later questions get what is typed ahead.
-	return r.p.confirm(r.yes, "Retry without --downstream?")
-}
-
-// warnOfSpentAlarms names the alarms that have run after what the change takes back. advise adds the way out to each warning.
-func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan, advise func(target node, alarms []*heddlev1.Card)) {
+// warnOfSpentAlarms names the alarms that have run after what the change takes back.
+func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan) {
 	targets := c.changedNodes(ctx, pl)
 	hasWarned := false
 	for _, target := range targets[:min(len(targets), maxRunsCompared)] {
 		alarms := spentAlarms(ctx, c.e, target)
-		if c.isRetry() && len(pl.named) > 0 && target.number <= 0 { // the retry of a run makes its failed alarms wait again
-			alarms = slices.DeleteFunc(alarms, func(alarm *heddlev1.Card) bool { return alarm.GetState() == heddlev1.State_STATE_FAILED })
-		}
 		if len(alarms) == 0 {
 			continue
 		}
 		hasWarned = true
 		c.p.say(fmt.Sprintf("warning: in %s, these on-failure jobs have already run, and will not run again at the next failure: %s", c.p.shortID(target.workflow), labelsOf(alarms)))
-		advise(target, alarms)
+		c.p.say(c.p.laterFailuresAdvice())
 	}
 	if hasWarned && len(targets) > maxRunsCompared {
 		c.p.say(fmt.Sprintf("  only the first %d runs were checked for on-failure jobs", maxRunsCompared))
@@ -85,10 +56,6 @@ func (p *program) laterFailuresAdvice() string {
 
 func labelsOf(cards []*heddlev1.Card) string {
 	return output.Plain(strings.Join(mapped(cards, (*heddlev1.Card).GetLabel), ", "))
-}
-
-func hasCardIn(cards []*heddlev1.Card, state heddlev1.State) bool {
-	return slices.ContainsFunc(cards, func(card *heddlev1.Card) bool { return card.GetState() == state })
 }
 
 func alarmsIn(graph *heddlev1.GraphResponse) []*heddlev1.Card {
@@ -148,20 +115,4 @@ func spentAlarms(ctx context.Context, e *dial.Engine, target node) (alarms []*he
 			return n.GetNode() == alarm.GetFirstNode() && n.GetDistance() > 0
 		})
 	})
-}
-
-// downstreamRepeatsOnly reports whether a retry of the target with downstream would repeat nothing but the alarms.
-func (r *retryChange) downstreamRepeatsOnly(ctx context.Context, target node, alarms []*heddlev1.Card) bool {
-	var jobs int64
-	for _, alarm := range alarms {
-		if !hasEnded(alarm.GetState()) {
-			return false
-		}
-		if alarm.GetState() == heddlev1.State_STATE_SUCCEEDED { // A plan does not count a failed job as a repeat.
-			jobs += int64(alarm.GetSize())
-		}
-	}
-	retry := &heddlev1.RetryRequest{WorkflowId: target.workflow, Node: target.numberOrRoot(), Downstream: true}
-	plan := planOrNil(ctx, r.e, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: retry}})
-	return plan.GetRefused() == "" && !plan.GetMore() && plan.GetRepeats() == jobs
 }

@@ -1,0 +1,222 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/heddle-io/heddle/internal/test/await"
+	"github.com/heddle-io/heddle/internal/test/logtest"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+func TestTheJobsOfARunAreRetriedTogether(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	var reported atomic.Int32
+	report := heddle.NewKind[heddle.None, heddle.None]("report")
+	report.Do(s.worker, func(context.Context, heddle.None) error {
+		reported.Add(s.calls.Load())
+		return nil
+	})
+	works(t, s.worker)
+	// In this run, one repaired part out of 20 is enough to start the report.
+	failedRun := func() string {
+		s.limit.Store(0)
+		wf := heddle.NewWorkflow("sum")
+		parts := wf.Batch("parts", heddle.BatchOptions{Tolerance: heddle.Count(19)})
+		parts.AddAll(slices.Values(s.parts(20)))
+		wf.Add(report.Job(heddle.None{})).After(parts)
+		id := s.runToEnd(wf)
+		s.limit.Store(20)
+		s.calls.Store(0)
+		reported.Store(0)
+		return id
+	}
+	for flags, want := range map[string]struct {
+		text  string
+		times int
+	}{
+		"":                         {": retried 1 job\n", 20},
+		"--recommended":            {": retried 1 job\n", 20},
+		"--downstream":             {": retried 1 job\n", 20},
+		"-q":                       {"\n", 20},
+		"--state failed -y -q":     {"\n", 1},
+		"--try-first 2 -y -o json": {`"changed": "20"`, 1},
+	} {
+		id := failedRun()
+		got := typed(t, s.url, s.line("list -q --state failed workflow:"+id).out, false, "retry - "+flags)
+		s.want(got, exitDone)
+		s.want(s.line("watch "+id), exitDone)
+		if strings.Count(got.out, want.text) != want.times || reported.Load() != 20 {
+			t.Errorf("with %q, the report saw %d of 20 parts, and the output is:\n%s", flags, reported.Load(), got.out)
+		}
+	}
+
+	// An ID that is refused does not stop the others.
+	id := failedRun()
+	run := func(line string) said { return s.line(strings.ReplaceAll(line, "RUN", id)) }
+	s.want(run("retry RUN/parts/part1 --wait"), exitDone)
+	const three = "retry RUN/parts/part1 RUN/parts/part2 RUN/parts/part3"
+	s.want(run(three+" --dry-run"), exitDone, id+"/2 would not be changed", "would retry 2 jobs")
+	got := run(three + " -o json")
+	s.want(got, exitRefused, id+"/2: ")
+	var responses []struct{ Jobs int }
+	if err := json.Unmarshal([]byte(got.out), &responses); err != nil || len(responses) != 2 || responses[1].Jobs != 1 {
+		t.Errorf("want two responses with one job each (%v):\n%s", err, got.out)
+	}
+	s.want(run(three), exitRefused, id+"/2: ", id+"/3: ", id+"/4: ")
+	s.want(s.heddle("n\n", "retry", id+"/parts/part4", "--set", "nubmer=1"), exitRefused, "Add the new field?")
+	s.want(run("retry RUN/parts/part4 RUN"), exitDone, id+"/5: retried", id+": retried")
+	s.want(run("watch RUN"), exitDone, "21 succeeded")
+
+	// One operation covers nested batches.
+	s.limit.Store(0)
+	nested := heddle.NewWorkflow("nested")
+	all := nested.Batch("all")
+	all.Batch("east").AddAll(slices.Values(s.parts(2)))
+	all.Batch("west").AddAll(slices.Values(s.parts(2)))
+	s.want(s.line("retry "+s.runToEnd(nested)+"/all --state failed -y -o json"), exitDone, `"changed": "4"`)
+}
+
+func TestTheRecommendedRepair(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	var emails atomic.Int32
+	send := heddle.NewKind[heddle.None, heddle.None]("send")
+	send.Do(s.worker, func(context.Context, heddle.None) error {
+		emails.Add(1)
+		return heddle.NoRetry(errors.New("the email may have been delivered"))
+	})
+	works(t, s.worker)
+	campaign := func() *heddle.Workflow {
+		s.limit.Store(0)
+		wf := heddle.NewWorkflow("campaign")
+		wf.Batch("offers", heddle.BatchOptions{Tolerance: heddle.Count(2)}).AddAll(slices.Values(s.parts(2)))
+		return wf
+	}
+	var log logtest.Log
+	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.url}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+
+	const omitted = "1 email that may have been delivered, 2 tolerated failures"
+	for name, repair := range map[string]func(id string) error{
+		"an ID": func(id string) error {
+			s.want(s.line("retry --recommended "+id), exitDone, omitted, "retried 3 jobs")
+			return nil
+		},
+		"search terms": func(id string) error {
+			s.want(s.line("retry --recommended -y workflow:"+id), exitDone, omitted, "retried 3 jobs")
+			return nil
+		},
+		"Run.Retry": func(id string) error {
+			_, err := client.Run(id).Retry(t.Context(), heddle.RetryOptions{Recommended: true})
+			return err
+		},
+		"RetryJobs": func(id string) error {
+			op, err := client.RetryJobs(t.Context(), heddle.JobFilter{WorkflowID: id}, heddle.RetryJobsOptions{Recommended: true})
+			if err == nil {
+				_, err = op.Wait(t.Context())
+			}
+			return err
+		},
+	} {
+		wf := campaign()
+		reminders := wf.Batch("reminders")
+		reminders.AddAll(slices.Values(s.parts(3)))
+		reminders.Add(send.Job(heddle.None{}))
+		id := s.runToEnd(wf)
+		s.want(s.line("show "+id), exitDone, "retry failed: heddle retry "+id+" --recommended\n")
+		s.limit.Store(3)
+		s.calls.Store(0)
+		emails.Store(0)
+		if err := repair(id); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		s.want(s.line("watch "+id), exitFailed)
+
+		explicit := "to retry the omitted jobs anyway: heddle retry " + id + "\n"
+		s.want(s.line("show "+id), exitDone, omitted, explicit)
+		s.want(s.line("retry --recommended "+id), exitRefused, omitted, explicit)
+		s.want(s.line("retry --recommended -y workflow:"+id), exitDone, omitted, "nothing was changed")
+		if s.calls.Load() != 3 || emails.Load() != 0 {
+			t.Errorf("%s: %d parts and %d emails ran again, want 3 and 0", name, s.calls.Load(), emails.Load())
+		}
+	}
+	if strings.Count(log.String(), omitted) != 2 {
+		t.Errorf("both Go methods should log what they omit:\n%s", log.String())
+	}
+
+	wf := campaign()
+	wf.Add(heddle.NewSignal[int]("next").Wait(0))
+	healthy, err := client.Submit(t.Context(), wf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.want(s.line("watch "+healthy.ID()+"/offers"), exitDone)
+	wantNone(t, s.line("show "+healthy.ID()), "heddle retry")
+	s.want(s.line("retry --recommended --downstream "+healthy.ID()), exitUsage, "cannot be combined")
+	if _, err := healthy.Retry(t.Context(), heddle.RetryOptions{Recommended: true}); !errors.Is(err, heddle.ErrRefused) {
+		t.Errorf("the repair of a healthy run returned %v, want ErrRefused", err)
+	}
+	if _, err := client.RetryJobs(t.Context(), heddle.JobFilter{States: []heddle.State{heddle.StateSkipped}}); err != nil {
+		t.Errorf("a retry of skipped jobs: %v", err)
+	}
+}
+
+func TestCompletingABulkRestartPaysOnlyForTheSkippedFlows(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	const finished, busy = 0, 1
+	var payments [2]atomic.Int32
+	started, released := make(chan struct{}), make(chan struct{})
+	release := sync.OnceFunc(func() { close(released) })
+	defer release()
+	pay := heddle.NewKind[int, heddle.None]("pay")
+	pay.Do(s.worker, func(_ context.Context, customer int) error {
+		if payments[customer].Add(1) == 2 && customer == busy {
+			close(started)
+			<-released
+		}
+		return nil
+	})
+	order := heddle.NewFlowKind[int, heddle.None]("order")
+	order.Do(s.worker, func(f *heddle.Flow, customer int) error {
+		_, first := pay.Run(f, customer)
+		_, second := pay.Run(f, customer)
+		return errors.Join(first, second)
+	})
+	works(t, s.worker)
+	finishedID := s.runToEnd(order.Job(finished))
+	busyRun, err := s.client.Submit(t.Context(), order.Job(busy))
+	if err != nil {
+		t.Fatal(err)
+	}
+	await.Receive(t, "the second payment", started)
+
+	got := s.line("retry kind:flow:order --from pay -y")
+	const offer = "to restart only the skipped flows: heddle "
+	s.want(got, exitDone, "retried 1 flow", offer)
+	_, command, _ := strings.Cut(got.err, offer)
+	s.want(s.line("operation list"), exitDone, "skipped 1 flow", strings.TrimSuffix(command, " --yes\n"))
+	awaitBoth := func() {
+		s.want(s.line("watch "+finishedID), exitDone)
+		s.want(s.line("watch "+busyRun.ID()), exitDone)
+	}
+	release()
+	awaitBoth()
+	s.want(s.line(command), exitDone, "retried 1 flow")
+	awaitBoth()
+	if a, b := payments[finished].Load(), payments[busy].Load(); a != 3 || b != 3 {
+		t.Errorf("the flows paid %d and %d times; each should repeat only the last of its two payments", a, b)
+	}
+}
