@@ -32,7 +32,7 @@ func TestWhatAJobHasAdded(t *testing.T) {
 	wf.Batch("tests").After(named).Add(find.Job(0, heddle.JobOptions{Name: "find"}))
 	run := e.Submit(wf)
 
-	_, section, _ := strings.Cut(read(t, "repairs.md"), "### Replaced jobs")
+	_, section, _ := strings.Cut(read(t, "repair-reference.md"), "### Replaced jobs")
 	section, _, _ = strings.Cut(section, "\n## ")
 	wantColumn := func(cell string) {
 		t.Helper()
