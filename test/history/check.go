@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -21,11 +22,13 @@ const (
 	guaranteeCompletion
 	guaranteeNoLostWork
 	guaranteeCounts
+	guaranteeBulk
+	guaranteeRecommended
 )
 
 var guaranteeNames = []string{
 	"order", "condition", "timers", "cleanup", "concurrency", "failure branches",
-	"once", "keys", "cancel and pause", "completion", "no lost work", "counts",
+	"once", "keys", "cancel and pause", "completion", "no lost work", "counts", "bulk retries", "recommended repair",
 }
 
 func (g guarantee) String() string { return fmt.Sprintf("%d (%s)", int(g), guaranteeNames[g-1]) }
@@ -47,6 +50,8 @@ type node struct {
 	isCleanup bool
 	// before and after are its entries in the listings around the current step.
 	before, after listedNode
+	// atCommand is its entry before the current step or, during a trial, before the command that started the trial.
+	atCommand listedNode
 
 	progress
 	// mayBegin is set once the node's dependencies have allowed it to begin. A repair upstream can take that back.
@@ -57,6 +62,7 @@ type node struct {
 	// if the listing does not show whether a cleanup node's batch had started.
 	isCancelled, mayBeCancelled bool
 	isReplaced, isGivenUp       bool
+	isResolved                  bool
 	isHandlerRunning            bool
 	// key is the last idempotency key. needsNewKey is set from a rerun until the next start.
 	key         string
@@ -102,6 +108,8 @@ type checker struct {
 	byNumber   map[int]*node
 	isPaused   bool
 	violations []violation
+	// repaired has the nodes that the current step repairs. pending has the selected nodes that wait for a trial.
+	repaired, pending []*node
 }
 
 // check returns the violations of the first step that has any. Later ones could be mere consequences.
@@ -111,6 +119,7 @@ func check(h *history) []violation {
 		c.index, c.step = i, s
 		c.readListing()
 		c.readCommand()
+		c.readBulkRetry()
 		c.checkOrder()
 		c.readEvents()
 		c.checkOutcomes()
@@ -142,7 +151,12 @@ func (c *checker) readListing() {
 			c.byNumber[n.number] = n
 			c.nodes = append(c.nodes, n)
 		}
+		listed.isOnTrial = c.trial.isRunning && slices.Contains(c.trial.tried, n.number)
+		n.isResolved = n.isResolved && !n.wasReopened() // in the previous step
 		n.before, n.after = n.after, listed
+		if c.action.hasSelection() || len(c.trial.tried) == 0 {
+			n.atCommand = n.before
+		}
 	}
 	for _, n := range c.nodes[max(known, 1):] {
 		n.outer = c.byNumber[c.after.numberOf(n.batch)]
@@ -153,7 +167,7 @@ func (c *checker) readListing() {
 		if n.after.adder != 0 {
 			n.adder = c.byNumber[n.after.adder]
 			n.isReplaced = n.adder.isReplaced
-			n.isCleanup = n.adder.isCleanup && !n.adder.before.isStopping
+			n.isCleanup = n.adder.isCleanup && (!n.adder.before.isStopping || !n.adder.mayBeCancelled)
 			n.mayBeCancelled = n.isUnderCancel()
 		}
 	}

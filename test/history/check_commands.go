@@ -8,15 +8,24 @@ func (c *checker) readCommand() {
 	if c.nodes[rootNumber].before.isFinished() {
 		c.isPaused = false
 	}
-	if c.refusal != nil {
+	c.repaired = nil
+	switch {
+	case c.action.isRecommended():
+		c.readRecommended()
+	case c.action.hasSelection():
+		c.readSelection()
+	case c.refusal != nil:
 		c.checkRefusal(target)
 		return
+	case c.action.isRepair():
+		c.repaired = []*node{target}
 	}
 	switch c.action {
 	case actPause, actResume:
 		c.isPaused = c.action == actPause
 	case actGiveUp:
 		target.isGivenUp = true
+		target.resolveFailures()
 	case actSignal:
 		target.ending = succeeded
 	case actReject:
@@ -26,6 +35,9 @@ func (c *checker) readCommand() {
 	case actCancel:
 		c.isPaused = c.isPaused && c.target != rootNumber
 		c.readCancel(target, true)
+		if c.target != rootNumber {
+			target.resolveFailures()
+		}
 	case actDismiss:
 		target.liftCancel()
 		target.ending, target.result = succeeded, dismissedResult
@@ -118,10 +130,7 @@ func (c *checker) readRestart(reached map[*node]bool) {
 // checkRefusal requires that a failed, cancelled or stopping job can be retried, unless its batch is cancelled.
 func (c *checker) checkRefusal(target *node) {
 	isRepairable := target.before.needsRepair() || target.before.isStopping && c.action == actRetry
-	if c.action != actRetry && c.action != actDismiss || !target.isWork() || !isRepairable || target.isUnderCancel() {
-		return
-	}
-	if target.outer.isWithin(func(b *node) bool { return isObsoleteBatch(b) || b.before.isStopped && !b.isReleased }) {
+	if c.action != actRetry && c.action != actDismiss || !target.isWork() || !isRepairable || target.mayRefuseRepair() {
 		return
 	}
 	if target.isCleanup {
@@ -129,4 +138,9 @@ func (c *checker) checkRefusal(target *node) {
 	} else {
 		c.report(guaranteeNoLostWork, target, "cannot be repaired")
 	}
+}
+
+// mayRefuseRepair reports whether a batch around a job is cancelled or obsolete, or was stopped before it started.
+func (n *node) mayRefuseRepair() bool {
+	return n.isUnderCancel() || n.outer.isWithin(func(b *node) bool { return isObsoleteBatch(b) || b.before.isStopped && !b.isReleased })
 }

@@ -46,7 +46,7 @@ func (c *checker) mustWaitAgain(n *node) bool {
 		return true
 	case n.before.isStopping && !n.after.isStopping: // it was retried while it was stopping
 		return true
-	case !c.action.isRepair() || n.before.isRunning():
+	case len(c.repaired) == 0 || n.before.isRunning():
 		return false
 	case n.typ == typeFlow && n.before.isActive() && n.hasStarted:
 		return false
@@ -65,9 +65,9 @@ func (c *checker) mustWaitAgain(n *node) bool {
 }
 
 // isNamedThoughObsolete reports whether the step's command asks for a node whose conditions had already ceased to hold.
-// Repairing a member names the batches around it.
+// Repairing a member names the batches around it. The recommended repair names nothing.
 func (c *checker) isNamedThoughObsolete(n *node) bool {
-	return c.action.isRepair() && c.refusal == nil && n.contains(c.byNumber[c.target]) && n.isRuledOut(beforeStep) && n.wasSatisfied()
+	return !c.action.isRecommended() && slices.ContainsFunc(c.repaired, n.contains) && n.isRuledOut(beforeCommand) && n.wasSatisfied()
 }
 
 // blockerOf returns a job that a cleanup node or retried node has to wait for, or nil.

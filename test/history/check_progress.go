@@ -63,7 +63,7 @@ func (c *checker) needsOnlySlot(n *node) bool {
 	if !n.isCleanup && !n.wasSatisfied() {
 		return true // an ordinary continuation follows only its edges
 	}
-	behindUnfinished := c.downstreamOf(func(m *node) bool { return !m.after.isFinished() })
+	behindUnfinished := c.downstreamOf(func(m *node) bool { return !m.after.isFinished() || m.after.isOnTrial })
 	for m := n; m != nil; m = m.adder {
 		if behindUnfinished[m] {
 			return false

@@ -9,7 +9,7 @@ import (
 // view selects one of the listings around the current step.
 type view func(*node) listedNode
 
-func beforeStep(n *node) listedNode { return n.before }
+func beforeCommand(n *node) listedNode { return n.atCommand }
 
 func afterStep(n *node) listedNode { return n.after }
 
@@ -17,6 +17,8 @@ func afterStep(n *node) listedNode { return n.after }
 func (n *node) countEdges(at view) (met, open int) {
 	for i, parent := range n.parents {
 		switch outcome := at(parent).outcome(); {
+		case at(parent).isOnTrial:
+			open++
 		case outcome&n.edges[i].on != 0:
 			met++
 		case outcome == 0, outcome == heddle.Failed && parent.hold && !parent.isGivenUp:

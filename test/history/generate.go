@@ -54,6 +54,7 @@ func generateGraph(d dice) graph {
 
 func (g *generator) newSpec(typ nodeType, batch *spec) *spec {
 	s := &spec{name: fmt.Sprintf("%c%d", typ[0], len(g.byName)+1), typ: typ, batch: batch}
+	s.isInDoubt = s.isWork() && g.uses("email in doubt", 25)
 	g.byName[s.name] = s
 	return s
 }

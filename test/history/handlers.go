@@ -11,7 +11,10 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-var errOutage = errors.New("outage")
+var (
+	errOutage  = errors.New("outage")
+	errInDoubt = heddle.NewError("may have been delivered") // equals sdkmail.ErrInDoubt
+)
 
 // recorder runs the handlers of one run, and records what they do. A handler lingers until the player chooses its ending.
 type recorder struct {
@@ -94,6 +97,9 @@ func (r *recorder) handle(ctx context.Context, args jobArgs, node int) (attempt 
 		return 0, heddle.Skip("nothing to do")
 	case backedOff:
 		return 0, heddle.RetryAfter(errOutage, longTimer)
+	}
+	if s.isInDoubt {
+		return 0, heddle.NoRetry(errInDoubt)
 	}
 	return 0, heddle.NoRetry(errOutage)
 }

@@ -26,6 +26,9 @@ type step struct {
 	began, settled time.Time
 	events         []event
 	after          listing
+	// refused has the nodes that actRetryNodes did not retry.
+	refused []int
+	trial   trial
 }
 
 type action string
@@ -44,11 +47,28 @@ const (
 	actGiveUp     action = "give up"
 	actPause      action = "pause"
 	actResume     action = "resume"
+
+	actRetryNodes      action = "retry a list of nodes in the"
+	actRetryIDs        action = "bulk retry by IDs in the"
+	actRetryFilter     action = "bulk retry by filter in the"
+	actStopTrial       action = "stop the trial in the"
+	actRecommended     action = "recommended repair of the"
+	actBulkRecommended action = "recommended bulk repair of the"
 )
 
 func (a action) isRetry() bool { return a == actRetry || a == actDownstream }
 
 func (a action) isRepair() bool { return a.isRetry() || a == actRerun || a == actDismiss }
+
+func (a action) hasSelection() bool {
+	return a == actRetryNodes || a == actRetryIDs || a == actRetryFilter
+}
+
+func (a action) startsOperation() bool {
+	return a == actRetryIDs || a == actRetryFilter || a == actBulkRecommended
+}
+
+func (a action) isRecommended() bool { return a == actRecommended || a == actBulkRecommended }
 
 // move is a command, or the return of some handlers.
 type move struct {
@@ -56,6 +76,10 @@ type move struct {
 	target int
 	// endings says how the handlers return, by node number.
 	endings map[int]eventType
+	// selected has the nodes that the command lists, or that match its filter.
+	selected []int
+	filter   heddle.JobFilter
+	tryFirst int
 }
 
 type eventType string
@@ -89,6 +113,12 @@ func (h *history) describe(last int) string {
 		fmt.Fprintf(&out, "%2d. %s", i, s.action)
 		if s.action != actReturn {
 			out.WriteString(" " + s.after.label(s.target))
+		}
+		for _, number := range s.selected {
+			out.WriteString(", " + s.after.label(number))
+		}
+		for _, number := range s.trial.tried {
+			fmt.Fprintf(&out, " [trial of %s: running=%t stopped=%t]", s.after.label(number), s.trial.isRunning, s.trial.isStopped)
 		}
 		if s.refusal != nil {
 			fmt.Fprintf(&out, " (%v)", s.refusal)

@@ -30,8 +30,9 @@ var (
 )
 
 const (
-	concurrentRuns = 96
-	runsPerKill    = 200
+	concurrentRuns       = 96
+	concurrentOperations = 8
+	runsPerKill          = 200
 )
 
 func TestMain(m *testing.M) {
@@ -116,12 +117,16 @@ func playRuns(t *testing.T, cluster *rig.Cluster, runs int, afterRun func()) []v
 	defer httpClient.CloseIdleConnections()
 	api := newAPIClient(httpClient, cluster.URLs())
 
+	operationSlots := make(chan struct{}, concurrentOperations)
 	players := make([]*player, runs)
 	for i := range players {
 		seed := *seedFlag + uint64(i)
 		d := newDice(seed)
 		g := generateGraph(d)
-		players[i] = &player{history: &history{seed: seed, graph: g}, dice: d, client: client, api: api, recorder: newRecorder(g), patience: *patienceFlag}
+		players[i] = &player{
+			history: &history{seed: seed, graph: g}, dice: d, client: client, api: api, recorder: newRecorder(g),
+			patience: *patienceFlag, operationSlots: operationSlots,
+		}
 	}
 	worker := heddle.NewWorker(client, heddle.WorkerConfig{Slots: 50 * concurrentRuns, NoJobLogs: true})
 	registerHandlers(worker, func(seed uint64) *recorder { return players[seed-*seedFlag].recorder })

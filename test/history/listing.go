@@ -35,7 +35,11 @@ type listedNode struct {
 	isReplaced bool
 	// isReplaying is set while the function of a flow is running.
 	isReplaying bool
-	members     heddle.Counts
+	// isOnTrial is set while the trial that includes the job is running, even if the job has finished.
+	isOnTrial bool
+	// child is the number of a flow's latest child.
+	child   int
+	members heddle.Counts
 }
 
 func (n listedNode) outcome() heddle.Outcome { return n.state.Outcome() }
@@ -108,13 +112,17 @@ func (g graph) convertListing(res *heddlev1.NodesResponse) (listing, error) {
 		if err != nil {
 			return nil, err
 		}
-		if flow := l[int(j.GetBatch())]; flow.spec == nil || flow.spec.typ != typeFlow {
+		flow := l[int(j.GetBatch())]
+		if flow.spec == nil || flow.spec.typ != typeFlow {
 			l[n.number] = n
-		} else if n.isActive() && flow.state != heddle.StateAvailable || n.isRunning() {
+			continue
+		}
+		if n.isActive() && flow.state != heddle.StateAvailable || n.isRunning() {
 			flow.isDueSoon = n.isDueSoon
 			flow.state = n.state
-			l[flow.number] = flow
 		}
+		flow.child = n.number
+		l[flow.number] = flow
 	}
 	root := listedNode{spec: g.root, state: stateFinished}
 	for _, n := range l {

@@ -10,6 +10,10 @@ func hasHandler(n listedNode) bool { return n.spec.isWork() && n.isRunning() }
 
 func isStopping(n listedNode) bool { return n.isStopping }
 
+func isRun(n listedNode) bool { return n.number == rootNumber }
+
+func isFailedJob(n listedNode) bool { return n.spec.isWork() && n.outcome() == heddle.Failed }
+
 func canRunNow(n listedNode) bool { return n.spec.typ == typeJob && n.isPostponed() }
 
 func awaitsSignal(n listedNode) bool {
@@ -52,6 +56,16 @@ func (p *player) drawMove() move {
 	offerInSomeRuns(4, actDismiss, func(n listedNode) bool { return n.needsRepair() && !n.spec.isBatch() })
 	offer(6, actDismiss, func(n listedNode) bool { return n.needsRepair() && n.spec.isWork() && p.precedesDelay(n.spec) })
 	offerInSomeRuns(2, actGiveUp, func(n listedNode) bool { return n.spec.hold && n.outcome() == heddle.Failed })
+	offerInSomeRuns(2, actGiveUp, isFailedJob)
+	needsRetry := func(n listedNode) bool { return n.needsRepair() && !n.spec.isBatch() }
+	weight := min(max(len(p.nodes.filter(isFailedJob)), 1), 3) // several failures make these commands more interesting
+	offerInSomeRuns(weight*weight, actRetryNodes, needsRetry)
+	offerInSomeRuns(weight*weight, actRetryIDs, needsRetry)
+	offerInSomeRuns(3*weight*weight, actRetryFilter, needsRetry)
+	if len(retryable) > 0 {
+		offerInSomeRuns(3*weight, actRecommended, isRun)
+		offerInSomeRuns(2*weight, actBulkRecommended, isRun)
+	}
 	if p.isPaused {
 		offer(6, actResume, isOpenRun)
 	} else {
@@ -63,6 +77,9 @@ func (p *player) drawMove() move {
 	m := pick(p.dice, moves...)
 	if m.action == actReturn {
 		m.endings = p.drawEndings(m.target)
+	}
+	if m.action.hasSelection() {
+		return p.drawSelection(m)
 	}
 	return m
 }

@@ -27,10 +27,15 @@ type player struct {
 	api      *apiClient
 	recorder *recorder
 	patience time.Duration
+	// operationSlots limits the players that wait for a bulk retry. The leader processes those in turn, so a queue would look like a stall.
+	operationSlots chan struct{}
 
 	run      *heddle.Run
 	nodes    listing
 	isPaused bool
+	// operation is the unfinished bulk retry, or nil.
+	operation *heddle.Operation
+	trial     trial
 }
 
 // play plays an outage with random commands, and then repairs the run. After an error, the history is incomplete but valid.
@@ -38,6 +43,9 @@ func (p *player) play(ctx context.Context) error {
 	err := p.playMove(ctx, move{action: actSubmit})
 	for moves := 4 + p.IntN(14); moves > 0 && err == nil; moves-- {
 		err = p.playMove(ctx, p.drawMove())
+		for err == nil && p.operation != nil {
+			err = p.playMove(ctx, p.drawTrialMove())
+		}
 	}
 	if err == nil {
 		err = p.recoverRun(ctx)
@@ -53,6 +61,7 @@ func (p *player) play(ctx context.Context) error {
 
 // recoverRun lets all work succeed, and retries the run until it has succeeded.
 func (p *player) recoverRun(ctx context.Context) error {
+	triesRecommended := p.chance(50)
 	for range maxRecoveryMoves {
 		next, found := p.recoveryMove()
 		if !found {
@@ -65,6 +74,9 @@ func (p *player) recoverRun(ctx context.Context) error {
 				break
 			}
 			next = move{action: actRetry}
+			if triesRecommended {
+				next.action, triesRecommended = actRecommended, false
+			}
 		}
 		if err := p.playMove(ctx, next); err != nil {
 			return err
@@ -87,8 +99,12 @@ func (p *player) readResults(ctx context.Context) error {
 }
 
 func (p *player) playMove(ctx context.Context, m move) error {
+	if p.operation != nil || m.action.startsOperation() {
+		p.operationSlots <- struct{}{}
+		defer func() { <-p.operationSlots }()
+	}
 	s := step{move: m, began: time.Now()}
-	if err := p.send(ctx, m); errors.Is(err, heddle.ErrRefused) {
+	if err := p.send(ctx, &s); errors.Is(err, heddle.ErrRefused) {
 		s.refusal, s.after = err, p.nodes // if the command had an effect anyway, the next listing shows it
 		p.steps = append(p.steps, s)
 		return nil
@@ -101,6 +117,10 @@ func (p *player) playMove(ctx context.Context, m move) error {
 		return errStalled
 	}
 	s.after, p.nodes = after, after
+	s.trial = p.trial
+	if !s.trial.isRunning {
+		p.operation = nil
+	}
 	s.settled = time.Now()
 	s.events, err = p.recorder.takeEvents()
 	if err == nil {
@@ -109,7 +129,8 @@ func (p *player) playMove(ctx context.Context, m move) error {
 	return err
 }
 
-func (p *player) send(ctx context.Context, m move) (err error) {
+func (p *player) send(ctx context.Context, s *step) (err error) {
+	m := s.move
 	if m.action == actSubmit {
 		p.run, err = p.client.Submit(ctx, buildWorkflow(p.seed, p.root))
 		return err
@@ -132,6 +153,14 @@ func (p *player) send(ctx context.Context, m move) (err error) {
 		err = p.run.Cancel(ctx, path)
 	case actRetry, actDownstream:
 		_, err = p.run.Retry(ctx, heddle.RetryOptions{Path: path, Downstream: m.action == actDownstream})
+	case actRecommended:
+		_, err = p.run.Retry(ctx, heddle.RetryOptions{Recommended: true})
+	case actRetryNodes:
+		s.refused, err = p.api.retryNodes(ctx, p.run.ID(), m.selected)
+	case actRetryIDs, actRetryFilter, actBulkRecommended:
+		err = p.startOperation(ctx, m)
+	case actStopTrial:
+		err = p.operation.Stop(ctx)
 	case actRerun:
 		_, err = p.run.Rerun(ctx, path)
 	case actDismiss:

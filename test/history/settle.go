@@ -27,11 +27,19 @@ func (p *player) settle(ctx context.Context) (listing, error) {
 			isFirst = false
 			return errChanging
 		}
+		op, err := p.readOperation(ctx)
+		if err != nil {
+			return err
+		}
 		l, err := p.api.list(ctx, p.graph, p.run.ID())
 		if err != nil {
 			return err
 		}
 		latest = l
+		p.trial, err = l.trialOf(op)
+		if err != nil {
+			return err
+		}
 		for _, n := range l {
 			isDue := n.state == heddle.StateAvailable && !p.isPaused
 			isInTransit := n.spec.isWork() && n.isRunning() && lingering[n.number] == nil

@@ -47,6 +47,9 @@ type spec struct {
 	cleanup bool
 	hold    bool
 
+	// isInDoubt is set if the permanent errors of the handler say that an email may have been delivered.
+	isInDoubt bool
+
 	producer  bool
 	hasStep   bool
 	addMode   addMode
@@ -98,6 +101,7 @@ func (s *spec) describe(out *strings.Builder, indent string) {
 	option(s.cleanup, "Cleanup")
 	option(s.hold, "HoldOnFailure")
 	option(s.producer, "producer")
+	option(s.isInDoubt, "fails in doubt")
 	option(s.hasStep, "has a step")
 	option(s.tolerance > 0, "Tolerance ", s.tolerance)
 	option(s.concurrency > 0, "Concurrency ", s.concurrency)
