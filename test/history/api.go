@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 
 	"connectrpc.com/connect"
-	"github.com/google/uuid"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/test/await"
+	"github.com/heddle-io/heddle/internal/uid"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -102,7 +102,7 @@ func (c *apiClient) retryNodes(ctx context.Context, runID string, nodes []int) (
 
 // retryIDs starts a bulk retry of some jobs.
 func (c *apiClient) retryIDs(ctx context.Context, runID string, nodes []int) (operationID string, err error) {
-	req := &heddlev1.OperationServiceStartRequest{Id: uuid.Must(uuid.NewV7()).String(), Action: heddlev1.Action_ACTION_RETRY, Selection: &heddlev1.Selection{}}
+	req := &heddlev1.OperationServiceStartRequest{Id: uid.New().String(), Action: heddlev1.Action_ACTION_RETRY, Selection: &heddlev1.Selection{}}
 	for _, node := range nodes {
 		req.Selection.Ids = append(req.Selection.Ids, fmt.Sprint(runID, "/", node))
 	}
