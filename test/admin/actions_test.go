@@ -44,7 +44,7 @@ func TestRetryRevivesTheGraph(t *testing.T) {
 	p.sees("spring campaign", "1 failed", "2 skipped")
 	c.ways(nil)
 	p.click("Retry failed")
-	p.agree("Retry everything that failed in spring campaign")
+	p.agree("Retry the failures of spring campaign")
 	p.sees("will run again", "10 succeeded")
 	p.misses("skipped")
 	s.ended(r, heddle.Succeeded)
@@ -193,7 +193,7 @@ func TestBatchActions(t *testing.T) {
 	p.sees("mails", "1 failed")
 	c.ways(nil)
 	p.actInInspector("Retry failed")
-	p.agree("Retry everything that failed in mails?")
+	p.agree("Retry the failures of mails?")
 	p.sees("will run again", "5 succeeded")
 	s.ended(failed, heddle.Succeeded)
 
@@ -336,15 +336,15 @@ func TestTwoTabsDoTheSame(t *testing.T) {
 	for range 2 {
 		p := open(t, s.url, "/workflows/"+r.ID(), wide)
 		p.click("Retry failed")
-		p.sees("Retry everything that failed in spring campaign")
+		p.sees("Retry the failures of spring campaign")
 		tabs = append(tabs, p)
 	}
 	c.ways(nil)
-	tabs[0].agree("Retry everything that failed in spring campaign")
+	tabs[0].agree("Retry the failures of spring campaign")
 	tabs[0].sees("will run again", "10 succeeded")
 	s.ended(r, heddle.Succeeded)
-	tabs[1].agree("Retry everything that failed in spring campaign")
-	tabs[1].sees("nothing in the workflow failed", "10 succeeded")
+	tabs[1].agree("Retry the failures of spring campaign")
+	tabs[1].sees("nothing in it needs a repair", "10 succeeded")
 	if n := s.count(`select sum(turn) from heddle.finished_jobs where workflow_id = $1 and node = 3`, r.ID()); n > 4 {
 		t.Errorf("a job that was retried twice at once has had %d turns", n)
 	}

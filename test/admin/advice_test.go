@@ -1,8 +1,6 @@
 package admin
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -113,32 +111,14 @@ func TestLocksAreShownAsLocks(t *testing.T) {
 	p.sees("lock:accounts:41")
 }
 
-func TestNoAdviceForRefundedOrDeclinedWork(t *testing.T) {
+func TestNoAdviceForDeclinedWork(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	ship, refund := heddle.NewKind[int, heddle.None]("ship"), heddle.NewKind[int, heddle.None]("refund")
 	w := heddle.NewWorker(s.client, heddle.WorkerConfig{})
-	ship.Do(w, func(context.Context, int) error { return heddle.NoRetry(errors.New("out of stock")) })
-	refund.Do(w, func(context.Context, int) error { return nil })
 	heddle.NewFlowKind[struct{ ID int }, heddle.None]("rent").Versioned().Do(w, func(*heddle.Flow, struct{ ID int }) error { return nil })
 	s.works(w)
-	wf := heddle.NewWorkflow("order")
-	parcel := wf.Add(ship.Job(1))
-	wf.Add(refund.Job(1)).After(parcel.On(heddle.Failed))
-	order := s.submit(wf)
-	if _, err := order.Wait(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	p := open(t, s.url, "/", wide)
-	for _, path := range []string{"/", "/workflows/" + order.ID(), "/jobs/" + order.ID() + "/1"} {
-		p.visit(path)
-		p.sees("out of stock", "retry not advised")
-		p.until(`[...document.querySelectorAll("main button")].filter((b) => !b.closest(".more-actions") && b.innerText.startsWith("Retry"))
-			.every((b) => !b.matches(".primary") && b.previousElementSibling?.title.includes("refund"))`)
-	}
-
 	rent := s.submit(heddle.NewFlowKind[map[string]int, heddle.None]("rent").Job(map[string]int{"Cents": 5}))
-	p.visit("/")
+	p := open(t, s.url, "/", wide)
 	p.sees("rent waits for newer code", `the field "Cents"`, "1 flow")
 	p.visit("/workflows/" + rent.ID())
 	p.sees("The flow waits for newer code", "deploy code that knows")

@@ -40,9 +40,9 @@ func TestHistoryKeepsAttemptsAndActions(t *testing.T) {
 
 	p.visit("/workflows/" + r.ID())
 	p.click("Retry failed")
-	p.sees("Retry everything that failed in spring campaign?")
+	p.sees("Retry the failures of spring campaign?")
 	p.types("the mailbox is back")
-	p.agree("Retry everything that failed in spring campaign?")
+	p.agree("Retry the failures of spring campaign?")
 	p.sees("10 succeeded")
 	s.ended(r, heddle.Succeeded)
 	p.visit(fmt.Sprintf("/jobs/%s/%d", r.ID(), retried))

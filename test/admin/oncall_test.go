@@ -71,7 +71,8 @@ func TestNoRetryButtonRepeatsWhatIsResolved(t *testing.T) {
 			p.sees("3 × card.charge", "2 failures resolved")
 		}
 		p.press(button.selector)
-		p.agree("Retry 3 jobs?")
+		p.until(`/Retry 3 jobs|This changes 3 jobs/.test(document.querySelector("dialog[open]")?.innerText)`)
+		p.agree("Retry")
 		await.Until(t, "the retry has ended", func() bool {
 			return s.count(`select count(*) from heddle.operations where finished_at is null`) == 0 && len(charged.sorted()) >= 3
 		})
@@ -116,7 +117,7 @@ func resumeCancelled(t *testing.T, query string, paths ...string) {
 	} else {
 		p.actInInspector(label)
 	}
-	p.agree("except for 1 job")
+	p.agree("Resume the cancelled work")
 	p.sees("2 succeeded")
 	s.ended(run, heddle.Cancelled)
 	if got := charged.sorted(); !slices.Equal(got, []string{"0", "2"}) {
@@ -211,7 +212,7 @@ func TestRerunFromHere(t *testing.T) {
 
 	p := open(t, s.url, "/workflows/"+run.ID()+"?sel=2", wide)
 	p.click("Rerun from here")
-	p.sees("Rerun from transform?", "This changes 2 jobs")
+	p.sees("Rerun from transform?", "This repeats 2 succeeded jobs")
 	p.accessible()
 	p.until(`(e => (e.focus(), e.setSelectionRange(2, 2), true))(document.querySelector("dialog textarea"))`)
 	p.types("2")
@@ -247,7 +248,7 @@ func TestRerunOutOfDateJobs(t *testing.T) {
 
 	p := open(t, s.url, "/workflows/"+run.ID(), wide)
 	p.click("Rerun out-of-date jobs")
-	p.sees("This changes 2 jobs")
+	p.sees("This repeats 2 succeeded jobs")
 	p.agree("Rerun the out-of-date jobs?")
 	await.Until(t, "both have run again", func() bool {
 		return slices.Equal(done.sorted(), []string{"bill", "bill", "subtotal", "subtotal", "total", "total"})

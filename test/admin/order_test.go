@@ -41,7 +41,7 @@ func TestASkippedCompensationIsExplainedAndFinished(t *testing.T) {
 	p := open(t, s.url, "/workflows/"+run.ID(), wide)
 	p.act("Retry failed")
 	p.sees(`half-done compensation will be skipped if the work before it succeeds: "refunds"`)
-	p.agree("Retry everything that failed in order?")
+	p.agree("Retry the failures of order?")
 	p.sees("will run again")
 	p.visit("/workflows/" + run.ID() + "?sel=2")
 	p.sees(`batch is waiting for "ship"`)

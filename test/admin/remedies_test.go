@@ -46,7 +46,7 @@ func TestRemediesForFailedSagas(t *testing.T) {
 
 	s.mended.Store(true)
 	p.remedy("undo failed", "Retry compensation")
-	p.agree("Retry 1 flow?")
+	p.agree("Retry the compensation of 1 flow?")
 	p.misses("undo failed")
 	s.ended(owing, heddle.Failed)
 	s.did("refund order-island-bank", 1)

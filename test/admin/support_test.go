@@ -201,7 +201,7 @@ func TestLookingAfterManyFlows(t *testing.T) {
 	all("sell", "packed", "Post a message", "Post a message to 2 flows?", waiting, heddle.Succeeded)
 	all("sell", "ship", "Run now", "Run 2 flows now?", failing, heddle.Succeeded)
 	all("return", "the start", "Run now", "Run 2 flows now?", stuck, heddle.Succeeded)
-	all("sell", "ended, undo failed", "Retry", "Retry 2 flows?", halfUndone, heddle.Failed)
+	all("sell", "ended, undo failed", "Retry", "Retry the compensation of 2 flows?", halfUndone, heddle.Failed)
 	s.did("refund order-island-bank-0", 1)
 	s.did("ship order-island-bank-0", 0)
 }

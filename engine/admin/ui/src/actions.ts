@@ -4,89 +4,24 @@
 import { isOperator } from "./access.ts";
 import { adviceFor, isSettled, type Facts } from "./advice.ts";
 import { argsFault, compact, indented } from "./args.ts";
-import { confirm, type Answer, type Question } from "./components/dialog.tsx";
+import { confirm, type Options } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import { asksToPassOver } from "./errtext.ts";
 import { capital, plural } from "./format.ts";
-import type { CancelResponse, Job, JobFilter, Plan, PlannedCommand, RetryResponse } from "./gen/api.ts";
+import type { CancelResponse, Job } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
-import { extentOf, forceOption, listJobs, startBulk } from "./operations.ts";
+import { extentOf, forceOption } from "./operations.ts";
+import { actionWithQuestion, nodeAddress, noteIn, perform, type Action, type Warning } from "./perform.ts";
 import { planOf } from "./plan.ts";
+import { downstream, flowRetries, groupRetries, jobRetries, runAnyway } from "./retries.ts";
 import { refresh } from "./live.ts";
-import { explain } from "./rpc.ts";
-import { call } from "./rpc.ts";
+import { call, explain } from "./rpc.ts";
 import { go } from "./router.ts";
 import { ended, stateName, type StateName } from "./state.ts";
-import { markText, type Troubled } from "./trouble.tsx";
+import type { GroupTarget, Target } from "./target.ts";
+import { markText } from "./trouble.tsx";
 
-export interface Action {
-  label: string;
-  /** Removes or stops something. */
-  danger?: boolean;
-  /** Asks first if need be, does it and tells the outcome. */
-  run: () => void;
-  /** What it would send. Where the engine is asked first, the action is offered only if one of these would be carried out. */
-  commands?: PlannedCommand[];
-  /** The command that does the same in a terminal. The table of advice knows it by that. */
-  command?: string;
-  /** What it does, in a few words below its label under "More". Only the actions on a node have one. */
-  effect?: string;
-  /** Its place in the advice for the node, from 1. Of those that are offered, the first stands out. */
-  rank?: number;
-}
-
-/** Says that something was accepted, but cannot take effect yet. It stays until it is closed. */
-interface Warning {
-  warning: string;
-}
-
-/** Runs an action and shows its outcome in a toast. done returns the text for success, and link a link to more. */
-export async function perform<T>(what: () => Promise<T>, done: (t: T) => string | Warning, link?: (t: T) => { href: string; text: string }): Promise<boolean> {
-  try {
-    const t = await what();
-    const message = done(t);
-    if (typeof message === "string") toast(message, "done", link?.(t));
-    else toast(message.warning, "error");
-    refresh();
-    return true;
-  } catch (e) {
-    toast(explain(e), "error");
-    return false;
-  }
-}
-
-/** A node as actions need to know it. */
-export interface Target {
-  workflowId: string;
-  /** 0: the workflow itself. */
-  node: number;
-  /** As people know it: its name, or its kind. */
-  label: string;
-  state: StateName;
-  /** Of a job. */
-  kind?: string | undefined;
-  /** Failed with edges that wait for a decision. */
-  held?: boolean;
-  /** Of a flow: whether it is stuck, and its mark. Of any job: whether its failure is settled. */
-  trouble?: (Troubled & Pick<Job, "handled" | "resolved" | "replaced" | "obsolete" | "argsJson" | "queue">) | undefined;
-  /** Of a job: it is a node of a graph, and was not submitted alone. */
-  inGraph?: boolean;
-  /** Of a run. */
-  paused?: boolean;
-}
-
-/** A batch or a graph, with how many of its jobs have failed and were cancelled. */
-interface GroupTarget extends Target {
-  open?: boolean;
-  failed: number;
-  cancelled: number;
-  /** People have resolved all its failures. */
-  isResolved?: boolean;
-  /** A repair has skipped it. */
-  isObsolete?: boolean;
-}
-
-/** Gives the actions that are advised for a node their ranks, and the labels that the advice has for them. */
+/** Gives the actions that are advised for a node their ranks, and the labels that the advice has for them. A repair that is not advised is removed. */
 function withAdvice(list: Action[], t: Target, more: Facts = []): Action[] {
   const { trouble = {} } = t;
   const rows = adviceFor(t.state, [
@@ -96,11 +31,11 @@ function withAdvice(list: Action[], t: Target, more: Facts = []): Action[] {
   return list.map((a) => {
     const i = rows.findIndex((row) => row.command === a.command);
     return i < 0 ? a : { ...a, label: rows[i]!.label, rank: i + 1 };
-  });
+  }).filter((a) => a.rank || !a.repair);
 }
 
 function factsOfGroup(t: GroupTarget): Facts {
-  return ["group", t.isResolved && ended(t.state) && "settled", t.failed > 0 && "has failed jobs", t.cancelled > 0 && "has cancelled jobs"];
+  return ["group", t.isResolved && ended(t.state) && "settled", t.failed > 0 && "has failed jobs"];
 }
 
 /** Whether a node in this state can be rerun. A skipped one follows the rerun of what comes before it. */
@@ -118,7 +53,7 @@ export function jobActions(t: Target): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
   if (t.trouble?.leftOut) return list;
-  if (t.state === "failed" || t.state === "cancelled") list.push(...(isFlow(t.kind) ? [retryFlow(t), startOver(t)] : [retry(t, "job")]), dismiss(t));
+  if (t.state === "failed" || t.state === "cancelled") list.push(...(isFlow(t.kind) ? [...flowRetries(t), startOver(t)] : jobRetries(t)), dismiss(t));
   if (t.trouble?.obsolete) list.push(runAnyway(t));
   if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
@@ -136,7 +71,7 @@ export function loneFlowActions(t: Omit<Target, "node">): Action[] {
   if (!isOperator.value) return [];
   const [run, job] = [{ ...t, node: 0 }, { ...t, node: 1 }];
   const list: Action[] = [];
-  if (t.state === "failed" || t.state === "cancelled") list.push(retryFlow(run), startOver(run), dismiss(job));
+  if (t.state === "failed" || t.state === "cancelled") list.push(...flowRetries(run), startOver(run), dismiss(job));
   if (canResolve(t)) list.push(giveUp(job));
   if (t.state === "scheduled" || t.state === "retryable" || t.trouble?.stuck) list.push(runNow(job));
   list.push(...troubleActions(run));
@@ -170,7 +105,7 @@ function canRetry(t: GroupTarget): boolean {
 export function batchActions(t: GroupTarget): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
-  if (canRetry(t)) list.push(retry(t, "batch"));
+  if (canRetry(t)) list.push(...groupRetries(t));
   else if (t.isObsolete && ended(t.state)) list.push(runAnyway(t));
   if (t.open && !ended(t.state)) list.push(seal(t));
   if (hasRun(t.state)) list.push(rerun(t));
@@ -184,7 +119,7 @@ export function workflowActions(t: Omit<GroupTarget, "node">): Action[] {
   if (!isOperator.value) return [];
   const root = { ...t, node: 0 };
   const list: Action[] = [];
-  if (canRetry(root)) list.push(retry(root, "workflow"));
+  if (canRetry(root)) list.push(...groupRetries(root));
   if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
@@ -222,109 +157,7 @@ export function remove(t: Target, word: keyof typeof deletionTexts): Action {
     refresh();
     go(word === "job" ? "/jobs" : "/workflows");
   };
-  return { label: "Delete", effect: "Removes it and its history permanently", danger: true, commands: [{ delete: request }], run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
-}
-
-type Options = Answer["options"];
-
-const downstream = { name: "downstream", label: "Also reset downstream jobs that already ran, including failure branches" };
-
-const takeBack = { label: "Resume cancelled work", command: "retry", effect: "Runs the work that was cancelled" };
-
-function retry(t: Target & Partial<GroupTarget>, word: "job" | "batch" | "workflow"): Action {
-  const what = !t.cancelled ? "failed" : t.failed || t.state === "failed" ? "failed and cancelled" : "cancelled";
-  const request = (options: Options) => ({ ...nodeAddress(t), downstream: options.downstream ?? false });
-  const wasCancelled = t.state === "cancelled";
-  const naming = wasCancelled ? takeBack : { label: word === "job" ? "Retry" : `Retry ${what}`, command: "retry", effect: "Retries failed and cancelled work" };
-  const action = actionWithQuestion(naming, {
-    title: wasCancelled ? `Resume the cancelled work of ${t.label}?` : word === "job" ? `Retry ${t.label}?` : `Retry everything that ${{ failed: "failed", cancelled: "was cancelled", "failed and cancelled": "failed or was cancelled" }[what]} in ${t.label}?`,
-    text: word === "job"
-      ? "The job runs again with its attempts reset. Jobs that were skipped because of it return to waiting, and its enclosing batches continue."
-      : "All failed and cancelled jobs in it run again in dependency order, with their attempts reset, unless their start conditions no longer hold. Jobs that were skipped because of them return to waiting.",
-    action: wasCancelled ? takeBack.label : "Retry",
-    note: true,
-    options: [downstream],
-  }, async (a) => {
-    const response = await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
-    const { jobs = 0 } = response;
-    if (jobs === 0) return outcomeWithoutJobs(t.label, response);
-    return word === "job" && jobs === 1 ? `${t.label} will run again` : `${plural(jobs, "job")} of ${t.label} will run again`;
-  }, (options) => ({ retry: request(options) }));
-  return word === "job" ? action : { ...action, run: () => void retryUnresolved(t, action).catch((e: unknown) => toast(explain(e), "error")) };
-}
-
-/** The outcome of a retry that restarts no job. The engine's notes say if it skipped jobs. */
-function outcomeWithoutJobs(label: string, { notes = [] }: RetryResponse): Warning {
-  return { warning: notes.join(" ") || `Nothing of ${label} runs again` };
-}
-
-type NamedNode = Pick<Target, "workflowId" | "node" | "label">;
-
-/** A retry without options. It is never the advised action. */
-function plainRetry(t: NamedNode, naming: Pick<Action, "label" | "effect">, question: { title: string; text: string }): Action {
-  const request = { workflowId: t.workflowId, node: t.node };
-  return actionWithQuestion(naming, { ...question, action: naming.label, note: true }, async (a) => {
-    const response = await call("WorkflowService/Retry", { ...request, ...noteIn(a) });
-    return response.jobs ? `${plural(response.jobs, "job")} of ${t.label} will run` : outcomeWithoutJobs(t.label, response);
-  }, () => ({ retry: request }));
-}
-
-function runAnyway(t: NamedNode): Action {
-  return plainRetry(t, { label: "Run anyway", effect: "Runs the work that a repair has skipped" }, {
-    title: `Run ${t.label} anyway?`,
-    text: "It runs although its start condition no longer holds. Work that has succeeded is not repeated.",
-  });
-}
-
-/** Retries a node that the engine lists as incomplete. */
-export function finishIncomplete(t: NamedNode): Action {
-  return plainRetry(t, { label: "Finish it" }, {
-    title: `Finish ${t.label}?`,
-    text: "Its remaining work runs, even if its start condition no longer holds. Work that has succeeded is not repeated.",
-  });
-}
-
-/** Retries the failures of a batch or a workflow that nobody has resolved. A plain retry would repeat the resolved ones too. */
-async function retryUnresolved(t: Target, plain: Action): Promise<void> {
-  const filterOf = (resolved: boolean): JobFilter => ({ workflowId: t.workflowId, within: t.node, states: ["STATE_FAILED", "STATE_CANCELLED"], resolved });
-  const exists = async (resolved: boolean): Promise<boolean> => (await listJobs(filterOf(resolved), 1)).length > 0;
-  const plan = await planOf({ retry: nodeAddress(t) });
-  const hasResolved = Number(plan.resolved ?? 0) > 0 || (Boolean(plan.more || plan.refused) && await exists(true));
-  if (!hasResolved) return plain.run();
-  const hasUnresolved = await exists(false);
-  if (t.state !== "cancelled") {
-    if (hasUnresolved) await startBulk("ACTION_RETRY", { filter: filterOf(false) });
-    else toast(`Somebody has resolved all failed and cancelled jobs of ${t.label}. To retry one anyway, select it in the job list.`, "error");
-    return;
-  }
-  // An operation would skip cancelled work. The cancel of a batch resolves all its jobs, so only those that had ended by then stay out.
-  const endedTo = t.node > 0 ? await lastCancelOf(t) : undefined;
-  const narrowed: JobFilter = endedTo ? { endedTo } : hasUnresolved ? {} : { states: ["STATE_FAILED"] };
-  const excepted = await listJobs({ ...filterOf(true), ...narrowed }, MAX_EXCEPTED_JOBS + 1);
-  (excepted.length > 0 ? resumeExcept(t, excepted) : plain).run();
-}
-
-/** When somebody last cancelled a node itself. It is undefined if nobody has. */
-async function lastCancelOf(t: Target): Promise<string | undefined> {
-  const { events = [] } = await call("WorkflowService/Events", { workflowId: t.workflowId, node: t.node, pageSize: 500 });
-  const times = events.filter((e) => e.what === "cancel" || e.what === "force cancel").flatMap((e) => e.at ?? []);
-  return times.sort((a, b) => Date.parse(b) - Date.parse(a))[0];
-}
-
-/** The engine refuses a retry that excepts more jobs. */
-const MAX_EXCEPTED_JOBS = 10_000;
-
-function resumeExcept(t: Target, resolved: readonly Job[]): Action {
-  const request = { ...nodeAddress(t), except: resolved.filter((j) => !j.replaced).map((j) => j.node ?? 0) };
-  return actionWithQuestion(takeBack, {
-    title: `Resume the cancelled work of ${t.label}?`,
-    text: `Its cancelled jobs will run, except for ${plural(request.except.length, "job")} that had failed, been resolved or been cancelled individually. The excluded jobs are recorded as cancelled so that they do not run.`,
-    action: takeBack.label,
-    note: true,
-  }, async (a) => {
-    const { jobs = 0 } = await call("WorkflowService/Retry", { ...request, ...noteIn(a) });
-    return `${plural(jobs, "job")} of ${t.label} will run again`;
-  }, () => ({ retry: request }));
+  return { label: "Delete", effect: "Removes it and its history permanently", danger: true, isSecondary: true, commands: [{ delete: request }], run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
 }
 
 /** Repeats a node with everything inside and after it. The arguments of a job can be changed first. */
@@ -382,29 +215,6 @@ function describeCancel(t: Target, answer: CancelResponse, flow: boolean): strin
   if (answer.waiting) return { warning: `${t.label} has not ended: ${answer.waiting}` };
   if (!answer.stoppingFlows) return `Cancelled ${t.label}`;
   return flow ? `${t.label} is stopping, and will finish after its compensation` : `${t.label} is stopping, and will finish after the compensation of ${plural(answer.stoppingFlows, "flow")}`;
-}
-
-function retryFlow(t: Target): Action {
-  const request = (options: Options) => ({ ...nodeAddress(t), downstream: options.downstream ?? false });
-  const undoes = t.trouble?.mark === "MARK_UNDO_FAILED";
-  const takesCancelBack = t.state === "cancelled" && !undoes;
-  const naming = undoes ? { label: "Retry compensation", command: "retry", effect: "Runs the remaining undo functions" }
-    : takesCancelBack ? takeBack : { label: "Retry", command: "retry", effect: "Continues from where it failed" };
-  const onlyUndoes = "If compensation has already started, only the compensation continues.";
-  return actionWithQuestion(naming, {
-    title: `${undoes ? "Retry the compensation of" : takesCancelBack ? "Resume the cancelled work of" : "Retry"} ${t.label}?`,
-    text: undoes ? "The flow continues its compensation. The original work is not retried."
-      : takesCancelBack ? `The flow continues as if it had never been cancelled, even if you have reverted its work manually. ${onlyUndoes}`
-      : `The flow continues, and repeats the failed and cancelled calls that it has not handled. ${onlyUndoes}`,
-    action: naming.label,
-    danger: takesCancelBack,
-    note: true,
-    options: t.node === 0 ? [] : [downstream],
-  }, async (a) => {
-    const { jobs } = await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
-    if (!jobs) return { warning: `Nothing of ${t.label} runs again` };
-    return undoes ? `${t.label} continues its compensation` : `${t.label} continues`;
-  }, (options) => ({ retry: request(options) }));
 }
 
 function startOver(t: Target): Action {
@@ -598,31 +408,4 @@ function resume(t: Target): Action {
     effect: "Lets its jobs start again",
     run: () => void perform(() => call("WorkflowService/Resume", { workflowId: t.workflowId }), () => `Resumed ${t.label}`),
   };
-}
-
-/** An action that asks first. With command, which gives what would be sent, the question shows the engine's plan. */
-function actionWithQuestion(naming: Pick<Action, "label" | "command" | "effect">, q: Question, does: (a: Answer) => Promise<string | Warning>, command?: (options: Options) => PlannedCommand): Action {
-  const question: Question = command ? { ...q, plan: async (options, signal) => withJobCountNote(await planOf(command(options), signal)) } : q;
-  return {
-    ...naming,
-    ...(q.danger ? { danger: true } : {}),
-    ...(command ? { commands: [command({})] } : {}),
-    run: () => void confirm(question).then((a) => a && perform(() => does(a), (text) => text)),
-  };
-}
-
-/** Says first how much a command would change, if that is more than the node itself. */
-function withJobCountNote(plan: Plan): Plan {
-  const jobs = Number(plan.jobs ?? 0);
-  return jobs > 1 ? { ...plan, notes: [`This changes ${plan.more ? "at least " : ""}${plural(jobs, "job")}.`, ...(plan.notes ?? [])] } : plan;
-}
-
-/** The note of a command. None is not sent: engines that do not know notes yet would refuse it. */
-function noteIn(a: Answer): { note?: string } {
-  return a.note ? { note: a.note } : {};
-}
-
-/** How commands name a node: by number; the workflow by its id alone. */
-function nodeAddress(t: Target): { workflowId: string; node?: number } {
-  return t.node === 0 ? { workflowId: t.workflowId } : { workflowId: t.workflowId, node: t.node };
 }

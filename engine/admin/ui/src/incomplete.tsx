@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { isOperator } from "./access.ts";
-import { finishIncomplete } from "./actions.ts";
+import { finishIncomplete } from "./retries.ts";
 import { Notice } from "./components/notice.tsx";
 import type { Workflow } from "./gen/api.ts";
 

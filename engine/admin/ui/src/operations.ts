@@ -1,14 +1,17 @@
 // One thing done to many jobs: the engine freezes the selection, works it off in
 // chunks and keeps the record.
-import { allHaveLevel, WHOLE_FLOWS } from "./ability.ts";
+import { allHaveLevel, ORDER, WHOLE_FLOWS } from "./ability.ts";
 import { thisInstant } from "./clock.ts";
-import { confirm, type Answer, type Question } from "./components/dialog.tsx";
+import { confirm, type Option, type Options, type Question } from "./components/dialog.tsx";
 import { parseJson } from "./components/json.tsx";
 import { amendToast, toast } from "./components/toast.tsx";
 import { number, plural } from "./format.ts";
-import type { Action as Bulk, Job, JobFilter, Operation, OperationServiceCountRequest, Selection } from "./gen/api.ts";
+import type { Action as Bulk, Job, JobFilter, Operation, OperationServiceCountRequest, Plan, Selection } from "./gen/api.ts";
+import { skipInDoubtIn, withSkipInDoubt } from "./indoubt.ts";
 import { refresh } from "./live.ts";
+import type { Action } from "./perform.ts";
 import { startedNotes } from "./plan.ts";
+import { EXPLICIT_RETRY } from "./retries.ts";
 import { href } from "./router.ts";
 import { call, callWithId, explain } from "./rpc.ts";
 import { uuidv7 } from "./uuid.ts";
@@ -56,6 +59,8 @@ const words: Record<Bulk, Words> = {
   ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not finished", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
 };
 
+const compensationWords: Words = { ...words.ACTION_RETRY, does: "Retry the compensation of", ofFlows: "Each flow continues its compensation. The original work is not retried." };
+
 /** Word of an action: "Retry". */
 export function verb(a: Bulk | undefined): string {
   return words[a ?? "ACTION_UNSPECIFIED"].verb;
@@ -89,6 +94,8 @@ export interface Extent {
   tagged: number;
   /** Jobs that a cancel leaves alone without force. */
   spared: number;
+  /** Emails that a retry would send although they may have been delivered. */
+  inDoubt: number;
   /** "211 jobs"; of a deletion "211 jobs and 1 workflow", since it removes workflows as a whole. */
   text: string;
   /** What has to be typed before so much is deleted. */
@@ -100,13 +107,7 @@ export interface Extent {
 }
 
 /** The options of an action that change its count. */
-type Counted = Pick<OperationServiceCountRequest, "force" | "downstream" | "fromCall">;
-
-/** Whether all engines can delete whole flows. Until they can, the leader refuses every operation that asks for it. */
-async function deletesWholeFlows(): Promise<boolean> {
-  const { members = [] } = await call("ClusterService/Status", { here: true });
-  return allHaveLevel(members, WHOLE_FLOWS);
-}
+type Counted = Pick<OperationServiceCountRequest, "force" | "downstream" | "fromCall" | "recommended" | "skipInDoubt">;
 
 /** The largest page of a list. */
 const MAX_PAGE_SIZE = 500;
@@ -133,7 +134,13 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
   return {
     jobs,
     tagged,
-    notes: [...(tagged > 0 ? [`This includes ${countText(tagged, "workflow")} with that tag.`] : []), ...(counted.notes ?? []), ...startedNotes(counted.startedRuns)],
+    notes: [
+      ...(tagged > 0 ? [`This includes ${countText(tagged, "workflow")} with that tag.`] : []),
+      ...(counted.notes ?? []),
+      ...(how.recommended && counted.omitted ? [OMITTED_HINT] : []),
+      ...startedNotes(counted.startedRuns),
+    ],
+    inDoubt: Number(counted.inDoubt ?? 0),
     spared: Number(counted.spared ?? 0),
     warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} whose work might still need to be undone. ` : "",
     text: countText(jobs, words[action].flows || findsFlows(selection.filter) ? "flow" : "job") + (deletes && workflows > 0 ? ` and ${countText(workflows, "workflow")}` : ""),
@@ -141,26 +148,39 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
   };
 }
 
-/** What is known before an action on flows is asked about: the signals that they wait for, and the call at which they stand. */
-export interface KnownFlowFacts {
+export interface BulkSettings {
+  /** The signals that the flows wait for. */
   signals?: string[] | undefined;
+  /** The call from which flows restart. Without it, the user is asked. */
   call?: string | undefined;
+  /** A retry takes only the jobs that are part of their run's recommended repair. */
+  recommended?: boolean;
+}
+
+const OMITTED_HINT = "To retry omitted jobs anyway, select them in the job list.";
+
+/** Retries all jobs of a cause, including those that the recommended repair would omit. */
+export function explicitBulkRetry(filter: JobFilter): Action {
+  return { label: EXPLICIT_RETRY, effect: "Includes what the recommended repair omits, such as tolerated failures", run: () => void startBulk("ACTION_RETRY", { filter }) };
 }
 
 /** Counts what an action would take on, asks, and starts it. True if it was started. */
-export async function startBulk(action: Bulk, chosen: Selection, known: KnownFlowFacts = {}): Promise<boolean> {
-  const w = words[action];
+export async function startBulk(action: Bulk, chosen: Selection, settings: BulkSettings = {}): Promise<boolean> {
+  const { recommended } = settings;
+  const w = action === "ACTION_RETRY" && chosen.filter?.mark === "MARK_UNDO_FAILED" ? compensationWords : words[action];
   try {
+    const canOmit = action === "ACTION_RETRY" && (await allHaveLevel(ORDER));
+    if (recommended && !canOmit) throw new Error("The recommended repair is not available until all engines are upgraded. To retry these jobs explicitly, select them in the job list.");
     const deletes = action === "ACTION_DELETE";
-    const selection = deletes && (await deletesWholeFlows()) ? { ...chosen, wholeFlows: true } : { ...chosen };
+    const selection = deletes && (await allHaveLevel(WHOLE_FLOWS)) ? { ...chosen, wholeFlows: true } : { ...chosen };
     if (chosen.filter?.tag && (deletes || action === "ACTION_CANCEL")) selection.taggedWorkflows = true;
-    const fromCall = action === "ACTION_RETRY_FROM" ? known.call || (await askForCall(selection.filter?.at)) : undefined;
+    const fromCall = action === "ACTION_RETRY_FROM" ? settings.call || (await askForCall(selection.filter?.at)) : undefined;
     if (fromCall === "") return false;
-    const from = fromCall ? { fromCall } : {};
-    const extent = await extentOf(action, selection, from).catch(async (e: unknown) => {
+    const intent = { ...(fromCall ? { fromCall } : {}), ...(recommended ? { recommended } : {}) };
+    const extent = await extentOf(action, selection, intent).catch(async (e: unknown) => {
       if (!selection.taggedWorkflows || !/selection has a field|taggedWorkflows/.test(explain(e))) throw e;
       delete selection.taggedWorkflows; // the leader is of an earlier release
-      const ofJobs = await extentOf(action, selection, from);
+      const ofJobs = await extentOf(action, selection, intent);
       return { ...ofJobs, notes: ["Workflows that have the tag stay until all engines are upgraded.", ...ofJobs.notes] };
     });
     const { jobs, tagged, spared, text, typed, warning, notes } = extent;
@@ -172,20 +192,23 @@ export async function startBulk(action: Bulk, chosen: Selection, known: KnownFlo
     const title = fromCall ? `Run ${text} again from "${fromCall}"` : `${w.does ?? w.verb} ${text}${w.after ?? ""}`;
     const flows = w.flows || findsFlows(selection.filter);
     const nouns = flows ? "Flows" : "Jobs";
-    const how = (options: Answer["options"]): Counted => ({ ...from, downstream: options.downstream ?? false, force: options.force ?? false });
+    const how = (options: Options): Counted => ({ ...intent, ...skipInDoubtIn(options), downstream: options.downstream ?? false, force: options.force ?? false });
     const resolved = selection.filter?.resolved === false ? " Resolved jobs are skipped." : "";
     const withCaveats = (effect: string): string => `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${effect}${resolved} ${nouns} that start to match later are not affected. ${nouns} that are gone, or to which this no longer applies, are skipped.`;
-    const answer = await confirm({
+    const question = {
       title: `${title}?`,
       text: withCaveats((flows && w.ofFlows) || w.text + (deletes ? earlierRuns(selection) : "")),
       action: fromCall ? "Run again" : title,
       note: true,
       ...(typed ? { typed } : {}),
       ...(w.danger ? { danger: true } : {}),
-      ...(action === "ACTION_POST" ? { inputs: messageInputs(known.signals ?? []) } : {}),
-      options: optionsOf(action, extent, withCaveats),
-      plan: async (options, signal) => ({ notes: options.force || options.downstream ? (await extentOf(action, selection, how(options), signal)).notes : notes }),
-    });
+      ...(action === "ACTION_POST" ? { inputs: messageInputs(settings.signals ?? []) } : {}),
+      options: optionsOf(action, extent, withCaveats).filter((o) => !recommended || o.name !== "downstream"),
+      plan: async (options: Options, signal: AbortSignal) => {
+        return planOfExtent(options.force || options.downstream || options.skipInDoubt ? await extentOf(action, selection, how(options), signal) : extent);
+      },
+    };
+    const answer = await confirm(canOmit && !recommended ? withSkipInDoubt(question) : question);
     if (!answer) return false;
     const id = uuidv7(thisInstant());
     await callWithId("OperationService/Start", {
@@ -200,6 +223,10 @@ export async function startBulk(action: Bulk, chosen: Selection, known: KnownFlo
     toast(explain(e), "error");
     return false;
   }
+}
+
+function planOfExtent({ jobs, tagged, spared, inDoubt, notes }: Extent): Plan {
+  return { notes, ...(inDoubt > 0 ? { inDoubt: String(inDoubt) } : {}), ...(jobs + tagged + spared === 0 ? { refused: "no jobs are left with these options" } : {}) };
 }
 
 /** What a deletion does to the earlier runs of flows, as a sentence behind another. */
@@ -224,7 +251,7 @@ function messageInputs(signals: string[]): NonNullable<Question["inputs"]> {
   ];
 }
 
-function optionsOf(action: Bulk, { jobs, spared }: Extent, withCaveats: (effect: string) => string): NonNullable<Question["options"]> {
+function optionsOf(action: Bulk, { jobs, spared }: Extent, withCaveats: (effect: string) => string): Option[] {
   if (action === "ACTION_CANCEL") return [{ ...forceOption, text: withCaveats(forceOption.text), label: forceOption.label + (spared > 0 ? ` (${plural(spared, "job")} more)` : "") }];
   if (action !== "ACTION_RETRY") return [];
   return [
@@ -245,7 +272,7 @@ async function tellOutcome(id: string, asked: string): Promise<void> {
     const o = (await call("OperationService/Get", { id }).catch(() => undefined))?.operation;
     if (!o?.finishedAt) continue;
     const rest = [[o.passedOver, "skipped"], [o.failed, "failed"]].filter(([n]) => Number(n ?? 0) > 0).map(([n, word]) => `, ${number(n)} ${word}`).join("");
-    amendToast(link, `${asked}. ${number(o.changed)} changed${rest}.`, Number(o.changed ?? 0) === 0 || Number(o.failed ?? 0) > 0 ? "error" : "done");
+    amendToast(link, `${asked}. ${number(o.changed)} changed${rest}.`, Number(o.changed ?? 0) === 0 || Number(o.failed ?? 0) > 0 || o.skipped?.length ? "error" : "done");
     return refresh();
   }
 }

@@ -21,6 +21,22 @@ export function startedNotes({ runs = [], more }: StartedRuns = {}): string[] {
   ];
 }
 
+/** "778 succeeded jobs": what a rerun would repeat. */
+export function repeatedJobs(plan: Plan): string {
+  const repeats = Number(plan.repeats ?? 0);
+  if (plan.more && repeats === 0) return "an unknown number of succeeded jobs";
+  return `${plan.more ? "at least " : ""}${plural(repeats, "succeeded job")}`;
+}
+
+/** The plan of a command. Its first note says how much a rerun would repeat, or how much another command would change. */
+export async function planWithCount(command: PlannedCommand, signal?: AbortSignal): Promise<Plan> {
+  const plan = await planOf(command, signal);
+  const withNote = (note: string): Plan => ({ ...plan, notes: [note, ...(plan.notes ?? [])] });
+  if (command.rerun && (plan.repeats || plan.more)) return withNote(`This repeats ${repeatedJobs(plan)}.`);
+  const jobs = Number(plan.jobs ?? 0);
+  return jobs > 1 ? withNote(`This changes ${plan.more ? "at least " : ""}${plural(jobs, "job")}.`) : plan;
+}
+
 /** The plan of one command. */
 export async function planOf(command: PlannedCommand, signal?: AbortSignal): Promise<Plan> {
   const [plan] = await plansOf([command], signal);

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { isAdmin } from "../access.ts";
-import { perform, type Action } from "../actions.ts";
+import { perform, type Action } from "../perform.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { confirm } from "../components/dialog.tsx";
 import { Share } from "../components/progress.tsx";

@@ -1,10 +1,11 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { Action } from "../actions.ts";
-import type { FailureGroup, PlannedCommand } from "../gen/api.ts";
+import type { Action, Repair } from "../perform.ts";
+import { capital } from "../format.ts";
+import type { Plan } from "../gen/api.ts";
 import { useKeys } from "../keyboard.ts";
 import { useLoad } from "../load.ts";
-import { plansOf } from "../plan.ts";
+import { planOf, plansOf } from "../plan.ts";
 import { Icon } from "./icon.tsx";
 
 let menuCount = 0;
@@ -17,55 +18,34 @@ export function advisedOf(actions: Action[]): Action | undefined {
   return actions.filter((a) => a.rank).sort((a, b) => a.rank! - b.rank!)[0];
 }
 
-/** The engine plans at most so many commands in one call. */
-const MAX_CHECKED_RETRIES = 10;
+const REPAIR_REFRESH_MS = 30_000;
 
-const RETRY_WARNING_REFRESH_MS = 30_000;
-
-/**
- * Why these retries must not be advised, as after a refund. It is "" if the engine names no reason, and undefined until it has
- * answered. A change of the situation asks again at once.
- */
-export function useRetryWarning(retries: PlannedCommand[], situation = ""): string | undefined {
-  const read = useLoad(retries.length > 0 ? JSON.stringify([retries, situation]) : "", async (signal) => {
-    const plans = await plansOf(retries.slice(0, MAX_CHECKED_RETRIES), signal);
-    return plans.find((plan) => plan.retryWarning)?.retryWarning ?? "";
-  }, RETRY_WARNING_REFRESH_MS);
-  return retries.length === 0 ? "" : read.data ?? (read.error ? "" : undefined);
-}
-
-/** Stands before a retry button. The button stays, because a retry after an alert is harmless. Its dialog shows the whole warning. */
-export function RetryWarning({ text }: { text: string | undefined }): JSX.Element | null {
-  return text ? <span class="tag warn" title={text}>retry not advised</span> : null;
-}
-
-/** The retries of the example jobs of some causes, for useRetryWarning. */
-export function retriesOfExamples(groups: (FailureGroup | undefined)[]): PlannedCommand[] {
-  return groups.flatMap((group) => {
-    const [workflowId, node = "1"] = group?.example?.split("/") ?? [];
-    return workflowId ? [{ retry: { workflowId, node: Number(node) } }] : [];
-  });
-}
-
-/** A deletion is always under "More", so that it is never the one button of work that has succeeded. */
-function deletesRun(a: Action): boolean {
-  return a.commands?.some((command) => command.delete) ?? false;
+/** The plan of a recommended repair. It is undefined until the engine has answered, and after an error. */
+function useRepairPlan(repair: Repair | undefined): Plan | undefined {
+  const subject = JSON.stringify(repair?.request);
+  const read = useLoad(repair ? `${subject} ${repair.situation}` : "", async (signal) => {
+    return { subject, plan: await planOf({ retry: repair!.request }, signal) };
+  }, REPAIR_REFRESH_MS);
+  return repair && !read.error && read.data?.subject === subject ? read.data.plan : undefined;
 }
 
 /** Actions as buttons. Of those on a node, the advised one stands out, and the others are under "More". "." goes to the first. */
 export function ActionBar({ actions, label = "Actions", small }: { actions: Action[]; label?: string; small?: boolean }): JSX.Element | null {
   const bar = useRef<HTMLDivElement>(null);
   useKeys(actions.length > 0 ? [{ key: ".", label: "Actions", run: () => bar.current?.querySelector("button")?.focus() }] : []);
-  const best = advisedOf(actions);
-  const warning = useRetryWarning(best?.commands?.filter((command) => command.retry) ?? [], actions.map((a) => a.label).join());
+  const repair = actions.find((a) => a.repair)?.repair;
+  const plan = useRepairPlan(repair);
   if (actions.length === 0) return null;
-  const shown = best ? [best] : actions.length > MAX_PLAIN_BUTTONS && actions.some((a) => a.effect) ? [] : actions.filter((a) => !deletesRun(a));
+  const offered = actions.filter((a) => !a.repair || (plan && !plan.refused));
+  // The next advice takes the place of a repair only if the engine has refused that repair.
+  const best = advisedOf(actions)?.repair && !plan ? undefined : advisedOf(offered);
+  const shown = best ? [best] : actions.length > MAX_PLAIN_BUTTONS && actions.some((a) => a.effect) ? [] : offered.filter((a) => !a.isSecondary);
   const size = small ? "small" : "";
   return (
     <div class="row" role="group" aria-label={label} ref={bar}>
-      <RetryWarning text={warning} />
-      {shown.map((a) => <button key={a.label} type="button" class={`${size} ${a === best && warning === "" ? "primary" : a.danger ? "danger" : ""}`} onClick={a.run}>{a.label}</button>)}
-      {shown.length < actions.length ? <More actions={actions.filter((a) => !shown.includes(a))} size={size} /> : null}
+      {plan?.refused && repair?.explainsRefusal && !best ? <span class="muted no-repair">{capital(plan.refused)}.{plan.omitted ? " The explicit retry is under More." : ""}</span> : null}
+      {shown.map((a) => <button key={a.label} type="button" class={`${size} ${a === best ? "primary" : a.danger ? "danger" : ""}`} onClick={a.run}>{a.label}</button>)}
+      {shown.length < offered.length ? <More actions={offered.filter((a) => !shown.includes(a))} size={size} /> : null}
     </div>
   );
 }

@@ -21,11 +21,26 @@ export interface Question {
   inputs?: Input[];
   /** A number that must be typed first, so that nobody does it by habit. */
   typed?: string;
-  /** Things to tick, by name. Ticking one clears the one that its "or" names. While one is ticked, its text and action replace those of the question. */
-  options?: { name: string; label: string; or?: string; text?: string; action?: string }[];
+  options?: Option[];
   /** Asks the engine what would happen with these options. Its notes are shown, and what it would refuse cannot be confirmed. */
-  plan?: (options: Answer["options"], signal: AbortSignal) => Promise<Plan>;
+  plan?: (options: Options, signal: AbortSignal) => Promise<Plan>;
 }
+
+/** A checkbox. While it is ticked, its text and action replace those of the question. */
+export interface Option {
+  name: string;
+  /** An option with an empty label is hidden. */
+  label: string | ((plan: Plan) => string);
+  /** Its initial state. */
+  isTicked?: boolean;
+  /** The name of an option that is cleared when this one is ticked. */
+  or?: string;
+  text?: string;
+  action?: string;
+}
+
+/** Which options are ticked, by name. */
+export type Options = Record<string, boolean>;
 
 /** A line that a question asks for. */
 interface Input {
@@ -45,7 +60,7 @@ export interface Answer {
   note: string;
   field: string;
   inputs: Record<string, string>;
-  options: Record<string, boolean>;
+  options: Options;
 }
 
 const openQuestion = signal<{ question: Question; settle: (a: Answer | undefined) => void } | undefined>(undefined);
@@ -72,11 +87,12 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
   const [note, setNote] = useState("");
   const [field, setField] = useState("");
   const [typed, setTyped] = useState("");
-  const [options, setOptions] = useState<Record<string, boolean>>({});
+  const [options, setOptions] = useState<Options>(Object.fromEntries((question.options ?? []).map((o) => [o.name, o.isTicked ?? false])));
   const [inputs, setInputs] = useState<Answer["inputs"]>(Object.fromEntries((question.inputs ?? []).map((i) => [i.name, i.value ?? ""])));
   const areInputsValid = (question.inputs ?? []).every((i) => (inputs[i.name] || !i.required) && !i.fault?.(inputs[i.name]!));
   const planned = useLoad(question.plan ? JSON.stringify(options) : "", (signal) => question.plan!(options, signal));
   const plan = planned.error ? {} : planned.data ?? {};
+  const labelOf = ({ label }: Option): string => (typeof label === "string" ? label : label(planned.data ?? {}));
   const { text, action } = { ...question, ...question.options?.find((o) => options[o.name]) };
   // The button waits for the plan of the options as they are, so that nobody confirms what they have not been told.
   const isWaitingForPlan = question.plan !== undefined && !planned.error && (planned.data === undefined || planned.stale);
@@ -103,13 +119,13 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
             <input value={note} maxLength={500} onInput={(e) => setNote(e.currentTarget.value)} autoFocus={!question.field && !question.inputs} />
           </label>
         ) : null}
-        {question.options?.map((o) => (
+        {question.options?.filter(labelOf).map((o) => (
           <label key={o.name} class="row">
             <input type="checkbox" checked={options[o.name] ?? false} onChange={(e) => setOptions({ ...options, [o.or ?? o.name]: false, [o.name]: e.currentTarget.checked })} />
-            <span class="grow">{o.label}</span>
+            <span class="grow">{labelOf(o)}</span>
           </label>
         ))}
-        <PlanNotes plan={plan} />
+        <PlanNotes plan={plan} error={planned.error} />
         {question.typed ? (
           <label class="field">Type {question.typed} to confirm
             <input value={typed} inputMode="numeric" autocomplete="off" onInput={(e) => setTyped(e.currentTarget.value)} />
@@ -125,12 +141,13 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
 }
 
 /** What the engine says that a command would do, or why it would refuse it. */
-export function PlanNotes({ plan: { notes = [], refused } }: { plan: Plan }): JSX.Element | null {
-  if (notes.length === 0 && !refused) return null;
+export function PlanNotes({ plan: { notes = [], refused }, error }: { plan: Plan; error: Error | undefined }): JSX.Element | null {
+  if (notes.length === 0 && !refused && !error) return null;
   return (
     <ul class="notes" aria-label="What would happen" aria-live="polite">
+      {error ? <li class="warn-text">The engine could not check what this would do, so warnings may be missing: {error.message}</li> : null}
       {refused ? <li class="warn-text">{capital(refused)}</li> : null}
-      {notes.map((text) => <li key={text}>{capital(withButtons(text))}</li>)}
+      {notes.map((text) => <li key={text}>{capital(text)}</li>)}
     </ul>
   );
 }
@@ -157,9 +174,4 @@ export function Dialog({ title, close, wide, children }: { title: string; close:
       </div>
     </dialog>
   );
-}
-
-/** The engine's notes name a flag of the terminal. On the page, a button does the same. */
-function withButtons(note: string): string {
-  return note.replace("Use heddle rerun to repeat them afterwards.", 'To repeat them afterwards, choose "Rerun out-of-date jobs".').replace(/retry with --from (?:and its name|CALL, where CALL is the call's name|".*")\./, 'select the call, and choose "Run again from here".');
 }

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { isOperator, me } from "../access.ts";
-import { perform } from "../actions.ts";
+import { perform } from "../perform.ts";
 import type { SubmitRequest } from "../gen/api.ts";
 import { go } from "../router.ts";
 import { base, call } from "../rpc.ts";

@@ -1,19 +1,19 @@
 // The selected call, and what can be done with it.
 import type { JSX } from "preact";
 import { isOperator, me } from "../access.ts";
-import { perform, type Action } from "../actions.ts";
+import { perform } from "../perform.ts";
 import { useOffered } from "../components/actions.tsx";
-import { confirm, type Answer } from "../components/dialog.tsx";
+import { confirm } from "../components/dialog.tsx";
 import { Icon } from "../components/icon.tsx";
 import { JsonView } from "../components/json.tsx";
 import { StackedBar, StateBadge } from "../components/state.tsx";
 import { At } from "../components/time.tsx";
 import { toast } from "../components/toast.tsx";
 import { capital, kindLabel, number } from "../format.ts";
-import type { FlowCall, FlowServiceGetResponse, Job, RetryRequest } from "../gen/api.ts";
+import type { FlowCall, FlowServiceGetResponse, Job } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { TargetFact, TargetLink } from "../otherruns.tsx";
-import { planOf } from "../plan.ts";
+import { restartFlow } from "../retries.ts";
 import { href, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import type { Subject } from "./subject.ts";
@@ -21,7 +21,7 @@ import { eventWord, iconOf, isLockCall, lockAnswer, notesOf, stateWord, typeWord
 
 export function Chosen({ c, flow, subject }: { c: FlowCall; flow: FlowServiceGetResponse; subject: Subject }): JSX.Element {
   const { job } = subject;
-  const [again] = useOffered(isOperator.value && !job.liveRun ? [runAgain(subject, c)] : [], true);
+  const [again] = useOffered(isOperator.value && !job.liveRun ? [restartFlow({ workflowId: job.workflowId ?? "", node: job.node ?? 1, label: subject.label }, c.name ?? "", subject.alone)] : [], true);
   const replaceable = isOperator.value && job.stuck && !job.stuck.declined && c.state === "STATE_SUCCEEDED" && (c.type === "CALL_TYPE_STEP" || c.type === "CALL_TYPE_CHILD" || c.type === "CALL_TYPE_AWAIT")
     && !flow.calls?.some((o) => o.after?.includes(c.place ?? 0));
   return (
@@ -101,24 +101,4 @@ async function replaceAnswer(job: Job, c: FlowCall): Promise<void> {
     () => call("WorkflowService/Dismiss", { workflowId: job.workflowId ?? "", ...target, note: answer.note, resultJson: answer.field }),
     () => `The flow reads the new result of ${c.name}`,
   );
-}
-
-function runAgain({ job, alone, label }: Subject, c: FlowCall): Action {
-  const request = (options: Answer["options"]): RetryRequest => (
-    { workflowId: job.workflowId ?? "", node: job.node ?? 1, fromCall: c.name ?? "", downstream: options.downstream ?? false }
-  );
-  const ask = async (): Promise<void> => {
-    const answer = await confirm({
-      title: `Run ${label} again from ${c.name}?`,
-      text: "The flow discards the results of this call and all later calls, and repeats them. Messages that they received return to the mailbox. Their earlier effects are not undone.",
-      action: "Run again",
-      danger: true,
-      note: true,
-      options: alone ? [] : [{ name: "downstream", label: "Also reset the jobs downstream of the flow that already ran" }],
-      plan: (options, signal) => planOf({ retry: request(options) }, signal),
-    });
-    if (!answer) return;
-    await perform(() => call("WorkflowService/Retry", { ...request(answer.options), note: answer.note }), () => `${label} runs again from ${c.name}`);
-  };
-  return { label: "Run again from here", run: () => void ask(), commands: [{ retry: request({}) }, ...(alone ? [] : [{ retry: request({ downstream: true }) }])] };
 }

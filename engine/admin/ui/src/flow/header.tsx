@@ -1,6 +1,6 @@
 // What stands above every view of a flow: which one it is, its state, and what can be done to it.
 import type { JSX } from "preact";
-import type { Action } from "../actions.ts";
+import type { Action } from "../perform.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { Ago, Took } from "../components/time.tsx";
 import { token } from "../filter.ts";

@@ -38,6 +38,7 @@ export function FlowPage(of: FlowPageProps): JSX.Element {
   const actions = useOffered(flow ? actionsOn(subject, of) : [], true);
   // The ways out stand beside the error, if there is one.
   const troubled = Boolean(subject.job.stuck || (subject.job.finishedAt && subject.job.markOpen) || subject.job.state === "STATE_FAILED");
+  const isOutOfDate = of.workflow.outOfDateCalls?.some((c) => c.flow === of.job.node);
   useSubject(subject.label);
   return (
     <div class={of.view ? "wf-page flow-page" : "stack"}>
@@ -46,7 +47,7 @@ export function FlowPage(of: FlowPageProps): JSX.Element {
       {flow ? <Status subject={subject} flow={flow} remedies={troubled ? actions : []} /> : null}
       {subject.alone ? <FailedWaiters of={of.workflow} /> : null}
       {subject.alone ? <Incomplete of={of.workflow} /> : null}
-      {subject.alone ? <OutOfDate of={of.workflow} hrefOf={(node) => href(`/jobs/${of.workflow.id}/${node}`)} /> : null}
+      {subject.alone || isOutOfDate ? <OutOfDate of={of.workflow} hrefOf={(node) => href(`/jobs/${of.workflow.id}/${node}`)} /> : null}
       {subject.alone ? <Views chain={Boolean(flow?.previousRun || flow?.firstRun || flow?.nextRun)} named={Boolean(of.workflow.name)} /> : null}
       {of.view ?? (subject.alone && param("view") === "runs" ? <Runs id={of.workflow.id ?? ""} />
         : flow ? <Panels subject={subject} flow={flow} of={of} before={before} />

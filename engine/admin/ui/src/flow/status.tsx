@@ -2,7 +2,8 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
-import { runNow, type Action } from "../actions.ts";
+import { runNow } from "../actions.ts";
+import type { Action } from "../perform.ts";
 import { ActionBar, advisedOf, useOffered } from "../components/actions.tsx";
 import { ErrorText } from "../components/failure.tsx";
 import { Dismissal } from "../components/history.tsx";

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
-import { perform } from "../actions.ts";
+import { perform } from "../perform.ts";
 import { confirm, Dialog } from "../components/dialog.tsx";
 import { Field } from "../components/field.tsx";
 import { Notice } from "../components/notice.tsx";

@@ -496,8 +496,9 @@ export interface Job {
   /** True if this job no longer counts, because the job that added it has since run again. */
   replaced?: boolean;
   /**
-   * True if the job succeeded, but one of its parents was retried, rerun or dismissed after the job started. A wait for
-   * another run is out of date if that run was retried or rerun after the wait finished. Jobs that wait only for a
+   * True if the job succeeded or skipped itself, but a repair changed the result of a parent after the job, or its
+   * oldest stored step, started. Timers, signals and approvals are never out of date, but the jobs behind them can be.
+   * A wait for another run is out of date if a repair has changed what it waited for. Jobs that wait only for a
    * failure, and jobs in a batch that its flow has discarded, are never out of date. Set only by JobService.Get.
    */
   outOfDate?: boolean;
@@ -1616,7 +1617,7 @@ export interface Workflow {
   errorJob?: string;
   /** The number of jobs from large appends that are still being added to the root batch. */
   incoming?: number;
-  /** The node numbers of out-of-date continuations, at most 100; see Job.out_of_date. Omitted in lists. */
+  /** The node numbers of out-of-date continuations, at most 1,000; see Job.out_of_date. Omitted in lists. */
   outOfDate?: number[];
   /**
    * The approximate number of members of large batches that an action, such as a cancellation or retry, has not yet
@@ -1630,7 +1631,10 @@ export interface Workflow {
   incomplete?: IncompleteNode[];
   /** The batches that were repaired after their flows had read their results. Omitted in lists. */
   outOfDateCalls?: OutOfDateCall[];
-  /** The paths of the nodes in `out_of_date`, in the same order. */
+  /**
+   * The paths of the nodes in `out_of_date`, in the same order. A node without a name appears as "kind#number", which
+   * is only for display.
+   */
   outOfDatePaths?: string[];
   /** True if `out_of_date` or `out_of_date_calls` may be incomplete. */
   moreOutOfDate?: boolean;
@@ -2473,6 +2477,11 @@ export interface Overview {
   problems?: Problem[];
   /** The number of additional problems that were omitted. */
   moreProblems?: number;
+  /**
+   * The IDs of the runs with out-of-date results, among the 20 most recently repaired workflows of the last day. Set
+   * only by Look.
+   */
+  outOfDateRuns?: string[];
 }
 
 /** Problem is an entry in the overview's problem list. */
@@ -4856,6 +4865,11 @@ export interface Fire {
    * or the run is no longer retained.
    */
   state?: State;
+  /**
+   * True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs, which examines the first 50
+   * runs of a page that a repair may have affected.
+   */
+  outOfDate?: boolean;
 }
 
 /** NextTime is an upcoming occurrence. */

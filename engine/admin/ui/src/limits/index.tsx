@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
-import { perform, type Action } from "../actions.ts";
+import { perform, type Action } from "../perform.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { confirm } from "../components/dialog.tsx";
 import { NameFilter } from "../components/namefilter.tsx";

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
-import { perform, type Action } from "../actions.ts";
+import { perform, type Action } from "../perform.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { Loading } from "../components/notice.tsx";
 import { Table, type Column } from "../components/table.tsx";

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
-import { perform } from "../actions.ts";
+import { perform } from "../perform.ts";
 import { confirm } from "../components/dialog.tsx";
 import { ErrorText } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
@@ -10,7 +10,7 @@ import { tokensOf, writeTokens } from "../filter.ts";
 import { number, plural } from "../format.ts";
 import type { Action, Operation, Selection } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
-import { progressOf, verb } from "../operations.ts";
+import { progressOf, startBulk, verb } from "../operations.ts";
 import { href } from "../router.ts";
 import { call } from "../rpc.ts";
 import { stateName } from "../state.ts";
@@ -41,11 +41,12 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
                 <dl class="facts">
                   <dt>Processed</dt><dd class="num">{number(o.done ?? 0)} of {number(o.total ?? 0)}{o.more ? "+" : ""}</dd>
                   <dt>Changed</dt><dd class="num">{number(o.changed ?? 0)}</dd>
-                  <dt>Passed over</dt><dd class="num">{number(o.passedOver ?? 0)} <span class="muted">deleted, or the action no longer applied</span></dd>
+                  <dt>Passed over</dt><dd class="num">{number(o.passedOver ?? 0)} <span class="muted">{o.recommended || o.skipInDoubt ? "omitted, " : ""}deleted, or the action no longer applied</span></dd>
                   <dt>Failed</dt><dd class="num">{number(o.failed ?? 0)}</dd>
                 </dl>
                 {o.trying ? <p>The operation is waiting for the first retried jobs. If none of them fails, it retries the rest.</p> : null}
                 {o.tried?.length ? <p>Tried first: {o.tried.map((job, i) => <span key={job}>{i > 0 ? ", " : ""}<a href={href(`/jobs/${job}`)}>job {i + 1}</a></span>)}</p> : null}
+                <SkippedFlows of={o} />
                 {o.error ? <ErrorText text={o.error} /> : null}
               </div>
             </section>
@@ -56,6 +57,8 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
                   <dt>By</dt><dd>{o.author}</dd>
                   {o.note ? <><dt>Note</dt><dd>{o.note}</dd></> : null}
                   {o.force ? <><dt>Forced</dt><dd>It skips cleanup jobs and undo functions.</dd></> : null}
+                  {o.recommended ? <><dt>Recommended repair</dt><dd>It omits tolerated and resolved failures, cancelled work, and emails that may have been delivered.</dd></> : null}
+                  {o.skipInDoubt ? <><dt>Skips</dt><dd>Emails that may have been delivered</dd></> : null}
                   {o.signal ? <><dt>Signal</dt><dd>{o.signal}</dd></> : null}
                   {o.fromCall ? <><dt>From the call</dt><dd>{o.fromCall}</dd></> : null}
                   <dt>Started</dt><dd><At at={o.createdAt} /></dd>
@@ -73,17 +76,37 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
   );
 }
 
+/** Lists the flows that were not restarted, and offers to restart only those. */
+function SkippedFlows({ of: o }: { of: Operation }): JSX.Element | null {
+  const ids = o.skipped ?? [];
+  if (ids.length === 0) return null;
+  const restart = (): void => void startBulk("ACTION_RETRY_FROM", { ids }, { call: o.fromCall });
+  return (
+    <>
+      <JobLinks name="skipped" ids={ids} summary={`${plural(ids.length, "flow")} could not be restarted`} />
+      <p class="row">
+        <span>Repeating the whole operation would restart the other flows a second time.</span>
+        {isOperator.value && o.finishedAt ? <button type="button" class="small" onClick={restart}>Restart only the skipped flows</button> : null}
+      </p>
+    </>
+  );
+}
+
+const MAX_JOB_LINKS = 200;
+
+function JobLinks({ name, ids, summary }: { name: string; ids: string[]; summary: string }): JSX.Element {
+  return (
+    <Fold class="fold" name={name} open={ids.length <= 10} summary={summary}>
+      <ul>{ids.slice(0, MAX_JOB_LINKS).map((id) => <li key={id}><a class="mono" href={href(`/jobs/${id}`)}>{id}</a></li>)}</ul>
+      {ids.length > MAX_JOB_LINKS ? <p class="muted">and {number(ids.length - MAX_JOB_LINKS)} more</p> : null}
+    </Fold>
+  );
+}
+
 /** What was chosen: ids, or the filter with a link to what matches it now. */
 function Chosen({ of, o }: { of: Selection | undefined; o: Operation }): JSX.Element {
   const ids = of?.ids ?? [];
-  if (ids.length > 0) {
-    return (
-      <Fold class="fold" name="jobs" open={ids.length <= 10} summary={`${plural(ids.length, "job")} selected one by one`}>
-        <ul>{ids.slice(0, 200).map((id) => <li key={id}><a class="mono" href={href(`/jobs/${id}`)}>{id}</a></li>)}</ul>
-        {ids.length > 200 ? <p class="muted">and {number(ids.length - 200)} more</p> : null}
-      </Fold>
-    );
-  }
+  if (ids.length > 0) return <JobLinks name="jobs" ids={ids} summary={`${plural(ids.length, "job")} selected one by one`} />;
   const f = of?.filter ?? {};
   const tokens = tokensOf(f);
   const state = (f.states ?? []).map(stateName).join(",");

@@ -1,6 +1,7 @@
 import type { JSX } from "preact";
 import { useEffect } from "preact/hooks";
-import { formActions, jobActions, remove, type Action } from "../actions.ts";
+import { formActions, jobActions, remove } from "../actions.ts";
+import type { Action } from "../perform.ts";
 import { isOperator, me } from "../access.ts";
 import { stretches } from "../attempts.ts";
 import { ActionBar, useOffered } from "../components/actions.tsx";
@@ -187,7 +188,7 @@ function actions(j: Job, around: JobServiceRelativesResponse | undefined, runKey
   const state = stateName(j.state);
   const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(jobLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: j, inGraph };
   const [own, forms] = [jobActions(t), formActions(j, inGraph)];
-  const retries = (a: Action): boolean => a.command === "retry" || a.label.startsWith("Retry");
+  const retries = (a: Action): boolean => Boolean(a.commands?.[0]?.retry) || a.label.startsWith("Retry");
   const list = [...own.filter(retries), ...forms.filter(retries), ...[...own, ...forms].filter((a) => !retries(a))];
   if (isOperator.value && ended(state) && around && isLone(around)) list.push(remove(t, "job"));
   return list;

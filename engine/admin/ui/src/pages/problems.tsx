@@ -1,8 +1,8 @@
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
-import { perform, type Action } from "../actions.ts";
+import { perform, type Action } from "../perform.ts";
 import { adviceFor } from "../advice.ts";
-import { More, retriesOfExamples, RetryWarning, useRetryWarning } from "../components/actions.tsx";
+import { More } from "../components/actions.tsx";
 import { confirm } from "../components/dialog.tsx";
 import { shownError } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
@@ -12,7 +12,7 @@ import { count, kindLabel, number, plural } from "../format.ts";
 import type { Job, JobFilter, Overview, Plan, Problem } from "../gen/api.ts";
 import { isFlow } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
-import { extentOf, listJobs, startBulk, verb, type Bulk } from "../operations.ts";
+import { explicitBulkRetry, extentOf, listJobs, startBulk, verb, type Bulk } from "../operations.ts";
 import { failedOf, isTolerated, outages, type Outage } from "../outages.ts";
 import { plansOf } from "../plan.ts";
 import { href, param, withQuery } from "../router.ts";
@@ -34,7 +34,7 @@ export function Problems({ o }: { o: Overview }): JSX.Element {
       {all.length === 0
         ? <p class="body muted">Nothing is failing, closed or waiting for a worker.</p>
         : <Table label="Problems" columns={columns} rows={open ? all : all.slice(0, INITIAL_PROBLEMS)} id={idOf} link={(p) => href(p.path ?? "/")} holds />}
-      {isOperator.value ? outages(all.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => <OutageRetry key={out.uses} of={out} problems={all} />) : null}
+      {isOperator.value ? outages(all.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => <OutageRetry key={out.uses} of={out} />) : null}
       {tolerated.length > 0 ? (
         <Fold class="fold tolerated" name="tolerated" summary={`${plural(tolerated.reduce((n, p) => n + Number(p.count?.n ?? 0), 0), "tolerated failure")} in batches that succeeded`}>
           <Table label="Tolerated failures" columns={columns} rows={tolerated} id={idOf} link={(p) => href(p.path ?? "/")} holds />
@@ -64,16 +64,14 @@ function errorOf(p: Problem): string {
 }
 
 /** Offers one retry for all causes with a resource in common. It shows the engine's count of what that would take. */
-function OutageRetry({ of, problems }: { of: Outage; problems: Problem[] }): JSX.Element | null {
-  const extent = useLoad(JSON.stringify(of), (signal) => extentOf("ACTION_RETRY", { filter: of.filter }, {}, signal)).data;
-  const warning = useRetryWarning(retriesOfExamples(problems.map((p) => p.failures).filter((g) => g?.uses?.includes(of.uses))));
+function OutageRetry({ of }: { of: Outage }): JSX.Element | null {
+  const extent = useLoad(JSON.stringify(of), (signal) => extentOf("ACTION_RETRY", { filter: of.filter }, { recommended: true }, signal)).data;
   if (!extent?.jobs) return null;
   return (
     <div class="pager">
       <p class="row">
         <span class="grow">{extent.text} that use <b>{of.uses}</b> failed, with {of.causes} different errors.</span>
-        <RetryWarning text={warning} />
-        <button type="button" class="small" aria-label={`Retry all of ${of.uses}`} onClick={() => void startBulk("ACTION_RETRY", { filter: of.filter })}>Retry all</button>
+        <button type="button" class="small" aria-label={`Retry all of ${of.uses}`} onClick={() => void startBulk("ACTION_RETRY", { filter: of.filter }, { recommended: true })}>Retry all</button>
       </p>
     </div>
   );
@@ -104,7 +102,7 @@ function Counted({ p }: { p: Problem }): JSX.Element | null {
 }
 
 function bulk(action: Bulk, filter: JobFilter, command: string, effect: string): Action {
-  return { label: verb(action), command, effect, run: () => void startBulk(action, { filter }) };
+  return { label: verb(action), command, effect, run: () => void startBulk(action, { filter }, { recommended: action === "ACTION_RETRY" }) };
 }
 
 /** The one action that is advised for all jobs of a problem, and the others under "More". */
@@ -115,12 +113,11 @@ function Remedy({ p }: { p: Problem }): JSX.Element | null {
   // A retry does nothing for a flow that has undone its work, so the advice goes by one of the flows.
   const asked = g && failed && isFlow(g.kind) ? `${g.example} ${failedOf(g)}` : "";
   const example = useLoad(asked, (signal) => call("JobService/Get", { id: g?.example ?? "" }, signal));
-  const warning = useRetryWarning(retriesOfExamples(failed ? [g] : []));
   const actions: Action[] = [];
   let advice = adviceFor("retryable", []);
   if (p.mark) {
     const marked: JobFilter = { ...filter, mark: p.mark, markOpen: true };
-    if (p.mark === "MARK_UNDO_FAILED") actions.push(bulk("ACTION_RETRY", marked, "retry", ""));
+    if (p.mark === "MARK_UNDO_FAILED") actions.push(bulk("ACTION_RETRY", marked, "retry", ""), explicitBulkRetry(marked));
     actions.push(bulk("ACTION_DISMISS_MARK", marked, "dismiss-mark", "Confirms that you undid the remaining work manually"));
     advice = adviceFor("failed", ["open mark", markText(p.mark)]);
   }
@@ -128,17 +125,17 @@ function Remedy({ p }: { p: Problem }): JSX.Element | null {
   if (g && Number(g.retrying ?? 0) > Number(g.due ?? 0)) actions.push(bulk("ACTION_RUN_NOW", filter, "trigger", "Immediately retries the jobs that have attempts left"));
   if (g && failed) {
     if (asked && !example.data && !example.error) return null;
-    actions.push(bulk("ACTION_RETRY", failed, "retry", "Retries the jobs that have no attempts left"));
+    if (!isTolerated(g)) actions.push(bulk("ACTION_RETRY", failed, "retry", ""));
+    actions.push(explicitBulkRetry(failed));
     if (failedOf(g) <= MAX_GIVEN_UP) actions.push({ label: "Resolve", command: "give-up", effect: "They stay failed, but are removed from the overview", run: () => void giveUpAll(failed, isFlow(g.kind) ? "flow" : "job") });
     advice = adviceFor("failed", [["MARK_UNDONE", "MARK_UNDO_FAILED", "MARK_UNDO_SKIPPED"].includes(example.data?.job?.mark ?? "") && "undone"]); // an open mark has a row of its own
   }
   const row = advice.find((r) => actions.some((a) => a.command === r.command));
-  const best = actions.find((a) => a.command === row?.command);
-  const others = actions.filter((a) => a !== best);
-  return best ? (
+  const best = row && actions.find((a) => a.command === row.command);
+  const others = actions.filter((a) => a !== best && a.command !== "retry");
+  return actions.length > 0 ? (
     <div class="row">
-      {best.command === "retry" ? <RetryWarning text={warning} /> : null}
-      <button type="button" class="small" onClick={best.run}>{row?.label}</button>
+      {best ? <button type="button" class="small" onClick={best.run}>{row?.label}</button> : null}
       {others.length > 0 ? <More actions={others} size="small" /> : null}
     </div>
   ) : null;

@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useRef } from "preact/hooks";
 import { isOperator } from "../access.ts";
-import { perform, type Action } from "../actions.ts";
+import { perform, type Action } from "../perform.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { confirm } from "../components/dialog.tsx";
 import { Loading, Notice } from "../components/notice.tsx";

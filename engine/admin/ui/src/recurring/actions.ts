@@ -1,6 +1,6 @@
 // What an operator can do to a schedule.
 import { isOperator } from "../access.ts";
-import { perform, type Action } from "../actions.ts";
+import { perform, type Action } from "../perform.ts";
 import { thisInstant } from "../clock.ts";
 import { confirm } from "../components/dialog.tsx";
 import { plural } from "../format.ts";

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { perform } from "../actions.ts";
+import { perform } from "../perform.ts";
 import { Dialog } from "../components/dialog.tsx";
 import { faultsOf } from "../errtext.ts";
 import { plural } from "../format.ts";

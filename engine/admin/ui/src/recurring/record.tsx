@@ -26,7 +26,7 @@ export function FireRecord({ name, zone, backfill }: { name: string; zone: strin
   const columns: Column<Fire>[] = [
     { head: "Time", class: "bare", cell: (f) => <Times f={f} zone={zone} /> },
     { head: "Status", class: "bare", cell: (f) => <FateBadge fate={f.fate} /> },
-    { head: "Outcome", class: "bare", cell: (f) => (f.state ? <StateBadge state={f.state} /> : null) },
+    { head: "Outcome", class: "bare", cell: (f) => (f.state ? <><StateBadge state={f.state} />{f.outOfDate ? <> <span class="tag warn">out of date</span></> : null}</> : null) },
     { head: "Late", class: "num", cell: (f) => lateness(f) || null },
     { head: "Run", cell: (f) => (f.workflowId ? <a class="mono" href={href(`/workflows/${f.workflowId}`)}>{shortId(f.workflowId)}</a> : null) },
     { head: "Reason", class: "bare whole", cell: (f) => f.reason || null },

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { isOperator } from "../access.ts";
-import type { Action } from "../actions.ts";
+import type { Action } from "../perform.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { Loading } from "../components/notice.tsx";
 import { NewRowsButton, Pager } from "../components/pager.tsx";
@@ -71,12 +71,12 @@ function useActions(row: StandingRow): Action[] {
   const asks = filter !== undefined && isOperator.value && flowsIn(row) > 0;
   const read = useLoad(asks ? `actions ${keyOf(row)}` : "", async (signal) => {
     const changes = await Promise.all(candidates.map(async ([action]) => {
-      const extent = await extentOf(action, { filter: filter ?? {} }, action === "ACTION_RETRY_FROM" ? { fromCall } : {}, signal).catch(() => undefined);
+      const extent = await extentOf(action, { filter: filter ?? {} }, action === "ACTION_RETRY_FROM" ? { fromCall } : action === "ACTION_RETRY" ? { recommended: true } : {}, signal).catch(() => undefined);
       // If the engine cannot count, the button says why when it is pressed.
       return !extent || extent.jobs + extent.spared > 0;
     }));
     return candidates.filter((_, i) => changes[i]);
   }, 15_000);
   if (!asks) return [];
-  return (read.data ?? []).map(([action, label]) => ({ label, danger: isDangerous(action), run: () => void startBulk(action, { filter }, { signals, call: fromCall }) }));
+  return (read.data ?? []).map(([action, label]) => ({ label, danger: isDangerous(action), run: () => void startBulk(action, { filter }, { signals, call: fromCall, recommended: action === "ACTION_RETRY" }) }));
 }

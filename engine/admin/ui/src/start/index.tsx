@@ -111,7 +111,7 @@ function Repair({ job }: { job: Job }): JSX.Element {
             <label class="row"><input type="checkbox" checked={fresh} onChange={(e) => setFresh(e.currentTarget.checked)} /><span class="grow">Also repeat the steps that it has stored</span></label>
           ) : null}
           <p class="muted">{flow ? "The flow discards its stored results and repeats all calls. Their earlier effects are not undone first. " : ""}The old arguments are kept, with a record of who changed them.</p>
-          <PlanNotes plan={plan} />
+          <PlanNotes plan={plan} error={planned.error} />
         </>
       )}
     </Form>

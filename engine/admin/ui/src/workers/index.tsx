@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
-import { perform } from "../actions.ts";
+import { perform } from "../perform.ts";
 import { confirm } from "../components/dialog.tsx";
 import { Fold } from "../components/fold.tsx";
 import { Loading, Notice } from "../components/notice.tsx";

@@ -1,14 +1,14 @@
 // Why the jobs of a run, a batch or a card have failed or are waiting, as the engine groups them.
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
-import { retriesOfExamples, RetryWarning, useRetryWarning } from "../components/actions.tsx";
+import { More } from "../components/actions.tsx";
 import { firstLine } from "../components/failure.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { Sentence } from "../components/time.tsx";
 import { capital, count, kindLabel, number, plural } from "../format.ts";
 import type { Batch, BatchServiceFailuresResponse, FailureGroup, WaitingJobs } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
-import { startBulk } from "../operations.ts";
+import { explicitBulkRetry, startBulk } from "../operations.ts";
 import { isTolerated } from "../outages.ts";
 import { href, withQuery, type Query } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -51,7 +51,7 @@ export function toleranceText(b: Batch): string {
   return `${number(b.members?.failed ?? 0)} failed, ${cancelled > 0 ? `${number(cancelled)} cancelled, ` : ""}${number(b.allowedFailures ?? 0)} allowed`;
 }
 
-/** The first causes, each with its count, a link to its jobs, and a retry of exactly those jobs. */
+/** The first causes, each with its count, a link to its jobs, and the recommended repair of those jobs. */
 export function CauseList({ of, part, few }: { of: Causes; part: Part; few: number }): JSX.Element | null {
   if (!of) return null;
   const groups = (of.groups ?? []).slice(0, of.groupsTotal === few + 1 ? few + 1 : few); // one more takes no more room than a link to it
@@ -71,16 +71,15 @@ function Cause({ of: g, part }: { of: FailureGroup; part: Part }): JSX.Element {
   const error = firstLine(g.commonError || g.error) || "(no text)";
   const isSingle = g.jobs?.n === "1" && !g.jobs.more;
   const link = isSingle ? { sel: g.example?.split("/")[1], fold: null } : jobsQuery(part, { state: "failed", kind: g.kind, like: g.error });
-  const { filter } = g;
-  const warning = useRetryWarning(retriesOfExamples(filter && isOperator.value ? [g] : []));
+  const filter = isOperator.value ? g.filter : undefined;
   return (
     <li>
       <a class="num nowrap" href={withQuery(link)}><b>{count(g.jobs)}</b> × {kindLabel(g.kind)}</a>
       <span class={isTolerated(g) ? "grow clip mono muted" : "grow clip mono wf-err"} title={error}>{error}</span>
       {isTolerated(g) ? <span class="tag">tolerated</span> : null}
-      <RetryWarning text={warning} />
-      {filter && isOperator.value
-        ? <button type="button" class="small" aria-label={`Retry ${count(g.jobs)} with the error ${error}`} onClick={() => void startBulk("ACTION_RETRY", { filter })}>Retry {count(g.jobs)}</button>
+      {filter && isTolerated(g) ? <More actions={[explicitBulkRetry(filter)]} size="small" /> : null}
+      {filter && !isTolerated(g)
+        ? <button type="button" class="small" aria-label={`Retry ${count(g.jobs)} with the error ${error}`} onClick={() => void startBulk("ACTION_RETRY", { filter }, { recommended: true })}>Retry {count(g.jobs)}</button>
         : null}
     </li>
   );

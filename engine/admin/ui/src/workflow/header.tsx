@@ -26,7 +26,6 @@ import { tally } from "../state.ts";
 import { countEnded } from "./status.ts";
 import { WorkflowState } from "../workflowrow.tsx";
 import { areResolved, CauseList, jobsQuery, toleranceText, useCauses, WaitingList, type Causes } from "./causes.tsx";
-import { cardOf } from "./choice.ts";
 import type { Model } from "./model.ts";
 import { RateMeter } from "./rate.ts";
 
@@ -70,7 +69,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
       <div class="wf-do"><ActionBar actions={actions} label={`Actions on ${name}`} /></div>
       <Failures model={model} root={model.state === "failed" ? root.data?.batch?.batch : undefined} causes={causes} />
       <Incomplete of={w} />
-      <OutOfDate of={model.workflow} labelOf={(node) => model.scene && cardOf(model.scene.graph, { node })?.label} hrefOf={(node) => withQuery({ sel: node, fold: null })} />
+      {w ? <OutOfDate of={w} hrefOf={(node) => withQuery({ sel: node, fold: null })} /> : null}
       <div class="wf-counts">
         <StackedBar counts={w?.jobs} class="thick" />
         <div class="row wf-legend">

@@ -1,5 +1,5 @@
 // Leaves a person out of a run, as heddle leave-out does.
-import { perform } from "../actions.ts";
+import { perform } from "../perform.ts";
 import { confirm } from "../components/dialog.tsx";
 import { toast } from "../components/toast.tsx";
 import { call, explain } from "../rpc.ts";

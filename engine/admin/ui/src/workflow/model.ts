@@ -6,6 +6,7 @@ import { useLoad, type Loaded } from "../load.ts";
 import { useView, workflowLive } from "../live.ts";
 import { call } from "../rpc.ts";
 import { stateName, type StateName } from "../state.ts";
+import { cardOf } from "./choice.ts";
 import { graphOf, lineageGraph, type Graph } from "./graph.ts";
 import { timedStatusOf, toleratedStatusOf, type CardStatus } from "./status.ts";
 import { hideRecords, sumOf, withoutRecords } from "./records.ts";
@@ -46,12 +47,19 @@ function withTolerance(graph: Graph, statuses: readonly ReadonlySignal<CardStatu
   return marked;
 }
 
+/** Marks the cards that have one of the out-of-date nodes. */
+function withOutOfDate(graph: Graph, statuses: readonly ReadonlySignal<CardStatus>[], nodes: ReadonlySignal<number[]>): ReadonlySignal<CardStatus>[] {
+  const cards = computed(() => new Set(nodes.value.map((node) => cardOf(graph, { node })?.index)));
+  return statuses.map((status, i) => computed(() => (cards.value.has(i) ? { ...status.value, isOutOfDate: true } : status.value)));
+}
+
 export function useModel(id: string): Model {
   useView({ workflowId: id, maxCards: MAX_CARDS });
   const live = workflowLive.value?.id === id ? workflowLive.value : undefined;
   const workflowRead = useLoad(`workflow ${id}`, (s) => call("WorkflowService/Get", { workflowId: id }, s));
   const read = useLoad(`graph ${id}`, (s) => call("WorkflowService/Graph", { workflowId: id, maxCards: MAX_CARDS }, s));
   const answer = read.stale ? undefined : read.data;
+  const outOfDate = useMemo(() => signal<number[]>([]), []);
 
   const { scene, told: reported } = useMemo((): { scene?: Scene; told: Signal<CardStatus>[] } => {
     if (!answer) return { told: [] };
@@ -63,7 +71,7 @@ export function useModel(id: string): Model {
       if (!inside.some((c) => c.hidden)) return status;
       return computed(() => ({ ...status.value, counts: sumOf(inside.filter((c) => c.isBatch).map((c) => reported[c.index]!.value.counts)) }));
     });
-    return { scene: { graph, statuses: withTolerance(graph, statuses) }, told: reported };
+    return { scene: { graph, statuses: withOutOfDate(graph, withTolerance(graph, statuses), outOfDate) }, told: reported };
   }, [answer]);
 
   // The live counts replace those that came with the graph.
@@ -91,6 +99,9 @@ export function useModel(id: string): Model {
   }, [scene, version]);
 
   const whole = live?.workflow ?? (workflowRead.stale ? undefined : workflowRead.data?.workflow);
+  useEffect(() => {
+    outOfDate.value = whole?.outOfDate ?? [];
+  }, [whole?.outOfDate?.join()]);
   const records = scene?.graph.cards.filter((c) => c.hidden) ?? [];
   const lists = new Set(records.map((c) => scene!.graph.cards[c.box]!.node));
   const workflow = whole && records.length > 0 ? withoutRecords(whole, records.map((c) => reported[c.index]!.value.counts), lists) : whole;

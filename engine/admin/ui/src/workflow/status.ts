@@ -12,6 +12,8 @@ export interface CardStatus {
   own: StateName | undefined;
   /** A batch around the card has succeeded, so the card's failures were tolerated. */
   tolerated?: boolean;
+  /** One of its nodes has a result from before a repair. */
+  isOutOfDate?: boolean;
   /** When the first node started, and when the last one finished so far, in milliseconds. */
   startedAt?: number | undefined;
   finishedAt?: number | undefined;
@@ -45,7 +47,7 @@ export function foldStatusOf(cards: readonly CardStatus[], boxes: readonly CardS
   const state = batch && hasEnded(batch) ? batch.state : openBox?.state ?? ofCards;
   const starts = all.flatMap((s) => s.startedAt ?? []);
   const ends = all.flatMap((s) => s.finishedAt ?? []);
-  return { state, counts, own: batch?.own, startedAt: starts.length > 0 ? Math.min(...starts) : undefined, finishedAt: ends.length > 0 ? Math.max(...ends) : undefined };
+  return { state, counts, own: batch?.own, isOutOfDate: [...all, batch].some((s) => s?.isOutOfDate), startedAt: starts.length > 0 ? Math.min(...starts) : undefined, finishedAt: ends.length > 0 ? Math.max(...ends) : undefined };
 }
 
 /** The counts of several cards together. A card without counts is one node, and so is a batch that has failed although no member has. */
@@ -90,6 +92,10 @@ export function contentsText(card: Card): string {
 
 /** What there is to say about the state of a card, the most important first. Success needs no words. */
 export function statusNotes(card: Card, status: CardStatus): string[] {
+  return [...(status.isOutOfDate ? ["out of date"] : []), ...stateNotes(card, status)];
+}
+
+function stateNotes(card: Card, status: CardStatus): string[] {
   const t = status.counts;
   if ((card.node !== 0 && !card.isBatch) || t.total === 0) return status.state === "succeeded" ? [] : [wordOf(status.state)];
   const counted = (["failed", "cancelled", "skipped", "retryable"] as const).filter((s) => t[s] > 0).map((s) => `${short(t[s])} ${wordOf(s)}`);
@@ -113,7 +119,7 @@ export function describeCard(card: Card, status: CardStatus, before: readonly st
   const after = before.length === 0 ? "" : `; after ${before.slice(0, 3).join(", ")}${before.length > 3 ? ` and ${before.length - 3} more` : ""}`;
   const fold = card.folded ? (card.isBatch ? "collapsed batch of " : "fold of ") : "";
   const tolerated = status.state === "succeeded" && status.counts.failed > 0 ? " (tolerated)" : "";
-  return `${card.fullName ?? card.label}, ${fold}${card.size > 1 || card.folded ? number(card.size) + " " : ""}${what}: ${own}${counts}${tolerated}${after}`;
+  return `${card.fullName ?? card.label}, ${fold}${card.size > 1 || card.folded ? number(card.size) + " " : ""}${what}: ${own}${counts}${tolerated}${status.isOutOfDate ? ", out of date" : ""}${after}`;
 }
 
 /** Whether all nodes of a card have succeeded. */

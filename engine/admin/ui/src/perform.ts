@@ -1,0 +1,76 @@
+// What all actions have in common: the question with the engine's plan, the request, and the toast with its outcome.
+import { confirm, type Answer, type Options, type Question } from "./components/dialog.tsx";
+import { toast } from "./components/toast.tsx";
+import type { PlannedCommand, RetryRequest } from "./gen/api.ts";
+import { refresh } from "./live.ts";
+import { planWithCount } from "./plan.ts";
+import { explain } from "./rpc.ts";
+
+export interface Action {
+  label: string;
+  /** Removes or stops something. */
+  danger?: boolean;
+  /** Asks first if need be, does it and tells the outcome. */
+  run: () => void;
+  /** What it would send. Where the engine is asked first, the action is offered only if one of these would be carried out. */
+  commands?: PlannedCommand[];
+  /** The command that does the same in a terminal. The table of advice knows it by that. */
+  command?: string;
+  /** What it does, in a few words below its label under "More". Only the actions on a node have one. */
+  effect?: string;
+  /** Its place in the advice for the node, from 1. Of those that are offered, the first stands out. */
+  rank?: number;
+  /** It is always under "More", even if it is the only action. */
+  isSecondary?: boolean;
+  /** Set for the recommended repair, which is offered only after the engine has accepted its plan. */
+  repair?: Repair;
+}
+
+export interface Repair {
+  request: RetryRequest;
+  /** The repair is planned again when this changes. */
+  situation: string;
+  /** The node has failed, so people need to know why no repair is offered. */
+  explainsRefusal: boolean;
+}
+
+/** Says that something was accepted, but cannot take effect yet. It stays until it is closed. */
+export interface Warning {
+  warning: string;
+}
+
+/** Runs an action and shows its outcome in a toast. done returns the text for success, and link a link to more. */
+export async function perform<T>(what: () => Promise<T>, done: (t: T) => string | Warning, link?: (t: T) => { href: string; text: string }): Promise<boolean> {
+  try {
+    const t = await what();
+    const message = done(t);
+    if (typeof message === "string") toast(message, "done", link?.(t));
+    else toast(message.warning, "error");
+    refresh();
+    return true;
+  } catch (e) {
+    toast(explain(e), "error");
+    return false;
+  }
+}
+
+/** An action that asks first. With command, which gives what would be sent, the question shows the engine's plan. */
+export function actionWithQuestion(naming: Pick<Action, "label" | "command" | "effect">, q: Question, does: (a: Answer) => Promise<string | Warning>, command?: (options: Options) => PlannedCommand): Action {
+  const question: Question = command ? { ...q, plan: (options, signal) => planWithCount(command(options), signal) } : q;
+  return {
+    ...naming,
+    ...(q.danger ? { danger: true } : {}),
+    ...(command ? { commands: [command({})] } : {}),
+    run: () => void confirm(question).then((a) => a && perform(() => does(a), (text) => text)),
+  };
+}
+
+/** The note of a command. None is not sent: engines that do not know notes yet would refuse it. */
+export function noteIn(a: Answer): { note?: string } {
+  return a.note ? { note: a.note } : {};
+}
+
+/** How commands name a node: by number; the workflow by its id alone. */
+export function nodeAddress(t: { workflowId: string; node: number }): { workflowId: string; node?: number } {
+  return t.node === 0 ? { workflowId: t.workflowId } : { workflowId: t.workflowId, node: t.node };
+}

@@ -1,0 +1,168 @@
+// The retries of one node. The admin page sends the user's intent, and the engine selects the jobs.
+import { allHaveLevel, ORDER } from "./ability.ts";
+import { confirm, type Options, type Question } from "./components/dialog.tsx";
+import { toast } from "./components/toast.tsx";
+import { plural } from "./format.ts";
+import type { Plan, RetryRequest } from "./gen/api.ts";
+import { skipInDoubtIn, withSkipInDoubt } from "./indoubt.ts";
+import { actionWithQuestion, nodeAddress, noteIn, perform, type Action } from "./perform.ts";
+import { planWithCount } from "./plan.ts";
+import { call, explain } from "./rpc.ts";
+import type { GroupTarget, Target } from "./target.ts";
+
+type NamedNode = Pick<Target, "workflowId" | "node" | "label">;
+type Naming = Pick<Action, "label" | "effect" | "isSecondary">;
+
+interface RetryQuestion extends Question {
+  /** The text of the toast after the engine has retried some jobs. */
+  outcome: (jobs: number) => string;
+}
+
+export const EXPLICIT_RETRY = "Retry explicitly";
+
+export const downstream = { name: "downstream", label: "Also reset downstream jobs that already ran, including failure branches" };
+
+const resume: Naming = { label: "Resume cancelled work", effect: "Runs the work that was cancelled" };
+
+function explicit(effect: string): Naming {
+  return { label: EXPLICIT_RETRY, effect, isSecondary: true };
+}
+
+function resuming(t: NamedNode, question: RetryQuestion): RetryQuestion {
+  return { ...question, title: `Resume the cancelled work of ${t.label}?`, action: resume.label };
+}
+
+export function jobRetries(t: Target): Action[] {
+  const question: RetryQuestion = {
+    title: `Retry ${t.label}?`,
+    text: "The job runs again with its attempts reset. Jobs that were skipped because of it return to waiting, and its enclosing batches continue.",
+    action: "Retry",
+    options: [downstream],
+    outcome: (jobs) => (jobs === 1 ? `${t.label} will run again` : `${plural(jobs, "job")} of ${t.label} will run again`),
+  };
+  if (t.state === "cancelled") return [explicitRetry(t, resume, resuming(t, question))];
+  return [recommendedRepair(t, question), explicitRetry(t, explicit("Retries even a tolerated or resolved failure, and can reset downstream jobs"), question)];
+}
+
+export function groupRetries(t: GroupTarget): Action[] {
+  const question: RetryQuestion = {
+    title: `Retry everything that failed${t.cancelled ? " or was cancelled" : ""} in ${t.label}?`,
+    text: "Its failed and cancelled jobs, including tolerated failures, run again in dependency order, unless their start conditions no longer hold. Jobs that were skipped because of them return to waiting.",
+    action: "Retry",
+    options: [downstream],
+    outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run again`,
+  };
+  const skips = { skipResolved: true };
+  if (t.state === "cancelled" || (t.state !== "failed" && t.failed === 0)) return [explicitRetry(t, resume, resuming(t, question), skips)];
+  const repair = recommendedRepair(t, {
+    ...question,
+    title: `Retry the failures of ${t.label}?`,
+    text: "This retries the failures that keep the run from succeeding, and failed compensation and cleanup, in dependency order. Jobs that were skipped because of them return to waiting.",
+  });
+  return [repair, explicitRetry(t, explicit("Also retries tolerated failures and cancelled work"), question, skips)];
+}
+
+export function flowRetries(t: Target): Action[] {
+  const naming = explicit("Also repeats the calls that were resolved or cancelled");
+  const onlyUndoes = "If compensation has already started, only the compensation continues.";
+  let question: RetryQuestion = {
+    title: `Retry ${t.label}?`,
+    text: `The flow continues, and repeats the unsuccessful calls that it has not handled. ${onlyUndoes}`,
+    action: "Retry",
+    options: t.node === 0 ? [] : [downstream],
+    outcome: () => `${t.label} continues`,
+  };
+  if (t.trouble?.mark === "MARK_UNDO_FAILED") {
+    question = {
+      ...question,
+      title: `Retry the compensation of ${t.label}?`,
+      text: "The flow continues its compensation. The original work is not retried.",
+      action: "Retry compensation",
+      outcome: () => `${t.label} continues its compensation`,
+    };
+  } else if (t.state === "cancelled") {
+    const text = `The flow continues as if it had never been cancelled, even if you have reverted its work manually. ${onlyUndoes}`;
+    return [explicitRetry(t, resume, { ...resuming(t, question), text, danger: true })];
+  }
+  return [recommendedRepair(t, question), explicitRetry(t, naming, question)];
+}
+
+export function runAnyway(t: NamedNode): Action {
+  return explicitRetry(t, { label: "Run anyway", effect: "Runs the work that a repair has skipped" }, {
+    title: `Run ${t.label} anyway?`,
+    text: "It runs although its start condition no longer holds. Work that has succeeded is not repeated.",
+    action: "Run anyway",
+    outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run`,
+  });
+}
+
+/** Retries a node that the engine lists as incomplete. */
+export function finishIncomplete(t: NamedNode): Action {
+  return explicitRetry(t, { label: "Finish it" }, {
+    title: `Finish ${t.label}?`,
+    text: "Its remaining work runs, even if its start condition no longer holds. Work that has succeeded is not repeated.",
+    action: "Finish it",
+    outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run`,
+  });
+}
+
+/** Restarts a flow from one of its calls. A standalone flow has no downstream jobs. */
+export function restartFlow(t: NamedNode, fromCall: string, isStandalone: boolean): Action {
+  const request = (options: Options): RetryRequest => ({ ...nodeAddress(t), fromCall, downstream: options.downstream ?? false });
+  const action = actionWithQuestion({ label: "Run again from here" }, {
+    title: `Run ${t.label} again from ${fromCall}?`,
+    text: "The flow discards the results of this call and all later calls, and repeats them. Messages that they received return to the mailbox. Their earlier effects are not undone.",
+    action: "Run again",
+    danger: true,
+    note: true,
+    options: isStandalone ? [] : [{ ...downstream, label: "Also reset the jobs downstream of the flow that already ran" }],
+  }, async (a) => {
+    await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
+    return `${t.label} runs again from ${fromCall}`;
+  }, (options) => ({ retry: request(options) }));
+  return isStandalone ? action : { ...action, commands: [{ retry: request({}) }, { retry: request({ downstream: true }) }] };
+}
+
+/** The only retry that can be highlighted. It has no options. */
+function recommendedRepair(t: Target & Partial<GroupTarget>, question: RetryQuestion): Action {
+  const request = { ...nodeAddress(t), recommended: true };
+  const planWithHint = async (_: Options, signal: AbortSignal): Promise<Plan> => {
+    const plan = await planWithCount({ retry: request }, signal);
+    const hint = `To retry omitted jobs anyway, choose "${EXPLICIT_RETRY}" under More, or select them in the job list.`;
+    return plan.omitted ? { ...plan, notes: [...(plan.notes ?? []), hint] } : plan;
+  };
+  // The count is rounded, so that an outage does not cause a dry run for each failure.
+  const situation = `${t.state} ${Math.round(4 * Math.log2(1 + (t.failed ?? 0)))}`;
+  return {
+    label: question.action,
+    command: "retry",
+    effect: "Retries the failures that keep the run from succeeding",
+    repair: { request, situation, explainsRefusal: t.state === "failed" },
+    run: () => void confirmAndRetry(t, { ...question, options: [], plan: planWithHint }, () => request),
+  };
+}
+
+/** A retry of what the user has named. It can omit jobs only if all engines support that; until then, the plan warns about them. */
+function explicitRetry(t: NamedNode, naming: Naming, question: RetryQuestion, skips: Pick<RetryRequest, "skipResolved"> = {}): Action {
+  const ask = async (): Promise<void> => {
+    const canOmit = await allHaveLevel(ORDER);
+    const request = (options: Options): RetryRequest => ({ ...nodeAddress(t), downstream: options.downstream ?? false, ...(canOmit ? skips : {}), ...skipInDoubtIn(options) });
+    const planned = { ...question, plan: (options: Options, signal: AbortSignal) => planWithCount({ retry: request(options) }, signal) };
+    await confirmAndRetry(t, canOmit ? { ...planned, ...withSkipInDoubt(planned) } : planned, request);
+  };
+  return {
+    ...naming,
+    danger: question.danger ?? false,
+    commands: [{ retry: nodeAddress(t) }],
+    run: () => void ask().catch((e: unknown) => toast(explain(e), "error")),
+  };
+}
+
+async function confirmAndRetry(t: NamedNode, question: RetryQuestion, request: (options: Options) => RetryRequest): Promise<void> {
+  const answer = await confirm({ ...question, note: true });
+  if (!answer) return;
+  await perform(
+    () => call("WorkflowService/Retry", { ...request(answer.options), ...noteIn(answer) }),
+    ({ jobs, notes = [] }) => (jobs ? question.outcome(jobs) : { warning: notes.join(" ") || `Nothing of ${t.label} runs again` }),
+  );
+}
