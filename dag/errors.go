@@ -78,3 +78,21 @@ func (s State) String() string {
 	}
 	return fmt.Sprintf("state %d", uint8(s))
 }
+
+// RefusedEventsError is the refusal of one or more events with Optional. It has the text of the first refusal.
+type RefusedEventsError struct {
+	// ByEvent has the refusals by the positions of their events. Without those events, others may still be refused.
+	ByEvent map[int]error
+	first   error
+}
+
+func (e *RefusedEventsError) Error() string { return e.first.Error() }
+
+// Unwrap returns the first refusal.
+func (e *RefusedEventsError) Unwrap() error { return e.first }
+
+// NothingToRetryError is the refusal to retry a batch that has no failed or cancelled work, apart from Event.Except.
+type NothingToRetryError struct{ error }
+
+// Unwrap returns an error that matches ErrRefused.
+func (e NothingToRetryError) Unwrap() error { return e.error }

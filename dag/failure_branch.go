@@ -97,7 +97,7 @@ func (d *decider) endedByFailure(node nodeIndex, seen map[ID]bool) bool {
 // markAddedByHandler sets AddedByHandler of the new members of a batch, if a job of a failure branch has added them.
 func (d *decider) markAddedByHandler(batch, firstNew nodeIndex, e *Event) {
 	b := &d.nodes[batch]
-	if !b.FailFast || b.NumFailed == 0 {
+	if !b.FailFast || b.NumFailed == 0 && !d.isDisordered() { // a retry takes the failure out of the count
 		return // this saves a run without failures from loading edges
 	}
 	if adder, known := d.adderOf(e); !known || d.nodes[adder].Batch != b.ID || !d.isFailureBranch(adder, b.ID) {

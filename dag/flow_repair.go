@@ -1,5 +1,7 @@
 package dag
 
+import "slices"
+
 // A repair retries failures in a batch of a flow that may already have acted on the outcome of that batch. The flow keeps
 // that outcome as Node.Answer. The batch is then detached: it keeps the run open, but not the flow or what surrounds it.
 
@@ -21,7 +23,9 @@ func (d *decider) detach(call nodeIndex) error {
 	if !c.isDetached() || faulty(faultAnswerChanges) && c.State == Ended {
 		c.Answer = c.Outcome
 	}
-	d.repairs = append(d.repairs, c.ID)
+	if !slices.Contains(d.repairs, c.ID) {
+		d.repairs = append(d.repairs, c.ID)
+	}
 	return nil
 }
 

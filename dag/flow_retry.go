@@ -89,7 +89,7 @@ func (d *decider) reopenCalls() {
 				continue
 			}
 			c := &d.nodes[call]
-			if c.Used || c.Filling || c.Batch != d.nodes[flow].ID {
+			if c.Used || c.Filling || c.Batch != d.nodes[flow].ID || d.isExcepted(c) {
 				continue
 			}
 			hasFailed := c.failedOrCancelled()

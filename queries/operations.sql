@@ -21,21 +21,25 @@ SELECT * FROM operations WHERE finished_at IS NULL AND id < @before AND (@author
 
 -- name: OldestOperations :many
 -- Without those that wait for the jobs they have tried first. A job that is blocked may wait for one of the others,
--- unless it is a parked flow or only waits for a place in its batch. In a run with waiters, a queued job may wait for one of the
--- others too, so it counts only while the run has a ready job. Also without those whose remaining jobs wait for their turn.
+-- unless it is a parked flow or only waits for a place in its batch. A queued job may wait for the end of the
+-- trial, so it counts only while the run has a ready job or a cascade. Also without those whose remaining jobs wait for their turn.
 SELECT o.* FROM operations o
  WHERE o.finished_at IS NULL
    AND (o.stop OR o.changed > coalesce(cardinality(o.tried_ids), 0) OR NOT EXISTS (
         SELECT FROM (SELECT unnest(o.tried_ids) AS id, unnest(o.tried_nodes) AS node) r
          CROSS JOIN LATERAL (SELECT j.state, j.flags FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node LIMIT 1) x
          WHERE x.state = 1 OR x.flags & FlagParked() <> 0
-            OR x.flags & FlagQueued() <> 0 AND (NOT EXISTS (SELECT FROM waiters w WHERE w.workflow_id = r.id OFFSET 0)
+            OR x.flags & FlagQueued() <> 0 AND (EXISTS (SELECT FROM cascades c WHERE c.workflow_id = r.id OFFSET 0)
                                                 OR EXISTS (SELECT FROM jobs i WHERE i.workflow_id = r.id AND i.state + 0 = 1 OFFSET 0))))
-   AND (o.stop OR o.cursor <> 'in turn' OR EXISTS (SELECT FROM due_turns t WHERE t.operation_id = o.id OFFSET 0))
+   AND (o.stop OR o.cursor <> 'in turn' OR EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = o.id AND t.schedule = 0 OFFSET 0)
+               OR EXISTS (SELECT FROM due_turns t WHERE t.operation_id = o.id OFFSET 0))
  ORDER BY o.id LIMIT @max_rows;
 
 -- name: NoteTried :exec
 UPDATE operations SET tried_ids = tried_ids || @ids::uuid[], tried_nodes = tried_nodes || @nodes::int4[] WHERE id = @id;
+
+-- name: NoteSkipped :exec
+UPDATE operations SET skipped = (skipped || @jobs::text[])[1:10000] WHERE id = @id;
 
 -- name: FailedAmong :many
 SELECT f.workflow_id, f.node, coalesce(f.error, 'it was cancelled')::text AS error
@@ -55,7 +59,7 @@ UPDATE operations SET stop = true, stopped_by = coalesce(stopped_by, @author) WH
 UPDATE operations o
    SET done = done + @looked_at, changed = changed + @changed, passed_over = passed_over + @passed_over, failed = failed + @failed,
        error = coalesce(error, nullif(@fault::text, '')), cursor = CASE WHEN @finished::bool THEN 'in turn' ELSE @cursor::text END,
-       finished_at = CASE WHEN @finished::bool AND (o.stop OR NOT EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = @id)) THEN now() END
+       finished_at = CASE WHEN @finished::bool AND NOT EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = @id) THEN now() END
  WHERE o.id = @id;
 
 -- name: AddTurns :exec
@@ -63,15 +67,36 @@ INSERT INTO operation_turns (operation_id, schedule, fire_at, workflow_id, node)
 SELECT @operation_id, unnest(@schedules::int8[]), unnest(@fire_ats::timestamptz[]), unnest(@ids::uuid[]), unnest(@nodes::int4[])
 ON CONFLICT DO NOTHING;
 
+-- name: MoveRunsBehind :exec
+-- Gives all stored jobs of a run the position behind, if one of them has it.
+WITH moved AS (
+    DELETE FROM operation_turns t
+     USING (SELECT DISTINCT i.workflow_id FROM operation_turns i WHERE i.operation_id = @operation_id AND i.schedule = 0 AND i.fire_at = @behind) r
+     WHERE t.operation_id = @operation_id AND t.schedule = 0 AND t.fire_at = @ahead AND t.workflow_id = r.workflow_id
+    RETURNING t.workflow_id, t.node
+)
+INSERT INTO operation_turns (operation_id, schedule, fire_at, workflow_id, node)
+SELECT @operation_id, 0, @behind, m.workflow_id, m.node FROM moved m;
+
+-- name: HasStoredSelection :one
+SELECT EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = @operation_id AND t.schedule = 0);
+
 -- name: DueTurns :many
--- Waits for other runs (route -4) come last, since they would fail in a trial.
-SELECT t.schedule, t.fire_at, t.workflow_id, t.node FROM due_turns d
- CROSS JOIN LATERAL (SELECT i.schedule, i.fire_at, i.workflow_id, i.node FROM operation_turns i
-                      WHERE i.operation_id = d.operation_id AND i.schedule = d.schedule AND i.fire_at = d.fire_at AND i.workflow_id = d.workflow_id
-                      ORDER BY i.node LIMIT @max_rows) t
- WHERE d.operation_id = @operation_id
- ORDER BY EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = t.workflow_id AND f.node = t.node AND f.route = -4 OFFSET 0), t.fire_at, t.workflow_id, t.node
- LIMIT @max_rows;
+-- The runs of the next max_rows stored jobs, each with all its jobs. When none are left, the scheduled runs whose turn has come.
+WITH stored AS (
+    SELECT i.schedule, i.fire_at, i.workflow_id FROM operation_turns i
+     WHERE i.operation_id = @operation_id AND i.schedule = 0 ORDER BY i.fire_at, i.workflow_id LIMIT @max_rows
+)
+SELECT t.schedule, t.fire_at, t.workflow_id,
+       ARRAY(SELECT i.node FROM operation_turns i
+              WHERE i.operation_id = @operation_id AND i.schedule = t.schedule AND i.fire_at = t.fire_at AND i.workflow_id = t.workflow_id ORDER BY i.node)::int4[] AS nodes
+  FROM (SELECT s.schedule, s.fire_at, s.workflow_id FROM stored s
+        UNION
+        SELECT d.schedule, d.fire_at, d.workflow_id FROM due_turns d WHERE d.operation_id = @operation_id AND NOT EXISTS (SELECT FROM stored)) t
+ ORDER BY t.fire_at, t.workflow_id LIMIT @max_rows;
+
+-- name: RemoveAllTurns :exec
+DELETE FROM operation_turns WHERE operation_id = @operation_id;
 
 -- name: RemoveTurns :exec
 DELETE FROM operation_turns t

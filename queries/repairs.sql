@@ -39,9 +39,14 @@ SELECT n.batch::int4 AS batch, n.outcome::int2 AS outcome, count(*)::int4 AS job
  GROUP BY 1, 2 ORDER BY 1, 2;
 
 -- name: NoteRetriedLater :exec
-UPDATE cascades c SET retried_at = clock_timestamp(), excepted = @excepted::int4[]
-  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
- WHERE c.workflow_id = ANY(ARRAY[r.id]) AND c.node = r.node;
+-- A job that an earlier pending retry has yet to reach stays due, even if this retry omits it.
+UPDATE cascades c SET retried_at = clock_timestamp(), excepted = ARRAY(
+           SELECT n.node FROM unnest(@excepted::int4[]) n (node)
+           EXCEPT
+           SELECT e.node FROM (SELECT unnest(@excepted::int4[]) AS node EXCEPT SELECT unnest(c.excepted)) e
+            WHERE c.retried_at IS NOT NULL
+              AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = e.node AND f.finished_at <= c.retried_at OFFSET 0))
+ WHERE c.workflow_id = @id AND c.node = @batch::int4;
 
 -- name: MembersToReset :many
 -- The next members that a pending reset may concern: those up to last_replaced, and the due ones. Due are those in the
@@ -51,7 +56,7 @@ SELECT m.node::int4 AS node, m.is_due::bool AS is_due, (
            EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.child = m.node OFFSET 0)
         OR m.flags & FlagChildren() <> 0 AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.parent = m.node AND e.child <= @last_child::int4 OFFSET 0)
         OR EXISTS (SELECT FROM append_keys a WHERE a.workflow_id = @id AND a.by_node = m.node OFFSET 0))::bool AS is_connected,
-       (SELECT m.node = ANY(c.excepted) FROM c)::bool AS is_excepted
+       (m.node IN (SELECT unnest(c.excepted) FROM c))::bool AS is_excepted
   FROM (
     (SELECT d.node, d.flags, d.is_due FROM (
         SELECT f.node, coalesce(f.flags, 0) AS flags,
@@ -126,11 +131,3 @@ UPDATE calls SET answer = @answer WHERE workflow_id = @id AND node = @flow AND c
 SELECT c.answer FROM batches b
  CROSS JOIN LATERAL (SELECT i.answer FROM calls i WHERE i.workflow_id = b.workflow_id AND i.node = b.parent AND i.child = b.node OFFSET 0) c
  WHERE b.workflow_id = @id AND b.node = @batch AND c.answer IS NOT NULL;
-
--- name: MembersToUpdate :many
--- For each cascade of a workflow, its cursor and the last number in its batch. details has the cursor of a pending reset.
-SELECT c.kind, c.cursor, coalesce(b.hi, w.next_node - 1)::int4 AS hi, (CASE WHEN c.node = 0 THEN w.details ELSE b.details END)::bytea AS details
-  FROM cascades c
- CROSS JOIN LATERAL (SELECT i.next_node, i.details FROM workflows i WHERE i.id = c.workflow_id LIMIT 1) w
-  LEFT JOIN LATERAL (SELECT i.hi, i.details FROM batches i WHERE i.workflow_id = c.workflow_id AND i.node = c.node LIMIT 1) b ON true
- WHERE c.workflow_id = @id LIMIT @max_rows;

@@ -203,7 +203,7 @@ var contents = map[string]string{
 	"group_ranges": "", "groups": "", "group_edges": "", "routes": "", "queues": "", "stats_minutely": "",
 	"fence": "", "fence.adopted_at": "", "request_parts": "", "starts": "", "bearings": "", "timely_runs": "", "limits.overwritten": "",
 	"seat": "", "seat_term": "", "seat_log": "", "seat_snapshot": "", "replicas": "",
-	"jobs.entered": "", "finished_jobs.entered": "", "operations.seen": "", "operations.tried_ids": "", "operations.tried_nodes": "",
+	"jobs.entered": "", "finished_jobs.entered": "", "operations.seen": "", "operations.tried_ids": "", "operations.tried_nodes": "", "operations.skipped": "",
 	"batches.details":   "producers, fail-fast and concurrency options of batches, which a retry would ignore",
 	"workflows.details": "records of the producers of workflows", "addition_parts": "", "append_keys.is_part": "",
 	"run_waits":  "records of which run each wait node waited for, which are needed to retry those nodes",
@@ -282,8 +282,17 @@ func losses(ctx context.Context, tx pgx.Tx, steps []Migration) ([]Loss, error) {
 // addsRunWaits is the version of the migration that adds waits for other runs.
 const addsRunWaits = 48
 
+// obstacle has a query for the workflows or operations that prevent a downgrade, and the texts for its error.
+type obstacle struct{ workflows, what, cure string }
+
+var unfinishedOperations = obstacle{
+	workflows: `SELECT id AS workflow_id FROM operations WHERE finished_at IS NULL`,
+	what:      "operations have not finished, and the earlier release may misinterpret them",
+	cure:      "let them finish, or stop them on the admin page, while the engines are running",
+}
+
 // obstacles are the workflows with which a migration refuses to be taken back, by its version.
-var obstacles = map[int]struct{ workflows, what, cure string }{
+var obstacles = map[int]obstacle{
 	14: {
 		workflows: `SELECT DISTINCT workflow_id FROM jobs WHERE route < 0`,
 		what:      "workflows are waiting for a signal, an approval or a time, which the earlier release does not support",
@@ -319,11 +328,8 @@ var obstacles = map[int]struct{ workflows, what, cure string }{
 		what: "workflows have jobs that are waiting for upstream work or for a retry, or are being skipped, which the earlier release cannot continue",
 		cure: "let them finish, or cancel them, while the engines are running",
 	},
-	37: {
-		workflows: `SELECT id AS workflow_id FROM operations WHERE finished_at IS NULL`,
-		what:      "operations have not finished, and the earlier release may misinterpret them",
-		cure:      "let them finish, or stop them on the admin page, while the engines are running",
-	},
+	37: unfinishedOperations,
+	59: unfinishedOperations,
 	49: {
 		workflows: `SELECT workflow_id FROM submissions WHERE part = 0 AND position('"uniqueByArgs": true' IN body) > 0`,
 		what:      "submissions with uniqueByArgs are still waiting to be imported, and the earlier release would refuse them",

@@ -193,17 +193,10 @@ type Commander interface {
 	// AppendPart stores a part of a large addition. lease is that of the handler that adds it, or nil.
 	AppendPart(ctx context.Context, part *model.Part, lease *LeaseRef) error
 	Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) error
-	// Retry runs a job again, or what has failed or was cancelled in a batch. With downstream, what
-	// ran after it runs again too. With fresh, jobs forget their steps and flows their calls.
-	Retry(ctx context.Context, id uid.Workflow, node dag.ID, downstream, fresh bool) (jobs int, err error)
-	// RetryExcept retries a batch or a workflow without some of its jobs, which end as cancelled.
-	RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID, except []dag.ID) (jobs int, err error)
+	// Retry runs failed or cancelled work again, and returns the number of jobs. The request must have at least one node.
+	Retry(ctx context.Context, id uid.Workflow, retry model.Retry) (jobs int, err error)
 	// Rerun repeats nodes with all that follows them, and returns how many jobs run again. Unless args is empty, it replaces the arguments.
 	Rerun(ctx context.Context, id uid.Workflow, nodes []dag.ID, args []byte) (jobs int, err error)
-	// RetryWith retries a job with other arguments.
-	RetryWith(ctx context.Context, job uid.Job, args []byte, fresh bool) error
-	// RetryFrom lets a flow forget a call and all later ones, and run again.
-	RetryFrom(ctx context.Context, id uid.Workflow, node dag.ID, from model.Rewind) (jobs int, err error)
 	// CancelCalls cancels calls of a flow, on behalf of the round that has the lease.
 	CancelCalls(ctx context.Context, lease LeaseRef, calls []dag.ID) error
 	// Post puts a message into the mailbox of a flow.

@@ -292,8 +292,17 @@ func (f *fake) Cancel(ctx context.Context, _ uid.Workflow, node dag.ID, force bo
 	return f.ask(command{"cancel", node, force, access.Note(ctx)})
 }
 
-func (f *fake) Retry(ctx context.Context, _ uid.Workflow, node dag.ID, downstream, _ bool) (int, error) {
-	return 6, f.ask(command{"retry", node, downstream, access.Note(ctx)})
+func (f *fake) Retry(ctx context.Context, id uid.Workflow, retry model.Retry) (int, error) {
+	switch node := retry.Nodes[0]; {
+	case retry.From != nil:
+		return 1, f.ask(command{"retry from", node, retry.Downstream, retry.From.Call})
+	case len(retry.Cancel) > 0:
+		return 0, f.ask(retry.Cancel)
+	case len(retry.Args) > 0:
+		return 1, f.ask(uid.Job{Workflow: id, Node: int32(node)})
+	default:
+		return 6, f.ask(command{"retry", node, retry.Downstream, access.Note(ctx)})
+	}
 }
 
 // Stopping fails, so every test of Cancel shows that a stored cancel is answered all the same.
@@ -449,10 +458,6 @@ func (f *fake) Holders(string, int) ([]raftsched.Holder, error) { return nil, ni
 
 func (f *fake) Holding(uid.Job) (raftsched.Holder, []string, error) {
 	return raftsched.Holder{}, nil, nil
-}
-
-func (f *fake) RetryFrom(_ context.Context, _ uid.Workflow, node dag.ID, from model.Rewind) (int, error) {
-	return 1, f.ask(command{"retry from", node, from.Downstream, from.Call})
 }
 
 func (f *fake) CancelCalls(_ context.Context, lease LeaseRef, _ []dag.ID) error {

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -155,5 +156,7 @@ func (s *jobService) RetryWith(ctx context.Context, req *connect.Request[heddlev
 	if job, err := s.reader.Job(ctx, id); err == nil && job.GetQueue() == "" { // only a wait has no queue
 		return nil, fmt.Errorf("%w: the node is a wait (such as a signal wait or a timer), so it has no arguments to change; retry it without new arguments", model.ErrRefused)
 	}
-	return respond(&heddlev1.JobServiceRetryWithResponse{}, s.commander.RetryWith(ctx, id, args, m.GetFresh()))
+	var findings model.RetryFindings
+	_, err = s.commander.Retry(model.WithRetryFindings(ctx, &findings), id.Workflow, model.Retry{Nodes: []dag.ID{dag.ID(id.Node)}, Args: args, Fresh: m.GetFresh()})
+	return respond(&heddlev1.JobServiceRetryWithResponse{Notes: findings.Notes()}, err)
 }

@@ -44,7 +44,7 @@ func (s *operationService) Count(ctx context.Context, req *connect.Request[heddl
 	if _, err := wire.Node("cancelled_node", req.Msg.GetCancelledNode()); err != nil {
 		return nil, err
 	}
-	if err := checkFromCall(req.Msg.GetAction(), req.Msg.GetFromCall()); err != nil {
+	if err := checkRetryFields(req.Msg); err != nil {
 		return nil, err
 	}
 	if err := wire.OptionalText("signal", req.Msg.GetSignal()); err != nil {
@@ -77,7 +77,7 @@ func (s *operationService) Start(ctx context.Context, req *connect.Request[heddl
 	if req.Msg.GetTryFirst() > 0 && (req.Msg.GetAction() != heddlev1.Action_ACTION_RETRY || req.Msg.GetDownstream()) {
 		return nil, wire.Invalid("try_first", "cannot be combined with downstream, because the downstream jobs would run twice; omit one of them")
 	}
-	if err := errors.Join(checkFromCall(req.Msg.GetAction(), req.Msg.GetFromCall()), s.checkPostFields(req.Msg)); err != nil {
+	if err := errors.Join(checkRetryFields(req.Msg), s.checkPostFields(req.Msg)); err != nil {
 		return nil, err
 	}
 	op, err := s.operations.Start(ctx, req.Msg)
@@ -87,9 +87,22 @@ func (s *operationService) Start(ctx context.Context, req *connect.Request[heddl
 	return connect.NewResponse(&heddlev1.OperationServiceStartResponse{Operation: op}), nil
 }
 
-// checkFromCall checks that from_call is set for a retry from a call, and for no other action.
-func checkFromCall(action heddlev1.Action, call string) error {
-	switch {
+// retryFields are the options of a retry that Count and Start share.
+type retryFields interface {
+	GetAction() heddlev1.Action
+	GetFromCall() string
+	GetDownstream() bool
+	GetRecommended() bool
+	GetSkipInDoubt() bool
+}
+
+// checkRetryFields checks that the options of a retry fit the action.
+func checkRetryFields(m retryFields) error {
+	switch action, call := m.GetAction(), m.GetFromCall(); {
+	case (m.GetRecommended() || m.GetSkipInDoubt()) && action != heddlev1.Action_ACTION_RETRY:
+		return wire.Invalid("recommended", "or skip_in_doubt is set, but the action is %v; use ACTION_RETRY, or omit them", action)
+	case m.GetRecommended() && m.GetDownstream():
+		return wire.Invalid("recommended", "cannot be combined with downstream; set only one of them")
 	case action == heddlev1.Action_ACTION_RETRY_FROM:
 		return wire.RequiredText("from_call", call)
 	case call != "":

@@ -29,7 +29,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		err := s.runCommand(model.WithPlan(ctx, plan), command)
 		switch {
 		case isCommandRefusal(err):
-			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: model.Reason(err)})
+			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: model.Reason(err), Omitted: plan.Retry.Omitted.Total(), Results: plan.Retry.Results})
 		case err != nil:
 			return nil, fmt.Errorf("commands[%d]: %w", i, err)
 		case plan.WhyNoEffect != "":
@@ -37,8 +37,8 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		default:
 			res.Plans = append(res.Plans, &heddlev1.Plan{
 				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack, Notes: plan.Notes(),
-				RetryWarning: plan.Retry.Warning(),
-				StartedRuns:  plan.StartedRuns, Resolved: plan.Resolved,
+				RetryWarning: plan.Retry.Warning(), InDoubt: plan.Retry.InDoubt, Omitted: plan.Retry.Omitted.Total(), Results: plan.Retry.Results,
+				StartedRuns: plan.StartedRuns, Resolved: plan.Resolved,
 			})
 		}
 	}

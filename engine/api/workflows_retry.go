@@ -11,7 +11,6 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // Retry runs a job again, or what has failed or was cancelled in a batch or a workflow. It can also
@@ -23,11 +22,15 @@ func (s *workflowService) Retry(ctx context.Context, req *connect.Request[heddle
 	}
 	var findings model.RetryFindings
 	jobs, err := s.retry(model.WithRetryFindings(ctx, &findings), req.Msg)
-	return respond(&heddlev1.RetryResponse{Jobs: int32(jobs), Notes: findings.Notes()}, err)
+	return respond(&heddlev1.RetryResponse{Jobs: int32(jobs), Notes: findings.Notes(), Results: findings.Results}, err)
 }
 
-// maxOtherNodes bounds RerunRequest.other_nodes.
-const maxOtherNodes = 10_000
+// These bound RerunRequest.other_nodes, RetryRequest.other_nodes and RetryRequest.except.
+const (
+	maxOtherNodes        = 10_000
+	maxOtherRetriedNodes = 100_000
+	maxExceptedJobs      = 10_000
+)
 
 // Rerun repeats a job or a batch that has run, with everything inside and after it.
 func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddlev1.RerunRequest]) (*connect.Response[heddlev1.RerunResponse], error) {
@@ -36,12 +39,10 @@ func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddle
 	if err != nil {
 		return nil, err
 	}
-	switch others := m.GetOtherNodes(); {
-	case len(others) > maxOtherNodes:
-		return nil, wire.Invalid("other_nodes", "has %d nodes, but at most %d are allowed; name their batch instead", len(others), maxOtherNodes)
-	case len(others) > 0 && slices.Min(others) < 1:
-		return nil, wire.Invalid("other_nodes", "has %d, but node numbers start at 1", slices.Min(others))
-	case len(others) > 0 && len(args) > 0:
+	if err := checkOtherNodes(m.GetOtherNodes(), maxOtherNodes); err != nil {
+		return nil, err
+	}
+	if len(m.GetOtherNodes()) > 0 && len(args) > 0 {
 		return nil, wire.Invalid("other_nodes", "cannot be combined with new arguments; to change arguments, rerun a single job")
 	}
 	ctx, err = withAuditNote(ctx, m)
@@ -52,74 +53,80 @@ func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddle
 	if err != nil {
 		return nil, err
 	}
-	nodes := []dag.ID{node}
-	for _, other := range slices.Compact(slices.Sorted(slices.Values(m.GetOtherNodes()))) {
-		if dag.ID(other) != node {
-			nodes = append(nodes, dag.ID(other))
-		}
-	}
 	var findings model.RetryFindings
-	jobs, err := s.commander.Rerun(model.WithRetryFindings(ctx, &findings), id, nodes, args)
+	jobs, err := s.commander.Rerun(model.WithRetryFindings(ctx, &findings), id, withOtherNodes(node, m.GetOtherNodes()), args)
 	return respond(&heddlev1.RerunResponse{Jobs: int32(jobs), Notes: findings.Notes()}, err)
 }
 
-// retry chooses the sort of retry that a request asks for, and returns how many jobs run again.
-func (s *workflowService) retry(ctx context.Context, m *heddlev1.RetryRequest) (jobs int, err error) {
-	id, node, targetErr := s.resolveTarget(ctx, m)
+func checkOtherNodes(others []int32, limit int) error {
 	switch {
-	case len(m.GetExcept()) > 0:
-		if targetErr != nil {
-			return 0, targetErr
-		}
-		return s.retryExcept(ctx, id, node, m)
-	case m.GetFromCall() != "":
-		return s.retryFromCall(ctx, m)
-	case errors.Is(targetErr, model.ErrNotFound) && m.GetDownstream():
+	case len(others) > limit:
+		return wire.Invalid("other_nodes", "has %d nodes, but at most %d are allowed; name their batch instead", len(others), limit)
+	case len(others) > 0 && slices.Min(others) < 1:
+		return wire.Invalid("other_nodes", "has %d, but node numbers start at 1", slices.Min(others))
+	}
+	return nil
+}
+
+// withOtherNodes returns a node followed by some others, each once.
+func withOtherNodes(first dag.ID, others []int32) []dag.ID {
+	return append([]dag.ID{first}, slices.DeleteFunc(distinctNodes(others), func(id dag.ID) bool { return id == first })...)
+}
+
+func distinctNodes(numbers []int32) (nodes []dag.ID) {
+	for _, number := range slices.Compact(slices.Sorted(slices.Values(numbers))) {
+		nodes = append(nodes, dag.ID(number))
+	}
+	return nodes
+}
+
+// checkRetry rejects the combinations of options that have no meaning.
+func checkRetry(m *heddlev1.RetryRequest) error {
+	startsOver := m.GetFresh() || m.GetFromCall() != ""
+	switch excepted := len(m.GetExcept()); {
+	case excepted > 0 && (m.GetDownstream() || startsOver):
+		return wire.Invalid("except", "cannot be combined with downstream, fresh or from_call; set only one of them")
+	case excepted > 0 && len(m.GetOtherNodes()) > 0:
+		return wire.Invalid("except", "cannot be combined with other_nodes; set only one of them")
+	case excepted > maxExceptedJobs:
+		return wire.Invalid("except", "has %d jobs, but at most %d are allowed", excepted, maxExceptedJobs)
+	case m.GetRecommended() && (m.GetDownstream() || startsOver || excepted > 0):
+		return wire.Invalid("recommended", "cannot be combined with downstream, fresh, from_call or except; set only one of them")
+	case (m.GetSkipInDoubt() || m.GetSkipResolved()) && (startsOver || excepted > 0):
+		return wire.Invalid("skip_in_doubt", "and skip_resolved cannot be combined with fresh, from_call or except; omit them")
+	}
+	return errors.Join(checkOtherNodes(m.GetOtherNodes(), maxOtherRetriedNodes), wire.OptionalText("from_call", m.GetFromCall()))
+}
+
+// retry translates a request to a model.Retry, and returns how many jobs run again.
+func (s *workflowService) retry(ctx context.Context, m *heddlev1.RetryRequest) (jobs int, err error) {
+	if err := checkRetry(m); err != nil {
+		return 0, err
+	}
+	retry := model.Retry{
+		Downstream: m.GetDownstream(), Fresh: m.GetFresh(), Cancel: distinctNodes(m.GetExcept()),
+		Recommended: m.GetRecommended(), SkipInDoubt: m.GetSkipInDoubt(), SkipResolved: m.GetSkipResolved(),
+	}
+	if m.GetFromCall() != "" {
+		retry.From = &model.Rewind{Call: m.GetFromCall(), EvenOpen: true}
+	}
+	id, node, targetErr := s.resolveTarget(ctx, m)
+	err = targetErr
+	if errors.Is(targetErr, model.ErrNotFound) && retry.Downstream && retry.From == nil && len(m.GetOtherNodes()) == 0 {
 		// The path leads to no node, but it may name a call without one, such as a step.
-		jobs, err = s.retryFromCall(ctx, m)
-		if errors.Is(err, model.ErrNotFound) {
-			return 0, targetErr
+		path, call := s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
+		retry.From = &model.Rewind{Call: call}
+		id, node, err = s.resolveTarget(ctx, &heddlev1.RetryRequest{WorkflowId: m.GetWorkflowId(), Path: path, Node: m.GetNode()})
+	}
+	if err == nil {
+		if retry.From != nil {
+			auditCallName(ctx, retry.From.Call)
 		}
-		return jobs, err
-	case targetErr != nil:
+		retry.Nodes = withOtherNodes(node, m.GetOtherNodes())
+		jobs, err = s.commander.Retry(ctx, id, retry)
+	}
+	if targetErr != nil && errors.Is(err, model.ErrNotFound) {
 		return 0, targetErr
 	}
-	return s.commander.Retry(ctx, id, node, m.GetDownstream(), m.GetFresh())
-}
-
-// maxExceptedJobs bounds the list of jobs that a retry must not run again.
-const maxExceptedJobs = 10_000
-
-// retryExcept retries a batch or a workflow without the jobs that the request lists.
-func (s *workflowService) retryExcept(ctx context.Context, id uid.Workflow, node dag.ID, m *heddlev1.RetryRequest) (jobs int, err error) {
-	switch n := len(m.GetExcept()); {
-	case m.GetDownstream() || m.GetFresh() || m.GetFromCall() != "":
-		return 0, wire.Invalid("except", "cannot be combined with downstream, fresh or from_call; set only one of them")
-	case n > maxExceptedJobs:
-		return 0, wire.Invalid("except", "has %d jobs, but at most %d are allowed", n, maxExceptedJobs)
-	}
-	var except []dag.ID
-	for _, job := range slices.Compact(slices.Sorted(slices.Values(m.GetExcept()))) {
-		except = append(except, dag.ID(job))
-	}
-	return s.commander.RetryExcept(ctx, id, node, except)
-}
-
-// retryFromCall makes a flow forget a call and all later ones, and run again. The request names the
-// call in from_call, or at the end of its path. Only the first way also works for an open flow.
-func (s *workflowService) retryFromCall(ctx context.Context, m *heddlev1.RetryRequest) (jobs int, err error) {
-	if err := wire.OptionalText("from_call", m.GetFromCall()); err != nil {
-		return 0, err
-	}
-	target := &heddlev1.RetryRequest{WorkflowId: m.GetWorkflowId(), Path: m.GetPath(), Node: m.GetNode()}
-	call := m.GetFromCall()
-	if call == "" {
-		target.Path, call = s.splitPath(ctx, m.GetWorkflowId(), m.GetPath())
-	}
-	id, node, err := s.resolveTarget(ctx, target)
-	if err != nil {
-		return 0, err
-	}
-	auditCallName(ctx, call)
-	return s.commander.RetryFrom(ctx, id, node, model.Rewind{Call: call, Downstream: m.GetDownstream(), EvenOpen: m.GetFromCall() != ""})
+	return jobs, err
 }

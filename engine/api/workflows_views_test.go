@@ -8,7 +8,6 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
@@ -71,12 +70,6 @@ func (p fakePages) JobGroups(_ context.Context, req *heddlev1.JobServiceGroupsRe
 func (p fakePages) Relatives(_ context.Context, id uid.Job) (*heddlev1.JobServiceRelativesResponse, error) {
 	return &heddlev1.JobServiceRelativesResponse{}, p.f.ask(id)
 }
-
-func (f *fake) RetryExcept(_ context.Context, _ uid.Workflow, _ dag.ID, except []dag.ID) (int, error) {
-	return 0, f.ask(except)
-}
-
-func (f *fake) RetryWith(_ context.Context, job uid.Job, _ []byte, _ bool) error { return f.ask(job) }
 
 func (p fakePages) Deeds(_ context.Context, req *heddlev1.AuditServiceListRequest) (*heddlev1.AuditServiceListResponse, error) {
 	return &heddlev1.AuditServiceListResponse{}, p.f.ask(req)

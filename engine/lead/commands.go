@@ -157,14 +157,24 @@ func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, for
 	return c.leader.onLiveRun(ctx, id, cancel)
 }
 
+// newRetryOptions names the retries that need ability.Order.
+const newRetryOptions = "recommended repairs, and retries that omit jobs or take several nodes"
+
 // Retry implements api.Commander.
-func (c commander) Retry(ctx context.Context, id uid.Workflow, node dag.ID, downstream, fresh bool) (jobs int, err error) {
-	id, err = c.leader.liveRunOf(ctx, id, node)
-	if err != nil {
-		return 0, err
+func (c commander) Retry(ctx context.Context, id uid.Workflow, retry model.Retry) (jobs int, err error) {
+	if retry.MayOmit() || len(retry.Nodes) > 1 {
+		if err := c.leader.RequireLevel(ctx, ability.Order, newRetryOptions); err != nil {
+			return 0, err
+		}
+	}
+	if retry.From == nil && len(retry.Cancel) == 0 { // calls and node numbers belong to the run that the caller has named
+		id, err = c.leader.liveRunOf(ctx, id, slices.Max(retry.Nodes))
+		if err != nil {
+			return 0, err
+		}
 	}
 	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		jobs, eff, err = c.leader.store.Retry(ctx, reign, id, node, downstream, fresh, leased)
+		jobs, eff, err = c.leader.store.Retry(ctx, reign, id, retry, leased)
 		return eff, err
 	})
 	return jobs, err
@@ -184,27 +194,6 @@ func (c commander) Rerun(ctx context.Context, id uid.Workflow, nodes []dag.ID, a
 		return eff, err
 	})
 	return jobs, err
-}
-
-// RetryExcept implements api.Commander. It does not move on to the live run of a chain, because the node numbers in
-// except are those of the run that the caller has named.
-func (c commander) RetryExcept(ctx context.Context, id uid.Workflow, node dag.ID, except []dag.ID) (jobs int, err error) {
-	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		jobs, eff, err = c.leader.store.RetryExcept(ctx, reign, id, node, except, leased)
-		return eff, err
-	})
-	return jobs, err
-}
-
-// RetryWith implements api.Commander.
-func (c commander) RetryWith(ctx context.Context, job uid.Job, args []byte, fresh bool) (err error) {
-	job.Workflow, err = c.leader.liveRunOf(ctx, job.Workflow, dag.ID(job.Node))
-	if err != nil {
-		return err
-	}
-	return c.leader.runCommand(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
-		return c.leader.store.RetryWith(ctx, reign, job, args, fresh, leased)
-	})
 }
 
 // Dismiss implements api.Commander.

@@ -40,15 +40,6 @@ func (c commander) CancelCalls(ctx context.Context, ref api.LeaseRef, calls []da
 	})
 }
 
-// RetryFrom implements api.Commander.
-func (c commander) RetryFrom(ctx context.Context, id uid.Workflow, node dag.ID, from model.Rewind) (jobs int, err error) {
-	err = c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		jobs, eff, err = c.leader.store.RetryFrom(ctx, reign, id, node, from, leased)
-		return eff, err
-	})
-	return jobs, err
-}
-
 // StopOverdue cancels a flow whose deadline is over.
 func (l *Leader) StopOverdue(ctx context.Context, job uid.Job) error {
 	err := l.runCommand(ctx, job.Workflow, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {

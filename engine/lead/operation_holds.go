@@ -3,13 +3,10 @@ package lead
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
-	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
-	"github.com/heddle-io/heddle/engine/views"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -53,62 +50,5 @@ func (l *Leader) holdJobs(ctx context.Context, jobs []model.OperationJob) *jobHo
 func (h *jobHolds) release() {
 	for _, release := range h.releases {
 		release()
-	}
-}
-
-const (
-	// maxHeldRuns limits how many runs one bulk retry holds. Beyond that, it releases the runs of its oldest pages.
-	maxHeldRuns = 2000
-	// maxHoldDuringErrors is how long the runs stay held while operations keep failing, which they may do indefinitely.
-	maxHoldDuringErrors = time.Minute
-)
-
-// retryHolds keeps the dispatcher from starting the jobs of a run while a bulk retry may still reach more of its failures.
-// Otherwise, the jobs of one page could finish before the next page is retried. Their batch would then finish too early,
-// and start its continuations or its failure branch.
-//
-// It has the holds of each operation, oldest page first, and belongs to the goroutine of runOperations.
-type retryHolds map[uid.Workflow][]*jobHolds
-
-// holdRuns adds the graphs of a page's jobs to the runs that an operation holds.
-func (l *Leader) holdRuns(ctx context.Context, holds retryHolds, operation uid.Workflow, jobs []model.OperationJob) error {
-	pages := holds[operation]
-	held := map[uid.Workflow]bool{}
-	for i, page := range slices.Backward(pages) {
-		if len(held)+len(page.leased) > maxHeldRuns {
-			releasePages(pages[:i+1])
-			holds[operation] = pages[i+1:]
-			break
-		}
-		for run := range page.leased {
-			held[run] = true
-		}
-	}
-	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j model.OperationJob) bool { return j.Lone || held[j.ID.Workflow] })
-	if len(jobs) == 0 {
-		return nil
-	}
-	page := l.holdJobs(ctx, jobs)
-	if page.err != nil {
-		page.release()
-		return page.err
-	}
-	holds[operation] = append(holds[operation], page)
-	return nil
-}
-
-// releaseExcept releases the runs of all but the active operations. An operation that waits for its jobs is not active.
-func (h retryHolds) releaseExcept(active []*views.RunningOperation) {
-	for id, pages := range h {
-		if !slices.ContainsFunc(active, func(op *views.RunningOperation) bool { return op.ID == id }) {
-			releasePages(pages)
-			delete(h, id)
-		}
-	}
-}
-
-func releasePages(pages []*jobHolds) {
-	for _, page := range pages {
-		page.release()
 	}
 }

@@ -34,6 +34,11 @@ var _ api.Operations = operations{}
 
 // Count implements api.Operations.
 func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCountRequest) (*heddlev1.OperationServiceCountResponse, error) {
+	if req.GetRecommended() || req.GetSkipInDoubt() {
+		if err := o.leader.RequireLevel(ctx, ability.Order, newRetryOptions); err != nil {
+			return nil, err
+		}
+	}
 	return o.leader.views.CountOperation(ctx, req, o.leader.planStep)
 }
 
@@ -80,6 +85,11 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
+	if req.GetRecommended() || req.GetSkipInDoubt() {
+		if err := o.leader.RequireLevel(ctx, ability.Order, newRetryOptions); err != nil {
+			return nil, err
+		}
+	}
 	o.leader.drainInbox(ctx)
 	if _, err := o.leader.FollowFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err
@@ -119,20 +129,12 @@ func (o operations) Stop(ctx context.Context, id uid.Workflow) error {
 // runOperations carries out the running operations, page by page, until ctx ends.
 func (l *Leader) runOperations(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "processing of bulk operations")
-	holds := retryHolds{}
-	defer holds.releaseExcept(nil)
-	lastSuccess := time.Now()
 	for {
 		var more bool
 		failed, stop := loop.try(ctx, func() (err error) {
-			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress), holds)
+			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress))
 			return err
 		})
-		if !failed {
-			lastSuccess = time.Now()
-		} else if time.Since(lastSuccess) > maxHoldDuringErrors {
-			holds.releaseExcept(nil)
-		}
 		switch {
 		case stop:
 			return
@@ -154,14 +156,13 @@ func (l *Leader) operationsPause(ctx context.Context) time.Duration {
 }
 
 // advanceOperations does one page of each active operation. more is true if there was such an operation.
-func (l *Leader) advanceOperations(ctx context.Context, holds retryHolds) (more bool, err error) {
+func (l *Leader) advanceOperations(ctx context.Context) (more bool, err error) {
 	ops, err := l.views.RunningOperations(ctx, maxActiveOperations)
 	if err != nil {
 		return false, err
 	}
-	holds.releaseExcept(ops)
 	for _, op := range ops { // the failure of one must not stop the others
-		err = errors.Join(err, l.runOperationPage(ctx, op, holds))
+		err = errors.Join(err, l.runOperationPage(ctx, op))
 		if op.Request.GetValueJson() != "" {
 			err = errors.Join(err, l.store.ErasePostedValue(ctx, op.ID))
 		}
@@ -171,7 +172,7 @@ func (l *Leader) advanceOperations(ctx context.Context, holds retryHolds) (more 
 
 // runOperationPage applies an operation to its next page of jobs. It ends the operation instead if somebody has
 // stopped it, or if the jobs that it has tried first have failed.
-func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation, holds retryHolds) error {
+func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation) error {
 	if op.StopRequested {
 		return l.runOperationTx(ctx, op, nil, nil)
 	}
@@ -182,6 +183,12 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	if why != "" {
 		return l.store.FailTrial(ctx, op.ID, why)
 	}
+	if op.IsRetry() && l.Level() < ability.Order { // a new leader may not have read the level yet
+		if err := l.cfg.Abilities.Refresh(ctx); err != nil {
+			return err
+		}
+	}
+	op.IsStoringSelection = op.Request.GetAction() == heddlev1.Action_ACTION_RETRY && op.Cursor != model.InTurnCursor && l.Level() >= ability.Batches
 	page, err := l.views.OperationPage(ctx, op)
 	if err != nil {
 		return err
@@ -189,13 +196,12 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	if len(page.WorkflowsToCancel) > 0 {
 		return l.cancelWorkflows(ctx, op, page)
 	}
-	if op.Request.GetAction() == heddlev1.Action_ACTION_RETRY {
-		if err := l.holdRuns(ctx, holds, op.ID, page.Jobs); err != nil {
-			return err
-		}
+	if op.IsStoringSelection {
+		return l.storeSelection(ctx, op, page)
 	}
+	// Posts have their own transactions, and are counted with the cursor. A trial chooses among all runs of its page.
 	parts := [][]model.OperationJob{page.Jobs}
-	if op.Request.GetAction() != heddlev1.Action_ACTION_POST { // posts have their own transactions, and are counted with the cursor
+	if op.Request.GetAction() != heddlev1.Action_ACTION_POST && !op.Trying() {
 		parts = splitPage(page.Jobs)
 	}
 	for i, part := range parts {
@@ -208,6 +214,16 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 		}
 	}
 	return nil
+}
+
+func (l *Leader) storeSelection(ctx context.Context, op *views.RunningOperation, page *model.OperationPage) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
+	defer cancel()
+	reign, leading := l.cfg.Reign()
+	if !leading {
+		return api.ErrNotLeader
+	}
+	return l.commandError(reign, l.store.StoreSelection(ctx, reign, &op.Operation, page))
 }
 
 // splitPage divides jobs into parts that touch at most model.MaxGraphsPerStep graphs each. Lone jobs do not count. It
@@ -249,6 +265,9 @@ func (l *Leader) runOperationPart(ctx context.Context, op *views.RunningOperatio
 		return err
 	case len(jobs) == 1:
 		step.Failed, step.Fault = 1, fmt.Sprintf("job %s: %v", jobs[0].ID, err)
+		if turn := jobs[0].Turn; turn != nil {
+			step.Failed = int64(len(turn.Nodes))
+		}
 		return l.runOperationTx(ctx, op, nil, step)
 	}
 	half := len(jobs) / 2
@@ -263,17 +282,30 @@ func isTemporary(err error) bool {
 	return store.Transient(err) || errors.Is(err, api.ErrNotLeader) || errors.Is(err, api.ErrUnavailable)
 }
 
+// timeoutOfStep returns the time limit of a step's transaction. It grows with the turns, because those cannot be split.
+func timeoutOfStep(step *store.OperationStep) time.Duration {
+	const perJob = 200 * time.Microsecond
+	timeout := commandTimeout
+	for i := 0; step != nil && i < len(step.Turns); i++ {
+		timeout += time.Duration(len(step.Turns[i].Nodes)+len(step.Turns[i].Stale)) * perJob
+	}
+	return timeout
+}
+
 // runOperationTx applies an operation to those of jobs that still match its filter, in one transaction. The
 // dispatcher grants none of them meanwhile. If step is nil, it ends the operation instead.
 func (l *Leader) runOperationTx(ctx context.Context, op *views.RunningOperation, jobs []model.OperationJob, step *store.OperationStep) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeoutOfStep(step))
 	defer cancel()
 	reign, leading := l.cfg.Reign()
 	if !leading {
 		return api.ErrNotLeader
 	}
 	if step == nil {
-		return l.commandError(reign, l.store.EndOperation(ctx, reign, &op.Operation))
+		mark := l.node.Begin()
+		eff, err := l.store.EndOperation(ctx, reign, &op.Operation)
+		l.afterTx(mark, &eff, err)
+		return l.commandError(reign, err)
 	}
 	if op.Request.GetAction() == heddlev1.Action_ACTION_POST {
 		return l.postToAll(ctx, reign, op, jobs, *step)
@@ -282,6 +314,9 @@ func (l *Leader) runOperationTx(ctx context.Context, op *views.RunningOperation,
 	defer holds.release()
 	if holds.err != nil {
 		return holds.err
+	}
+	if len(step.Turns) > 0 { // their jobs were checked when the page was read
+		jobs = nil
 	}
 	matching, err := l.views.StillMatching(ctx, op, jobs)
 	if err != nil {

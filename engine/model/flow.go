@@ -121,13 +121,3 @@ const (
 	FlagBegun int32 = 1 << 19
 	FlagNew   int32 = 1 << 29
 )
-
-// Rewind asks a flow to forget a call and all later ones, and to run again.
-type Rewind struct {
-	// Call is the name of the first call to forget.
-	Call string
-	// Downstream also runs again what ran after the flow.
-	Downstream bool
-	// EvenOpen allows the rewind of a flow that has not ended.
-	EvenOpen bool
-}

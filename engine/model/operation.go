@@ -1,8 +1,10 @@
 package model
 
 import (
+	"cmp"
 	"time"
 
+	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -20,17 +22,44 @@ type Operation struct {
 	Snapshot string
 	// Cursor says where its next page begins.
 	Cursor string
+	// Tried are the jobs that a retry had tried first when the operation was read. TrialLeft is how many more it may try.
+	Tried     []uid.Job
+	TrialLeft int
+}
+
+// RetryOf returns the request with which a bulk retry retries some jobs of one run.
+func (op *Operation) RetryOf(nodes []dag.ID) Retry {
+	req := op.Request
+	retry := Retry{Nodes: nodes, Downstream: req.GetDownstream(), Selection: cmp.Or(req.GetSelection(), &heddlev1.Selection{})}
+	if req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM {
+		retry.From = &Rewind{Call: req.GetFromCall(), Last: true, EvenOpen: true}
+		return retry
+	}
+	filter := req.GetSelection().GetFilter()
+	retry.SkipResolved = filter != nil && filter.Resolved != nil && !filter.GetResolved()
+	retry.Recommended, retry.SkipInDoubt = req.GetRecommended(), req.GetSkipInDoubt()
+	return retry
+}
+
+// IsRetry reports whether the operation retries jobs, or restarts flows from a call.
+func (op *Operation) IsRetry() bool {
+	action := op.Request.GetAction()
+	return action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_RETRY_FROM
 }
 
 // InTurnCursor is the cursor of an operation that has been through its selection, and has only turns left.
 // The SQL in queries/operations.sql has it too.
 const InTurnCursor = "in turn"
 
-// Turn is a job that an operation retries when no other run of its schedule is open.
+// Turn has the jobs of one run that a bulk retry has stored, and retries together.
 type Turn struct {
-	Job      uid.Job
+	Run uid.Workflow
+	// Schedule is 0 unless the run must wait until no other run of this schedule is open.
 	Schedule int64
-	FireAt   time.Time // the time for which the schedule has started the job's run
+	// FireAt orders the turns. With a schedule, it is the time for which the run was started.
+	FireAt time.Time
+	// Nodes are the jobs that still match the selection, oldest failure first. Stale has the others.
+	Nodes, Stale []dag.ID
 }
 
 // OperationPage is one page of the jobs of an operation.
@@ -55,7 +84,7 @@ type OperationJob struct {
 	Lone bool // the job is not part of a graph
 	// IsRunWait is true if the job is a wait for another run.
 	IsRunWait bool
-	// Turn is nil unless the job has waited for its turn.
+	// If Turn is not nil, the entry stands for all jobs of that turn.
 	Turn *Turn
 }
 

@@ -4,11 +4,25 @@ import (
 	"context"
 	"fmt"
 
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/rules/advice"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // RetryFindings are what a retry does that its caller may not expect. Both its plan and its answer have them.
 type RetryFindings struct {
+	// Results says what became of each node, if the request has several.
+	Results []*heddlev1.RetryResult
+	// Omitted counts the jobs that the request covers, but that are not retried.
+	Omitted Omissions
+	// InDoubt counts the retried emails that may have been delivered. InDoubtJobs has the IDs of the first few.
+	InDoubt     int64
+	InDoubtJobs Names
+	// HasStoredRows is true if some retried jobs are rows of a list from a workflow file.
+	HasStoredRows bool
+	// FromCalls are the calls from which flows restart.
+	FromCalls Names
 	// CancelsTakenBack counts the cancelled jobs and flows that go on after all.
 	CancelsTakenBack int64
 	// ResumedMembers counts the members that continue, because their batches no longer fail fast. A dismissal can do that too.
@@ -23,6 +37,8 @@ type RetryFindings struct {
 	// Reactions are the nodes and calls that started after the failure being retried. The engine cannot
 	// tell a compensation, such as a refund, from an alert.
 	Reactions Names
+	// SpentBranches are the failure branches among Reactions that the retry does not reset.
+	SpentBranches Names
 	// StoppingJobs counts the jobs that are retried only once they have stopped.
 	StoppingJobs int64
 	// HasUndoingFlow is true if one of them is a flow that will keep its stored calls, including those of its undo functions.
@@ -50,7 +66,15 @@ func RetryFindingsOf(ctx context.Context) *RetryFindings {
 	return f
 }
 
-// Warning says why the retry must not be recommended. It is empty if nothing has reacted to the failure.
+// AddInDoubt counts retried emails that may have been delivered.
+func (f *RetryFindings) AddInDoubt(jobs ...uid.Job) {
+	f.InDoubt += int64(len(jobs))
+	for _, job := range jobs[:min(len(jobs), maxNames+1)] {
+		f.InDoubtJobs.Add(job.String())
+	}
+}
+
+// Warning names the work that has reacted to the failure, so that a person can confirm the retry. It is empty if there is none.
 func (f *RetryFindings) Warning() string {
 	if len(f.Reactions) == 0 {
 		return ""
@@ -60,7 +84,7 @@ func (f *RetryFindings) Warning() string {
 
 // SkipNotes returns the sentences about the work that a retry or a dismissal skips.
 func (f *RetryFindings) SkipNotes() []string {
-	const remedy = "Its completed work is not reverted. To finish it anyway, retry it by its path or number afterwards: heddle retry RUN/PATH."
+	const remedy = "Its completed work is not reverted. To finish it anyway, retry it by itself afterwards."
 	var notes []string
 	if len(f.HalfDoneSkipped) > 0 {
 		notes = append(notes, fmt.Sprintf("The rest of this half-done compensation is skipped, because its start condition no longer holds: %s. %s", f.HalfDoneSkipped, remedy))
@@ -74,11 +98,31 @@ func (f *RetryFindings) SkipNotes() []string {
 	return notes
 }
 
+// selectionNotes returns the sentences about which work is retried, and which is not.
+func (f *RetryFindings) selectionNotes() (notes []string) {
+	if f.InDoubt > 0 {
+		notes = append(notes, fmt.Sprintf("%s of these emails %s already, and would then arrive twice: %s.", withCommas(f.InDoubt), errcode.MayHaveBeenDelivered, f.InDoubtJobs))
+	}
+	if f.Omitted.Total() > 0 {
+		notes = append(notes, fmt.Sprintf("The retry omits %s. You can still retry omitted jobs explicitly.", &f.Omitted))
+	}
+	if len(f.FromCalls) > 0 {
+		notes = append(notes, fmt.Sprintf("The restart begins at the call %s.", f.FromCalls))
+	}
+	if f.HasStoredRows {
+		notes = append(notes, "Rows of a list run with their stored values, template and suppression list, even if the files have changed.")
+	}
+	return notes
+}
+
 // Notes returns the findings in sentences.
 func (f *RetryFindings) Notes() []string {
-	var notes []string
+	notes := f.selectionNotes()
 	if warning := f.Warning(); warning != "" {
 		notes = append(notes, warning)
+	}
+	if len(f.SpentBranches) > 0 {
+		notes = append(notes, fmt.Sprintf("These failure branches have already run, and will not run again at the next failure: %s.", f.SpentBranches))
 	}
 	notes = append(notes, f.SkipNotes()...)
 	if len(f.ObsoleteButSelected) > 0 {
@@ -91,23 +135,23 @@ func (f *RetryFindings) Notes() []string {
 		notes = append(notes, fmt.Sprintf("The retry reverts the cancellation of %s, so the cancelled work will run.", countOf(f.CancelsTakenBack, "job")))
 	}
 	if f.HasUndoingFlow {
-		notes = append(notes, "However, a stopping flow that has undo functions still runs them, and then cannot continue. To start it over, retry it with the fresh option (--fresh).")
+		notes = append(notes, "However, a stopping flow that has undo functions still runs them, and then cannot continue. It can only be started over, with the fresh option.")
 	}
 	if f.ResumedMembers > 0 {
 		notes = append(notes, fmt.Sprintf("The batch is back within its failure tolerance, so it also resumes %s that it had stopped.", countOf(f.ResumedMembers, "member")))
 	}
 	if f.OvertakenRuns > 0 {
 		notes = append(notes, fmt.Sprintf("For %s, a later run of the schedule has succeeded in the meantime. A schedule's last result comes from the run that"+
-			" succeeded most recently, so an old result (from stored steps or --result) could overwrite the newer one and make "+
-			"the next run repeat work. To avoid that, retry with --fresh, dismiss without a result, or give up the run.", countOf(f.OvertakenRuns, "run")))
+			" succeeded most recently, so an old result (from stored steps or a dismissal) could overwrite the newer one and make "+
+			"the next run repeat work. To avoid that, retry with the fresh option, dismiss without a result, or give up the run.", countOf(f.OvertakenRuns, "run")))
 	}
 	notes = append(notes, f.outOfDateNotes()...)
 	if f.FlowsWithoutRepeats == 0 {
 		return notes
 	}
-	wayOut := "To execute a call again, retry with --from CALL, where CALL is the call's name."
+	wayOut := "To execute a call again, restart the flow from that call."
 	if f.HandledCall != "" {
-		wayOut = fmt.Sprintf("The flow continued after its call %[1]q failed; to execute that call again, retry with --from %[1]q. If the call is"+
+		wayOut = fmt.Sprintf("The flow continued after its call %[1]q failed; to execute that call again, restart the flow from it. If the call is"+
 			" a batch, you can retry the batch by its path to repeat only its failed jobs.", f.HandledCall)
 	}
 	return append(notes, fmt.Sprintf("For %s, the retry reuses all stored results and repeats no call, so it only helps if you have fixed the flow's code. %s", countOf(f.FlowsWithoutRepeats, "flow"), wayOut))

@@ -29,7 +29,7 @@ func (l *leader) apply(list ...*heddlev1.Schedule) *Applied {
 }
 
 func (l *leader) retry(id uid.Workflow) error {
-	_, _, err := l.store.Retry(l.ctx, l.reign, id, dag.Root, false, false, nil)
+	_, _, err := l.store.Retry(l.ctx, l.reign, id, model.Retry{}, nil)
 	return err
 }
 
@@ -135,7 +135,10 @@ func TestRetryAndOverlap(t *testing.T) {
 			if eff, err := l.store.Operate(l.ctx, l.reign, op, all); err != nil || len(eff.Ready) > 0 {
 				t.Errorf("a retry of many starts %v before it knows all runs: %v", eff.Ready, err)
 			}
-			op.Cursor = model.InTurnCursor
+			all = &store.OperationStep{}
+			for _, id := range runs[2:] {
+				all.Turns = append(all.Turns, model.Turn{Run: id, Schedule: 1, FireAt: clock(1, 0), Nodes: []dag.ID{1}})
+			}
 			if eff, err := l.store.Operate(l.ctx, l.reign, op, all); err != nil || len(eff.Ready) != 1 || eff.Ready[0].Job.Workflow != runs[2] {
 				t.Errorf("a retry of many starts %v: %v", eff.Ready, err)
 			}

@@ -441,7 +441,7 @@ func TestStepsEndWithTheirJob(t *testing.T) {
 	}
 	retry := func(fresh bool) int32 {
 		t.Helper()
-		if _, _, err := l.Retry(t.Context(), l.reign, job.Workflow, 0, false, fresh, nil); err != nil {
+		if _, _, err := l.Retry(t.Context(), l.reign, job.Workflow, model.Retry{Fresh: fresh}, nil); err != nil {
 			t.Fatal(err)
 		}
 		return int32(storetest.QueryInt(t, l, `SELECT turn FROM jobs WHERE workflow_id = $1`, job.Workflow))

@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/heddle-io/heddle/dag"
@@ -201,9 +200,6 @@ func (cmd *lockedCommand) decide(c *command) error {
 		return err
 	}
 	if err := cmd.correctAdvice(refused[c.id]); err != nil {
-		if goneOn, ok := errors.AsType[*dag.GoneOnError](err); ok && c.name == nameRetry && !cmd.mayRepair && cmd.graph.rows[goneOn.Call].before.IsBatch {
-			return fmt.Errorf("%w; to retry only the failed jobs of the batch instead, upgrade all engines first", err)
-		}
 		return err
 	}
 	if cmd.checkDecision != nil {

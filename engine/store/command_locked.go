@@ -22,7 +22,7 @@ type lockedCommand struct {
 	node   dag.ID       // the node that the command acts on
 	lone   *promotedJob // nil if the run is a graph
 	leases Leases
-	// mayRepair lets a retry repair a batch of a flow that has gone on. Operations never do.
+	// mayRepair is true if all engines can repair a batch of a flow that has gone on.
 	mayRepair bool
 	// checkDecision may refuse what the rules have decided. It is nil unless command.prepare sets it.
 	checkDecision func() error

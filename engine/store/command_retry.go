@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,71 +15,133 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Retry runs a job again that has failed or was cancelled, or all such jobs in a batch; node 0 is the workflow.
-// With downstream, the jobs that ran after them run again too, and forget their steps. With fresh, all retried jobs
-// forget their steps. It returns how many jobs run again.
-func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, downstream, fresh bool, leases Leases) (jobs int, effects model.Effects, err error) {
+// Retry carries out a retry in one transaction, and returns how many jobs run again. It is refused only if none of its
+// nodes can be retried.
+func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, request model.Retry, leases Leases) (jobs int, effects model.Effects, err error) {
+	if len(request.Nodes) == 0 {
+		request.Nodes = []dag.ID{dag.Root}
+	}
+	if request.From != nil {
+		ctx = access.WithNote(ctx, noteFromCall(request.From.Call, access.Note(ctx)))
+	}
+	var r *runRetry
 	c := command{
-		name: nameRetry, id: id, node: node, leases: leases, fresh: fresh,
-		prepare: func(cmd *lockedCommand) error { return cmd.planRetry(downstream, fresh) },
+		name: nameRetry, id: id, node: request.Nodes[0], leases: leases, fresh: request.Fresh && request.From == nil, skipAudit: true,
+		prepare: func(cmd *lockedCommand) error {
+			r = newRunRetry(cmd, request)
+			return r.prepareCommand()
+		},
+		queueExtraWrites: func(*pipelinedTx, dag.ID) { r.queueAudits() },
 	}
 	effects, jobs, err = s.runCommand(ctx, reign, &c)
+	if r == nil {
+		return jobs, effects, err
+	}
+	findings := model.RetryFindingsOf(ctx)
+	if plan := model.PlanOf(ctx); plan != nil {
+		findings = &plan.Retry
+		if err == nil && plan.More {
+			err = r.completeLargePlan(db.New(s.server.Read), plan)
+		}
+	}
+	if findings != nil {
+		r.describeSelection(findings)
+		if len(request.Nodes) > 1 {
+			findings.Results = r.results(r.writer.revivedJobs)
+		}
+	}
 	return jobs, effects, err
 }
 
-// RetryExcept is like Retry for a batch, but the jobs in except do not run again. They are reset with the others, and
-// cancelled in the same transaction.
-func (s *Store) RetryExcept(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, except []dag.ID, leases Leases) (jobs int, effects model.Effects, err error) {
-	c := command{name: nameRetry, id: id, node: node, leases: leases}
-	c.prepare = func(cmd *lockedCommand) error {
-		c.queueExtraWrites = func(tx *pipelinedTx, _ dag.ID) { // so they count as cancelled individually, and stay resolved
-			tx.queue(db.AddAuditsSQL, nameCancel, access.Note(ctx), access.From(ctx).Name, repeatID(id, len(except)), cmd.writer.excepted)
-		}
-		if err := cmd.loadNodes(except...); err != nil {
+// prepareCommand checks the options that only a command has, and decides the retry.
+func (r *runRetry) prepareCommand() error {
+	if r.request.From != nil {
+		if err := r.narrowToFlow(); err != nil {
 			return err
 		}
-		cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node, Members: except, Repair: cmd.mayRepair}}
-		for _, job := range except {
-			cmd.writer.excepted = append(cmd.writer.excepted, int32(job))
-			excepted := cmd.graph.rows[job].before
-			failedOrCancelled := excepted.Outcome&(dag.Failed|dag.Cancelled) != 0
-			if excepted.IsBatch || excepted.Call || !failedOrCancelled {
-				return fmt.Errorf("%w: except: node %d is not a job that can be omitted from the retry; list only failed or cancelled jobs that are not calls of a flow", model.ErrRefused, job)
-			}
-			cmd.graph.events = append(cmd.graph.events, dag.Event{Kind: dag.Cancel, Node: job, Force: true})
+	}
+	if !slices.Contains(r.request.Nodes, r.node) { // the run stands for its only job
+		r.request.Nodes = append([]dag.ID{r.node}, r.request.Nodes[1:]...)
+	}
+	if err := r.checkJobsToCancel(); err != nil {
+		return err
+	}
+	if len(r.request.Args) > 0 {
+		if err := r.prepareOtherArgs(); err != nil {
+			return err
 		}
+	}
+	if err := newRetrySet(r.ctx, r.tx, r.graphs, r).selectAndDecide(); err != nil {
+		return err
+	}
+	if len(r.graph.events) == 0 {
+		return r.refusalOfCommand()
+	}
+	r.addRewindsTo(r.writer)
+	return nil
+}
+
+// refusalOfCommand explains why nothing is retried.
+func (r *runRetry) refusalOfCommand() error {
+	refusal := r.whyRefused(r.request.Nodes[0])
+	if errors.Is(refusal, errNothingToRepair) && len(r.refused) > 0 {
+		refusal = r.refused[slices.Min(slices.Collect(maps.Keys(r.refused)))]
+	}
+	switch goneOn, hasGoneOn := errors.AsType[*dag.GoneOnError](refusal); {
+	case r.omitted.Total() > 0 && (isOmission(refusal) || errors.As(refusal, &dag.NothingToRetryError{})):
+		return fmt.Errorf("%w: nothing is left to retry after omitting %s", model.ErrRefused, &r.omitted)
+	case isOmission(refusal):
+		return errNothingToRepair
+	case hasGoneOn && !r.mayRepair && r.nodeOf(goneOn.Call).IsBatch:
+		return fmt.Errorf("%w; to retry only the failed jobs of the batch instead, upgrade all engines first", r.correctAdvice(refusal))
+	}
+	return r.correctAdvice(refusal)
+}
+
+func (r *runRetry) checkJobsToCancel() error {
+	if err := r.loadNodes(r.request.Cancel...); err != nil {
+		return err
+	}
+	for _, id := range r.request.Cancel {
+		if job := r.nodeOf(id); job.IsBatch || job.Call || job.Outcome&(dag.Failed|dag.Cancelled) == 0 {
+			return fmt.Errorf("%w: except: node %d is not a job that can be omitted from the retry; list only failed or cancelled jobs that are not calls of a flow", model.ErrRefused, id)
+		}
+	}
+	return nil
+}
+
+func (r *runRetry) prepareOtherArgs() error {
+	if err := r.loadNodes(r.node); err != nil {
+		return err
+	}
+	row, known := r.graph.rows[r.node]
+	if !known {
+		return model.ErrNotFound
+	}
+	if why := whyArgsCannotChange(&row, r.request.Fresh); why != "" {
+		return fmt.Errorf("%w: %s", model.ErrRefused, why)
+	}
+	r.changeArgs(r.request.Args)
+	r.checkDecision = r.checkArgsAreNotInAnswer
+	if r.tx.plan == nil {
 		return nil
 	}
-	effects, jobs, err = s.runCommand(ctx, reign, &c)
-	return jobs, effects, err
+	return r.describeKeptWork(r.tx.plan, r.request.Fresh)
 }
 
-// RetryWith retries a job that has failed or was cancelled, with other arguments. The audit keeps the old ones.
-func (s *Store) RetryWith(ctx context.Context, reign model.Reign, job uid.Job, args []byte, fresh bool, leases Leases) (model.Effects, error) {
-	c := command{name: nameRetry, id: job.Workflow, node: dag.ID(job.Node), leases: leases, fresh: fresh}
-	c.prepare = func(cmd *lockedCommand) error {
-		if err := cmd.loadNodes(cmd.node); err != nil {
-			return err
+// queueAudits records the retry. The jobs that it cancels count as cancelled individually, and so stay resolved.
+func (r *runRetry) queueAudits() {
+	record := func(action string, nodes nodeList) {
+		if len(nodes.ids) > 0 {
+			r.tx.queue(db.AddAuditsSQL, action, access.Note(r.ctx), access.From(r.ctx).Name, nodes.ids, nodes.nodes)
 		}
-		row, known := cmd.graph.rows[cmd.node]
-		if !known {
-			return model.ErrNotFound
-		}
-		if why := whyArgsCannotChange(&row, fresh); why != "" {
-			return fmt.Errorf("%w: %s", model.ErrRefused, why)
-		}
-		cmd.changeArgs(args)
-		cmd.checkDecision = cmd.checkArgsAreNotInAnswer
-		if plan := cmd.tx.plan; plan != nil {
-			if err := cmd.describeKeptWork(plan, fresh); err != nil {
-				return err
-			}
-		}
-		const downstream = false
-		return cmd.planRetry(downstream, fresh)
 	}
-	effects, _, err := s.runCommand(ctx, reign, &c)
-	return effects, err
+	accepted := r.acceptedNodes()
+	for i, node := range accepted {
+		accepted[i] = r.targetOf(node)
+	}
+	record(nameCancel, r.auditedNodes(r.request.Cancel))
+	record(nameRetry, r.auditedNodes(accepted))
 }
 
 // Rerun repeats jobs or batches that have run, with everything inside and after them, under new idempotency keys; node 0

@@ -129,7 +129,7 @@ func TestRunWaitDeliveryReadsAfresh(t *testing.T) {
 
 	target, waiter := failTarget()
 	s.beforeDelivery = func() {
-		_, _, err := s.Retry(ctx, s.reign, target, dag.Root, false, false, nil)
+		_, _, err := s.Retry(ctx, s.reign, target, model.Retry{}, nil)
 		s.check(err)
 	}
 	s.expect(waiter, 0, "")

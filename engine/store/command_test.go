@@ -164,11 +164,11 @@ func TestCommandsOnLoneJobs(t *testing.T) {
 	if err != nil || len(eff.Gone) != 0 {
 		t.Errorf("cancel of an ended job: %+v, %v", eff, err)
 	}
-	n, eff, err := s.Retry(ctx, reign, sub.ID, 0, false, false, nil)
+	n, eff, err := s.Retry(ctx, reign, sub.ID, model.Retry{}, nil)
 	if err != nil || n != 1 || len(eff.Ready) != 1 || eff.Ready[0].Turn != 1 || eff.Ready[0].Batch != -1 {
 		t.Fatalf("retry: %d, %+v, %v", n, eff, err)
 	}
-	_, _, err = s.Retry(ctx, reign, sub.ID, 1, false, false, nil)
+	_, _, err = s.Retry(ctx, reign, sub.ID, model.Retry{Nodes: []dag.ID{1}}, nil)
 	if want := "retry node " + sub.ID.String() + "/1: refused: job 1 has not finished"; !errors.Is(err, model.ErrRefused) || err.Error() != want {
 		t.Errorf("retry of an open job: %v, want %s", err, want)
 	}
@@ -216,7 +216,7 @@ func TestRetryBudget(t *testing.T) {
 		row = mustFlush(t, s, reign, f).Ready[0]
 	}
 	mustFlush(t, s, reign, finish(row, model.EndFailed))
-	n, eff, err := s.Retry(context.Background(), reign, out.ID, 0, false, false, nil)
+	n, eff, err := s.Retry(context.Background(), reign, out.ID, model.Retry{}, nil)
 	if err != nil || n != 1 || len(eff.Ready) != 1 {
 		t.Fatalf("retry: %d, %+v, %v", n, eff, err)
 	}
@@ -345,7 +345,7 @@ func TestAppendToAnEndedLoneJob(t *testing.T) {
 		t.Error("the workflow did not end as it should")
 	}
 	// And the failure can be mended; what was skipped waits again.
-	if n, eff, err := s.Retry(ctx, reign, sub.ID, 0, false, false, nil); err != nil || n != 1 || len(eff.Ready) != 1 {
+	if n, eff, err := s.Retry(ctx, reign, sub.ID, model.Retry{}, nil); err != nil || n != 1 || len(eff.Ready) != 1 {
 		t.Errorf("retry: %d, %+v, %v", n, eff, err)
 	}
 }

@@ -99,7 +99,7 @@ func (tw *twin) event(intn func(int) int) {
 	switch intn(19) {
 	case 17:
 		tw.command(dag.Event{Kind: dag.Retry}, func(ctx context.Context) error {
-			_, _, err := tw.s.Retry(ctx, tw.reign, tw.id, dag.Root, false, false, leasesOf(tw.leased()...))
+			_, _, err := tw.s.Retry(ctx, tw.reign, tw.id, model.Retry{}, leasesOf(tw.leased()...))
 			return err
 		})
 	case 18:
@@ -126,7 +126,7 @@ func (tw *twin) event(intn func(int) int) {
 	case 7:
 		downstream := intn(2) == 0
 		tw.command(dag.Event{Kind: dag.Retry, Node: node, Downstream: downstream}, func(ctx context.Context) error {
-			_, _, err := tw.s.Retry(ctx, tw.reign, tw.id, node, downstream, false, leasesOf(tw.leased()...))
+			_, _, err := tw.s.Retry(ctx, tw.reign, tw.id, model.Retry{Nodes: []dag.ID{node}, Downstream: downstream}, leasesOf(tw.leased()...))
 			return err
 		})
 	case 8:

@@ -15,13 +15,20 @@ import (
 // A retry may repair a batch of a flow that has gone on; see dag.Node.Answer. Rounds read the answer of a batch from its rows,
 // so the retry first copies that answer into the call.
 
-// checkRepairs refuses the repairs of a decision if a flow around them has begun to undo its work, has forgotten the call,
-// or has begun anew.
+// checkRepairs calls checkRepair for each batch that the decision repairs.
 func (cmd *lockedCommand) checkRepairs() error {
-	g := cmd.graph
-	if len(g.decision.Repairs) == 0 {
-		return nil
+	for _, batch := range cmd.graph.decision.Repairs {
+		if err := cmd.checkRepair(batch); err != nil {
+			return err
+		}
 	}
+	return nil
+}
+
+// checkRepair refuses the repair of a batch if a flow around it has begun to undo its work, has forgotten the call,
+// or has begun anew.
+func (cmd *lockedCommand) checkRepair(batch dag.ID) error {
+	g := cmd.graph
 	liveRun, err := cmd.tx.queries().LastRun(cmd.ctx, g.id)
 	if err != nil {
 		return err
@@ -29,11 +36,9 @@ func (cmd *lockedCommand) checkRepairs() error {
 	if liveRun != g.id {
 		return fmt.Errorf("%w: the flow continued as new in run %s, so nothing in this run can be repeated", model.ErrRefused, liveRun)
 	}
-	for _, batch := range g.decision.Repairs {
-		for id := batch; id > dag.Root; id = g.rows[id].before.Batch {
-			if err := cmd.checkRepairIn(g.rows[id].before); err != nil {
-				return err
-			}
+	for id := batch; id > dag.Root; id = g.rows[id].before.Batch {
+		if err := cmd.checkRepairIn(g.rows[id].before); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -1,14 +1,13 @@
 package store
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -18,47 +17,9 @@ import (
 
 // To rewind a flow is to retry it from one of its calls: it forgets that call and all later ones, and runs again.
 
-// RetryFrom rewinds a flow to the call that has the name from.Call. It returns how many jobs run again.
-func (s *Store) RetryFrom(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, from model.Rewind, leases Leases) (jobs int, effects model.Effects, err error) {
-	findByName := func(calls []*heddlev1.Call) int {
-		return slices.IndexFunc(calls, func(call *heddlev1.Call) bool { return call.GetName() == from.Call })
-	}
-	c := command{name: nameRetry, id: id, node: node, leases: leases}
-	c.prepare = func(cmd *lockedCommand) error {
-		if err := cmd.narrowToFlow(); err != nil {
-			return err
-		}
-		return cmd.planRewind(rewindRequest{Rewind: from, flow: cmd.node, findCall: findByName})
-	}
-	ctx = access.WithNote(ctx, noteFromCall(from.Call, access.Note(ctx)))
-	effects, jobs, err = s.runCommand(ctx, reign, &c)
-	return jobs, effects, err
-}
-
 // noteFromCall returns the note in the audit for a retry from a call. authorsNote may be empty.
 func noteFromCall(call, authorsNote string) string {
 	return strings.TrimSuffix(fmt.Sprintf("from the call %q: %s", call, authorsNote), ": ")
-}
-
-// planRetry adds the event of a retry of the command's node. If that is a call of a flow, what is downstream of it are
-// the later calls. So a retry with downstream then rewinds the flow to that call.
-func (cmd *lockedCommand) planRetry(downstream, fresh bool) error {
-	if err := cmd.includeWait(); err != nil {
-		return err
-	}
-	if err := cmd.loadNodes(cmd.node); err != nil {
-		return err
-	}
-	node := cmd.graph.rows[cmd.node].before
-	if node.Call && downstream {
-		return cmd.planRewind(rewindRequest{
-			Rewind:   model.Rewind{Call: fmt.Sprint("node ", node.ID), Downstream: true},
-			flow:     node.Batch,
-			findCall: func(calls []*heddlev1.Call) int { return indexOfCallWithNode(calls, node.ID) },
-		})
-	}
-	cmd.graph.events = []dag.Event{{Kind: dag.Retry, Node: cmd.node, Downstream: downstream, Fresh: fresh, Repair: cmd.mayRepair}}
-	return nil
 }
 
 // indexOfCallWithNode returns the index of the call that has a node, or -1.
@@ -66,33 +27,129 @@ func indexOfCallWithNode(calls []*heddlev1.Call, node dag.ID) int {
 	return slices.IndexFunc(calls, func(call *heddlev1.Call) bool { return dag.ID(call.GetNode()) == node })
 }
 
-// rewindRequest says which flow to rewind, and to which call. Rewind.Call is used only in error messages.
-type rewindRequest struct {
+// rewind is the restart of one flow.
+type rewind struct {
 	model.Rewind
-	flow dag.ID
-	// findCall returns the index of the first call to forget, or -1 if the flow has no such call.
-	findCall func(calls []*heddlev1.Call) int
+	// target is the node that was requested: the flow, or else the call from which it restarts.
+	target, flow dag.ID
+
+	// planRewind sets the rest.
+	from        *heddlev1.Call // the first call to forget
+	description string
+	openCalls   []*heddlev1.Call // the forgotten calls that must be cancelled
 }
 
-// planRewind adds the events of a rewind to the graph, and has the writer forget the calls.
-func (cmd *lockedCommand) planRewind(request rewindRequest) error {
-	if err := cmd.loadNodes(request.flow); err != nil {
+// findCall returns the index of the first call to forget, or -1 if the flow has no such call.
+func (rw *rewind) findCall(calls []*heddlev1.Call) int {
+	if rw.target != rw.flow {
+		return indexOfCallWithNode(calls, rw.target)
+	}
+	if !rw.Last {
+		return slices.IndexFunc(calls, func(call *heddlev1.Call) bool { return call.GetName() == rw.Call })
+	}
+	found := -1
+	for i, call := range calls { // the call of an undo function counts only if no such call comes before it
+		if flow.WithoutNumber(call.GetName()) == rw.Call && (found < 0 || !call.GetUndo()) {
+			found = i
+		}
+	}
+	return found
+}
+
+// describeCall names the first forgotten call, and its position if the flow has several with that name.
+func describeCall(remaining, forgotten []*heddlev1.Call) string {
+	name := flow.WithoutNumber(forgotten[0].GetName())
+	count := func(calls []*heddlev1.Call) (n int) {
+		for _, call := range calls {
+			if flow.WithoutNumber(call.GetName()) == name {
+				n++
+			}
+		}
+		return n
+	}
+	before := count(remaining)
+	if all := before + count(forgotten); all > 1 {
+		return fmt.Sprintf("%q (number %d of %d with that name)", name, before+1, all)
+	}
+	return strconv.Quote(name)
+}
+
+// rewindFlows turns the targets that ask for a rewind into rewinds. What is downstream of a call are the later calls, so
+// a command that retries a call with downstream also rewinds its flow.
+func (r *runRetry) rewindFlows() error {
+	var others []dag.ID
+	for _, id := range r.targets {
+		rw := rewind{target: id, flow: id}
+		switch node := r.nodeOf(id); {
+		case r.refused[id] != nil:
+			continue
+		case r.request.From != nil:
+			rw.Rewind = *r.request.From
+		case node.Call && r.request.Downstream && r.request.Selection == nil:
+			rw.Call, rw.flow = fmt.Sprint("node ", id), node.Batch
+		default:
+			others = append(others, id)
+			continue
+		}
+		if err := r.tryRewind(&rw); isCallersFault(err) {
+			r.refused[id] = err
+		} else if err != nil {
+			return err
+		}
+	}
+	r.targets = others
+	return nil
+}
+
+// tryRewind adds a rewind to the retry, unless it is refused. Its events must be accepted or dropped together, so the
+// rules decide after each flow.
+func (r *runRetry) tryRewind(rw *rewind) error {
+	if err := r.loadNodes(rw.flow); err != nil {
 		return err
 	}
-	g := cmd.graph
-	node := g.rows[request.flow].before
-	remaining, forgotten, err := cmd.callsToForget(request, node)
+	if slices.ContainsFunc(r.rewinds, func(other rewind) bool { return other.flow == rw.flow }) {
+		return nil // the flow already restarts from an earlier call
+	}
+	g := r.graph
+	g.events = slices.Clone(r.rewindEvents)
+	before, _ := g.region.Node(rw.flow)
+	if err := r.planAndDecideRewind(rw); err != nil {
+		g.region.Put(before) // planOpenRewind may have raised its life
+		return err
+	}
+	r.rewinds, r.rewindEvents = append(r.rewinds, *rw), g.events
+	return nil
+}
+
+func (r *runRetry) planAndDecideRewind(rw *rewind) error {
+	if err := r.planRewind(rw); err != nil {
+		return err
+	}
+	g := r.graph
+	g.forgetDecision()
+	onlyThisGraph := &graphSet{byID: map[uid.Workflow]*graph{g.id: g}}
+	if err := onlyThisGraph.decideOne(r.ctx, r.tx, g.id, func(uid.Workflow) (Leases, error) { return r.leases, nil }); err != nil {
+		return r.correctAdvice(err)
+	}
+	return g.checkCallsEnd(rw.openCalls)
+}
+
+// planRewind adds the events of a rewind to the graph.
+func (r *runRetry) planRewind(rw *rewind) error {
+	g := r.graph
+	node := g.rows[rw.flow].before
+	remaining, forgotten, err := r.callsToForget(rw, node)
 	if err != nil {
 		return err
 	}
+	rw.from, rw.description = forgotten[0], describeCall(remaining, forgotten)
 	children := nodesOfCalls(forgotten)
-	attach := dag.Event{Kind: dag.Attach, Node: request.flow, Members: nodesOfCalls(flow.UnreadBatches(remaining))}
-	if err := cmd.loadNodes(slices.Concat(children, attach.Members)...); err != nil {
+	attach := dag.Event{Kind: dag.Attach, Node: rw.flow, Members: nodesOfCalls(flow.UnreadBatches(remaining))}
+	if err := r.loadNodes(slices.Concat(children, attach.Members)...); err != nil {
 		return err
 	}
 	// The children of those calls are marked as used, so that no retry brings them back.
-	g.events = append(g.events, dag.Event{Kind: dag.Use, Node: request.flow, Members: children})
-	cmd.writer.flows.rewind(g.id, node, forgotten[0].GetPlace())
+	g.events = append(g.events, dag.Event{Kind: dag.Use, Node: rw.flow, Members: children})
 	if g.rows[dag.Root].before.NumRepairs > 0 {
 		for _, child := range children { // a cancel also reaches the repairs inside a call that has ended
 			g.events = append(g.events, dag.Event{Kind: dag.Cancel, Node: child})
@@ -100,9 +157,9 @@ func (cmd *lockedCommand) planRewind(request rewindRequest) error {
 	}
 	if node.State != dag.Ended {
 		g.events = append(g.events, attach)
-		return cmd.planOpenRewind(request.flow, forgotten)
+		return r.planOpenRewind(rw, forgotten)
 	}
-	g.events = append(g.events, dag.Event{Kind: dag.Retry, Node: request.flow, Force: true, Downstream: request.Downstream}, attach)
+	g.events = append(g.events, r.event(rw.flow, true), attach)
 	return nil
 }
 
@@ -118,7 +175,7 @@ func nodesOfCalls(calls []*heddlev1.Call) (nodes []dag.ID) {
 
 // callsToForget returns the calls that a rewind leaves, and those that it makes the flow forget, at least one.
 // The error says why the rewind is refused.
-func (cmd *lockedCommand) callsToForget(request rewindRequest, node dag.Node) (remaining, forgotten []*heddlev1.Call, err error) {
+func (cmd *lockedCommand) callsToForget(request *rewind, node dag.Node) (remaining, forgotten []*heddlev1.Call, err error) {
 	isOpen := node.State != dag.Ended
 	switch {
 	case !node.Flow:
@@ -172,8 +229,8 @@ func (cmd *lockedCommand) refuseAfterUndoing(callName string, child int32) error
 
 // planOpenRewind completes planRewind for a flow that has not ended. It cancels the forgotten calls that are open, and
 // wakes the flow. The flow itself does not end, so the nodes around it are not affected.
-func (cmd *lockedCommand) planOpenRewind(id dag.ID, forgotten []*heddlev1.Call) error {
-	g := cmd.graph
+func (cmd *lockedCommand) planOpenRewind(rw *rewind, forgotten []*heddlev1.Call) error {
+	g, id := cmd.graph, rw.flow
 	node := g.rows[id].before
 	switch {
 	case node.Stopping || node.Cancelled:
@@ -181,18 +238,15 @@ func (cmd *lockedCommand) planOpenRewind(id dag.ID, forgotten []*heddlev1.Call) 
 	case g.isRunning(cmd.leases, int32(id)):
 		return fmt.Errorf("%w: %w", model.ErrRefused, flow.ErrRunning)
 	}
-	var openCalls []*heddlev1.Call
 	for _, call := range forgotten {
 		if child := dag.ID(call.GetNode()); child != 0 && g.rows[child].before.State != dag.Ended {
 			g.events = append(g.events, dag.Event{Kind: dag.Cancel, Node: child})
-			openCalls = append(openCalls, call)
+			rw.openCalls = append(rw.openCalls, call)
 		}
 	}
 	node.Life++ // this makes workers drop the calls that they have cached
 	g.region.Put(node)
 	g.events = append(g.events, dag.Event{Kind: dag.Wake, Node: id, Force: true})
-	cmd.writer.revivedJobs++
-	cmd.checkDecision = func() error { return g.checkCallsEnd(openCalls) }
 	return nil
 }
 

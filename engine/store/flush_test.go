@@ -113,7 +113,7 @@ func TestFlushAfterTheLargestAttempt(t *testing.T) {
 		eff := mustFlush(t, s, reign, snoozed)
 		failed := finish(eff.Ready[0], model.EndFailed)
 		mustFlush(t, s, reign, failed)
-		jobs, eff, err := s.Retry(t.Context(), reign, row.Job.Workflow, dag.ID(row.Job.Node), false, false, nil)
+		jobs, eff, err := s.Retry(t.Context(), reign, row.Job.Workflow, model.Retry{Nodes: []dag.ID{dag.ID(row.Job.Node)}}, nil)
 		if err != nil || jobs != 1 {
 			t.Fatalf("retry of %s: %d jobs, %v", row.Job, jobs, err)
 		}

@@ -85,7 +85,7 @@ func TestEveryReleaseAppliesTheSameTimes(t *testing.T) {
 	t.Run("released and cancelled by one command", func(t *testing.T) {
 		e := &storeEngine{ctx: t.Context(), s: s, reign: reign, withOptions: withTimes(t)}
 		e.play(t, dagtest.Case{Graph: "a r<a", Events: "a> c:wf a+", Expect: "r=C"})
-		if _, _, err := s.RetryExcept(t.Context(), reign, e.id, dag.Root, []dag.ID{2}, nil); err != nil {
+		if _, _, err := s.Retry(t.Context(), reign, e.id, model.Retry{Nodes: []dag.ID{dag.Root}, Cancel: []dag.ID{2}}, nil); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := e.Apply(dag.Event{Kind: dag.Retry, Node: 2}); err != nil {
@@ -213,7 +213,7 @@ func TestRetryOfAStoppingStandaloneJob(t *testing.T) {
 	if _, err := s.Cancel(t.Context(), reign, id, dag.Root, false, leasesOf(1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := s.Retry(t.Context(), reign, id, dag.Root, false, false, leasesOf(1)); err != nil {
+	if _, _, err := s.Retry(t.Context(), reign, id, model.Retry{}, leasesOf(1)); err != nil {
 		t.Fatal(err)
 	}
 	_, effects, err := s.Flush(t.Context(), reign, []model.Finish{finish(row, model.EndCancelled)})
@@ -246,7 +246,7 @@ func TestReplacedJobNeitherRestartsNorAdds(t *testing.T) {
 			mustFlush(t, s, reign, model.Finish{Job: uid.Job{Workflow: e.id, Node: adder}, Ending: model.EndSucceeded, Then: oneJob()})
 			c.report.Job = uid.Job{Workflow: e.id, Node: added}
 			leases := Leases{{Job: c.report.Job}}
-			if _, _, err := s.Retry(t.Context(), reign, e.id, 1, true, false, leases); err != nil {
+			if _, _, err := s.Retry(t.Context(), reign, e.id, model.Retry{Nodes: []dag.ID{1}, Downstream: true}, leases); err != nil {
 				t.Fatal(err)
 			}
 			_, _, _, _, err := s.Append(t.Context(), AppendRequest{ID: e.id, Chunk: *oneJob(), Lease: &leases[0]})

@@ -1,7 +1,9 @@
 package store
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -50,6 +52,24 @@ func (g *graph) findMembersToReset(ctx context.Context, tx *pipelinedTx, chunk *
 		tx.queue(db.RenameReplacedSQL, g.id, int32(pending.Next), int32(last), int32(batch.ID))
 	}
 	return err
+}
+
+// pendingRetries returns the batches in which the decision leaves a retry to later steps, with the jobs that those omit.
+func (g *graph) pendingRetries() (retries []db.NoteRetriedLaterParams) {
+	for i := range g.decision.Changes {
+		if change := &g.decision.Changes[i]; change.RetriesLater {
+			retries = append(retries, db.NoteRetriedLaterParams{ID: g.id, Batch: int32(change.Node.ID)})
+		}
+	}
+	byBatch := func(retry db.NoteRetriedLaterParams, batch dag.ID) int {
+		return cmp.Compare(dag.ID(retry.Batch), batch)
+	}
+	for _, job := range g.excepted {
+		if i, found := slices.BinarySearchFunc(retries, job.batch, byBatch); found {
+			retries[i].Excepted = append(retries[i].Excepted, int32(job.id))
+		}
+	}
+	return retries
 }
 
 // laterJobs counts the jobs that later steps will run again.
@@ -108,11 +128,16 @@ func (c *memberCounts) subtract(outcome dag.Outcome, members int32) {
 	}
 }
 
-// subtractHandledMembers subtracts the members that the decision has dealt with itself, and those that later steps will drop.
+// subtractHandledMembers subtracts the members that the decision has dealt with itself, and those that later steps will drop or omit.
 func (g *graph) subtractHandledMembers(stale map[dag.ID]*memberCounts) {
 	for _, count := range g.replaced.unmarked {
 		if counts := stale[dag.ID(count.Batch)]; counts != nil {
 			counts.subtract(dag.Outcome(count.Outcome), count.Jobs)
+		}
+	}
+	for _, job := range g.excepted {
+		if _, isLoaded := g.rows[job.id]; !isLoaded && stale[job.batch] != nil && !stale[job.batch].restarts {
+			stale[job.batch].subtract(job.outcome, 1)
 		}
 	}
 	for id := range g.rows {

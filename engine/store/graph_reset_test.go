@@ -90,7 +90,7 @@ func (b *largeBatch) retry(want int) {
 	b.t.Helper()
 	const downstream, fresh = false, false
 	b.wantJobs(want, func(plan *model.Plan) (int, model.Effects, error) {
-		return b.s.Retry(model.WithPlan(b.t.Context(), plan), b.reign, b.id, dag.Root, downstream, fresh, nil)
+		return b.s.Retry(model.WithPlan(b.t.Context(), plan), b.reign, b.id, model.Retry{Downstream: downstream, Fresh: fresh}, nil)
 	})
 }
 
@@ -106,7 +106,7 @@ func TestResetInSteps(t *testing.T) {
 	t.Run("a retry omits the excepted jobs", func(t *testing.T) {
 		b := newLargeBatch(t)
 		b.wantJobs(4, func(plan *model.Plan) (int, model.Effects, error) {
-			return b.s.RetryExcept(model.WithPlan(t.Context(), plan), b.reign, b.id, dag.Root, []dag.ID{3, 11}, nil)
+			return b.s.Retry(model.WithPlan(t.Context(), plan), b.reign, b.id, model.Retry{Cancel: []dag.ID{3, 11}}, nil)
 		})
 		b.wantOpen(1, 5, 7, 9, 12)
 		if got := b.nodes(`SELECT node FROM finished_jobs WHERE workflow_id = $1 AND outcome = 4`); !slices.Equal(got, []int32{3, 11}) {

@@ -184,7 +184,7 @@ func TestKeysAsTheModelHasThem(t *testing.T) {
 			},
 			"retry": func(rt *rapid.T) {
 				run := pick(ended)
-				_, eff, err := s.Retry(context.Background(), reign, run, dag.Root, false, false, nil)
+				_, eff, err := s.Retry(context.Background(), reign, run, model.Retry{}, nil)
 				again(run, eff, err)
 			},
 			"append": func(rt *rapid.T) {

@@ -147,7 +147,7 @@ func TestOneRunAtEveryCommit(t *testing.T) {
 		wrong("look for an end", err)
 		switch r.IntN(3) {
 		case 0:
-			_, _, err = s.Retry(ctx, reign, run, dag.Root, false, false, nil)
+			_, _, err = s.Retry(ctx, reign, run, model.Retry{}, nil)
 		case 1:
 			_, _, _, _, err = s.Append(ctx, AppendRequest{Reign: &reign, ID: run, Chunk: model.Chunk{Nodes: []model.NewNode{job("a")}}})
 		default:

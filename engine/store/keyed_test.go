@@ -145,12 +145,12 @@ func TestEndsAndOtherLives(t *testing.T) {
 			end(t, s, reign, first)
 			second := keyedJob(t, "k", joins)
 			made := wants(t, s, second, model.HowCreated, second.ID)
-			_, _, err := s.Retry(t.Context(), reign, first.ID, dag.Root, false, false, nil)
+			_, _, err := s.Retry(t.Context(), reign, first.ID, model.Retry{}, nil)
 			if !errors.Is(err, model.ErrRefused) || !strings.Contains(err.Error(), second.ID.String()) {
 				t.Fatalf("retry beside the new holder: %v", err)
 			}
 			mustFlush(t, s, reign, finish(made.Ready[0], model.EndSucceeded))
-			if _, _, err := s.Retry(t.Context(), reign, first.ID, dag.Root, false, false, nil); err != nil {
+			if _, _, err := s.Retry(t.Context(), reign, first.ID, model.Retry{}, nil); err != nil {
 				t.Fatal(err)
 			}
 			wants(t, s, keyedJob(t, "k", joins), model.HowJoined, first.ID)

@@ -27,7 +27,7 @@ type OperationStep struct {
 	Fault              string
 	// ChangedBefore counts the jobs that the caller has changed before this transaction, such as by posting a message.
 	ChangedBefore int64
-	// Turns are the turns that the step uses up, if the operation has come to those.
+	// Turns take the place of Jobs once a retry has stored its selection. If Failed is not 0, they are only removed.
 	Turns []model.Turn
 	// Page says how far the operation has come. It is nil unless the step is the last one of a page of jobs.
 	Page *model.OperationPage
@@ -41,8 +41,14 @@ type stepResult struct {
 	passedOver   int64
 	// reasons has those of the jobs that were passed over for which a dry run shows a reason.
 	reasons []passedOverJob
-	// turns are the jobs that have to wait until no other run of their schedule is open.
-	turns []model.Turn
+	// audited has the nodes that get an entry in the audit, if those differ from the changed jobs.
+	audited nodeList
+	// usedTurns are removed. newTurns have to wait until no other run of their schedule is open.
+	usedTurns, newTurns []model.Turn
+	// isTrial is true if the changed jobs are tried first.
+	isTrial bool
+	// skipped has the IDs of the flows that could not be restarted from their call.
+	skipped []string
 }
 
 type passedOverJob struct {
@@ -71,7 +77,7 @@ func (r *stepResult) changedJobs() []uid.Job {
 // Operate carries out a step and updates the operation's record, in one transaction. Jobs to which the action no longer
 // applies are passed over and counted.
 func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep) (effects model.Effects, err error) {
-	log := s.NewOperationLog(ctx, op, step.Jobs)
+	log := s.NewOperationLog(ctx, op, step.jobsToLock(op))
 	for try := 1; ; try++ {
 		if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE {
 			effects, err = s.operateDelete(ctx, reign, op, step, log)
@@ -101,7 +107,7 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 		return fail(err)
 	}
 	defer tx.close()
-	graphs, missing, err := s.lockJobs(ctx, tx, step.Jobs)
+	graphs, missing, err := s.lockJobs(ctx, tx, step.jobsToLock(op))
 	if err != nil {
 		return fail(err)
 	}
@@ -115,8 +121,8 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 		effects, err = s.makeJobsDue(ctx, tx, graphs, step, &result)
 	case heddlev1.Action_ACTION_DISMISS_MARK:
 		effects, err = dismissMarks(ctx, tx, step, &result)
-	case heddlev1.Action_ACTION_RETRY_FROM:
-		effects, err = s.rewindFlows(ctx, tx, graphs, op, step, &result)
+	case heddlev1.Action_ACTION_RETRY, heddlev1.Action_ACTION_RETRY_FROM:
+		effects, err = s.retrySelected(ctx, tx, graphs, op, step, &result)
 	case heddlev1.Action_ACTION_POST:
 		err = describePosts(ctx, tx, graphs, op, step, &result)
 	default:
@@ -126,6 +132,7 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 		return fail(err)
 	}
 	if tx.plan != nil {
+		tx.plan.Changed = nil
 		tx.describeStep(&result)
 		return model.Effects{}, nil
 	}
@@ -134,6 +141,9 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 	log.WriteJobs(err, result.changedJobs()...)
 	if err != nil {
 		return fail(err)
+	}
+	if result.isTrial {
+		op.TrialLeft -= len(result.changedIDs)
 	}
 	return effects, nil
 }
@@ -145,13 +155,20 @@ func (s *Store) queueStepRecord(tx *pipelinedTx, op *model.Operation, step *Oper
 	if op.Request.GetAction() == heddlev1.Action_ACTION_RETRY_FROM {
 		note = noteFromCall(op.Request.GetFromCall(), note)
 	}
-	if len(result.changedIDs) > 0 {
-		tx.queue(db.AddAuditsSQL, action, note, op.Author, result.changedIDs, result.changedNodes)
+	audited := result.audited
+	if len(audited.ids) == 0 {
+		audited = nodeList{result.changedIDs, result.changedNodes}
 	}
-	if step.Trying && len(result.changedIDs) > 0 {
+	if len(audited.ids) > 0 {
+		tx.queue(db.AddAuditsSQL, action, note, op.Author, audited.ids, audited.nodes)
+	}
+	if len(result.skipped) > 0 {
+		tx.queue(db.NoteSkippedSQL, result.skipped, op.ID)
+	}
+	if result.isTrial && len(result.changedIDs) > 0 {
 		tx.queue(db.NoteTriedSQL, result.changedIDs, result.changedNodes, op.ID)
 	}
-	queueTurns(tx, op, step.Turns, result.turns)
+	queueTurns(tx, op, result.usedTurns, result.newTurns)
 	changed := int64(len(result.changedIDs)) + step.ChangedBefore
 	queueAdvance(tx, advanceParams(op, step, changed, result.passedOver))
 }
@@ -227,16 +244,31 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 	return effects, err
 }
 
-// EndOperation marks an operation as finished, without changing its counters or any job.
-func (s *Store) EndOperation(ctx context.Context, reign model.Reign, op *model.Operation) error {
+// EndOperation marks an operation as finished without changing its counters, and ends its trial.
+func (s *Store) EndOperation(ctx context.Context, reign model.Reign, op *model.Operation) (model.Effects, error) {
+	fail := func(err error) (model.Effects, error) {
+		return model.Effects{}, fmt.Errorf("end operation %s: %w", op.ID, err)
+	}
 	tx, err := s.begin(ctx, &reign)
 	if err != nil {
-		return err
+		return fail(err)
 	}
 	defer tx.close()
+	graphs, _, err := s.lockJobs(ctx, tx, op.Tried)
+	if err != nil {
+		return fail(err)
+	}
+	if err := graphs.endTrial(ctx, tx, op.Tried, nil); err != nil {
+		return fail(err)
+	}
+	effects, err := graphs.writeStep(ctx, tx, &decisionWriter{})
+	if err != nil {
+		return fail(err)
+	}
+	tx.queue(db.RemoveAllTurnsSQL, op.ID)
 	queueAdvance(tx, db.AdvanceOperationParams{ID: op.ID, Cursor: op.Cursor, Finished: true})
 	if err := tx.commit(ctx); err != nil {
-		return fmt.Errorf("end operation %s: %w", op.ID, err)
+		return fail(err)
 	}
-	return nil
+	return effects, nil
 }

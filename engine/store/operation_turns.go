@@ -1,17 +1,52 @@
 package store
 
 import (
-	"errors"
+	"context"
+	"fmt"
+	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// An operation may retry several runs of a schedule whose runs must not overlap. While it goes through its selection,
-// it only stores their jobs as turns. Then it retries one run of each schedule at a time, the earliest first.
+// A bulk retry first stores its selection as turns, one for each run, and then retries the jobs of each turn in one
+// transaction. If the runs of a schedule must not overlap, their turns are stored again with that schedule. Those are
+// retried last, one run of each schedule at a time, the earliest first.
+
+// These are the values of Turn.FireAt without a schedule. A run whose wait for another run is retried comes behind the
+// others, because that wait would fail again until the other run is retried.
+var (
+	turnAhead  = time.Unix(0, 0)
+	turnBehind = time.Unix(1, 0)
+)
+
+// StoreSelection stores a page of the jobs of a bulk retry, and moves the operation's cursor.
+func (s *Store) StoreSelection(ctx context.Context, reign model.Reign, op *model.Operation, page *model.OperationPage) error {
+	tx, err := s.begin(ctx, &reign)
+	if err != nil {
+		return err
+	}
+	defer tx.close()
+	turns := make([]model.Turn, len(page.Jobs))
+	for i, job := range page.Jobs {
+		turns[i] = model.Turn{Run: job.ID.Workflow, FireAt: turnAhead, Nodes: []dag.ID{dag.ID(job.ID.Node)}}
+		if job.IsRunWait {
+			turns[i].FireAt = turnBehind
+		}
+	}
+	queueTurns(tx, op, nil, turns)
+	if page.Last {
+		tx.queue(db.MoveRunsBehindSQL, op.ID, turnBehind, turnAhead)
+	}
+	queueAdvance(tx, advanceParams(op, &OperationStep{Page: page}, 0, page.PassedOver))
+	if err := tx.commit(ctx); err != nil {
+		return fmt.Errorf("store the selection of operation %s: %w", op.ID, err)
+	}
+	return nil
+}
 
 // turnPolicy says what becomes of a run of such a schedule that a transaction would revive.
 type turnPolicy int
@@ -25,10 +60,10 @@ const (
 	takeTurns
 )
 
-// turnPolicyOf returns the policy for the next step of an operation.
-func (s *Store) turnPolicyOf(op *model.Operation) turnPolicy {
+// turnPolicyOf returns the policy for a step of an operation. Either all its turns have a schedule, or none.
+func (s *Store) turnPolicyOf(step *OperationStep) turnPolicy {
 	switch {
-	case op.Cursor == model.InTurnCursor:
+	case len(step.Turns) > 0 && step.Turns[0].Schedule != 0:
 		return takeTurns
 	case s.canRepair():
 		return storeTurns
@@ -51,25 +86,6 @@ func (*notItsTurnError) Error() string {
 	return "this run cannot be retried until another run of its schedule has finished"
 }
 
-// addOutcome records what becomes of a job whose event the rules have accepted. refusal is why its run is not revived, or nil.
-// It reports whether the decision is to be written. A dry run treats a job that waits like one that changes now.
-func (r *stepResult) addOutcome(tx *pipelinedTx, job uid.Job, refusal error) (isWritten bool) {
-	var turn *notItsTurnError
-	waits := errors.As(refusal, &turn)
-	switch {
-	case waits && tx.plan == nil:
-		r.turns = append(r.turns, model.Turn{Job: job, Schedule: turn.schedule, FireAt: turn.fireAt})
-		return false
-	case waits:
-		tx.plan.AddTurn(turn.schedule, job.Workflow)
-	case refusal != nil:
-		r.passOver(job, refusal)
-		return false
-	}
-	r.addChanged(job.Workflow, job.Node)
-	return true
-}
-
 // queueTurns removes the turns that a step has used up, and stores the new ones. A job may be among both.
 func queueTurns(tx *pipelinedTx, op *model.Operation, used, added []model.Turn) {
 	if p := turnParams(used); len(p.Ids) > 0 {
@@ -82,10 +98,12 @@ func queueTurns(tx *pipelinedTx, op *model.Operation, used, added []model.Turn) 
 
 func turnParams(turns []model.Turn) (p db.AddTurnsParams) {
 	for _, turn := range turns {
-		p.Schedules = append(p.Schedules, turn.Schedule)
-		p.FireAts = append(p.FireAts, tables.TimeParam(turn.FireAt))
-		p.Ids = append(p.Ids, turn.Job.Workflow)
-		p.Nodes = append(p.Nodes, turn.Job.Node)
+		for _, node := range slices.Concat(turn.Nodes, turn.Stale) {
+			p.Schedules = append(p.Schedules, turn.Schedule)
+			p.FireAts = append(p.FireAts, tables.TimeParam(turn.FireAt))
+			p.Ids = append(p.Ids, turn.Run)
+			p.Nodes = append(p.Nodes, int32(node))
+		}
 	}
 	return p
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -312,7 +313,7 @@ func TestMergeBesideWork(t *testing.T) {
 		if err != nil || answers[0] != (model.Flushed{}) {
 			return fmt.Errorf("flush: %v, %w", answers, err)
 		}
-		if n, _, err := s.Retry(ctx, reign, id, 4, false, false, nil); n != 1 {
+		if n, _, err := s.Retry(ctx, reign, id, model.Retry{Nodes: []dag.ID{4}}, nil); n != 1 {
 			return fmt.Errorf("retry: %d jobs, %w", n, err)
 		}
 		failures++

@@ -102,8 +102,11 @@ func (s *Store) PlanStep(ctx context.Context, plan *model.Plan, op *model.Operat
 	const lastTry = true
 	_, err := s.operate(model.WithPlan(ctx, plan), model.Reign{}, op, step, OperationLog{}, lastTry)
 	if tooLargeToPlan(err) {
-		plan.Unchecked += int64(len(step.Jobs))
-		return step.Jobs, nil
+		if plan.Changed == nil { // a retry may at least have selected its jobs
+			plan.Changed = step.Jobs
+		}
+		plan.Unchecked += int64(len(plan.Changed))
+		return plan.Changed, nil
 	}
 	return plan.Changed, err
 }

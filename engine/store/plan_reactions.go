@@ -16,7 +16,7 @@ import (
 // the later calls of flows. onlyUndoes reports whether a job is a flow whose retry can only continue its compensation.
 func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph, onlyUndoes func(uid.Job) bool) error {
 	var parents nodeList
-	started := map[uid.Job]bool{}
+	started, spent := map[uid.Job]bool{}, map[uid.Job]bool{}
 	for _, g := range graphs {
 		if !g.retriesWork(onlyUndoes) {
 			continue
@@ -27,6 +27,8 @@ func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFin
 		for _, edge := range g.startedFailureBranches() {
 			if child := (uid.Job{Workflow: g.id, Node: int32(edge.Child)}); !started[child] && len(started) < maxFollowersRead {
 				started[child] = true
+				change := g.changeOf(edge.Child)
+				spent[child] = change == nil || !change.Reset
 				parents.add(g.id, edge.Parent)
 			}
 		}
@@ -40,6 +42,9 @@ func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFin
 	for _, c := range continuations {
 		if started[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
 			findings.Reactions.Add(nameOfContinuation(c))
+		}
+		if spent[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
+			findings.SpentBranches.Add(nameOfContinuation(c))
 		}
 	}
 	if len(findings.Reactions) == 0 { // the query has reached its limit among other continuations

@@ -39,6 +39,9 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 	if err := addReactions(ctx, tx, findings, graphs, onlyUndoes); err != nil {
 		return err
 	}
+	if err := addEmailsInDoubt(ctx, tx, findings, graphs); err != nil {
+		return err
+	}
 	var failedFlows nodeList // those for which the rules reset no call
 	for _, g := range graphs {
 		if err := addOrderFindings(ctx, tx, findings, g); err != nil {
@@ -57,6 +60,8 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 			row := g.rows[change.Node.ID]
 			was := &row.before
 			job := uid.Job{Workflow: g.id, Node: int32(was.ID)}
+			isRow := g.retriesFailedJob(change) && decodeJobOptions(row.opts).GetHeaders()[leftout.RowHeader] != ""
+			findings.HasStoredRows = findings.HasStoredRows || isRow
 			if was.FailedFast && !change.Node.FailedFast && !change.RetriesLater && !g.isRerun() {
 				findings.ResumedMembers += int64(was.NumStopped)
 			}
@@ -64,7 +69,7 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 			case !change.Reset || change.Node.State == dag.Ended || change.Node.LeftOut || was.IsBatch || was.Wait || was.Stopped || onlyUndoes(job):
 			case was.Outcome == dag.Cancelled:
 				// A flow cancels its open calls when it fails, and the rows of lists have a note of their own.
-				if !g.isInCall(was.ID) && decodeJobOptions(row.opts).GetHeaders()[leftout.RowHeader] == "" {
+				if !g.isInCall(was.ID) && !isRow {
 					findings.CancelsTakenBack++
 				}
 			case was.Flow && was.Begun && !forgets[job] && !hasResetCall[was.ID] && row.flags&tables.FlagOverdue == 0:

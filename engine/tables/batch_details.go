@@ -19,7 +19,7 @@ func detailFlagsOf(batch *dag.Node) [answerShift]*bool {
 	return [...]*bool{&batch.FailFast, &batch.FailedFast, &pending.Fresh, &pending.Rerun, &pending.Replaces}
 }
 
-func detailsOf(batch *dag.Node, bits *int32) [21]*int32 {
+func detailsOf(batch *dag.Node, bits *int32) [22]*int32 {
 	pending := &batch.PendingReset
 	return [...]*int32{
 		bits, &batch.Concurrency, &batch.NumPlaced, &batch.NumQueued, (*int32)(&batch.QueuedFrom),
@@ -27,7 +27,7 @@ func detailsOf(batch *dag.Node, bits *int32) [21]*int32 {
 		&batch.NumSelfSkipped, &batch.NumStopped, &batch.Incoming,
 		&batch.NumReplaced, &batch.NumReplacedSkipped, &batch.NumRepairs, (*int32)(&pending.Next),
 		(*int32)(&pending.Retry.From), (*int32)(&pending.Retry.To), (*int32)(&pending.Restart.From), (*int32)(&pending.Restart.To),
-		&batch.NumWaiters,
+		&batch.NumWaiters, &batch.NumOnTrial,
 	}
 }
 

@@ -124,7 +124,7 @@ func TestRetryKeepsEnds(t *testing.T) {
 		{2, []string{"1 succeeded 1s on w, undone"}},
 		{1, []string{"2 succeeded 1s on w, undone", "1 succeeded 1s on w, undone"}},
 	} {
-		_, eff, err := s.Retry(by("ada"), reign, out.ID, step.node, true, false, nil)
+		_, eff, err := s.Retry(by("ada"), reign, out.ID, model.Retry{Nodes: []dag.ID{step.node}, Downstream: true}, nil)
 		if err != nil || len(eff.Ready) != 1 {
 			t.Fatalf("retry: %+v, %v", eff, err)
 		}
@@ -282,7 +282,7 @@ func TestRetryKeepsExpiredWaits(t *testing.T) {
 	f := finish(out.Ready[0], model.EndFailed)
 	f.Worker, f.Error = "", "waited too long"
 	mustFlush(t, s, reign, f)
-	if _, _, err := s.Retry(by("ada"), reign, out.ID, 0, false, false, nil); err != nil {
+	if _, _, err := s.Retry(by("ada"), reign, out.ID, model.Retry{Nodes: []dag.ID{dag.Root}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	same(t, "attempts", attemptsOf(look(t, s, out.ID, 1)), "0 failed: waited too long, undone")

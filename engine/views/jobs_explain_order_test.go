@@ -39,10 +39,10 @@ func (r *repairedRun) endReady(ending model.Ending) {
 func (r *repairedRun) retry() (findings model.RetryFindings) {
 	r.t.Helper()
 	var plan model.Plan
-	if _, _, err := r.s.Retry(model.WithPlan(r.t.Context(), &plan), r.reign, r.id, dag.Root, false, false, nil); err != nil {
+	if _, _, err := r.s.Retry(model.WithPlan(r.t.Context(), &plan), r.reign, r.id, model.Retry{}, nil); err != nil {
 		r.t.Fatal(err)
 	}
-	if _, _, err := r.s.Retry(model.WithRetryFindings(r.t.Context(), &findings), r.reign, r.id, dag.Root, false, false, nil); err != nil {
+	if _, _, err := r.s.Retry(model.WithRetryFindings(r.t.Context(), &findings), r.reign, r.id, model.Retry{}, nil); err != nil {
 		r.t.Fatal(err)
 	}
 	if !slices.Equal(plan.Retry.Notes(), findings.Notes()) {

@@ -33,6 +33,7 @@ type operationCounts struct {
 
 	taggedWorkflows int64  // workflows that it would take because of their own tag
 	runs            runSet // the runs of the selected jobs
+	jobsOfGraphs    map[uid.Workflow]int64
 }
 
 // CountOperation counts the jobs that an operation would change, and their workflows. It asks the
@@ -50,6 +51,13 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 			return nil, fmt.Errorf("count jobs: %w", err)
 		}
 	}
+	inDoubt, err := check.unchecked.Find(ctx, v.readDB)
+	if err != nil {
+		return nil, fmt.Errorf("count jobs: %w", err)
+	}
+	check.plan.More = check.plan.More || counts.more
+	findings := &check.plan.Retry
+	findings.AddInDoubt(inDoubt...)
 	res := &heddlev1.OperationServiceCountResponse{
 		Jobs:       counts.jobs,
 		Workflows:  counts.workflows,
@@ -61,6 +69,14 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 		Notes:      check.plan.Notes(),
 
 		TaggedWorkflows: counts.taggedWorkflows,
+		InDoubt:         findings.InDoubt,
+		Omitted:         findings.Omitted.Total(),
+		RetryWarning:    findings.Warning(),
+	}
+	if req.GetRecommended() && counts.workflows > 0 && frozen.GetFilter().GetWorkflowId() == "" {
+		note, err := check.noteOfRuns(ctx, counts.jobsOfGraphs)
+		res.Notes = slices.Insert(res.Notes, 0, note)
+		return res, err
 	}
 	if action := req.GetAction(); !none && (action == heddlev1.Action_ACTION_CANCEL || action == heddlev1.Action_ACTION_DELETE) {
 		err = v.addStartedRuns(ctx, action, frozen, counts.runs, res)
@@ -83,8 +99,8 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	}
 	action := req.GetAction()
 	until := time.Now().Add(countBudget)
-	counts := operationCounts{runs: runSet{}}
 	graphs := map[uid.Workflow]int64{} // the number of selected jobs of each workflow
+	counts := operationCounts{runs: runSet{}, jobsOfGraphs: graphs}
 	var loneFlows []uid.Workflow
 	add := func(rows []jobRow) error {
 		rows, err := v.withoutSharedRuns(ctx, rows, func(r *jobRow) {
@@ -127,12 +143,28 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	if err != nil {
 		return counts, err
 	}
+	addPage := add
+	var collected []jobRow
+	if check.isRetry() { // the jobs of one run may be spread over all pages
+		addPage = func(rows []jobRow) error {
+			for i := range rows {
+				r := &rows[i]
+				collected = append(collected, jobRow{WorkflowID: r.WorkflowID, Node: r.Node, Batch: r.Batch, Route: r.Route, State: r.State, Outcome: r.Outcome, Flags: r.Flags})
+			}
+			return nil
+		}
+	}
 	if sel.GetFilter() == nil {
-		err = v.forEachSelectedByID(ctx, action, sel.GetIds(), add)
-		counts.passedOver = int64(len(sel.GetIds())) - counts.jobs
+		err = v.forEachSelectedByID(ctx, action, sel.GetIds(), addPage)
 	} else {
-		counts.taggedWorkflows, counts.more, err = v.forEachSelectedByFilter(ctx, action, sel, until, add)
-		counts.passedOver += counts.spared
+		counts.taggedWorkflows, counts.more, err = v.forEachSelectedByFilter(ctx, action, sel, until, addPage)
+	}
+	if err == nil && len(collected) > 0 {
+		err = add(collected)
+	}
+	counts.passedOver += counts.spared
+	if sel.GetFilter() == nil {
+		counts.passedOver = int64(len(sel.GetIds())) - counts.jobs
 	}
 	if err == nil && sel.GetWholeFlows() {
 		err = v.countOtherRuns(ctx, sel, graphs, &loneFlows, &counts)

@@ -1,10 +1,17 @@
 package views
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"iter"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/doubts"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -26,6 +33,8 @@ type dryRun struct {
 	planner Planner
 	plan    *model.Plan
 	spent   time.Duration // the time that the planner has taken so far
+	// unchecked has the jobs of a retry that the planner has not examined.
+	unchecked doubts.Search
 }
 
 func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Planner) *dryRun {
@@ -34,12 +43,14 @@ func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Pl
 		planner: planner,
 		plan:    &model.Plan{Reached: map[uid.Job]bool{}},
 		req: &heddlev1.OperationServiceStartRequest{
-			Action:     req.GetAction(),
-			Force:      req.GetForce(),
-			Downstream: req.GetDownstream(),
-			FromCall:   req.GetFromCall(),
-			Signal:     req.GetSignal(),
-			Selection:  req.GetSelection(),
+			Action:      req.GetAction(),
+			Force:       req.GetForce(),
+			Downstream:  req.GetDownstream(),
+			FromCall:    req.GetFromCall(),
+			Signal:      req.GetSignal(),
+			Selection:   req.GetSelection(),
+			Recommended: req.GetRecommended(),
+			SkipInDoubt: req.GetSkipInDoubt(),
 		},
 	}
 }
@@ -52,7 +63,8 @@ func (d *dryRun) rowsThatWouldChange(ctx context.Context, rows []jobRow) ([]jobR
 		return rows, nil
 	}
 	rows = withoutInapplicable(action, rows, func(r *jobRow, why string) { d.plan.PassOver(jobIDOf(r), why, why) })
-	if action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_DISMISS {
+	mayReachFlowBatches := model.NamesJobsOrBatch(d.req.GetSelection()) || d.req.GetSelection().GetFilter().GetWithin() > 0
+	if action == heddlev1.Action_ACTION_RETRY && !mayReachFlowBatches || action == heddlev1.Action_ACTION_DISMISS {
 		var err error
 		rows, err = d.withoutSettledCalls(ctx, rows)
 		if err != nil {
@@ -60,11 +72,14 @@ func (d *dryRun) rowsThatWouldChange(ctx context.Context, rows []jobRow) ([]jobR
 		}
 	}
 	var changed []jobRow
-	for page := range slices.Chunk(rows, operationPageSize) {
+	for page := range d.pagesOf(rows) {
 		page = slices.DeleteFunc(page, func(r jobRow) bool { return d.plan.Reached[jobIDOf(&r)] })
 		if d.spent > plannerBudget {
 			d.plan.Unchecked += int64(len(page))
 			changed = append(changed, page...)
+			for i := range page {
+				d.addUnchecked(jobIDOf(&page[i]))
+			}
 			continue
 		}
 		byJob := make(map[uid.Job]*jobRow, len(page))
@@ -73,7 +88,7 @@ func (d *dryRun) rowsThatWouldChange(ctx context.Context, rows []jobRow) ([]jobR
 			jobs[i] = jobIDOf(&page[i])
 			byJob[jobs[i]] = &page[i]
 		}
-		began := time.Now()
+		began, unchecked := time.Now(), d.plan.Unchecked
 		jobs, err := d.planner(ctx, d.plan, d.req, jobs)
 		if err != nil {
 			return nil, err
@@ -81,9 +96,74 @@ func (d *dryRun) rowsThatWouldChange(ctx context.Context, rows []jobRow) ([]jobR
 		d.spent += time.Since(began)
 		for _, job := range jobs {
 			changed = append(changed, *byJob[job])
+			if d.plan.Unchecked > unchecked {
+				d.addUnchecked(job)
+			}
 		}
 	}
 	return changed, nil
+}
+
+// isRetry reports whether the operation takes all selected jobs of a run together. It may be called on nil.
+func (d *dryRun) isRetry() bool { return d != nil && d.req.GetAction() == heddlev1.Action_ACTION_RETRY }
+
+// pagesOf divides rows as the operation would.
+func (d *dryRun) pagesOf(rows []jobRow) iter.Seq[[]jobRow] {
+	if !d.isRetry() {
+		return slices.Chunk(rows, operationPageSize)
+	}
+	slices.SortFunc(rows, func(a, b jobRow) int { return rowKey(&a).Compare(rowKey(&b)) })
+	return func(yield func([]jobRow) bool) {
+		for len(rows) > 0 {
+			end := min(operationPageSize, len(rows))
+			for end < len(rows) && rows[end].WorkflowID == rows[end-1].WorkflowID {
+				end++
+			}
+			if !yield(rows[:end:end]) {
+				return
+			}
+			rows = rows[end:]
+		}
+	}
+}
+
+func (d *dryRun) addUnchecked(job uid.Job) {
+	if d.isRetry() && !d.req.GetRecommended() && !d.req.GetSkipInDoubt() {
+		d.unchecked.AddRange(job.Workflow, dag.ID(job.Node), dag.ID(job.Node))
+	}
+}
+
+// maxRunsNamed is how many runs the plan of a recommended repair names.
+const maxRunsNamed = 10
+
+// noteOfRuns names the workflows with the most jobs to retry.
+func (d *dryRun) noteOfRuns(ctx context.Context, jobsOf map[uid.Workflow]int64) (string, error) {
+	ids := slices.SortedFunc(maps.Keys(jobsOf), func(a, b uid.Workflow) int { return cmp.Or(cmp.Compare(jobsOf[b], jobsOf[a]), uid.Compare(a, b)) })
+	ids = ids[:min(len(ids), maxRunsNamed)]
+	workflows, err := d.v.readDB.NamesOfWorkflows(ctx, ids)
+	if err != nil {
+		return "", err
+	}
+	nameOf := map[uid.Workflow]string{}
+	for _, w := range workflows {
+		nameOf[w.ID] = w.Name
+	}
+	keys, err := d.v.readDB.KeysOfRuns(ctx, ids)
+	for _, key := range keys {
+		nameOf[key.WorkflowID] = key.Key
+	}
+	var runs []string
+	for _, id := range ids {
+		run := fmt.Sprintf("%d in %s", jobsOf[id], id)
+		if name := nameOf[id]; name != "" {
+			run = fmt.Sprintf("%d in %q (%s)", jobsOf[id], name, id)
+		}
+		runs = append(runs, run)
+	}
+	if len(jobsOf) > len(ids) {
+		runs = append(runs, fmt.Sprintf("and more, in %d runs altogether", len(jobsOf)))
+	}
+	return "Jobs to retry, by run: " + strings.Join(runs, ", ") + ".", err
 }
 
 // withoutSettledCalls removes the calls whose outcomes their flows may have acted on. The planner

@@ -18,6 +18,8 @@ import (
 // RunningOperation is an operation that has not ended, with the state of the search for its jobs.
 type RunningOperation struct {
 	model.Operation
+	// IsStoringSelection is set by the leader if the next page is only stored, and retried later.
+	IsStoringSelection bool
 	// filter is the filter that found the latest page. It is nil if the jobs of that page were selected by id.
 	filter *jobFilter
 	// tried has the jobs of the operation's trial. It is empty once trialPassed says that the operation has gone on to
@@ -51,9 +53,13 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 			Request:       req,
 			StartedAt:     r.CreatedAt.Time,
 			Snapshot:      r.Seen,
-			Cursor:        r.Cursor,
+			Cursor:        withoutTrialPass(r.Cursor),
 		}}
 		ops[i].tried, ops[i].trialPassed = trialOf(r)
+		ops[i].TrialLeft = ops[i].trialJobsLeft()
+		for j, id := range r.TriedIds {
+			ops[i].Tried = append(ops[i].Tried, uid.Job{Workflow: id, Node: r.TriedNodes[j]})
+		}
 		ops[i].failed = r.Failed
 		ops[i].scope = scope
 	}
@@ -69,8 +75,6 @@ func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model
 	readPage := v.pageOfWholeFlows
 	if op.Cursor == model.InTurnCursor {
 		readPage = v.pageOfTurns
-	} else if op.Request.GetTryFirst() > 0 {
-		readPage = v.pageWithWaitsLast
 	}
 	page, err := readPage(op.inScope(ctx), op)
 	if err != nil {
@@ -80,23 +84,6 @@ func (v *Views) OperationPage(ctx context.Context, op *RunningOperation) (*model
 		slices.SortStableFunc(page.Jobs, func(a, b model.OperationJob) int { return uid.Compare(a.ID.Workflow, b.ID.Workflow) })
 	}
 	return page, nil
-}
-
-// pageOfTurns returns the jobs of the runs whose turn has come. Each such page counts as the last, and ends the operation if no turn is left.
-func (v *Views) pageOfTurns(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
-	rows, err := v.mainDB.DueTurns(ctx, db.DueTurnsParams{OperationID: op.ID, MaxRows: int32(op.pageSize())})
-	if err != nil {
-		return nil, err
-	}
-	page := &model.OperationPage{Cursor: model.InTurnCursor, Last: true}
-	for _, r := range rows {
-		job := uid.Job{Workflow: r.WorkflowID, Node: r.Node}
-		page.Jobs = append(page.Jobs, model.OperationJob{ID: job, Turn: &model.Turn{Job: job, Schedule: r.Schedule, FireAt: r.FireAt.Time}})
-	}
-	if filter := op.Request.GetSelection().GetFilter(); filter != nil && len(op.Request.GetSelection().GetIds()) == 0 {
-		op.filter, err = v.newOperationFilter(ctx, filter) // the jobs may have changed while they waited
-	}
-	return page, err
 }
 
 // pageOfSelection returns the next jobs of an operation's selection, without regard to chains.
@@ -182,10 +169,7 @@ func (v *Views) pageOfIDs(ctx context.Context, op *RunningOperation) (*model.Ope
 			keys = append(keys, k)
 		}
 	}
-	rows, err := v.readApplicable(ctx, op.Request.GetAction(), keys)
-	if action := op.Request.GetAction(); err == nil && (action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_DISMISS) {
-		rows, err = v.filterMatchedAtStart(ctx, op, rows) // an earlier leader may have changed a job that has failed again since
-	}
+	rows, err := v.readNamedJobs(ctx, op, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -194,6 +178,15 @@ func (v *Views) pageOfIDs(ctx context.Context, op *RunningOperation) (*model.Ope
 		page.PassedOver -= countAlreadyDeleted(ids[:from], keys, rows)
 	}
 	return page, v.fillPage(ctx, op, page, rows)
+}
+
+// readNamedJobs reads those of some jobs to which an operation without a filter still applies.
+func (v *Views) readNamedJobs(ctx context.Context, op *RunningOperation, keys []paging.Key) ([]jobRow, error) {
+	rows, err := v.readApplicable(ctx, op.Request.GetAction(), keys)
+	if action := op.Request.GetAction(); err == nil && (action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_DISMISS) {
+		rows, err = v.filterMatchedAtStart(ctx, op, rows) // an earlier leader may have changed a job that has failed again since
+	}
+	return rows, err
 }
 
 // countAlreadyDeleted counts the keys that have no row because a delete has already removed their workflows,

@@ -19,17 +19,27 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 	if len(jobs) == 0 || op.filter == nil {
 		return jobs, nil
 	}
-	fail := func(err error) ([]model.OperationJob, error) {
-		return nil, fmt.Errorf("jobs of operation %s: %w", op.ID, err)
-	}
 	keys := make([]paging.Key, len(jobs))
 	for i, j := range jobs {
 		keys[i] = paging.Key{ID: j.ID.Workflow, Node: j.ID.Node}
 	}
+	rows, err := v.readStillMatching(ctx, op, keys)
+	if err != nil {
+		return nil, fmt.Errorf("jobs of operation %s: %w", op.ID, err)
+	}
+	matching := make([]model.OperationJob, len(rows))
+	for i := range rows {
+		matching[i] = operationJob(&rows[i])
+	}
+	return matching, nil
+}
+
+// readStillMatching reads those of some jobs that match op.filter now, and did when the operation started.
+func (v *Views) readStillMatching(ctx context.Context, op *RunningOperation, keys []paging.Key) ([]jobRow, error) {
 	// The read uses the main pool, so that the held jobs do not wait for people's reads.
 	found, err := op.filter.readAndPrefilter(ctx, v.mainDB, keys)
 	if err != nil {
-		return fail(err)
+		return nil, err
 	}
 	var rows []jobRow
 	for _, k := range keys {
@@ -39,17 +49,9 @@ func (v *Views) StillMatching(ctx context.Context, op *RunningOperation, jobs []
 	}
 	rows, err = op.filter.filterByResolved(ctx, v.mainDB, rows)
 	if err != nil {
-		return fail(err)
+		return nil, err
 	}
-	rows, err = v.filterMatchedAtStart(ctx, op, rows)
-	if err != nil {
-		return fail(err)
-	}
-	matching := make([]model.OperationJob, len(rows))
-	for i := range rows {
-		matching[i] = operationJob(&rows[i])
-	}
-	return matching, nil
+	return v.filterMatchedAtStart(ctx, op, rows)
 }
 
 // filterMatchedAtStart leaves out the rows that match an operation's filter now, but did not when it

@@ -182,7 +182,7 @@ func TestOperationTakesWhatHadEnded(t *testing.T) {
 	if _, err := s.Dismiss(ctx, reign, dismissed.ID, 1, nil); err != nil {
 		t.Fatal(err)
 	}
-	_, eff, err := s.Retry(ctx, reign, revived.ID, 1, false, false, nil)
+	_, eff, err := s.Retry(ctx, reign, revived.ID, model.Retry{Nodes: []dag.ID{1}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,7 +219,7 @@ func TestAPageThatIsReadAgainRepeatsNoWork(t *testing.T) {
 		"filter": startOp(t, s, actRetry, filterOf(&heddlev1.JobFilter{Kind: new("k"), States: []heddlev1.State{heddlev1.State_STATE_FAILED}})),
 		"IDs":    startOp(t, s, actRetry, &heddlev1.Selection{Ids: []string{retried.ID.String(), untouched.ID.String()}}),
 	}
-	_, effects, err := s.Retry(t.Context(), reign, retried.ID, 1, false, false, nil)
+	_, effects, err := s.Retry(t.Context(), reign, retried.ID, model.Retry{Nodes: []dag.ID{1}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -287,7 +287,7 @@ func TestOperationLooksAgain(t *testing.T) {
 	if err != nil || len(page.Jobs) != 1 {
 		t.Fatal(page, err)
 	}
-	_, eff, err := s.Retry(ctx, reign, twice.ID, 1, false, false, nil)
+	_, eff, err := s.Retry(ctx, reign, twice.ID, model.Retry{Nodes: []dag.ID{1}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

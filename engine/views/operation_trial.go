@@ -3,7 +3,6 @@ package views
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/heddle-io/heddle/engine/model"
@@ -16,55 +15,27 @@ import (
 // A retry of many jobs may begin with a trial: it retries a few jobs, and goes on only if they
 // succeed. RunningOperations leaves the operation out while one of those jobs has not ended.
 
-// A wait for another run would fail in a trial, since its target has not been retried yet. So an operation that meets one there
-// puts all such waits off, and goes through its selection a second time for them. These prefixes of its cursor say how far it is.
-const (
-	waitsPutOffPrefix = "before waits:"
-	atWaitsPrefix     = "waits:"
-)
-
-// pageWithWaitsLast returns the next page of an operation that has a trial.
-func (v *Views) pageWithWaitsLast(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
-	cursor, isAtWaits := strings.CutPrefix(op.Cursor, atWaitsPrefix)
-	cursor, hasPutOffWaits := strings.CutPrefix(cursor, waitsPutOffPrefix)
-	pass := *op
-	pass.Cursor = cursor
-	pass.trialPassed = !op.Trying()
-	page, err := v.pageOfWholeFlows(ctx, &pass)
-	if err != nil {
-		return nil, err
-	}
-	op.filter = pass.filter
-	isWait := func(job model.OperationJob) bool { return job.IsRunWait }
-	switch {
-	case isAtWaits:
-		page.Jobs = slices.DeleteFunc(page.Jobs, func(job model.OperationJob) bool { return !job.IsRunWait })
-		page.PassedOver = 0 // the first pass has counted them
-		page.Cursor = atWaitsPrefix + page.Cursor
-	case hasPutOffWaits || op.Trying() && slices.ContainsFunc(page.Jobs, isWait):
-		page.Jobs = slices.DeleteFunc(page.Jobs, isWait)
-		page.Cursor = waitsPutOffPrefix + page.Cursor
-		if page.Last {
-			page.Cursor = atWaitsPrefix
-			page.Last = false
-		}
-	}
-	return page, nil
-}
-
 // trialJobsLeft is how many more jobs an operation tries before it looks at their outcomes.
 func (op *RunningOperation) trialJobsLeft() int {
-	hasTriedOtherJobs := strings.HasPrefix(op.Cursor, atWaitsPrefix) && len(op.tried.Ids) > 0
-	if op.trialPassed || hasTriedOtherJobs {
+	if op.trialPassed {
 		return 0
 	}
 	return max(int(op.Request.GetTryFirst())-len(op.tried.Ids), 0)
 }
 
+// withoutTrialPass returns a cursor that this release can continue. Release 0.7.0 went through the selection of a trial
+// in two passes. Starting over is safe, because the jobs that were already retried no longer match.
+func withoutTrialPass(cursor string) string {
+	if strings.HasPrefix(cursor, "before waits:") || strings.HasPrefix(cursor, "waits:") {
+		return ""
+	}
+	return cursor
+}
+
 // pageSize is how many jobs an operation takes next.
 func (op *RunningOperation) pageSize() int {
 	size := operationPageSize
-	if n := op.trialJobsLeft(); n > 0 {
+	if n := op.trialJobsLeft(); n > 0 && !op.IsStoringSelection {
 		size = n
 	}
 	// A rewound flow may still match. Its page must fit in the transaction that moves the cursor, or the next leader would

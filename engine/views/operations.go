@@ -25,7 +25,11 @@ func (v *Views) Operation(ctx context.Context, id uid.Workflow) (*heddlev1.Opera
 	if author := visibleAuthor(ctx); author != "" && author != rows[0].Author {
 		return nil, fmt.Errorf("%w: %s is limited to %s, and did not start operation %s; use the token that started it, or one without a scope", model.ErrDenied, author, scopeOf(ctx), id)
 	}
-	return operationOf(&rows[0])
+	op, err := v.operationOf(ctx, &rows[0])
+	if err == nil {
+		op.Skipped = rows[0].Skipped
+	}
+	return op, err
 }
 
 // Operations pages through operations, newest first. A caller with a scope gets only its own.
@@ -53,7 +57,7 @@ func (v *Views) Operations(ctx context.Context, req *heddlev1.OperationServiceLi
 			res.NextPageToken = paging.Token(paging.Key{ID: rows[i-1].ID})
 			break
 		}
-		op, err := operationOf(&rows[i])
+		op, err := v.operationOf(ctx, &rows[i])
 		if err != nil {
 			return nil, err
 		}
@@ -62,7 +66,7 @@ func (v *Views) Operations(ctx context.Context, req *heddlev1.OperationServiceLi
 	return res, nil
 }
 
-func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
+func (v *Views) operationOf(ctx context.Context, row *db.Operation) (*heddlev1.Operation, error) {
 	req, _, err := frozenRequest(row)
 	if err != nil {
 		return nil, err
@@ -77,10 +81,20 @@ func operationOf(row *db.Operation) (*heddlev1.Operation, error) {
 		tried = append(tried, uid.Job{Workflow: id, Node: row.TriedNodes[i]}.String())
 	}
 	_, passed := trialOf(row)
+	isInTurn := row.Cursor == model.InTurnCursor && !row.FinishedAt.Valid
+	if isInTurn {
+		hasOtherJobs, err := v.readDB.HasStoredSelection(ctx, row.ID)
+		if err != nil {
+			return nil, fmt.Errorf("operation %s: %w", row.ID, err)
+		}
+		isInTurn = !hasOtherJobs
+	}
 	return &heddlev1.Operation{
 		Tried:         tried,
 		Trying:        req.GetTryFirst() > 0 && !passed && !row.FinishedAt.Valid && !row.Stop,
-		InTurn:        row.Cursor == model.InTurnCursor && !row.FinishedAt.Valid,
+		InTurn:        isInTurn,
+		Recommended:   req.GetRecommended(),
+		SkipInDoubt:   req.GetSkipInDoubt(),
 		Id:            row.ID.String(),
 		Action:        req.GetAction(),
 		Selection:     req.GetSelection(),

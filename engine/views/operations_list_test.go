@@ -41,7 +41,7 @@ func TestOperationsList(t *testing.T) {
 	if err != nil || len(ops) != 2 || !ops[0].StopRequested || ops[1].StopRequested {
 		t.Fatalf("%v, %v", ops, err)
 	}
-	if err := s.EndOperation(ctx, reign, &ops[0].Operation); err != nil {
+	if _, err := s.EndOperation(ctx, reign, &ops[0].Operation); err != nil {
 		t.Fatal(err)
 	}
 	op := wantOp(t, s, ids[0], 1, 0, 0, 0, true)

@@ -13,6 +13,7 @@ import (
 
 // boundedLists has each list of the API that has a bound, and says why nothing goes wrong beyond it.
 var boundedLists = map[string]string{
+	"Operation.skipped":                    saysMore,
 	"Workflow.out_of_date":                 saysMore,
 	"Workflow.incomplete":                  onlyShown,
 	"Workflow.batches":                     "see readersOfBatches",

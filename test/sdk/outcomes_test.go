@@ -120,7 +120,7 @@ var waysToOutcome = map[string]wayToOutcome{
 }
 
 // eventsWithoutOwnWay give a job no outcome, or only as the late effect of an event in waysToOutcome. Drop removes what a retry adds again.
-var eventsWithoutOwnWay = []string{"Seal", "Append", "Arrive", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake", "ResetStep", "StopRepairs", "Attach"}
+var eventsWithoutOwnWay = []string{"Seal", "Append", "Arrive", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake", "ResetStep", "StopRepairs", "Attach", "EndTrial"}
 
 // outcomeReaders has the readers of results, by the method of Kind. Those that run inside the night's own handlers have noted what they got.
 var outcomeReaders = map[string]func(s *outcomeScene) any{
@@ -307,8 +307,8 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 	playScenes(t, map[string]func(*scene){
 		"a retry repeats a child":       failsAfter(false, false, ""),
 		"a retry repeats a step":        failsAfter(true, false, ""),
-		"a retry repeats no used child": failsAfter(false, true, `retry with --from "ship"`),
-		"a retry repeats no used step":  failsAfter(true, true, `retry with --from "ship"`),
+		"a retry repeats no used child": failsAfter(false, true, `its call "ship" failed; to execute that call again, restart`),
+		"a retry repeats no used step":  failsAfter(true, true, `its call "ship" failed; to execute that call again, restart`),
 		"a retry of a flow and its child advises no cancel": func(s *scene) {
 			s.breaks("ship")
 			run := s.start(func(f *heddle.Flow) error { return s.do(f, "ship") })
@@ -316,8 +316,8 @@ func TestRepairsSayWhatTheyDo(t *testing.T) {
 			count := must(s.operationAPI().Count(s.ctx, connect.NewRequest(&heddlev1.OperationServiceCountRequest{
 				Action: heddlev1.Action_ACTION_RETRY, Selection: &heddlev1.Selection{Filter: &heddlev1.JobFilter{WorkflowId: new(run.ID())}},
 			}))).Msg
-			if said := count.String(); strings.Contains(said, "still running") || !strings.Contains(said, "already handles it through another job") {
-				s.t.Errorf("the dry run says %s", said)
+			if count.GetJobs() != 2 || len(count.GetNotes()) > 0 {
+				s.t.Errorf("the dry run says %s", count)
 			}
 		},
 		"the dismissal of a producer names the missing jobs": func(s *scene) {

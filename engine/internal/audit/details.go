@@ -49,7 +49,7 @@ func (d *Details) addFields(message protoreflect.Message) {
 func (d *Details) addField(field protoreflect.FieldDescriptor, value protoreflect.Value) {
 	name := string(field.Name())
 	switch {
-	case field.IsList() && slices.Contains([]string{"keys", "rows", "except", "numbers"}, name):
+	case field.IsList() && slices.Contains([]string{"keys", "rows", "except", "numbers", "other_nodes"}, name):
 		d.ListName = name
 		for i := range value.List().Len() {
 			d.List = append(d.List, value.List().Get(i).String())

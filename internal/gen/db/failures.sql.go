@@ -392,7 +392,7 @@ SELECT j.id::uuid AS id, j.node::int4 AS node FROM job j JOIN chain c ON c.id = 
  CROSS JOIN LATERAL (
     SELECT max(a.at) FILTER (WHERE a.action IN ('give up', 'dismiss mark')) AS settled_at,
            max(a.at) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled_at,
-           max(a.at) FILTER (WHERE a.action IN ('retry', 'rerun')) AS retried_at
+           max(a.at) FILTER (WHERE a.action IN ('retry', 'rerun') AND a.at <= j.finished_at) AS retried_at
       FROM audit a
      WHERE a.workflow_id = j.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel', 'retry', 'rerun') AND a.node = ANY(c.nodes || j.node)) d
  WHERE d.settled_at > j.finished_at
@@ -414,6 +414,7 @@ type ResolvedAmongRow struct {
 // Those of some jobs whose failure or cancel a person has resolved. This is the one definition of that. It holds if, for the job or for
 // a batch or flow around it, somebody has since given up or dismissed the mark. It also holds if somebody has cancelled such a node
 // other than the root, and nobody has retried it since; but a failure after that cancel, as of an undo function, is not resolved.
+// A retry after the job's end has omitted the job, and does not count.
 func (q *Queries) ResolvedAmong(ctx context.Context, arg ResolvedAmongParams) ([]ResolvedAmongRow, error) {
 	rows, err := q.db.Query(ctx, resolvedAmong,
 		arg.Ids,

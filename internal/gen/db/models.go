@@ -473,6 +473,7 @@ type Operation struct {
 	Seen       string
 	TriedIds   []uid.Workflow
 	TriedNodes []int32
+	Skipped    []string
 }
 
 type OperationTurn struct {

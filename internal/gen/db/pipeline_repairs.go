@@ -4,6 +4,9 @@ package db
 const (
 	AddTurnsSQL         = addTurns
 	NoteRetriedLaterSQL = noteRetriedLater
+	MoveRunsBehindSQL   = moveRunsBehind
+	NoteSkippedSQL      = noteSkipped
+	RemoveAllTurnsSQL   = removeAllTurns
 	RemoveTurnsSQL      = removeTurns
 	RenameReplacedSQL   = renameReplaced
 	SetAnswerSQL        = setAnswer

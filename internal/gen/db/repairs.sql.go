@@ -205,7 +205,7 @@ SELECT m.node::int4 AS node, m.is_due::bool AS is_due, (
            EXISTS (SELECT FROM edges e WHERE e.workflow_id = $1 AND e.child = m.node OFFSET 0)
         OR m.flags & 2 <> 0 AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = $1 AND e.parent = m.node AND e.child <= $2::int4 OFFSET 0)
         OR EXISTS (SELECT FROM append_keys a WHERE a.workflow_id = $1 AND a.by_node = m.node OFFSET 0))::bool AS is_connected,
-       (SELECT m.node = ANY(c.excepted) FROM c)::bool AS is_excepted
+       (m.node IN (SELECT unnest(c.excepted) FROM c))::bool AS is_excepted
   FROM (
     (SELECT d.node, d.flags, d.is_due FROM (
         SELECT f.node, coalesce(f.flags, 0) AS flags,
@@ -277,66 +277,25 @@ func (q *Queries) MembersToReset(ctx context.Context, arg MembersToResetParams) 
 	return items, nil
 }
 
-const membersToUpdate = `-- name: MembersToUpdate :many
-SELECT c.kind, c.cursor, coalesce(b.hi, w.next_node - 1)::int4 AS hi, (CASE WHEN c.node = 0 THEN w.details ELSE b.details END)::bytea AS details
-  FROM cascades c
- CROSS JOIN LATERAL (SELECT i.next_node, i.details FROM workflows i WHERE i.id = c.workflow_id LIMIT 1) w
-  LEFT JOIN LATERAL (SELECT i.hi, i.details FROM batches i WHERE i.workflow_id = c.workflow_id AND i.node = c.node LIMIT 1) b ON true
- WHERE c.workflow_id = $1 LIMIT $2
-`
-
-type MembersToUpdateParams struct {
-	ID      uid.Workflow
-	MaxRows int32
-}
-
-type MembersToUpdateRow struct {
-	Kind    int16
-	Cursor  int32
-	Hi      int32
-	Details []byte
-}
-
-// For each cascade of a workflow, its cursor and the last number in its batch. details has the cursor of a pending reset.
-func (q *Queries) MembersToUpdate(ctx context.Context, arg MembersToUpdateParams) ([]MembersToUpdateRow, error) {
-	rows, err := q.db.Query(ctx, membersToUpdate, arg.ID, arg.MaxRows)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []MembersToUpdateRow
-	for rows.Next() {
-		var i MembersToUpdateRow
-		if err := rows.Scan(
-			&i.Kind,
-			&i.Cursor,
-			&i.Hi,
-			&i.Details,
-		); err != nil {
-			return nil, err
-		}
-		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
 const noteRetriedLater = `-- name: NoteRetriedLater :exec
-UPDATE cascades c SET retried_at = clock_timestamp(), excepted = $1::int4[]
-  FROM (SELECT unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
- WHERE c.workflow_id = ANY(ARRAY[r.id]) AND c.node = r.node
+UPDATE cascades c SET retried_at = clock_timestamp(), excepted = ARRAY(
+           SELECT n.node FROM unnest($1::int4[]) n (node)
+           EXCEPT
+           SELECT e.node FROM (SELECT unnest($1::int4[]) AS node EXCEPT SELECT unnest(c.excepted)) e
+            WHERE c.retried_at IS NOT NULL
+              AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = e.node AND f.finished_at <= c.retried_at OFFSET 0))
+ WHERE c.workflow_id = $2 AND c.node = $3::int4
 `
 
 type NoteRetriedLaterParams struct {
 	Excepted []int32
-	Ids      []uid.Workflow
-	Nodes    []int32
+	ID       uid.Workflow
+	Batch    int32
 }
 
+// A job that an earlier pending retry has yet to reach stays due, even if this retry omits it.
 func (q *Queries) NoteRetriedLater(ctx context.Context, arg NoteRetriedLaterParams) error {
-	_, err := q.db.Exec(ctx, noteRetriedLater, arg.Excepted, arg.Ids, arg.Nodes)
+	_, err := q.db.Exec(ctx, noteRetriedLater, arg.Excepted, arg.ID, arg.Batch)
 	return err
 }
 

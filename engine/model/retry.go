@@ -1,0 +1,107 @@
+package model
+
+import (
+	"strings"
+
+	"github.com/heddle-io/heddle/dag"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
+)
+
+// Retry is a request to run failed or cancelled work of one run again. Commands and bulk operations both translate
+// their requests to it.
+type Retry struct {
+	// Nodes are the jobs and batches to retry. If it is empty, the whole run is retried.
+	Nodes []dag.ID
+	// Downstream also repeats the jobs that ran after the retried ones.
+	Downstream bool
+	// Fresh makes the retried jobs discard their steps, and flows their calls.
+	Fresh bool
+	// Args replace the arguments of the only node, unless they are empty.
+	Args []byte
+	// From restarts flows from one of their calls, unless it is nil.
+	From *Rewind
+	// Cancel has jobs that are cancelled instead of retried.
+	Cancel []dag.ID
+
+	// Recommended limits the retry to the recommended repair. It implies SkipInDoubt and SkipResolved.
+	Recommended bool
+	// SkipInDoubt omits emails that may have been delivered, and SkipResolved the jobs that a person has resolved.
+	SkipInDoubt, SkipResolved bool
+
+	// Selection is that of the bulk operation that has found Nodes. It is nil for a command.
+	Selection *heddlev1.Selection
+}
+
+// MayOmit reports whether the request asks the engine to omit some jobs.
+func (r *Retry) MayOmit() bool { return r.Recommended || r.SkipInDoubt || r.SkipResolved }
+
+// Rewind asks a flow to forget a call and all later ones, and to run again.
+type Rewind struct {
+	// Call is the name of the first call to forget.
+	Call string
+	// Last selects the last call with that name, ignoring the number at its end, instead of the first exact match.
+	Last bool
+	// EvenOpen allows the rewind of a flow that has not ended.
+	EvenOpen bool
+}
+
+// NamesJobsOrBatch reports whether a selection identifies its jobs or their batch, instead of only searching for them.
+func NamesJobsOrBatch(selection *heddlev1.Selection) bool {
+	filter := selection.GetFilter()
+	return len(selection.GetIds()) > 0 || strings.Contains(filter.GetId(), "/") || filter.GetBatch() > 0
+}
+
+// Omission is a reason for which a retry omits a job.
+type Omission uint8
+
+// The reasons, in the order in which a note lists them.
+const (
+	NotOmitted Omission = iota
+	OmittedInDoubt
+	OmittedResolved
+	OmittedTolerated
+	OmittedHandled
+	OmittedUndone
+	OmittedCancelled
+	OmittedBehindFailure
+	numOmissions
+)
+
+// omissionTexts has the noun and the rest of the description for each reason.
+var omissionTexts = [numOmissions]struct{ noun, rest string }{
+	OmittedInDoubt:       {"email", " that " + errcode.MayHaveBeenDelivered},
+	OmittedResolved:      {"job", " that somebody has resolved"},
+	OmittedTolerated:     {"tolerated failure", ""},
+	OmittedHandled:       {"failure", " that a flow has handled or may still handle"},
+	OmittedUndone:        {"flow", " whose compensation is over (such a flow can only start over)"},
+	OmittedCancelled:     {"job", " of cancelled work"},
+	OmittedBehindFailure: {"job", " downstream of a failure that is not selected (repair that failure first, or the whole run)"},
+}
+
+// Describe returns the description of so many jobs that are omitted for this reason.
+func (o Omission) Describe(jobs int64) string {
+	return countOf(jobs, omissionTexts[o].noun) + omissionTexts[o].rest
+}
+
+// Omissions counts the omitted jobs by reason.
+type Omissions [numOmissions]int64
+
+// Total returns the number of omitted jobs.
+func (o *Omissions) Total() (jobs int64) {
+	for _, count := range o {
+		jobs += count
+	}
+	return jobs
+}
+
+// String lists the reasons with their counts.
+func (o *Omissions) String() string {
+	var parts []string
+	for reason, count := range o {
+		if count > 0 {
+			parts = append(parts, Omission(reason).Describe(count))
+		}
+	}
+	return strings.Join(parts, ", ")
+}

@@ -1,0 +1,154 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/doubts"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// This file reports what a retry has selected. A dry run and the retry itself report the same.
+
+// errNothingToRepair is why the recommended repair passes over a node that has none of its jobs.
+var errNothingToRepair = fmt.Errorf("%w: nothing in it needs a repair", model.ErrRefused)
+
+// acceptedNodes returns the requested nodes that are retried, in the order of the request.
+func (r *runRetry) acceptedNodes() []dag.ID {
+	hasTargetInside := map[dag.ID]bool{}
+	for i := 0; r.request.Recommended && i < len(r.targets); i++ {
+		for id := range r.outwardsFrom(r.nodeOf(r.targets[i]).Batch) {
+			hasTargetInside[id] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(r.request.Nodes), func(node dag.ID) bool {
+		id := r.targetOf(node)
+		return !hasTargetInside[id] && (r.refused[id] != nil || r.request.Recommended && !r.hasTarget(id))
+	})
+}
+
+// whyRefused returns the reason for a requested node that is not among acceptedNodes.
+func (r *runRetry) whyRefused(node dag.ID) error {
+	return cmp.Or(r.refused[r.targetOf(node)], errNothingToRepair)
+}
+
+// isOmission reports whether a node was refused only because the request asks to omit it.
+func isOmission(refusal error) bool {
+	return errors.As(refusal, &omittedError{}) || errors.Is(refusal, errNothingToRepair)
+}
+
+// auditedNodes returns the nodes that get an entry in the audit. If very many jobs are retried, their batches stand for them.
+func (r *runRetry) auditedNodes(accepted []dag.ID) (nodes nodeList) {
+	isListed := map[dag.ID]bool{}
+	for _, id := range accepted {
+		if _, isLoaded := r.graph.rows[id]; !isLoaded && len(accepted) > dag.ResetLimit {
+			id = r.nodeOf(id).Batch
+		}
+		if !isListed[id] {
+			isListed[id] = true
+			nodes.add(r.graph.id, id)
+		}
+	}
+	return nodes
+}
+
+// describeSelection adds what the retry omits, and the calls from which it restarts flows.
+func (r *runRetry) describeSelection(findings *model.RetryFindings) {
+	for reason, jobs := range r.omitted {
+		findings.Omitted[reason] += jobs
+	}
+	for _, rewind := range r.rewinds {
+		findings.FromCalls.Add(rewind.description)
+	}
+}
+
+// results returns what has become of each requested node. The first accepted one also counts the jobs that run again
+// outside all of them, or in later steps.
+func (r *runRetry) results(allJobs int) (results []*heddlev1.RetryResult) {
+	accepted := r.acceptedNodes()
+	isAccepted, jobsIn := map[dag.ID]bool{}, map[dag.ID]int32{}
+	for _, id := range accepted {
+		isAccepted[id] = true
+		if _, isLoaded := r.graph.rows[id]; !isLoaded {
+			jobsIn[id]++
+			allJobs--
+		}
+	}
+	for i := range r.graph.decision.Changes {
+		node := &r.graph.decision.Changes[i].Node
+		was := r.nodeOf(node.ID)
+		runsAgain := node.State != dag.Ended && (node.RetryOwed || was.State == dag.Ended && !was.SkippedWithoutRunning())
+		if id, found := r.innermostOf(isAccepted, node.ID); found && runsAgain && !node.IsBatch {
+			jobsIn[id]++
+			allJobs--
+		}
+	}
+	if len(accepted) > 0 {
+		jobsIn[accepted[0]] += int32(max(allJobs, 0))
+	}
+	for _, id := range r.request.Nodes {
+		result := &heddlev1.RetryResult{Node: int32(id), Jobs: jobsIn[id]}
+		if why := r.whyRefused(id); !isAccepted[id] {
+			result.Refused, result.Omitted = model.Reason(why), isOmission(why)
+		}
+		results = append(results, result)
+	}
+	return results
+}
+
+// addEmailsInDoubt counts the emails that the decisions send again, although they may have been delivered.
+func addEmailsInDoubt(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph) error {
+	var search doubts.Search
+	isExcepted := map[uid.Job]bool{}
+	for _, g := range graphs {
+		for _, job := range g.excepted {
+			isExcepted[uid.Job{Workflow: g.id, Node: int32(job.id)}] = true
+		}
+		for i := range g.decision.Changes {
+			change := &g.decision.Changes[i]
+			if node := &change.Node; change.RetriesLater || change.RestartsLater {
+				search.AddRange(g.id, node.Lo, node.Hi)
+			} else if g.retriesFailedJob(change) {
+				search.AddRange(g.id, node.ID, node.ID)
+				delete(isExcepted, uid.Job{Workflow: g.id, Node: int32(node.ID)}) // it is downstream of a retried job
+			}
+		}
+	}
+	jobs, err := search.Find(ctx, tx.queries())
+	findings.AddInDoubt(slices.DeleteFunc(jobs, func(job uid.Job) bool { return isExcepted[job] })...)
+	return err
+}
+
+// completeLargePlan adds what is known without a decision to a plan that was too large. It must not hide emails in doubt.
+func (r *runRetry) completeLargePlan(q *db.Queries, plan *model.Plan) error {
+	if r.request.Recommended {
+		plan.Jobs = 0
+		if r.isSelected {
+			plan.Jobs = int64(len(r.targets))
+		}
+	}
+	if r.request.Recommended || r.request.SkipInDoubt || plan.Retry.InDoubt > 0 {
+		return nil
+	}
+	var search doubts.Search
+	for _, id := range r.request.Nodes {
+		switch node := r.nodeOf(id); {
+		case node.IsBatch:
+			search.AddRange(r.graph.id, node.Lo, node.Hi)
+		case node.Flow && len(r.request.Nodes) == 1:
+			search.AddRun(r.graph.id)
+		default:
+			search.AddRange(r.graph.id, id, id)
+		}
+	}
+	jobs, err := search.Find(r.ctx, q)
+	plan.Retry.AddInDoubt(jobs...)
+	return err
+}

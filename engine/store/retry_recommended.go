@@ -1,0 +1,211 @@
+package store
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// The recommended repair retries the failures that keep a run from succeeding, and failed compensation and cleanup.
+// This file finds the other failures, which it omits.
+
+// omitUnrecommended omits the jobs that need no repair, or that a retry cannot repair.
+func (set *retrySet) omitUnrecommended() error {
+	var tolerated nodeList
+	for _, r := range set.runs {
+		for i := 0; r.request.Recommended && i < len(r.failures); i++ {
+			job := &r.failures[i]
+			job.omission, job.isImplied = r.whyNotRecommended(job, nil)
+			if job.omission == model.OmittedTolerated {
+				tolerated.addUnlessLast(r.graph.id, job.startOfUpstream())
+			}
+		}
+	}
+	// Only the edges show whether a tolerated job belongs to a failure branch.
+	upstream, err := set.readUpstream(tolerated)
+	for id, links := range upstream {
+		r := set.byID[id]
+		for i := range r.failures {
+			if job := &r.failures[i]; job.omission == model.OmittedTolerated {
+				job.omission, job.isImplied = r.whyNotRecommended(job, links)
+			}
+		}
+	}
+	return err
+}
+
+// whyNotRecommended follows a failure outwards, and returns the first reason to leave it alone. isImplied is true for
+// work that the engine or a flow has stopped because of another failure. It continues when that failure is retried.
+func (r *runRetry) whyNotRecommended(job *failedJob, links upstreamLinks) (reason model.Omission, isImplied bool) {
+	var isCleanup, mustSucceed bool
+	for node := r.nodeOf(job.id); ; node = r.nodeOf(node.Batch) {
+		failed := cmp.Or(r.failure(node.ID), &failedJob{})
+		isCancelled := node.IsBatch && node.Cancelled && !isCleanup || failed.outcome == dag.Cancelled && !failed.owesCompensation()
+		switch {
+		case failed.mark != heddlev1.Mark_MARK_UNSPECIFIED && !failed.owesCompensation():
+			return model.OmittedUndone, failed != job
+		case isCancelled && !node.Stopped && !r.isInFlow(node.ID):
+			return model.OmittedCancelled, false
+		case node.ID == dag.Root:
+			return model.NotOmitted, isImplied
+		}
+		isImplied = isImplied || isCancelled
+		outer := r.nodeOf(node.Batch)
+		isPassed := node.Used || node.Outcome == dag.Succeeded || node.State == dag.Ended && r.failure(outer.ID) == nil
+		if node.Call && isPassed && (!mustSucceed || !node.IsBatch) {
+			return model.OmittedHandled, isImplied
+		}
+		isCleanup = isCleanup || node.Cleanup
+		isOnHold := node.Hold && node.HasChildren && r.nodeOf(dag.Root).State != dag.Ended
+		mustSucceed = mustSucceed || isCleanup || isOnHold || failed.owesCompensation() || links.isFailureBranch(node.ID)
+		if outer.IsBatch && !mustSucceed && !r.continuesTrial && tolerates(&outer, &node) { // a trial lowers the number of failures
+			return model.OmittedTolerated, isImplied
+		}
+	}
+}
+
+func (r *runRetry) isInFlow(node dag.ID) bool {
+	for id := range r.outwardsFrom(node) {
+		if r.nodeOf(id).Call {
+			return true
+		}
+	}
+	return false
+}
+
+// tolerates reports whether a batch has succeeded, or still can, although a member has failed or is going to.
+func tolerates(batch, member *dag.Node) bool {
+	if batch.State == dag.Ended {
+		return batch.Outcome&(dag.Failed|dag.Cancelled) == 0
+	}
+	failures := batch.NumFailed + batch.NumCancelled
+	if member.State != dag.Ended {
+		failures++
+	}
+	return !member.Producer && !batch.FailedFast && failures <= batch.AllowedFailures()
+}
+
+// omitBehindUnselectedFailures is for a request that covers only a part of the recommended repair. It omits the jobs
+// that follow the other part, because they would run with incomplete input, or compensate work that is yet to be retried.
+func (set *retrySet) omitBehindUnselectedFailures() error {
+	var starts nodeList
+	unselected := map[uid.Workflow]map[dag.ID]bool{}
+	selected := map[uid.Workflow][]*failedJob{}
+	for _, r := range set.runs {
+		if !r.request.Recommended || r.continuesTrial || r.hasTarget(dag.Root) {
+			continue
+		}
+		id := r.graph.id
+		selected[id], unselected[id] = r.splitRecommended()
+		for i := 0; len(unselected[id]) > 0 && i < len(selected[id]); i++ {
+			starts.addUnlessLast(id, selected[id][i].startOfUpstream())
+		}
+	}
+	upstream, err := set.readUpstream(starts)
+	for id, links := range upstream {
+		for _, job := range selected[id] {
+			if links.followsAny(job.startOfUpstream(), unselected[id]) {
+				job.omission = model.OmittedBehindFailure
+			}
+		}
+	}
+	return err
+}
+
+// splitRecommended returns the jobs of the recommended repair that the request covers, and the others with their batches.
+func (r *runRetry) splitRecommended() (selected []*failedJob, unselected map[dag.ID]bool) {
+	covered := r.coveredNodes()
+	unselected = map[dag.ID]bool{}
+	for i := range r.failures {
+		job := &r.failures[i]
+		if job.omission != model.NotOmitted || job.isImplied {
+			continue
+		}
+		if _, isCovered := r.innermostOf(covered, job.id); isCovered {
+			selected = append(selected, job)
+			continue
+		}
+		for id := range r.outwardsFrom(job.id) {
+			unselected[id] = true
+		}
+	}
+	return selected, unselected
+}
+
+// startOfUpstream returns the job, or its batch if everything upstream of the job is also upstream of that batch.
+func (j *failedJob) startOfUpstream() dag.ID {
+	if j.hasParents {
+		return j.id
+	}
+	return j.batch
+}
+
+// upstreamLinks has the edges into some nodes of a run, and into everything upstream of them.
+type upstreamLinks map[dag.ID]*upstreamLink
+
+type upstreamLink struct {
+	db.UpstreamLinksRow
+	// These cache the results of the methods with the same names.
+	isFailureBranch, followsAny *bool
+}
+
+func (set *retrySet) readUpstream(starts nodeList) (map[uid.Workflow]upstreamLinks, error) {
+	if len(starts.ids) == 0 {
+		return nil, nil
+	}
+	params := db.UpstreamLinksParams{Ids: starts.ids, Nodes: starts.nodes}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	rows, err := set.tx.queries().UpstreamLinks(set.ctx, params)
+	if set.tx.plan != nil && len(rows) > maxPlanRows {
+		return nil, errTooLargeToPlan
+	}
+	upstream := map[uid.Workflow]upstreamLinks{}
+	for _, row := range rows {
+		if upstream[row.ID] == nil {
+			upstream[row.ID] = upstreamLinks{}
+		}
+		upstream[row.ID][dag.ID(row.Node)] = &upstreamLink{UpstreamLinksRow: row}
+	}
+	return upstream, err
+}
+
+// isFailureBranch reports whether the edges into a node would skip it in a run without failures.
+func (links upstreamLinks) isFailureBranch(node dag.ID) bool {
+	link := links[node]
+	if link == nil {
+		return false
+	}
+	if link.isFailureBranch == nil {
+		missing := cmp.Or(int(link.JoinK), len(link.Parents))
+		for i, parent := range link.Parents {
+			outcome := dag.Succeeded
+			if links.isFailureBranch(dag.ID(parent)) {
+				outcome = dag.Skipped
+			}
+			if dag.Outcome(link.Conditions[i])&outcome != 0 {
+				missing--
+			}
+		}
+		link.isFailureBranch = new(missing > 0)
+	}
+	return *link.isFailureBranch
+}
+
+// followsAny reports whether one of some nodes is upstream of a node. All calls must pass the same set.
+func (links upstreamLinks) followsAny(node dag.ID, nodes map[dag.ID]bool) bool {
+	link := links[node]
+	if link == nil {
+		return false
+	}
+	if link.followsAny == nil {
+		isOrFollows := func(parent int32) bool { return nodes[dag.ID(parent)] || links.followsAny(dag.ID(parent), nodes) }
+		link.followsAny = new(slices.ContainsFunc(link.Parents, isOrFollows) || links.followsAny(dag.ID(link.Batch), nodes))
+	}
+	return *link.followsAny
+}

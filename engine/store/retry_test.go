@@ -1,0 +1,207 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/dag/dagtest"
+	"github.com/heddle-io/heddle/engine/model"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// retryScene is a stored run whose nodes have names.
+type retryScene struct {
+	*storeEngine
+	t   *testing.T
+	ids map[string]dag.ID
+}
+
+// newRetryScene plays some events. From then on, batches with more than limit failures count as large, unless limit is 0.
+// A job whose name begins with "doubt" fails like an email that may have been delivered.
+func newRetryScene(t *testing.T, s *opened, reign model.Reign, graph, events string, limit int32) *retryScene {
+	t.Helper()
+	s.cascadeLimit = 0
+	scene := &retryScene{storeEngine: &storeEngine{ctx: t.Context(), s: s, reign: reign}, t: t}
+	scene.play(t, dagtest.Case{Graph: graph, Events: events})
+	s.cascadeLimit = limit
+	_, ids, err := dagtest.Parse(graph)
+	scene.ok(err)
+	scene.ids = ids
+	_, err = s.mainPool.Exec(t.Context(), `UPDATE finished_jobs SET error = 'it may have been delivered' WHERE workflow_id = $1 AND name LIKE 'doubt%'`, scene.id)
+	scene.ok(err)
+	return scene
+}
+
+func (s *retryScene) ok(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *retryScene) nodes(names string) (ids []dag.ID) {
+	for _, name := range strings.Fields(names) {
+		ids = append(ids, s.ids[name])
+	}
+	return ids
+}
+
+func (s *retryScene) names(query string) (names string) {
+	s.t.Helper()
+	s.ok(s.s.mainPool.QueryRow(s.ctx, `SELECT coalesce(string_agg(name, ' ' ORDER BY node), '') FROM `+query+` AND workflow_id = $1`, s.id).Scan(&names))
+	return names
+}
+
+// wantRuns lets the ready jobs succeed, wave by wave, until none is left. want has the waves with commas between them.
+func (s *retryScene) wantRuns(want string) {
+	s.t.Helper()
+	var waves []string
+	for {
+		s.ok(s.drain())
+		ready := s.names("jobs WHERE state = 1")
+		if ready == "" {
+			break
+		}
+		waves = append(waves, ready)
+		for _, id := range s.nodes(ready) {
+			s.ok(s.report(dag.Event{Node: id, Outcome: dag.Succeeded}))
+		}
+	}
+	if got := strings.Join(waves, ", "); got != want {
+		s.t.Errorf("these jobs ran: %q, want %q", got, want)
+	}
+}
+
+func TestWhatARetrySelects(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	recommended, skipping := model.Retry{Recommended: true}, model.Retry{SkipInDoubt: true, SkipResolved: true}
+	for _, c := range []struct {
+		name, graph, events string
+		retry               model.Retry
+		nodes, runs, failed string
+	}{
+		{"two stages", "B(a b c) r<B:x", "a- b- c- r-", recommended, "", "a b c, r", ""},
+		{"a healthy run", "B%2(a b c) r<B", "a- b- c+ r+", recommended, "", "", "a b"},
+		{"tolerated so far", "B%2(a b c)", "a- b-", recommended, "", "c", "a b"},
+		{"beyond the tolerance already", "B%1(a b c)", "a- b-", recommended, "", "a b c", ""},
+		{"one region is tolerated", "A%2(a b) s<A B(c d) t<s,B", "a- b- s+ c- d-", recommended, "", "c d, t", "a b"},
+		{"a tolerated inner batch", "A%1(B(a b) c) r<A", "a- b- c+ r-", recommended, "", "r", "a b"},
+		{"a tolerated refund", "A%9(a f<a:f n<f b)", "a- f+ n- b-", recommended, "", "n", "a b"},
+		{"a tolerated cleanup", "A%9(a c!<a:a)", "a- c-", recommended, "", "c", "a"},
+		{"tolerated inside a failure branch", "A%9(a F%1(b c)<a:f)", "a- b- c+", recommended, "", "", "a b"},
+		{"tolerated, but on hold", "A%9(a^ b<a)", "a-", recommended, "", "a, b", ""},
+		{"a refund after its shipment", "a f<a:f", "a- f-", recommended, "", "a", ""},
+		{"an obsolete refund", "a f<a:f", "a- f- r:a a+", recommended, "", "", ""},
+		{"an obsolete refund by name", "a f<a:f", "a- f- r:a a+", recommended, "f", "", ""},
+		{"emails in doubt", "B%1(a doubt b c) r<B", "a- doubt- b- c-", recommended, "", "a b c, r", "doubt"},
+		{"resolved and cancelled jobs", "B(a b c d e)", "a- b- c- d- c:e g:a", recommended, "", "b c d", "a"},
+		{"a cancelled run", "a b c!<a:a", "a- c:wf c-", recommended, "", "c", "a"},
+		{"a cancelled batch", "B(a b) c", "a- c:B c-", recommended, "", "c", "a"},
+		{"fail fast", "B&(a b c d)", "a-", recommended, "", "a b c d", ""},
+		{"only the first stage", "B(a b) r<B:x", "a- b- r-", recommended, "B", "a b", "r"},
+		{"only the second stage", "B(a b) m<B:x R(r)<m", "a- b- m+ r-", recommended, "r", "", "a b r"},
+
+		{"skipping in a batch", "B%9(a doubt b c d)", "a- doubt- b- c- d- g:b", skipping, "B", "a c d", "doubt b"},
+		{"skipping everything", "B%9(doubt b)", "doubt- b- g:b", skipping, "B", "", "doubt b"},
+		{"skipping in a cancelled batch", "B(doubt a b c)", "doubt- c:a c:B", skipping, "B", "b c", "doubt"},
+		{"skipping a cancelled inner batch", "B(a b) c d", "c:B c:wf", skipping, "", "c d", ""},
+
+		{"several jobs", "B%3(a b c d) r<B:x", "a- b- c- d- r-", model.Retry{}, "r d a b", "a b d, r", "c"},
+		{"several jobs, of which some are refused", "B(a b c) d e f", "a- b- c:B d- e+ f-", model.Retry{}, "a b d e f", "d f", "a b"},
+		{"several jobs, one of them obsolete", "b c a f<a:f", "b- c- a- f- r:a a+", model.Retry{}, "b c f", "b c f", ""},
+		{"several jobs with downstream", "B%1(a b c) f<B:f r<B:x", "a- b- c- f+ r-", model.Retry{Downstream: true}, "a b c r", "a b c, r", ""},
+	} {
+		for _, limit := range []int32{0, 1} {
+			t.Run(fmt.Sprint(c.name, "/limit ", limit), func(t *testing.T) {
+				scene := newRetryScene(t, s, reign, c.graph, c.events, limit)
+				c.retry.Nodes = scene.nodes(c.nodes)
+				var plan model.Plan
+				var findings model.RetryFindings
+				_, _, planErr := s.Retry(model.WithPlan(t.Context(), &plan), reign, scene.id, c.retry, nil)
+				jobs, _, err := s.Retry(model.WithRetryFindings(t.Context(), &findings), reign, scene.id, c.retry, nil)
+				if !errors.Is(err, model.ErrRefused) {
+					scene.ok(err)
+				}
+				if fmt.Sprint(planErr, plan.Jobs, plan.Retry.Omitted) != fmt.Sprint(err, jobs, findings.Omitted) || findings.InDoubt > 0 {
+					t.Errorf("the plan has %d jobs, %q and %v; the retry %d, %q and %v", plan.Jobs, plan.Notes(), planErr, jobs, findings.Notes(), err)
+				}
+				scene.wantRuns(c.runs)
+				if failed := scene.names("finished_jobs WHERE outcome = 2"); failed != c.failed {
+					t.Errorf("these jobs stay failed: %q, want %q", failed, c.failed)
+				}
+			})
+		}
+	}
+}
+
+func TestAnOmittedJobStaysResolved(t *testing.T) {
+	s := openStore(t)
+	scene := newRetryScene(t, s, newReign(t, s), "a b", "c:a b-", 0)
+	for range 2 {
+		if _, _, err := s.Retry(t.Context(), scene.reign, scene.id, model.Retry{SkipResolved: true}, nil); !errors.Is(err, model.ErrRefused) {
+			scene.ok(err)
+		}
+	}
+	scene.wantRuns("b")
+}
+
+// The second retry of a large batch comes before the steps of the first have reached its jobs.
+func TestPendingRetriesAddUp(t *testing.T) {
+	s := openStore(t)
+	scene := newRetryScene(t, s, newReign(t, s), "B(a b c d e f g)", "a- b- c- d- e- f- g-", 1)
+	for _, names := range []string{"a b c", "e f g"} {
+		jobs, _, err := s.Retry(t.Context(), scene.reign, scene.id, model.Retry{Nodes: scene.nodes(names)}, nil)
+		if err != nil || jobs != 3 {
+			t.Fatalf("the retry of %s counts %d jobs: %v", names, jobs, err)
+		}
+	}
+	scene.wantRuns("a b c e f g")
+}
+
+func TestATrialKeepsTheOrder(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct{ name, graph, events, selected, tried, rest, afterStop string }{
+		{"a tolerant batch", "B%3(a b c d) r<B", "a- b- c- d-", "a b c d", "a", "b c d, r", "r"},
+		{"nested batches", "P%1(A(a) B(b)) r<P", "a- b-", "a b", "a", "b, r", "r"},
+		{"a refund that failed first", "a f<a:f", "a- f- r:a a-", "f a", "a", "", ""},
+		{"a dependent of two jobs", "a b r<a,b:x", "a- b-", "a b", "a", "b, r", "r"},
+		{"chained batches", "A(a b) B(c d)<A:x", "a- b- c- d-", "c d a b", "a", "b, c d", ""},
+		{"one place", "P@1(A(a b) B(c))", "a- b- c-", "c a b", "a", "b, c", ""},
+	} {
+		for _, variant := range []string{"plain", "large", "recommended", "stopped"} {
+			t.Run(c.name+"/"+variant, func(t *testing.T) {
+				scene := newRetryScene(t, s, reign, c.graph, c.events, map[string]int32{"large": 1}[variant])
+				op := &model.Operation{TrialLeft: 1, Request: &heddlev1.OperationServiceStartRequest{
+					Action: heddlev1.Action_ACTION_RETRY, Recommended: variant == "recommended",
+				}}
+				turn := model.Turn{Run: scene.id, FireAt: turnAhead, Nodes: scene.nodes(c.selected)}
+				_, err := s.Store.Operate(t.Context(), reign, op, &OperationStep{Turns: []model.Turn{turn}, Trying: true})
+				scene.ok(err)
+				scene.wantRuns(c.tried)
+
+				op.Tried = []uid.Job{{Workflow: scene.id, Node: int32(scene.ids[c.tried])}}
+				turn.Nodes = withoutNodes(turn.Nodes, scene.nodes(c.tried))
+				want := c.rest
+				if variant == "stopped" {
+					want = c.afterStop
+					_, err = s.Store.EndOperation(t.Context(), reign, op)
+				} else {
+					_, err = s.Store.Operate(t.Context(), reign, op, &OperationStep{Turns: []model.Turn{turn}})
+				}
+				scene.ok(err)
+				scene.wantRuns(want)
+				var hasEnded bool
+				scene.ok(s.mainPool.QueryRow(t.Context(), `SELECT heddle_ended($1)`, scene.id).Scan(&hasEnded))
+				if !hasEnded {
+					t.Error("the run is still open")
+				}
+			})
+		}
+	}
+}
