@@ -76,7 +76,7 @@ func (p *program) repairOffer(r advisedRetry, name string) string {
 }
 
 func (p *program) explicitRetryText(name string) string {
-	return "to retry the omitted jobs anyway: " + p.commandLine("retry", name)
+	return "to see what an explicit retry would do: " + p.commandLine("retry", name, "--dry-run")
 }
 
 // retryOffer returns the command that lets a failed or cancelled node continue.

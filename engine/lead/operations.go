@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/access"
@@ -263,6 +264,13 @@ func (l *Leader) runOperationPart(ctx context.Context, op *views.RunningOperatio
 		return err
 	case len(jobs) == 0:
 		return err
+	case len(jobs) == 1 && jobs[0].Turn != nil && len(jobs[0].Turn.Nodes) > 1:
+		holds := l.holdJobs(ctx, jobs) // so that no job of the first half starts before the second is retried
+		defer holds.release()
+		if holds.err != nil {
+			return holds.err
+		}
+		jobs = halveTurn(*jobs[0].Turn)
 	case len(jobs) == 1:
 		step.Failed, step.Fault = 1, fmt.Sprintf("job %s: %v", jobs[0].ID, err)
 		if turn := jobs[0].Turn; turn != nil {
@@ -277,12 +285,24 @@ func (l *Leader) runOperationPart(ctx context.Context, op *views.RunningOperatio
 	return l.runOperationPart(ctx, op, jobs[half:], step)
 }
 
+// halveTurn divides a turn with at least two jobs.
+func halveTurn(turn model.Turn) (halves []model.OperationJob) {
+	nodes := slices.Sorted(slices.Values(turn.Nodes))
+	for part := range slices.Chunk(nodes, (len(nodes)+1)/2) {
+		half := turn
+		half.Nodes = part
+		halves = append(halves, model.OperationJob{ID: uid.Job{Workflow: turn.Run, Node: int32(part[0])}, Turn: &half})
+		turn.Stale = nil
+	}
+	return halves
+}
+
 // isTemporary reports whether the same transaction may succeed later, or under another leader.
 func isTemporary(err error) bool {
 	return store.Transient(err) || errors.Is(err, api.ErrNotLeader) || errors.Is(err, api.ErrUnavailable)
 }
 
-// timeoutOfStep returns the time limit of a step's transaction. It grows with the turns, because those cannot be split.
+// timeoutOfStep returns the time limit of a step's transaction. It grows with the turns, which may be very large.
 func timeoutOfStep(step *store.OperationStep) time.Duration {
 	const perJob = 200 * time.Microsecond
 	timeout := commandTimeout

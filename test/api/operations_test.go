@@ -128,10 +128,10 @@ func TestABulkRetryStartsNoJobOfARunUntilItHasRetriedAll(t *testing.T) {
 			switch {
 			case err != nil:
 				return Fail(err.Error())
-			case len(running.Msg.GetOperations()) > 0:
-				startedEarly.Add(1)
-			default:
+			case len(running.Msg.GetOperations()) == 0:
 				retryFinished.Store(true)
+			case running.Msg.GetOperations()[0].GetChanged() != jobsPerRun: // the first run need not wait for the second
+				startedEarly.Add(1)
 			}
 		}
 		return failOnce(ctx, l)
@@ -143,7 +143,7 @@ func TestABulkRetryStartsNoJobOfARunUntilItHasRetriedAll(t *testing.T) {
 		c.Want(run, "", heddlev1.State_STATE_SUCCEEDED)
 	}
 	if early := startedEarly.Load(); early > 0 || op.GetChanged() != 2*jobsPerRun {
-		t.Errorf("%d jobs started before the operation finished: %v", early, op)
+		t.Errorf("%d jobs started while a run was only partly retried: %v", early, op)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestOperationGoesAroundDamage(t *testing.T) {
 		BEGIN IF OLD.node IN (7, 23) THEN RAISE EXCEPTION 'row % is damaged', OLD.node USING ERRCODE = 'XX001'; END IF; RETURN OLD; END $$`)
 	h.Exec(`CREATE TRIGGER damaged BEFORE DELETE ON heddle.finished_jobs FOR EACH ROW EXECUTE FUNCTION heddle.damaged()`)
 	op := s.ended(s.start(heddlev1.Action_ACTION_RETRY, &heddlev1.Selection{Filter: &heddlev1.JobFilter{WorkflowId: new(id)}}))
-	if op.GetDone() != jobs || op.GetChanged() != jobs-2 || op.GetFailed() != 2 || !strings.Contains(op.GetError(), "/23") || !strings.Contains(op.GetError(), "row 23 is damaged") {
+	if op.GetDone() != jobs || op.GetChanged() != jobs-2 || op.GetFailed() != 2 || !strings.Contains(op.GetError(), "/7:") || !strings.Contains(op.GetError(), "row 7 is damaged") {
 		t.Errorf("%v", op)
 	}
 }

@@ -141,7 +141,9 @@ func failedMailing(p *place, shape string) *mailing {
 		m.run = p.submit(wf)
 	}
 	if shape == "cancelled batch" {
-		p.until("the emails have failed", func() bool { return int(must(m.run.Status(p.ctx)).Jobs.Failed) == len(mailingNames) })
+		p.until("the emails have failed", func() bool {
+			return len(p.jobs(heddle.JobFilter{WorkflowID: m.run.ID(), States: []heddle.State{heddle.StateFailed}})) == len(mailingNames)
+		})
 		p.ok(m.run.Cancel(p.ctx, "emails"))
 		p.ok(m.run.Seal(p.ctx, "emails"))
 	}
