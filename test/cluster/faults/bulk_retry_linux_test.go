@@ -45,7 +45,7 @@ func TestBulkRetrySurvivesTheLeader(t *testing.T) {
 	})
 	for run := range runs {
 		wf := heddle.NewWorkflow("import")
-		batch := wf.Batch("members", heddle.BatchOptions{Tolerance: heddle.Tolerance{Count: members - 1}})
+		batch := wf.Batch("members", heddle.BatchOptions{Tolerance: heddle.Count(members - 1)})
 		for i := range members {
 			batch.Add(kind.Job([2]int{run, i}))
 		}
