@@ -21,7 +21,7 @@ import (
 // A repair makes an alarm that is queued or in backoff wait again.
 var begunStates = []heddlev1.State{heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_FAILED}
 
-// warnOfSpentAlarms names the alarms that have run after what the change takes back.
+// warnOfSpentAlarms names the on-failure jobs that have already reacted to the failures being changed.
 func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan) {
 	targets := c.changedNodes(ctx, pl)
 	hasWarned := false

@@ -51,16 +51,16 @@ func (r *retryChange) reviewOnOlderEngine(ctx context.Context, pl *changePlan) e
 	if err != nil || len(inDoubt) == 0 {
 		return err
 	}
-	mails := when.Number(int64(len(inDoubt))) + " of these emails " + errcode.MayHaveBeenDelivered + " already"
+	emails := when.Number(int64(len(inDoubt))) + " of these emails " + errcode.MayHaveBeenDelivered + " already"
 	if !r.skipDelivered {
-		pl.needsConfirmation, pl.warnings = true, []string{mails + ", and would then arrive twice", "  to skip them, add --skip-delivered"}
+		pl.needsConfirmation, pl.warnings = true, []string{emails + ", and would then arrive twice", "  to skip them, add --skip-delivered"}
 		ids := slices.Sorted(maps.Keys(inDoubt))
 		named := mapped(ids[:min(len(ids), maxNamedInDoubt)], r.p.shortID)
 		pl.warnings = append(pl.warnings, "  they include: "+strings.Join(named, ", "))
 		return nil
 	}
 	if !pl.usesOperations && slices.ContainsFunc(pl.named, isCancelledGroup) {
-		pl.warnings = []string{mails + "; they are not retried, and count as cancelled"}
+		pl.warnings = []string{emails + "; they are not retried, and count as cancelled"}
 		return r.exceptJobs(ctx, pl, inDoubt)
 	}
 	var others []string
@@ -76,7 +76,7 @@ func (r *retryChange) reviewOnOlderEngine(ctx context.Context, pl *changePlan) e
 	}
 	pl.usesOperations = true
 	pl.selections = nil
-	pl.warnings = []string{mails + "; they are not retried"}
+	pl.warnings = []string{emails + "; they are not retried"}
 	for ids := range slices.Chunk(others, maxIDsPerOperation) {
 		pl.selections = append(pl.selections, &heddlev1.Selection{Ids: ids})
 	}
@@ -98,8 +98,8 @@ func (r *retryChange) exceptJobs(ctx context.Context, pl *changePlan, jobs map[s
 	return nil
 }
 
-// findMailsInDoubt returns the ids of the mails that may have been delivered: the smtp jobs that the account
-// has in doubt, and jobs of any kind whose error says so.
+// findMailsInDoubt returns the IDs of the emails that may have been delivered: the smtp jobs that the delivery report
+// lists as in doubt, and jobs of any kind whose error says so.
 func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map[string]bool, error) {
 	found := map[string]bool{}
 	noteIfInDoubt := func(j *heddlev1.Job) (err error) {
@@ -114,12 +114,12 @@ func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map
 	}
 	for _, sel := range pl.selections {
 		withDoubtInError := proto.CloneOf(sel.GetFilter())
-		mails := proto.CloneOf(sel.GetFilter())
+		emails := proto.CloneOf(sel.GetFilter())
 		withDoubtInError.Error = new(withDoubtInError.GetError() + " " + errcode.MayHaveBeenDelivered) // the engine finds these words in any order
-		mails.Kind = cmp.Or(mails.Kind, new("smtp"))
+		emails.Kind = cmp.Or(emails.Kind, new("smtp"))
 		err := r.eachJob(ctx, withDoubtInError, mailsInDoubt, noteIfInDoubt)
-		if err == nil && mails.GetKind() == "smtp" {
-			err = r.eachJob(ctx, mails, mailsInDoubt, noteIfInDoubt)
+		if err == nil && emails.GetKind() == "smtp" {
+			err = r.eachJob(ctx, emails, mailsInDoubt, noteIfInDoubt)
 		}
 		if err != nil {
 			return nil, err

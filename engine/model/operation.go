@@ -84,7 +84,7 @@ type OperationJob struct {
 	Lone bool // the job is not part of a graph
 	// IsRunWait is true if the job is a wait for another run.
 	IsRunWait bool
-	// If Turn is not nil, the entry stands for all jobs of that turn.
+	// If Turn is not nil, the entry represents all jobs in that turn.
 	Turn *Turn
 }
 

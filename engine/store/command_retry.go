@@ -60,7 +60,7 @@ func (r *runRetry) prepareCommand() error {
 			return err
 		}
 	}
-	if !slices.Contains(r.request.Nodes, r.node) { // the run stands for its only job
+	if !slices.Contains(r.request.Nodes, r.node) { // the run ID was resolved to its only job
 		r.request.Nodes = append([]dag.ID{r.node}, r.request.Nodes[1:]...)
 	}
 	if err := r.checkJobsToCancel(); err != nil {
