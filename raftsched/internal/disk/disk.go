@@ -42,8 +42,12 @@ func Open(dir string, ephemeral bool, logger *slog.Logger) (*Disk, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("make data directory: %w", err)
 	}
+	path := filepath.Join(dir, "raft.db")
+	if err := checkLogFile(path); err != nil {
+		return nil, withRemedy(dir, fmt.Errorf("raft.db: %w", err))
+	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{
-		Path: filepath.Join(dir, "raft.db"),
+		Path: path,
 		BoltOptions: &bbolt.Options{
 			Timeout:        lockWait,
 			NoFreelistSync: true,
@@ -51,7 +55,7 @@ func Open(dir string, ephemeral bool, logger *slog.Logger) (*Disk, error) {
 		},
 	})
 	if errors.Is(err, bbolt.ErrTimeout) {
-		return nil, fmt.Errorf("data directory %s: %w: stop that engine first, or choose another directory", dir, ErrLocked)
+		return nil, withRemedy(dir, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open raft log in %s: %w", dir, err)
@@ -59,6 +63,9 @@ func Open(dir string, ephemeral bool, logger *slog.Logger) (*Disk, error) {
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, QuietLog(logger))
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open snapshots in %s: %w", dir, err), bolt.Close())
+	}
+	if err := checkHistory(bolt, snapshots); err != nil {
+		return nil, errors.Join(withRemedy(dir, err), bolt.Close())
 	}
 	cache, err := raft.NewLogCache(cachedEntries, bolt)
 	if err != nil {
