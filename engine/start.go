@@ -177,6 +177,9 @@ func (e *Engine) createCluster() error {
 		Hint:  func(hint api.Hint) { e.leader.Hint(hint) },
 		Stuck: func() string { return e.leader.Trouble() },
 	}
+	if e.cfg.Discover {
+		config.ProbedBy = func(node string) { e.seat.ProbedBy(node) }
+	}
 	fields := "TLSCert, TLSKey, TLSCA" // cluster.New can only fail on the files that these name
 	if e.cfg.TLSCert != "" {
 		config.Files = &port.Files{

@@ -67,6 +67,13 @@ type Peers interface {
 	Reaches(ctx context.Context, addr string) error
 }
 
+// Prober is an optional interface of Peers. With it, a leader that the other voters cannot call hands over.
+type Prober interface {
+	// Probe asks the node at addr to call the members with the given ids, other than itself, and returns whether each
+	// has responded within Timings.Answer. It omits unknown results.
+	Probe(ctx context.Context, addr string, members []string) (map[string]bool, error)
+}
+
 // Status describes a node and its cluster for people.
 type Status struct {
 	Node    string

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/heddle-io/heddle/internal/network/reach"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -26,8 +27,12 @@ type town struct {
 	nodes map[string]*Node
 	// cut tells that a call from one address to another does not get through.
 	cut func(from, to string) bool
+	// dropped tells that such a call gets no response at all.
+	dropped func(from, to string) bool
 	// delay is what a call takes.
 	delay time.Duration
+	// ignoresProbes has the addresses of the nodes that behave like release 0.7.0.
+	ignoresProbes sync.Map
 }
 
 var errCut = errors.New("cut off")
@@ -45,6 +50,10 @@ func (t *town) move(addr string, n *Node) {
 }
 
 func (t *town) call(ctx context.Context, from, to string) (*Node, error) {
+	if t.dropped != nil && t.dropped(from, to) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	// Timers that are over at once crash the race detector when two goroutines of a
 	// bubble meet them at the same time (go.dev/issue/78156).
 	if t.delay > 0 {
@@ -91,6 +100,21 @@ func (r resident) Reaches(ctx context.Context, addr string) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+func (r resident) Probe(ctx context.Context, addr string, members []string) (map[string]bool, error) {
+	n, err := r.town.call(ctx, r.addr, addr)
+	if err != nil {
+		return nil, err
+	}
+	if _, ignores := r.town.ignoresProbes.Load(addr); ignores {
+		return map[string]bool{}, nil
+	}
+	return reach.Probe(ctx, members, n.cfg.Timings.Answer, func(ctx context.Context, id string) error {
+		member, _ := n.raftServer(id)
+		_, err := r.town.call(ctx, addr, string(member.Address))
+		return err
+	}), nil
 }
 
 func (r resident) Join(ctx context.Context, addr string, req JoinRequest) (uid.Workflow, error) {

@@ -68,7 +68,7 @@ type Config struct {
 	// the attempt. Default 10 s.
 	SilentGrace time.Duration
 	// CommitStall is how long a leader may be unable to commit by its own fault, such as a broken disk. It then
-	// stops its Raft node and calls Fatal. Default 3 s.
+	// stops its Raft node and calls Fatal. A follower reports a write that takes this long in its Status. Default 3 s.
 	CommitStall time.Duration
 	// Timings are how long nodes wait for each other, and for the database.
 	Timings Timings
@@ -148,7 +148,7 @@ type Timings struct {
 	Silence time.Duration
 	// Answer is the timeout of that check. It must allow for some twenty round trips: a node opens a new
 	// connection to the database, perhaps with TLS, and the call to that node may need a new connection too.
-	// Default 1 s.
+	// It is also the interval and the timeout of the calls that check whether the leader is reachable. Default 1 s.
 	Answer time.Duration
 }
 

@@ -191,6 +191,9 @@ func (c *Current) Join(ctx context.Context, req JoinRequest) (cluster uid.Workfl
 	return c.load().Join(ctx, req)
 }
 
+// DiskError returns why the node cannot write its log, or nil.
+func (c *Current) DiskError() error { return c.load().health.diskError() }
+
 // Session returns a session as the replicated state has it.
 func (c *Current) Session(id uint64) (se fsm.Session, ok bool) {
 	c.load().state.read(func(s *fsm.State) { se, ok = s.Session(id) })

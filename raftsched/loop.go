@@ -35,6 +35,7 @@ type loop struct {
 
 	entries entryQueue
 	reads   readState
+	reach   reachState
 
 	nextSessionCheck time.Time // see checkSessionExpiry
 	lastDelivery     time.Time // when a worker last got jobs

@@ -34,9 +34,9 @@ type Node struct {
 	contacts       transport.Contacts // when each member last responded to this leader, and what it has stored
 	movedAddrs     transport.Moves    // members' new addresses that Raft's configuration does not have yet
 
-	stopGoroutines context.CancelFunc // ends watchLeadership and maintainMembership
+	stopGoroutines context.CancelFunc // ends the goroutines of Start
 	leadershipDone chan struct{}      // closed when watchLeadership has returned
-	membershipWG   sync.WaitGroup     // waits for maintainMembership
+	background     sync.WaitGroup     // waits for the other goroutines
 
 	reign            atomic.Pointer[reign] // nil if there is none
 	handovers        chan handoverRequest  // Transfer sends, and watchLeadership receives
@@ -119,8 +119,13 @@ func (n *Node) Start(ctx context.Context) error {
 	runCtx, stop := context.WithCancel(context.Background())
 	n.stopGoroutines = stop
 	if n.cfg.Network != nil {
-		n.membershipWG.Go(func() { n.maintainMembership(runCtx) })
+		n.background.Go(func() { n.maintainMembership(runCtx) })
 	}
+	if prober, ok := n.cfg.Peers.(Prober); ok {
+		watch := &reachWatch{node: n, prober: prober}
+		n.background.Go(func() { watch.run(runCtx) })
+	}
+	n.background.Go(n.watchDisk)
 	go func() {
 		defer close(n.leadershipDone)
 		n.watchLeadership(runCtx)
@@ -143,7 +148,7 @@ func (n *Node) Stop(ctx context.Context) error {
 			n.handOverBeforeStop(ctx)
 			n.stopGoroutines()
 			<-n.leadershipDone
-			n.membershipWG.Wait()
+			n.background.Wait()
 			n.stopErr = errors.Join(n.shutdownRaft().Error(), n.closeTransport(), n.disk.Close())
 		})
 	}()

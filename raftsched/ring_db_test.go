@@ -170,6 +170,9 @@ type process struct {
 	dead   bool
 	joined func(error) // told the outcome of each request to be taken in
 
+	mayFail   bool          // the test expects the node to stop itself
+	writeTime time.Duration // that a write of the log takes
+
 	database databaseLine
 	waiting  int           // statements that are not answered yet
 	since    time.Time     // when the first of them began to wait, or the last answer
@@ -324,6 +327,10 @@ type gatedStores struct {
 func (g gatedStores) StoreLog(l *raft.Log) error { return g.StoreLogs([]*raft.Log{l}) }
 
 func (g gatedStores) StoreLogs(logs []*raft.Log) error {
+	g.p.mu.Lock()
+	writeTime := g.p.writeTime
+	g.p.mu.Unlock()
+	time.Sleep(writeTime)
 	if err := g.p.gate(); err != nil {
 		return err
 	}

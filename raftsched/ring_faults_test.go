@@ -181,6 +181,7 @@ func (r *ring) heal() {
 		for _, b := range r.nodes {
 			if a != b {
 				r.net.setCut(a.addr, b.addr, false)
+				r.net.setRule(a.addr, b.addr, accept)
 			}
 		}
 	}

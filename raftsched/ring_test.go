@@ -79,6 +79,7 @@ func newRingOver(t *testing.T, size int, seed uint64, away distance) *ring {
 	r.oracle = newRingOracle(r)
 	r.town.delay = away.call
 	r.town.cut = func(from, to string) bool { return r.net.isCut(from, to) || r.net.isCut(to, from) }
+	r.town.dropped = func(from, to string) bool { return r.net.rule(from, to) == dropAll }
 	var addrs []string
 	for i := range size {
 		addrs = append(addrs, fmt.Sprintf("n%d:1", i+1))
@@ -127,9 +128,9 @@ func (n *ringNode) startAs(p *process) {
 	cfg.Lead = p.lead
 	cfg.Fatal = func(err error) {
 		p.mu.Lock()
-		dead := p.dead
+		isExpected := p.dead || p.mayFail
 		p.mu.Unlock()
-		if !dead {
+		if !isExpected {
 			n.r.oracle.violate("node %s stopped itself: %v", life, err)
 		}
 	}
@@ -186,7 +187,7 @@ func (n *ringNode) shutdown() {
 
 // gatedPeers hold while the process is paused.
 type gatedPeers struct {
-	Peers
+	resident
 	p *process
 }
 
@@ -194,11 +195,11 @@ func (g gatedPeers) Meet(ctx context.Context, addr string, from Introduction, fo
 	if err := g.p.gate(); err != nil {
 		return Introduction{}, err
 	}
-	return g.Peers.Meet(ctx, addr, from, founding)
+	return g.resident.Meet(ctx, addr, from, founding)
 }
 
 func (g gatedPeers) Join(ctx context.Context, addr string, req JoinRequest) (uid.Workflow, error) {
-	id, err := g.Peers.Join(ctx, addr, req)
+	id, err := g.resident.Join(ctx, addr, req)
 	g.p.mu.Lock()
 	joined := g.p.joined
 	g.p.mu.Unlock()

@@ -3,8 +3,10 @@ package raftsched
 import (
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"time"
 )
@@ -17,12 +19,14 @@ type simnet struct {
 	delay     time.Duration
 	listeners map[string]*simListener
 	cut       map[[2]string]bool
-	conns     map[*simConn]struct{} // open ends
+	firewall  map[[2]string]firewallRule // by who dials, and whom
+	conns     map[*simConn]struct{}      // open ends
 }
 
 func newSimnet(delay time.Duration) *simnet {
 	return &simnet{
 		delay: delay, listeners: map[string]*simListener{}, cut: map[[2]string]bool{}, conns: map[*simConn]struct{}{},
+		firewall: map[[2]string]firewallRule{},
 	}
 }
 
@@ -42,6 +46,32 @@ func (s *simnet) setCut(from, to string, cut bool) {
 			conns = append(conns, c)
 		}
 	}
+	s.mu.Unlock()
+	for _, c := range conns {
+		c.in.wake()
+	}
+}
+
+// firewallRule applies to the connections that one node dials to another. Unlike a cut, it does not affect the
+// connections that are dialled in the opposite direction.
+type firewallRule int
+
+const (
+	accept  firewallRule = iota
+	dropNew              // established connections survive
+	dropAll
+)
+
+func (s *simnet) rule(from, to string) firewallRule {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.firewall[[2]string{from, to}]
+}
+
+func (s *simnet) setRule(from, to string, rule firewallRule) {
+	s.mu.Lock()
+	s.firewall[[2]string{from, to}] = rule
+	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
 	for _, c := range conns {
 		c.in.wake()
@@ -118,7 +148,7 @@ var errRefused = errors.New("connection refused")
 func (l *simListener) Dial(_, addr string, timeout time.Duration) (net.Conn, error) {
 	s := l.net
 	deadline := time.Now().Add(timeout)
-	for s.isCut(l.addr, addr) || s.isCut(addr, l.addr) {
+	for s.isCut(l.addr, addr) || s.isCut(addr, l.addr) || s.rule(l.addr, addr) != accept {
 		if !time.Now().Before(deadline) {
 			return nil, os.ErrDeadlineExceeded
 		}
@@ -126,6 +156,8 @@ func (l *simListener) Dial(_, addr string, timeout time.Duration) (net.Conn, err
 	}
 	time.Sleep(2 * s.delay)
 	there, back := newSimPipe(s, l.addr, addr), newSimPipe(s, addr, l.addr)
+	there.dialer, there.listener = l.addr, addr
+	back.dialer, back.listener = l.addr, addr
 	mine := &simConn{net: s, from: l.addr, to: addr, out: there, in: back}
 	theirs := &simConn{net: s, from: addr, to: l.addr, out: back, in: there}
 	s.mu.Lock()
@@ -170,6 +202,8 @@ func (c *simConn) Close() error {
 type simPipe struct {
 	net      *simnet
 	from, to string
+
+	dialer, listener string // of the connection
 
 	mu       sync.Mutex
 	cond     *sync.Cond
@@ -216,7 +250,7 @@ func (p *simPipe) read(b []byte) (int, error) {
 			return 0, os.ErrDeadlineExceeded
 		case errors.Is(p.end, net.ErrClosed):
 			return 0, p.end
-		case p.net.isCut(p.from, p.to):
+		case p.net.isCut(p.from, p.to), p.net.rule(p.dialer, p.listener) == dropAll:
 		case len(p.queue) > 0 && !time.Now().Before(p.queue[0].at):
 			n := copy(b, p.queue[0].data)
 			p.queue[0].data = p.queue[0].data[n:]

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,25 +13,36 @@ import (
 
 // logHealth tracks whether this node can store and commit entries.
 type logHealth struct {
-	storing atomic.Bool // a write to the disk is in progress
+	writes disk.Writes
 
 	mu           sync.Mutex
 	firstErr     error     // the first of the current series of failures; nil if there is none
 	failingSince time.Time // when that series began
 	lastFailedAt time.Time // when its latest failure was
 	storeErr     error     // why the last write to the disk has failed; nil if it has succeeded
+	hungWrite    uint64    // the latest write that has taken too long, as numbered by writes.Pending
+	hungErr      error     // applies while that write is pending
 }
 
-// diskError returns why the last write of the log has failed, or nil. Status shows it.
+// diskError returns an error if a write of the log hangs, or the last one has failed. Status shows it.
 func (h *logHealth) diskError() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.hungErr != nil && h.hungWrite == h.writes.Pending() {
+		return h.hungErr
+	}
 	return h.storeErr
+}
+
+func (h *logHealth) setHungWrite(write uint64, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.hungWrite, h.hungErr = write, err
 }
 
 // diskWatch returns the callbacks by which the disk reports its writes to this node.
 func (n *Node) diskWatch() disk.Watch {
-	return disk.Watch{Stored: n.recordStoreResult, Storing: n.health.storing.Store, Term: func() { n.terms.Add(1) }, Broken: n.fail}
+	return disk.Watch{Stored: n.recordStoreResult, Writes: &n.health.writes, Term: func() { n.terms.Add(1) }, Broken: n.fail}
 }
 
 // fail stops the Raft node for good, and calls Config.Fatal.
@@ -46,6 +56,8 @@ func (n *Node) fail(err error) {
 			<-n.started
 			if n.shutdownRaft != nil {
 				n.shutdownRaft() // do not wait for it, since the disk may hang
+				// Until the disk responds, Raft continues to send heartbeats, which would prevent an election.
+				_ = n.closeTransport()
 			}
 			if n.cfg.Fatal != nil {
 				n.cfg.Fatal(err) // may call Stop
@@ -129,6 +141,9 @@ func (p *proposer) watchForStall(n *Node) {
 			continue
 		}
 		stalledTicks = 0
+		if n.health.writes.Pending() != 0 {
+			continue // watchDisk times the write
+		}
 		err := n.diagnoseStall(p.indexAtStart)
 		switch {
 		case errors.Is(err, errNotStored):
@@ -154,12 +169,6 @@ var errNotStored = errors.New("not stored by a quorum")
 // those only together with an entry of this term.
 func (n *Node) diagnoseStall(indexAtStart uint64) error {
 	stall := n.cfg.CommitStall
-	if n.health.storing.Load() {
-		if n.cfg.Dir == "" {
-			return fmt.Errorf("no commit for %v: postgres has not stored the log", stall)
-		}
-		return fmt.Errorf("no commit for %v: the disk of %s does not respond", stall, n.cfg.Dir)
-	}
 	commit, last := n.raft.CommitIndex(), n.raft.LastIndex()
 	if last <= commit {
 		return fmt.Errorf("no commit for %v: entry %d is committed, but no later entry is accepted or applied", stall, commit)

@@ -38,6 +38,10 @@ type Cluster interface {
 	Join(ctx context.Context, req *heddlev1.PeerServiceJoinRequest) (cluster string, err error)
 	// Hint wakes the leader's dispatcher, because another engine has committed new jobs.
 	Hint(hint Hint)
+	// Probe calls the given members, and returns whether each has responded. It omits unknown results.
+	Probe(ctx context.Context, members []string) map[string]bool
+	// ProbedBy records that another engine has succeeded in calling this one.
+	ProbedBy(node string)
 	// Reach returns nil if the database answers this engine now.
 	Reach(ctx context.Context) error
 	// LogIn returns nil if the database gives this engine a new connection now.

@@ -28,6 +28,10 @@ type fakeCluster struct {
 
 func (f *fakeCluster) Examine(context.Context) {}
 
+func (f *fakeCluster) Probe(context.Context, []string) map[string]bool { return nil }
+
+func (f *fakeCluster) ProbedBy(string) {}
+
 func (f *fakeCluster) Stalled(context.Context) string { return "" }
 
 func (f *fakeCluster) Here() *heddlev1.ClusterServiceStatusResponse {

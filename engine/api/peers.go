@@ -131,15 +131,23 @@ func (s *peerService) Reach(ctx context.Context, req *connect.Request[heddlev1.P
 // databaseCheckTimeout is how long Describe waits for Postgres. The engine that calls waits only for a second.
 const databaseCheckTimeout = 300 * time.Millisecond
 
-// Describe returns the status of the cluster as far as this engine knows it.
+// Describe returns the status of the cluster as far as this engine knows it. Engines also use it to find out which
+// of them can call each other.
 func (s *peerService) Describe(ctx context.Context, req *connect.Request[heddlev1.PeerServiceDescribeRequest]) (*connect.Response[heddlev1.PeerServiceDescribeResponse], error) {
 	if err := checkPeerCertificate(ctx, anyPeer); err != nil {
 		return nil, err
+	}
+	if caller := req.Msg.GetCaller(); caller != "" {
+		s.cluster.ProbedBy(caller)
+	}
+	var reached map[string]bool
+	if members := req.Msg.GetProbe(); len(members) > 0 {
+		reached = s.cluster.Probe(ctx, members)
 	}
 	if req.Msg.GetExamine() {
 		ctx, cancel := context.WithTimeout(ctx, databaseCheckTimeout)
 		defer cancel()
 		s.cluster.Examine(ctx)
 	}
-	return connect.NewResponse(&heddlev1.PeerServiceDescribeResponse{Status: s.cluster.Here()}), nil
+	return connect.NewResponse(&heddlev1.PeerServiceDescribeResponse{Status: s.cluster.Here(), Reached: reached}), nil
 }

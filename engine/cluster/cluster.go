@@ -57,6 +57,8 @@ type Config struct {
 	Answer time.Duration
 	// Hint takes what another node has committed, while this one leads.
 	Hint func(api.Hint)
+	// ProbedBy, if set, is told which node has just probed this one.
+	ProbedBy func(node string)
 	// Observe takes readings of the database's clock, in microseconds.
 	Observe func(micros int64)
 	// Stuck says which work of the leader makes no progress; "": none.
@@ -382,8 +384,12 @@ func (c *Cluster) Join(ctx context.Context, req *heddlev1.PeerServiceJoinRequest
 	return text, err
 }
 
-// Reach implements api.Cluster. The database of somebody else is none.
+// Reach implements api.Cluster. The database of somebody else is none. A leader chooses its successor by this call, so
+// it also fails if this node cannot write its log.
 func (c *Cluster) Reach(ctx context.Context) error {
+	if err := c.node.DiskError(); err != nil {
+		return err
+	}
 	if err := c.pg.Answers(ctx); err != nil {
 		return err
 	}

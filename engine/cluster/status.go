@@ -49,12 +49,6 @@ func (c *Cluster) Status(ctx context.Context) *heddlev1.ClusterServiceStatusResp
 	return out
 }
 
-// Answers tells by nil that this node reaches another one.
-func (c *Cluster) Answers(ctx context.Context, node string) error {
-	_, err := c.peers.describe(ctx, c.way(node, ""))
-	return err
-}
-
 // unanswered says why a member gave no answer.
 func unanswered(err error) string {
 	if connect.CodeOf(err) == connect.CodeDeadlineExceeded {

@@ -2,14 +2,20 @@ package seat
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/network/reach"
 )
 
 const (
 	// probeInterval is the pause between two probes of another replica, and probeTimeout limits each.
 	probeInterval = time.Second
 	probeTimeout  = time.Second
+	// probeValidity is how long an incoming probe proves that its sender can call this replica.
+	probeValidity = 2*probeInterval + probeTimeout
 )
 
 // leaderMisses counts the probes in a row that have not reached a leader. The count restarts for each new leader, or
@@ -19,35 +25,98 @@ type leaderMisses struct {
 	count  int
 }
 
-// probeLeader calls the leader. If that fails several times, it lets the next poll take the seat in two cases: workers call
-// this replica while the leader has none, or a majority cannot reach the leader either.
+// probeLeader calls the leader. If that fails several times, and this replica is better placed, it lets the next poll
+// take the seat.
+//
+// A replica learns who can call it from the probes that arrive. So one that misses the leader probes all others too, and
+// so does a leader that no majority has called.
 func (s *Seat) probeLeader() {
 	s.mu.Lock()
 	seen := s.lastSeen
 	s.mu.Unlock()
-	if seen.holder == "" || seen.holder == s.cfg.Self.Name || s.canReach(seen.holder, probeTimeout) {
-		s.leaderMisses = leaderMisses{}
-		s.publishMissedLeader("")
-		return
-	}
-	if s.ctx.Err() != nil {
-		return
-	}
 	if s.leaderMisses.leader != seen.holder {
 		s.leaderMisses = leaderMisses{leader: seen.holder}
 	}
-	s.leaderMisses.count++
-	s.publishMissedLeader(seen.holder)
-	if s.leaderMisses.count < pollsUntilStale {
-		return
+	results := reach.Probe(s.ctx, s.probeTargets(seen.holder), probeTimeout, s.cfg.Reaches)
+	if results.Missed(seen.holder) {
+		s.leaderMisses.count++
+		s.publishMissedLeader(seen.holder)
+	} else {
+		s.leaderMisses.count = 0
+		s.publishMissedLeader("")
 	}
-	onlyThisHasWorkers := !seen.hasWorkers && s.cfg.Called()
-	if !onlyThisHasWorkers && !s.majorityMisses(seen.holder) {
-		return
+	var termToDepose int64
+	if s.leaderMisses.count >= reach.Rounds && s.isBetterPlaced(seen) {
+		termToDepose = seen.term
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.termToDepose = seen.term
+	s.termToDepose = termToDepose
+}
+
+// probeTargets returns the replicas that probeLeader has to call.
+func (s *Seat) probeTargets(leader string) []string {
+	self := s.cfg.Self.Name
+	if leader == "" {
+		return nil
+	}
+	if leader != self && s.leaderMisses.count == 0 {
+		return []string{leader}
+	}
+	survey := s.survey(leader)
+	if leader == self && survey.Reachable(self) {
+		return nil
+	}
+	delete(survey, self)
+	return slices.Collect(maps.Keys(survey))
+}
+
+// isBetterPlaced reports whether this replica should take the seat from a leader that it cannot call.
+func (s *Seat) isBetterPlaced(seen seatState) bool {
+	self, hasWorkers := s.cfg.Self.Name, s.cfg.Called()
+	if hasWorkers && !seen.hasWorkers {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, probeTimeout)
+	defer cancel()
+	if s.readReplicas(ctx) != nil {
+		return false
+	}
+	survey := s.survey(seen.holder)
+	// A leader whose workers cannot follow would take the seat back, by the condition above.
+	strandsWorkers := seen.hasWorkers && !hasWorkers && !survey[seen.holder][self]
+	return survey.ShouldReplace(seen.holder, self) && !strandsWorkers
+}
+
+// survey returns which of the live replicas miss the leader, and which can call this replica. A replica that has
+// skipped a write of its row no longer counts, so that a dead one cannot delay the decision until sessions expire.
+func (s *Seat) survey(leader string) reach.Survey {
+	self := s.cfg.Self.Name
+	s.replicas.mu.Lock()
+	defer s.replicas.mu.Unlock()
+	survey := reach.Survey{leader: nil}
+	for _, r := range s.replicas.all {
+		if s.replicas.readAt.Sub(r.SeenAt) > 2*ownRowInterval {
+			continue
+		}
+		results := reach.Results{}
+		if r.Misses == leader {
+			results[leader] = false
+		}
+		if time.Since(s.replicas.probedAt[r.Name]) < probeValidity {
+			results[self] = true
+		}
+		survey[r.Name] = results
+	}
+	survey[self] = reach.Results{leader: s.replicas.missedLeader != leader} // newer than the row
+	return survey
+}
+
+// ProbedBy records that a call of Config.Reaches on another replica has arrived here.
+func (s *Seat) ProbedBy(name string) {
+	s.replicas.mu.Lock()
+	defer s.replicas.mu.Unlock()
+	s.replicas.probedAt[name] = time.Now()
 }
 
 func (s *Seat) canReach(name string, timeout time.Duration) bool {
@@ -90,43 +159,4 @@ func (s *Seat) publishMissedLeader(leader string) {
 	if hasChanged {
 		s.cfg.Changed()
 	}
-}
-
-// majorityMisses reports whether more than half of the live replicas cannot reach the leader, counting only this one and
-// those that it can reach.
-func (s *Seat) majorityMisses(leader string) bool {
-	ctx, cancel := context.WithTimeout(s.ctx, probeTimeout)
-	defer cancel()
-	if s.readReplicas(ctx) != nil {
-		return false
-	}
-	s.replicas.mu.Lock()
-	liveCount, alsoMissing := 0, []string{}
-	for _, r := range s.replicas.all {
-		if !r.Here {
-			continue
-		}
-		liveCount++
-		if r.Misses == leader && r.Name != s.cfg.Self.Name {
-			alsoMissing = append(alsoMissing, r.Name)
-		}
-	}
-	s.replicas.mu.Unlock()
-	if 1+len(alsoMissing) <= liveCount/2 {
-		return false
-	}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	reached := 1 // this replica counts too
-	for _, name := range alsoMissing {
-		wg.Go(func() {
-			if s.canReach(name, probeTimeout) {
-				mu.Lock()
-				defer mu.Unlock()
-				reached++
-			}
-		})
-	}
-	wg.Wait()
-	return reached > liveCount/2
 }

@@ -61,6 +61,8 @@ type replicaCache struct {
 	// hasAnswered has the replicas that have answered a probe. Only those that use this very database can, since
 	// they need this replica's key.
 	hasAnswered map[string]bool
+	// probedAt has the time at which the latest probe of each other replica arrived.
+	probedAt map[string]time.Time
 }
 
 // writeOwnRow writes this replica's row, and then reads all rows.
@@ -123,6 +125,7 @@ func (s *Seat) readReplicas(ctx context.Context) error {
 	if slices.ContainsFunc(all, func(other Replica) bool { return other.Name != s.cfg.Self.Name }) {
 		r.otherSeenAt = readAt
 	}
+	maps.DeleteFunc(r.probedAt, func(_ string, at time.Time) bool { return time.Since(at) > probeValidity })
 	maps.DeleteFunc(r.hasAnswered, func(name string, _ bool) bool {
 		return !slices.ContainsFunc(all, func(o Replica) bool { return o.Name == name })
 	})

@@ -56,7 +56,7 @@ type Config struct {
 	Self   Replica
 	// Reign leads with the given log until ctx ends or it fails. It returns only after all its work has stopped.
 	Reign func(ctx context.Context, log *raftsched.Disk) error
-	// Reaches calls another replica, and returns nil if that answers.
+	// Reaches calls another replica, and returns nil if that answers. The other replica passes the call to ProbedBy.
 	Reaches func(ctx context.Context, name string) error
 	// Workers reports whether this replica has workers while it leads.
 	Workers func() bool
@@ -129,6 +129,7 @@ type reign struct {
 func Open(ctx context.Context, cfg Config) (*Seat, error) {
 	s := &Seat{cfg: cfg, queries: db.New(cfg.Server.Flush), log: cfg.Logger, openedAt: time.Now(), wakeProber: make(chan struct{}, 1)}
 	s.replicas.hasAnswered = map[string]bool{}
+	s.replicas.probedAt = map[string]time.Time{}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	row, err := s.queries.Seat(ctx)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -52,6 +53,14 @@ type replica struct {
 	workers bool
 }
 
+// running has the *Seat of each replicaKey, so that calls arrive.
+var running sync.Map
+
+type replicaKey struct {
+	server *pg.Server
+	name   string
+}
+
 func join(t *testing.T, server *pg.Server, name string, features map[string]uint64) *replica {
 	t.Helper()
 	r := &replica{t: t, reigns: make(chan *raftsched.Disk, 10), cut: map[string]bool{}}
@@ -62,9 +71,12 @@ func join(t *testing.T, server *pg.Server, name string, features map[string]uint
 			<-ctx.Done()
 			return errors.Join(ctx.Err(), log.Close())
 		},
-		Reaches: func(_ context.Context, name string) error {
-			if r.cut[name] {
+		Reaches: func(_ context.Context, to string) error {
+			if r.cut[to] {
 				return errors.New("cut off")
+			}
+			if other, ok := running.Load(replicaKey{server, to}); ok {
+				other.(*Seat).ProbedBy(name)
 			}
 			return nil
 		},
@@ -74,6 +86,7 @@ func join(t *testing.T, server *pg.Server, name string, features map[string]uint
 		t.Fatal(err)
 	}
 	r.Seat = s
+	running.Store(replicaKey{server, name}, s)
 	t.Cleanup(func() { s.Close(context.Background()) })
 	return r
 }

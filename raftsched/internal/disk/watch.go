@@ -3,20 +3,39 @@ package disk
 import (
 	"fmt"
 	"runtime"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
 
 // Watch is told how the disk does while Raft runs.
 type Watch struct {
-	// Storing: entries are being stored, or no longer.
-	Storing func(bool)
+	// Writes tracks the writes of entries, terms and votes.
+	Writes *Writes
 	// Term: the term has risen.
 	Term func()
 	// Stored: entries or votes were stored, or could not be.
 	Stored func(error)
 	// Broken: Raft cannot go on.
 	Broken func(error)
+}
+
+// Writes tracks the writes in progress. It is safe for concurrent use.
+type Writes struct{ started, finished atomic.Uint64 }
+
+// Pending returns 0 if no write is in progress. Otherwise it returns a number that changes when a write finishes.
+func (w *Writes) Pending() uint64 {
+	finished := w.finished.Load()
+	if w.started.Load() == finished {
+		return 0
+	}
+	return finished + 1
+}
+
+func (w *Writes) track(write func() error) error {
+	w.started.Add(1)
+	defer w.finished.Add(1)
+	return write()
 }
 
 // WatchedLog tells of all entries, Raft's own at the start of a term among
@@ -31,9 +50,7 @@ var _ raft.MonotonicLogStore = WatchedLog{}
 func (l WatchedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
 func (l WatchedLog) StoreLogs(entries []*raft.Log) error {
-	l.Watch.Storing(true)
-	err := l.LogStore.StoreLogs(entries)
-	l.Watch.Storing(false)
+	err := l.Watch.Writes.track(func() error { return l.LogStore.StoreLogs(entries) })
 	l.Watch.Stored(err)
 	return err
 }
@@ -51,7 +68,7 @@ type WatchedTerm struct {
 }
 
 func (s WatchedTerm) Set(key, value []byte) error {
-	err := s.StableStore.Set(key, value)
+	err := s.Watch.Writes.track(func() error { return s.StableStore.Set(key, value) })
 	if err != nil {
 		s.Watch.Stored(err)
 	}
@@ -68,7 +85,7 @@ func (s WatchedTerm) SetUint64(key []byte, value uint64) error {
 			return nil
 		}
 	}
-	err := s.StableStore.SetUint64(key, value)
+	err := s.Watch.Writes.track(func() error { return s.StableStore.SetUint64(key, value) })
 	if err == nil {
 		if string(key) == CurrentTerm {
 			s.Watch.Term()

@@ -1419,7 +1419,11 @@ func (x *PeerServiceReplaceResponse) GetRun() string {
 type PeerServiceDescribeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If true, the node first checks that Postgres is working.
-	Examine       bool `protobuf:"varint,1,opt,name=examine,proto3" json:"examine,omitempty"`
+	Examine bool `protobuf:"varint,1,opt,name=examine,proto3" json:"examine,omitempty"`
+	// The ID of the calling node, if the call tests whether that node can reach this one.
+	Caller string `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
+	// The IDs of members that this node should try to call before it responds.
+	Probe         []string `protobuf:"bytes,3,rep,name=probe,proto3" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1461,9 +1465,25 @@ func (x *PeerServiceDescribeRequest) GetExamine() bool {
 	return false
 }
 
+func (x *PeerServiceDescribeRequest) GetCaller() string {
+	if x != nil {
+		return x.Caller
+	}
+	return ""
+}
+
+func (x *PeerServiceDescribeRequest) GetProbe() []string {
+	if x != nil {
+		return x.Probe
+	}
+	return nil
+}
+
 type PeerServiceDescribeResponse struct {
-	state         protoimpl.MessageState        `protogen:"open.v1"`
-	Status        *ClusterServiceStatusResponse `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	state  protoimpl.MessageState        `protogen:"open.v1"`
+	Status *ClusterServiceStatusResponse `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	// Whether each member in probe responded. An unknown result is omitted. Earlier releases never set this field.
+	Reached       map[string]bool `protobuf:"bytes,2,rep,name=reached,proto3" json:"reached,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1501,6 +1521,13 @@ func (*PeerServiceDescribeResponse) Descriptor() ([]byte, []int) {
 func (x *PeerServiceDescribeResponse) GetStatus() *ClusterServiceStatusResponse {
 	if x != nil {
 		return x.Status
+	}
+	return nil
+}
+
+func (x *PeerServiceDescribeResponse) GetReached() map[string]bool {
+	if x != nil {
+		return x.Reached
 	}
 	return nil
 }
@@ -1696,11 +1723,17 @@ const file_heddle_v1_cluster_proto_rawDesc = "" +
 	"restricted\x18\x04 \x01(\bR\n" +
 	"restricted\".\n" +
 	"\x1aPeerServiceReplaceResponse\x12\x10\n" +
-	"\x03run\x18\x01 \x01(\tR\x03run\"6\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\"d\n" +
 	"\x1aPeerServiceDescribeRequest\x12\x18\n" +
-	"\aexamine\x18\x01 \x01(\bR\aexamine\"^\n" +
+	"\aexamine\x18\x01 \x01(\bR\aexamine\x12\x16\n" +
+	"\x06caller\x18\x02 \x01(\tR\x06caller\x12\x14\n" +
+	"\x05probe\x18\x03 \x03(\tR\x05probe\"\xe9\x01\n" +
 	"\x1bPeerServiceDescribeResponse\x12?\n" +
-	"\x06status\x18\x01 \x01(\v2'.heddle.v1.ClusterServiceStatusResponseR\x06status\"\x1f\n" +
+	"\x06status\x18\x01 \x01(\v2'.heddle.v1.ClusterServiceStatusResponseR\x06status\x12M\n" +
+	"\areached\x18\x02 \x03(\v23.heddle.v1.PeerServiceDescribeResponse.ReachedEntryR\areached\x1a:\n" +
+	"\fReachedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01\"\x1f\n" +
 	"\x1dPeerServiceReloadKindsRequest\" \n" +
 	"\x1ePeerServiceReloadKindsResponse*O\n" +
 	"\bSuffrage\x12\x18\n" +
@@ -1734,7 +1767,7 @@ func file_heddle_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_heddle_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_heddle_v1_cluster_proto_goTypes = []any{
 	(Suffrage)(0),                          // 0: heddle.v1.Suffrage
 	(*Member)(nil),                         // 1: heddle.v1.Member
@@ -1763,47 +1796,49 @@ var file_heddle_v1_cluster_proto_goTypes = []any{
 	(*PeerServiceReloadKindsResponse)(nil), // 24: heddle.v1.PeerServiceReloadKindsResponse
 	nil,                                    // 25: heddle.v1.Member.FeaturesEntry
 	nil,                                    // 26: heddle.v1.ClusterServiceStatusResponse.FeaturesEntry
-	(*durationpb.Duration)(nil),            // 27: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),          // 28: google.protobuf.Timestamp
+	nil,                                    // 27: heddle.v1.PeerServiceDescribeResponse.ReachedEntry
+	(*durationpb.Duration)(nil),            // 28: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),          // 29: google.protobuf.Timestamp
 }
 var file_heddle_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: heddle.v1.Member.suffrage:type_name -> heddle.v1.Suffrage
-	27, // 1: heddle.v1.Member.last_contact:type_name -> google.protobuf.Duration
+	28, // 1: heddle.v1.Member.last_contact:type_name -> google.protobuf.Duration
 	25, // 2: heddle.v1.Member.features:type_name -> heddle.v1.Member.FeaturesEntry
-	28, // 3: heddle.v1.Member.started_at:type_name -> google.protobuf.Timestamp
+	29, // 3: heddle.v1.Member.started_at:type_name -> google.protobuf.Timestamp
 	1,  // 4: heddle.v1.ClusterServiceStatusResponse.members:type_name -> heddle.v1.Member
 	26, // 5: heddle.v1.ClusterServiceStatusResponse.features:type_name -> heddle.v1.ClusterServiceStatusResponse.FeaturesEntry
 	11, // 6: heddle.v1.PeerServiceMeetRequest.from:type_name -> heddle.v1.PeerServiceMeetResponse
 	1,  // 7: heddle.v1.PeerServiceJoinRequest.member:type_name -> heddle.v1.Member
 	14, // 8: heddle.v1.PeerServiceHintRequest.lanes:type_name -> heddle.v1.Lane
 	3,  // 9: heddle.v1.PeerServiceDescribeResponse.status:type_name -> heddle.v1.ClusterServiceStatusResponse
-	2,  // 10: heddle.v1.ClusterService.Status:input_type -> heddle.v1.ClusterServiceStatusRequest
-	4,  // 11: heddle.v1.ClusterService.Remove:input_type -> heddle.v1.ClusterServiceRemoveRequest
-	6,  // 12: heddle.v1.ClusterService.Transfer:input_type -> heddle.v1.ClusterServiceTransferRequest
-	8,  // 13: heddle.v1.ClusterService.Adopt:input_type -> heddle.v1.ClusterServiceAdoptRequest
-	10, // 14: heddle.v1.PeerService.Meet:input_type -> heddle.v1.PeerServiceMeetRequest
-	12, // 15: heddle.v1.PeerService.Join:input_type -> heddle.v1.PeerServiceJoinRequest
-	15, // 16: heddle.v1.PeerService.Hint:input_type -> heddle.v1.PeerServiceHintRequest
-	21, // 17: heddle.v1.PeerService.Describe:input_type -> heddle.v1.PeerServiceDescribeRequest
-	17, // 18: heddle.v1.PeerService.Reach:input_type -> heddle.v1.PeerServiceReachRequest
-	19, // 19: heddle.v1.PeerService.Replace:input_type -> heddle.v1.PeerServiceReplaceRequest
-	23, // 20: heddle.v1.PeerService.ReloadKinds:input_type -> heddle.v1.PeerServiceReloadKindsRequest
-	3,  // 21: heddle.v1.ClusterService.Status:output_type -> heddle.v1.ClusterServiceStatusResponse
-	5,  // 22: heddle.v1.ClusterService.Remove:output_type -> heddle.v1.ClusterServiceRemoveResponse
-	7,  // 23: heddle.v1.ClusterService.Transfer:output_type -> heddle.v1.ClusterServiceTransferResponse
-	9,  // 24: heddle.v1.ClusterService.Adopt:output_type -> heddle.v1.ClusterServiceAdoptResponse
-	11, // 25: heddle.v1.PeerService.Meet:output_type -> heddle.v1.PeerServiceMeetResponse
-	13, // 26: heddle.v1.PeerService.Join:output_type -> heddle.v1.PeerServiceJoinResponse
-	16, // 27: heddle.v1.PeerService.Hint:output_type -> heddle.v1.PeerServiceHintResponse
-	22, // 28: heddle.v1.PeerService.Describe:output_type -> heddle.v1.PeerServiceDescribeResponse
-	18, // 29: heddle.v1.PeerService.Reach:output_type -> heddle.v1.PeerServiceReachResponse
-	20, // 30: heddle.v1.PeerService.Replace:output_type -> heddle.v1.PeerServiceReplaceResponse
-	24, // 31: heddle.v1.PeerService.ReloadKinds:output_type -> heddle.v1.PeerServiceReloadKindsResponse
-	21, // [21:32] is the sub-list for method output_type
-	10, // [10:21] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	27, // 10: heddle.v1.PeerServiceDescribeResponse.reached:type_name -> heddle.v1.PeerServiceDescribeResponse.ReachedEntry
+	2,  // 11: heddle.v1.ClusterService.Status:input_type -> heddle.v1.ClusterServiceStatusRequest
+	4,  // 12: heddle.v1.ClusterService.Remove:input_type -> heddle.v1.ClusterServiceRemoveRequest
+	6,  // 13: heddle.v1.ClusterService.Transfer:input_type -> heddle.v1.ClusterServiceTransferRequest
+	8,  // 14: heddle.v1.ClusterService.Adopt:input_type -> heddle.v1.ClusterServiceAdoptRequest
+	10, // 15: heddle.v1.PeerService.Meet:input_type -> heddle.v1.PeerServiceMeetRequest
+	12, // 16: heddle.v1.PeerService.Join:input_type -> heddle.v1.PeerServiceJoinRequest
+	15, // 17: heddle.v1.PeerService.Hint:input_type -> heddle.v1.PeerServiceHintRequest
+	21, // 18: heddle.v1.PeerService.Describe:input_type -> heddle.v1.PeerServiceDescribeRequest
+	17, // 19: heddle.v1.PeerService.Reach:input_type -> heddle.v1.PeerServiceReachRequest
+	19, // 20: heddle.v1.PeerService.Replace:input_type -> heddle.v1.PeerServiceReplaceRequest
+	23, // 21: heddle.v1.PeerService.ReloadKinds:input_type -> heddle.v1.PeerServiceReloadKindsRequest
+	3,  // 22: heddle.v1.ClusterService.Status:output_type -> heddle.v1.ClusterServiceStatusResponse
+	5,  // 23: heddle.v1.ClusterService.Remove:output_type -> heddle.v1.ClusterServiceRemoveResponse
+	7,  // 24: heddle.v1.ClusterService.Transfer:output_type -> heddle.v1.ClusterServiceTransferResponse
+	9,  // 25: heddle.v1.ClusterService.Adopt:output_type -> heddle.v1.ClusterServiceAdoptResponse
+	11, // 26: heddle.v1.PeerService.Meet:output_type -> heddle.v1.PeerServiceMeetResponse
+	13, // 27: heddle.v1.PeerService.Join:output_type -> heddle.v1.PeerServiceJoinResponse
+	16, // 28: heddle.v1.PeerService.Hint:output_type -> heddle.v1.PeerServiceHintResponse
+	22, // 29: heddle.v1.PeerService.Describe:output_type -> heddle.v1.PeerServiceDescribeResponse
+	18, // 30: heddle.v1.PeerService.Reach:output_type -> heddle.v1.PeerServiceReachResponse
+	20, // 31: heddle.v1.PeerService.Replace:output_type -> heddle.v1.PeerServiceReplaceResponse
+	24, // 32: heddle.v1.PeerService.ReloadKinds:output_type -> heddle.v1.PeerServiceReloadKindsResponse
+	22, // [22:33] is the sub-list for method output_type
+	11, // [11:22] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_cluster_proto_init() }
@@ -1817,7 +1852,7 @@ func file_heddle_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_cluster_proto_rawDesc), len(file_heddle_v1_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -2921,10 +2921,16 @@ export interface PeerServiceReplaceResponse {
 export interface PeerServiceDescribeRequest {
   /** If true, the node first checks that Postgres is working. */
   examine?: boolean;
+  /** The ID of the calling node, if the call tests whether that node can reach this one. */
+  caller?: string;
+  /** The IDs of members that this node should try to call before it responds. */
+  probe?: string[];
 }
 
 export interface PeerServiceDescribeResponse {
   status?: ClusterServiceStatusResponse;
+  /** Whether each member in probe responded. An unknown result is omitted. Earlier releases never set this field. */
+  reached?: Record<string, boolean>;
 }
 
 export interface PeerServiceReloadKindsRequest {

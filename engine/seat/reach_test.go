@@ -1,0 +1,69 @@
+package seat
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/heddle-io/heddle/internal/network/reach"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+)
+
+// Whatever a firewall blocks, the seat moves at most once, and only to a replica that is better placed.
+func TestFirewallPatterns(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		replicas string // one letter each; a leads at first
+		blocked  string // "ba" means that b cannot call a
+		workers  string // the replicas that workers call
+		dead     string
+		want     string // the replicas that may lead at the end
+	}{
+		{name: "leader closed", replicas: "abc", blocked: "ba ca", workers: "a", want: "bc"},
+		{name: "two closed", replicas: "abc", blocked: "ba ca ab cb", workers: "abc", want: "c"},
+		{name: "all closed", replicas: "abc", blocked: "ba ca ab cb ac bc", workers: "abc", want: "a"},
+		{name: "follower cannot call out", replicas: "abc", blocked: "ba bc", workers: "abc", want: "a"},
+		{name: "leader closed and one dead", replicas: "abc", blocked: "ba", dead: "c", workers: "a", want: "b"},
+		{name: "leader isolated", replicas: "abc", blocked: "ba ca ab ac", workers: "abc", want: "bc"},
+		{name: "leader isolated with all workers", replicas: "abc", blocked: "ba ca ab ac", workers: "a", want: "a"},
+		{name: "leader of two closed", replicas: "ab", blocked: "ba", workers: "a", want: "b"},
+		{name: "both of two closed", replicas: "ab", blocked: "ba ab", workers: "ab", want: "a"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			server := open(t, enginetest.Database(t))
+			var live []*replica
+			for name := range strings.SplitSeq(c.replicas, "") {
+				r := join(t, server, name, nil)
+				r.workers = strings.Contains(c.workers, name)
+				for to := range strings.SplitSeq(c.replicas, "") {
+					r.cut[to] = strings.Contains(c.blocked, name+to) || to == c.dead
+				}
+				if name != c.dead {
+					live = append(live, r)
+				}
+			}
+			exec(t, server, `UPDATE replicas SET seen_at = now() - interval '11 s' WHERE name = '`+c.dead+`'`)
+			first := live[0]
+			first.poll()
+			first.begins()
+			if err := first.readReplicas(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			for range 3 * (reach.Rounds + 1) {
+				for _, r := range live {
+					r.poll()
+					r.probeLeader()
+					r.refreshReplicas()
+				}
+			}
+			first.poll()
+			wantTerm := int64(2)
+			if c.want == "a" {
+				wantTerm = 1
+			}
+			if seen := first.lastSeen; seen.term != wantTerm || !strings.Contains(c.want, seen.holder) {
+				t.Errorf("%s leads in term %d, want one of %q in term %d", seen.holder, seen.term, c.want, wantTerm)
+			}
+		})
+	}
+}
