@@ -25,6 +25,18 @@ func (d *decider) isExcepted(n *Node) bool {
 	return found
 }
 
+// keepCancelledIn turns the stops of the members in Event.NoResume into ordinary cancels, before their batch resumes.
+func (d *decider) keepCancelledIn(batch *Node) {
+	if d.retry == nil || !batch.FailedFast {
+		return
+	}
+	for _, id := range d.retry.NoResume[batch.ID] {
+		if job, loaded := d.require(id); loaded {
+			d.setStopped(job, false)
+		}
+	}
+}
+
 // retrySiblings resets the other failed and cancelled jobs in the batch of a job, or leaves them to ResetStep events.
 func (d *decider) retrySiblings(job nodeIndex, e *Event) {
 	batch, loaded := d.require(d.nodes[job].Batch)

@@ -27,6 +27,8 @@ type RetryFindings struct {
 	CancelsTakenBack int64
 	// ResumedMembers counts the members that continue, because their batches no longer fail fast. A dismissal can do that too.
 	ResumedMembers int64
+	// StoppedMembers counts the members that stay stopped, because their batches still have too many failures.
+	StoppedMembers int64
 	// FlowsWithoutRepeats counts the failed flows of which no call is made again.
 	FlowsWithoutRepeats int64
 	// HandledCall names the last failed call that one of those flows has gone on after. It may be empty.
@@ -139,6 +141,9 @@ func (f *RetryFindings) Notes() []string {
 	}
 	if f.ResumedMembers > 0 {
 		notes = append(notes, fmt.Sprintf("The batch is back within its failure tolerance, so it also resumes %s that it had stopped.", countOf(f.ResumedMembers, "member")))
+	}
+	if f.StoppedMembers > 0 {
+		notes = append(notes, fmt.Sprintf("The batch still exceeds its failure tolerance, so it does not resume %s that it has stopped. Retry or dismiss its other failures to resume them.", countOf(f.StoppedMembers, "member")))
 	}
 	if f.OvertakenRuns > 0 {
 		notes = append(notes, fmt.Sprintf("For %s, a later run of the schedule has succeeded in the meantime. A schedule's last result comes from the run that"+

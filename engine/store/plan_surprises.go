@@ -65,6 +65,12 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 			if was.FailedFast && !change.Node.FailedFast && !change.RetriesLater && !g.isRerun() {
 				findings.ResumedMembers += int64(was.NumStopped)
 			}
+			if was.FailedFast && change.Node.FailedFast && change.Node.NumFailed < was.NumFailed {
+				findings.StoppedMembers += int64(change.Node.NumStopped)
+			}
+			if was.Stopped && was.State == dag.Ended && !change.Node.Stopped && !change.Reset && findings.ResumedMembers > 0 { // it is omitted
+				findings.ResumedMembers--
+			}
 			switch {
 			case !change.Reset || change.Node.State == dag.Ended || change.Node.LeftOut || was.IsBatch || was.Wait || was.Stopped || onlyUndoes(job):
 			case was.Outcome == dag.Cancelled:

@@ -134,12 +134,13 @@ func (r *runRetry) setEvents() (targetsOfEvents [][]dag.ID) {
 	r.targets = slices.DeleteFunc(r.targets, func(id dag.ID) bool { return r.refused[id] != nil })
 	groups := r.groupTargets()
 	except, atOnce := r.exceptions(groups)
+	noResume := r.omittedStoppedJobs()
 	g.forgetDecision()
 	g.events = slices.Clone(r.rewindEvents)
 	targetsOfEvents = make([][]dag.ID, len(g.events))
 	for _, group := range groups {
 		event := r.event(group.node, false)
-		event.Siblings, event.Except, event.Members = group.withSiblings, except, atOnce
+		event.Siblings, event.Except, event.NoResume, event.Members = group.withSiblings, except, noResume, atOnce
 		g.events = append(g.events, event)
 		targetsOfEvents = append(targetsOfEvents, group.targets)
 	}
@@ -230,6 +231,18 @@ func (r *runRetry) exceptions(groups []*targetGroup) (except map[dag.ID][]dag.ID
 		except[outer] = slices.Insert(except[outer], at, batch)
 	}
 	return except, append(slices.Compact(atOnce), r.request.Cancel...)
+}
+
+// omittedStoppedJobs returns, by batch, the jobs that FailFast has stopped, and that must not resume with the others.
+func (r *runRetry) omittedStoppedJobs() map[dag.ID][]dag.ID {
+	jobs := map[dag.ID][]dag.ID{}
+	for i := range r.failures {
+		job := &r.failures[i]
+		if (job.omission == model.OmittedInDoubt || job.omission == model.OmittedResolved) && r.nodeOf(job.id).Stopped {
+			jobs[job.batch] = append(jobs[job.batch], job.id)
+		}
+	}
+	return jobs
 }
 
 // refuseEvents drops the targets of the events that a refusal is about.

@@ -103,6 +103,9 @@ func TestWhatARetrySelects(t *testing.T) {
 		{"a cancelled run", "a b c!<a:a", "a- c:wf c-", recommended, "", "c", "a"},
 		{"a cancelled batch", "B(a b) c", "a- c:B c-", recommended, "", "c", "a"},
 		{"fail fast", "B&(a b c d)", "a-", recommended, "", "a b c d", ""},
+		{"a stopped email in doubt", "B&(a b doubt c)", "a-", recommended, "", "a b c", ""},
+		{"a stopped email in doubt, and several failures", "B%2&(a b c doubt d)", "a- b- c-", recommended, "", "a b c d", ""},
+		{"a stopped email in doubt, by skipping", "B&(a b doubt c)", "a-", skipping, "B", "a b c", ""},
 		{"only the first stage", "B(a b) r<B:x", "a- b- r-", recommended, "B", "a b", "r"},
 		{"only the second stage", "B(a b) m<B:x R(r)<m", "a- b- m+ r-", recommended, "r", "", "a b r"},
 
@@ -135,6 +138,20 @@ func TestWhatARetrySelects(t *testing.T) {
 					t.Errorf("these jobs stay failed: %q, want %q", failed, c.failed)
 				}
 			})
+		}
+	}
+}
+
+func TestARepairReportsWhichStoppedMembersResume(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for events, want := range map[string]string{"a-": "also resumes 2 members", "doubt> a- doubt-": "does not resume 2 members"} {
+		scene := newRetryScene(t, s, reign, "B&(a doubt b c)", events, 0)
+		var findings model.RetryFindings
+		_, _, err := s.Retry(model.WithRetryFindings(t.Context(), &findings), reign, scene.id, model.Retry{Recommended: true}, nil)
+		scene.ok(err)
+		if notes := strings.Join(findings.Notes(), " "); !strings.Contains(notes, want) {
+			t.Errorf("after %q, the notes lack %q: %s", events, want, notes)
 		}
 	}
 }
