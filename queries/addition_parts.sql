@@ -62,7 +62,7 @@ VALUES (@id, chr(31) || @first_node::int4 || CASE WHEN @at_once::bool THEN '/' E
 
 -- name: RemoveAbandonedUploads :exec
 DELETE FROM addition_parts WHERE batch IS NULL AND (workflow_id, upload_id) IN (
-    SELECT workflow_id, upload_id FROM addition_parts GROUP BY workflow_id, upload_id HAVING max(created_at) < now() - interval '1 day');
+    SELECT workflow_id, upload_id FROM addition_parts GROUP BY workflow_id, upload_id HAVING max(created_at) < least(now(), @engine_time::timestamptz) - interval '1 day');
 
 -- name: RemoveAdditionParts :exec
 DELETE FROM addition_parts WHERE workflow_id = ANY(@ids::uuid[]);

@@ -57,4 +57,4 @@ ON CONFLICT (resource) DO UPDATE SET over_at = excluded.over_at, per_us = exclud
 SELECT resource, per_us, runs FROM starts WHERE over_at > clock_timestamp();
 
 -- name: ForgetStarts :exec
-DELETE FROM starts WHERE over_at <= clock_timestamp();
+DELETE FROM starts WHERE over_at <= least(now(), @engine_time::timestamptz);

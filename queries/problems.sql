@@ -103,7 +103,7 @@ SELECT j.workflow_id, j.node FROM jobs j
 -- The flows must still be in jobs. Another transaction may be removing old rows too, so this one does not wait for them.
 WITH removed AS (
     DELETE FROM unread_failures u
-     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < now() - interval '1 day' ORDER BY i.at
+     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < least(now(), @engine_time::timestamptz) - interval '1 day' ORDER BY i.at
                                       LIMIT 100 + cardinality(@ids::uuid[]) FOR UPDATE SKIP LOCKED)
 )
 INSERT INTO unread_failures (run, node, route)

@@ -14,4 +14,4 @@ DELETE FROM request_parts WHERE request = @request;
 
 -- name: RemoveStaleParts :exec
 -- Parts whose last one never came. The table is small.
-DELETE FROM request_parts WHERE created_at < now() - interval '1 hour';
+DELETE FROM request_parts WHERE created_at < least(now(), @engine_time::timestamptz) - interval '1 hour';

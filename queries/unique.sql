@@ -175,4 +175,4 @@ DELETE FROM keyed d WHERE d.workflow_id < @before::uuid AND d.run <> d.workflow_
 -- name: FreeOldKeys :exec
 -- Keys whose time is over, and that nobody has asked for.
 DELETE FROM unique_keys k
- WHERE k.expires_at <= now() - interval '1 hour' AND k.next_id IS NULL AND heddle_ended(k.workflow_id);
+ WHERE k.expires_at <= least(now(), @engine_time::timestamptz) - interval '1 hour' AND k.next_id IS NULL AND heddle_ended(k.workflow_id);

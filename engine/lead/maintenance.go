@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/engine/internal/retention"
+	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/release"
@@ -33,7 +34,7 @@ func (l *Leader) runRetention(ctx context.Context) {
 			return err
 		}
 		// Rules have to read the runs that they keep, so they are applied only once a day.
-		today := tables.DayOf(l.now())
+		today := tables.DayOf(pg.EarlierClock(l.now()))
 		if len(l.cfg.Retention.Rules) > 0 && rulesAppliedOn == today {
 			return nil
 		}
@@ -48,11 +49,12 @@ func (l *Leader) runRetention(ctx context.Context) {
 // removeOldRecords removes old statistics, unique keys, saved starts, abandoned uploads, times of schedules and entries of the audit.
 func (l *Leader) removeOldRecords(ctx context.Context) error {
 	err := errors.Join(l.store.RetainMinutes(ctx), l.store.Keys.FreeExpired(ctx), l.cfg.Rules.DeleteOldStarts(ctx), l.store.RemoveAbandonedUploads(ctx))
+	now := pg.EarlierClock(l.now())
 	if keep := l.cfg.Retention.Default; keep != retention.Forever {
-		err = errors.Join(err, l.schedules.Retain(ctx, l.now().Add(-keep)))
+		err = errors.Join(err, l.schedules.Retain(ctx, now.Add(-keep)))
 	}
 	if keep := l.cfg.AuditRetention; keep != 0 {
-		err = errors.Join(err, l.store.RetainTrail(ctx, l.now().Add(-keep)))
+		err = errors.Join(err, l.store.RetainTrail(ctx, now.Add(-keep)))
 	}
 	return err
 }

@@ -83,7 +83,7 @@ func (p *schedulePoller) poll(ctx context.Context, now time.Time) error {
 	}
 	clockWentBack := now.Before(p.lastPoll.Add(-clockBackTolerance))
 	if p.lastPoll.IsZero() || clockWentBack {
-		if err := l.commandError(reign, l.schedules.Refresh(ctx, reign, now)); err != nil {
+		if err := l.commandError(reign, l.schedules.Refresh(ctx, reign, now, time.Now())); err != nil {
 			return err
 		}
 		p.lastWaitingRead = time.Time{}

@@ -126,3 +126,18 @@ func (c *Clock) readWith(ctx context.Context, sql *server.Queries) (time.Time, e
 	now, _ := c.now()
 	return now, nil
 }
+
+// ReadForDeletion is Read for a caller that deletes old data; see EarlierClock.
+func (c *Clock) ReadForDeletion(ctx context.Context) (time.Time, error) {
+	now, err := c.Read(ctx)
+	return EarlierClock(now), err
+}
+
+// EarlierClock returns the earlier of the database's time and this machine's. Everything that deletes data by age must
+// use it, or least(now(), @engine_time) in SQL, so that one wrong clock deletes nothing early.
+func EarlierClock(databaseTime time.Time) time.Time {
+	if local := time.Now().UTC(); local.Before(databaseTime) {
+		return local
+	}
+	return databaseTime
+}

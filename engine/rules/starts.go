@@ -46,7 +46,9 @@ func arrayLiteral(numbers []int64) string {
 }
 
 // DeleteOldStarts deletes the saved starts that are too old for their rates to count.
-func (r *Limits) DeleteOldStarts(ctx context.Context) error { return r.queries.ForgetStarts(ctx) }
+func (r *Limits) DeleteOldStarts(ctx context.Context) error {
+	return r.queries.ForgetStarts(ctx, tables.TimeParam(time.Now()))
+}
 
 // LostStarts reads the saved starts from before this cluster adopted the database, whose log is lost. Later starts are
 // left out, since the current log has them. The result is empty if there was no adoption, or if it is too long ago

@@ -200,7 +200,7 @@ func TestNewLeaderLosesNothing(t *testing.T) {
 	if _, err := l.Tick(l.ctx, old, clock(1, 0), nil); !errors.Is(err, takeover.ErrFenced) {
 		t.Errorf("a deposed leader decides: %v", err)
 	}
-	if err := l.Refresh(l.ctx, l.reign, clock(1, 0)); err != nil {
+	if err := l.Refresh(l.ctx, l.reign, clock(1, 0), clock(1, 0)); err != nil {
 		t.Fatal(err)
 	}
 	l.at(clock(1, 0).Add(50 * time.Second))
@@ -232,7 +232,7 @@ func TestWrongClock(t *testing.T) {
 	l.put(&heddlev1.Schedule{Name: "s", Cron: "0 * * * *", Overlap: heddlev1.Overlap_OVERLAP_ALLOW})
 	l.at(clock(1, 0))
 	l.at(epoch.AddDate(4, 0, 0))
-	if err := l.Refresh(l.ctx, l.reign, clock(1, 1)); err != nil {
+	if err := l.Refresh(l.ctx, l.reign, clock(1, 1), clock(1, 1)); err != nil {
 		t.Fatal(err)
 	}
 	l.at(clock(2, 0))
@@ -241,7 +241,7 @@ func TestWrongClock(t *testing.T) {
 	if !strings.HasPrefix(got, "01:00 started, 02:00 started, 03:00 started, ") { // and the one of 2030 did start
 		t.Errorf("after a jump: %s", got)
 	}
-	if err := l.Refresh(l.ctx, l.reign, clock(1, 30)); err != nil {
+	if err := l.Refresh(l.ctx, l.reign, clock(1, 30), clock(1, 30)); err != nil {
 		t.Fatal(err)
 	}
 	l.at(clock(2, 0))

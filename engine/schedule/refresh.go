@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -21,8 +22,11 @@ const refreshPageSize = 1000
 // Refresh undoes the decisions about times that lie in the future, which exist after the clock was set back. Then it
 // computes when each schedule is due, because this engine may have newer rules for time zones. The leader calls it
 // after a takeover, and when the clock has gone back.
-func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now time.Time) error {
-	err := k.undoFutureDecisions(ctx, reign, now)
+//
+// now is the database's time. A decision is undone only if it also lies after engineTime, or a database whose clock is
+// weeks behind would make the schedules forget those weeks, and catch up on them later.
+func (k *Keeper) Refresh(ctx context.Context, reign model.Reign, now, engineTime time.Time) error {
+	err := k.undoFutureDecisions(ctx, reign, slices.MaxFunc([]time.Time{now, engineTime}, time.Time.Compare))
 	if err == nil {
 		err = k.updateAllDueTimes(ctx, reign, now)
 	}

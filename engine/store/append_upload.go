@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
@@ -68,7 +69,7 @@ func (s *Store) putPart(ctx context.Context, part *model.Part) error {
 
 // RemoveAbandonedUploads removes the parts that no addition has named, a day after the last one of their upload.
 func (s *Store) RemoveAbandonedUploads(ctx context.Context) error {
-	if err := s.queries.RemoveAbandonedUploads(ctx); err != nil {
+	if err := s.queries.RemoveAbandonedUploads(ctx, tables.TimeParam(time.Now())); err != nil {
 		return fmt.Errorf("remove abandoned uploads: %w", err)
 	}
 	return nil

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/internal/flows"
@@ -229,7 +230,9 @@ func (plan *roundsPlan) queueWritesAndEnds(tx *pipelinedTx, effects *effectsBuil
 	if p := &plan.cancelledDeliveries; len(p.Ids) > 0 {
 		tx.queue(db.CancelDeliveriesSQL, p.Ids, p.Nodes, p.Places)
 	}
-	plan.unreadFailures.queue(tx, db.AddUnreadFailuresSQL)
+	if flows := plan.unreadFailures; len(flows.ids) > 0 {
+		tx.queue(db.AddUnreadFailuresSQL, flows.ids, flows.nodes, tables.TimeParam(time.Now()))
+	}
 	if p := &plan.changedTags; len(p.Ids) > 0 {
 		tx.queue(db.ReplaceTagsSQL, p.Ids, p.Nodes, p.Opts, p.Removed, p.Added)
 	}

@@ -65,7 +65,7 @@ func (s *Store) periodsUntil(ctx context.Context, parent string, d tables.Day) (
 //
 // Call it after Retain, and never at the same time.
 func (s *Store) MergeOldDays(ctx context.Context, keep time.Duration) error {
-	now, err := s.clock.Read(ctx)
+	now, err := s.clock.ReadForDeletion(ctx)
 	if err != nil {
 		return err
 	}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -15,7 +17,7 @@ import (
 // DropParts, or for an hour. Storing a part 0 also removes the old parts of other requests.
 func (s *Store) KeepPart(ctx context.Context, request [16]byte, part int, body []byte) error {
 	if part == 0 {
-		if err := s.queries.RemoveStaleParts(ctx); err != nil {
+		if err := s.queries.RemoveStaleParts(ctx, tables.TimeParam(time.Now())); err != nil {
 			return fmt.Errorf("remove old parts of requests: %w", err)
 		}
 	}

@@ -37,7 +37,7 @@ func (s *Store) Retain(ctx context.Context, keep time.Duration) (removed int64, 
 	if keep < MinRetention {
 		return 0, tables.Invalid("retention is %s, must be at least %s", keep, MinRetention)
 	}
-	now, err := s.clock.Read(ctx)
+	now, err := s.clock.ReadForDeletion(ctx)
 	if err != nil {
 		return 0, err
 	}

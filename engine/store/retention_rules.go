@@ -22,7 +22,7 @@ func (s *Store) RetainByRules(ctx context.Context, policy retention.Policy) (rem
 	if shortest < MinRetention {
 		return 0, tables.Invalid("retention is %s, must be at least %s", shortest, MinRetention)
 	}
-	now, err := s.clock.Read(ctx)
+	now, err := s.clock.ReadForDeletion(ctx)
 	if err != nil {
 		return 0, err
 	}

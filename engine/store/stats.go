@@ -54,7 +54,7 @@ const statsRetention = 400 * 24 * time.Hour
 // RetainMinutes combines the statistics that are older than tables.StatsByMinuteFor into one row per hour, and removes
 // those that are older than statsRetention.
 func (s *Store) RetainMinutes(ctx context.Context) error {
-	now, err := s.clock.Read(ctx)
+	now, err := s.clock.ReadForDeletion(ctx)
 	if err != nil {
 		return err
 	}

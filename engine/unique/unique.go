@@ -9,11 +9,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -100,7 +102,9 @@ func Forget(ctx context.Context, tx pgx.Tx, ids []uid.Workflow) (held bool, err 
 
 // FreeExpired frees the keys of ended runs whose time has been over for an hour. Otherwise only the next submission with
 // such a key would free it.
-func (k *Keys) FreeExpired(ctx context.Context) error { return k.queries.FreeOldKeys(ctx) }
+func (k *Keys) FreeExpired(ctx context.Context) error {
+	return k.queries.FreeOldKeys(ctx, tables.TimeParam(time.Now()))
+}
 
 // Retain deletes the records of submissions with ids below before, if they joined runs that have been deleted.
 func (k *Keys) Retain(ctx context.Context, before uid.Workflow) error {

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -54,7 +55,7 @@ func (t *Teller) Look(ctx context.Context, reign model.Reign, w *Watch) ([]model
 		if err := q.LockProblems(ctx); err != nil { // the commit of an earlier look may still be under way
 			return err
 		}
-		if err := q.ForgetProblems(ctx, tables.TimeParam(found.At.Add(-remembered))); err != nil {
+		if err := q.ForgetProblems(ctx, tables.TimeParam(pg.EarlierClock(found.At).Add(-remembered))); err != nil {
 			return err
 		}
 		known, err := readTold(ctx, q)

@@ -260,11 +260,11 @@ func (q *Queries) PutPart(ctx context.Context, arg PutPartParams) error {
 
 const removeAbandonedUploads = `-- name: RemoveAbandonedUploads :exec
 DELETE FROM addition_parts WHERE batch IS NULL AND (workflow_id, upload_id) IN (
-    SELECT workflow_id, upload_id FROM addition_parts GROUP BY workflow_id, upload_id HAVING max(created_at) < now() - interval '1 day')
+    SELECT workflow_id, upload_id FROM addition_parts GROUP BY workflow_id, upload_id HAVING max(created_at) < least(now(), $1::timestamptz) - interval '1 day')
 `
 
-func (q *Queries) RemoveAbandonedUploads(ctx context.Context) error {
-	_, err := q.db.Exec(ctx, removeAbandonedUploads)
+func (q *Queries) RemoveAbandonedUploads(ctx context.Context, engineTime pgtype.Timestamptz) error {
+	_, err := q.db.Exec(ctx, removeAbandonedUploads, engineTime)
 	return err
 }
 

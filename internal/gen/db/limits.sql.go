@@ -53,11 +53,11 @@ func (q *Queries) DeleteLimit(ctx context.Context, match string) (int64, error) 
 }
 
 const forgetStarts = `-- name: ForgetStarts :exec
-DELETE FROM starts WHERE over_at <= clock_timestamp()
+DELETE FROM starts WHERE over_at <= least(now(), $1::timestamptz)
 `
 
-func (q *Queries) ForgetStarts(ctx context.Context) error {
-	_, err := q.db.Exec(ctx, forgetStarts)
+func (q *Queries) ForgetStarts(ctx context.Context, engineTime pgtype.Timestamptz) error {
+	_, err := q.db.Exec(ctx, forgetStarts, engineTime)
 	return err
 }
 

@@ -49,7 +49,7 @@ func (q *Queries) ActiveSchedules(ctx context.Context, arg ActiveSchedulesParams
 const addUnreadFailures = `-- name: AddUnreadFailures :exec
 WITH removed AS (
     DELETE FROM unread_failures u
-     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < now() - interval '1 day' ORDER BY i.at
+     WHERE (u.at, u.run, u.node) IN (SELECT i.at, i.run, i.node FROM unread_failures i WHERE i.at < least(now(), $3::timestamptz) - interval '1 day' ORDER BY i.at
                                       LIMIT 100 + cardinality($1::uuid[]) FOR UPDATE SKIP LOCKED)
 )
 INSERT INTO unread_failures (run, node, route)
@@ -60,13 +60,14 @@ ON CONFLICT DO NOTHING
 `
 
 type AddUnreadFailuresParams struct {
-	Ids   []uid.Workflow
-	Nodes []int32
+	Ids        []uid.Workflow
+	Nodes      []int32
+	EngineTime pgtype.Timestamptz
 }
 
 // The flows must still be in jobs. Another transaction may be removing old rows too, so this one does not wait for them.
 func (q *Queries) AddUnreadFailures(ctx context.Context, arg AddUnreadFailuresParams) error {
-	_, err := q.db.Exec(ctx, addUnreadFailures, arg.Ids, arg.Nodes)
+	_, err := q.db.Exec(ctx, addUnreadFailures, arg.Ids, arg.Nodes, arg.EngineTime)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"context"
 
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 const countParts = `-- name: CountParts :one
@@ -65,11 +66,11 @@ func (q *Queries) RemoveParts(ctx context.Context, request uid.Workflow) error {
 }
 
 const removeStaleParts = `-- name: RemoveStaleParts :exec
-DELETE FROM request_parts WHERE created_at < now() - interval '1 hour'
+DELETE FROM request_parts WHERE created_at < least(now(), $1::timestamptz) - interval '1 hour'
 `
 
 // Parts whose last one never came. The table is small.
-func (q *Queries) RemoveStaleParts(ctx context.Context) error {
-	_, err := q.db.Exec(ctx, removeStaleParts)
+func (q *Queries) RemoveStaleParts(ctx context.Context, engineTime pgtype.Timestamptz) error {
+	_, err := q.db.Exec(ctx, removeStaleParts, engineTime)
 	return err
 }

@@ -92,12 +92,12 @@ func (q *Queries) FreeKeys(ctx context.Context, ids []uid.Workflow) error {
 
 const freeOldKeys = `-- name: FreeOldKeys :exec
 DELETE FROM unique_keys k
- WHERE k.expires_at <= now() - interval '1 hour' AND k.next_id IS NULL AND heddle_ended(k.workflow_id)
+ WHERE k.expires_at <= least(now(), $1::timestamptz) - interval '1 hour' AND k.next_id IS NULL AND heddle_ended(k.workflow_id)
 `
 
 // Keys whose time is over, and that nobody has asked for.
-func (q *Queries) FreeOldKeys(ctx context.Context) error {
-	_, err := q.db.Exec(ctx, freeOldKeys)
+func (q *Queries) FreeOldKeys(ctx context.Context, engineTime pgtype.Timestamptz) error {
+	_, err := q.db.Exec(ctx, freeOldKeys, engineTime)
 	return err
 }
 
