@@ -25,12 +25,12 @@ func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, key st
 			return strings.ToLower(row.Label) + ": " + p.commandLine(row.Command, name)
 		}
 		switch r := planRepair(ctx, e, n); {
-		case r.plan.GetRefused() != "" && r.plan.GetOmitted() > 0 && advice.HasEnded(facts):
-			return p.repairOffer(r, name)
+		case omitsEverything(r.plan) && advice.HasEnded(facts) && canRetryUnresolved(ctx, e, n):
+			return p.repairOffer(ctx, e, r, name)
 		case r.plan.GetRefused() != "": // as for a healthy run, or a call of an open flow
 		case !r.isSelectedByEngine() && !advice.HasEnded(facts) && !hasUntoleratedFailures(ctx, e, n):
 		default:
-			return strings.ToLower(row.Label) + ": " + p.repairOffer(r, name)
+			return strings.ToLower(row.Label) + ": " + p.repairOffer(ctx, e, r, name)
 		}
 	}
 	return ""
@@ -38,6 +38,7 @@ func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, key st
 
 // advisedRetry is the retry that is advised for a node.
 type advisedRetry struct {
+	node node
 	// plan is nil for a caller who may not ask for plans.
 	plan *heddlev1.Plan
 	// isPlain is true if an engine is too old for the recommended repair.
@@ -48,12 +49,24 @@ func (r advisedRetry) isSelectedByEngine() bool { return r.plan != nil && !r.isP
 
 func planRepair(ctx context.Context, e *dial.Engine, n node) advisedRetry {
 	isOlder, _ := hasOlderEngine(ctx, e) // after an error, the advised command checks again
-	return advisedRetry{planOfRetry(ctx, e, n, !isOlder), isOlder}
+	return advisedRetry{n, planOfRetry(ctx, e, n, &heddlev1.RetryRequest{Recommended: !isOlder}), isOlder}
 }
 
-func planOfRetry(ctx context.Context, e *dial.Engine, n node, recommended bool) *heddlev1.Plan {
-	retry := &heddlev1.RetryRequest{WorkflowId: n.workflow, Node: n.numberOrRoot(), Recommended: recommended}
+// planOfRetry addresses a request to a node, and returns its plan or nil.
+func planOfRetry(ctx context.Context, e *dial.Engine, n node, retry *heddlev1.RetryRequest) *heddlev1.Plan {
+	retry.WorkflowId, retry.Node = n.workflow, n.numberOrRoot()
 	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: retry}})
+}
+
+func isAccepted(plan *heddlev1.Plan) bool { return plan != nil && plan.GetRefused() == "" }
+
+func omitsEverything(plan *heddlev1.Plan) bool {
+	return plan.GetRefused() != "" && plan.GetOmitted() > 0
+}
+
+// canRetryUnresolved reports whether an explicit retry of a node would reach a job that nobody has resolved.
+func canRetryUnresolved(ctx context.Context, e *dial.Engine, n node) bool {
+	return isAccepted(planOfRetry(ctx, e, n, &heddlev1.RetryRequest{SkipResolved: true}))
 }
 
 // hasUntoleratedFailures reports whether a run or batch is known to have unresolved failures outside succeeded batches.
@@ -62,17 +75,26 @@ func hasUntoleratedFailures(ctx context.Context, e *dial.Engine, n node) bool {
 	return len(groups) > 0 && !isTolerated(groups[0])
 }
 
-// repairOffer returns the command for a repair. If the repair would omit everything, it says what, and how to retry that.
-func (p *program) repairOffer(r advisedRetry, name string) string {
+// repairOffer returns the command for a repair. If the repair would omit everything, it says what, and what to do next.
+func (p *program) repairOffer(ctx context.Context, e *dial.Engine, r advisedRetry, name string) string {
 	switch {
 	case r.isPlain && (r.plan == nil || r.plan.GetMore() || r.plan.GetResolved() > 0): // it may repeat what somebody has resolved
 		return p.commandLine("retry", name, "--dry-run")
-	case r.plan.GetRefused() != "" && r.plan.GetOmitted() > 0:
-		return r.plan.GetRefused() + "; " + p.explicitRetryText(name)
+	case omitsEverything(r.plan):
+		return r.plan.GetRefused() + "; " + p.alternativeToRepair(ctx, e, r.node, name)
 	case r.isPlain || r.plan.GetRefused() != "":
 		return p.commandLine("retry", name)
 	}
 	return p.commandLine("retry", name, "--recommended")
+}
+
+// alternativeToRepair returns the next step for a node whose own repair would omit everything. The run's repair comes
+// first, because the node may have failed as a result of another failure.
+func (p *program) alternativeToRepair(ctx context.Context, e *dial.Engine, n node, name string) string {
+	if n.number > 0 && isAccepted(planOfRetry(ctx, e, node{n.workflow, wholeRun}, &heddlev1.RetryRequest{Recommended: true})) {
+		return "to repair the run: " + p.commandLine("retry", p.shortID(n.workflow), "--recommended")
+	}
+	return p.explicitRetryText(name)
 }
 
 func (p *program) explicitRetryText(name string) string {
@@ -85,7 +107,7 @@ func (p *program) retryOffer(ctx context.Context, e *dial.Engine, n node, state 
 	if state != heddlev1.State_STATE_FAILED { // the recommended repair reverts no cancellation
 		return p.commandLine("retry", name)
 	}
-	return p.repairOffer(planRepair(ctx, e, n), name)
+	return p.repairOffer(ctx, e, planRepair(ctx, e, n), name)
 }
 
 // repairText offers the retry of the first batch of a flow that has failed jobs, if the engine would carry it out.
@@ -98,26 +120,11 @@ func (p *program) repairText(ctx context.Context, e *dial.Engine, j *heddlev1.Jo
 		}
 		batch := node{j.GetWorkflowId(), call.GetNode()}
 		name := p.shortID(batch.String())
-		label := fmt.Sprintf("retry the %s in %s: ", howMany(failed, "failed job"), call.GetName())
-		if r := planRepair(ctx, e, batch); r.plan != nil && r.plan.GetRefused() == "" {
-			if r.plan.GetOmitted() > 0 {
-				label = "retry failed jobs in " + call.GetName() + ": "
-			}
-			return label + p.repairOffer(r, name), true
-		}
-		const recommended = false
-		plan := planOfRetry(ctx, e, batch, recommended)
-		warning := plan.GetRetryWarning()
-		if warning != "" {
-			warning += " If it is harmless, "
-		}
-		switch {
-		case plan == nil || plan.GetRefused() != "":
-		case plan.GetResolved() == 0:
-			return warning + label + p.commandLine("retry", name), false
-		case plan.GetResolved() < failed:
-			command := p.commandLine("retry", "workflow:"+p.shortID(batch.workflow), "within:"+decimal(batch.number), "resolved:no")
-			return warning + "retry the unresolved failures in " + call.GetName() + ": " + command, false
+		switch r := planRepair(ctx, e, batch); {
+		case isAccepted(r.plan):
+			return "retry failed jobs in " + call.GetName() + ": " + p.repairOffer(ctx, e, r, name), true
+		case r.isSelectedByEngine() && canRetryUnresolved(ctx, e, batch):
+			return fmt.Sprintf("%s has %s; %s", call.GetName(), howMany(failed, "failed job"), p.explicitRetryText(name)), false
 		}
 	}
 	return "", false

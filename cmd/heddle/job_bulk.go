@@ -67,8 +67,10 @@ type change struct {
 	repeatsOnPurpose bool
 	// idsCameFromSearch is set if the user has not typed the ids, and so has to confirm them.
 	idsCameFromSearch bool
-	// otherNodes has, by run, the nodes that a retry or rerun changes together with the first one that was named.
+	// otherNodes has, by run, the nodes that a rerun changes together with the first one that was named.
 	otherNodes map[string][]int32
+	// targetsOfRequest has all targets of each merged retry request, by the request's first node.
+	targetsOfRequest map[node][]snapshot
 	// awaitedRuns are the runs for whose end awaitTurn has waited.
 	awaitedRuns []string
 }
@@ -438,7 +440,7 @@ func (c *change) changeNamed(ctx context.Context, pl *changePlan, s snapshot) (p
 	case plan.GetOmitted() == 0:
 		return nil, "", errors.New(why)
 	case c.recommended:
-		return nil, "", fmt.Errorf("%s; %s", why, c.p.explicitRetryText(c.p.shortID(s.node.String())))
+		return nil, "", fmt.Errorf("%s; %s", why, c.p.alternativeToRepair(ctx, c.e, s.node, c.p.shortID(s.node.String())))
 	default: // --skip-delivered succeeds even if it omits every job
 		c.p.say(why)
 		return &heddlev1.RetryResponse{Notes: []string{why}}, "nothing was changed", nil

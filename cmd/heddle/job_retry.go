@@ -51,6 +51,8 @@ failed compensation and cleanup. It omits tolerated and resolved failures, cance
 emails that may have been delivered, and tells you what it omitted.
 
 The jobs that you select in one run are retried together, so no batch finishes between two of them.
+The command splits the retry, and warns you, if you pass more than 100,000 IDs of one run. With
+--state, --try-first or --skip-delivered, it does so if several IDs select more than 10,000 jobs.
 
 Retried jobs wait for unfinished upstream work. A job whose start condition no longer holds, such as
 the rollback of a deploy that has now succeeded, is skipped. To run it anyway, pass its own path or

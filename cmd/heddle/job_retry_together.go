@@ -19,35 +19,58 @@ import (
 // maxIDsPerOperation is how many IDs an operation takes.
 const maxIDsPerOperation = 10_000
 
-// mergeRequests leaves one named node for each run, whose request also carries the other nodes. A call without a node
-// keeps its own request.
+// maxIDsPerRequest is how many IDs a retry request takes.
+const maxIDsPerRequest = 100_000
+
+// mergeRequests leaves one named node for each request, which also carries other nodes of the same run. A call without
+// a node keeps its own request.
 func (r *retryChange) mergeRequests(pl *changePlan) {
-	r.otherNodes = map[string][]int32{}
-	pl.unmerged, pl.named = pl.named, nil
-	indexOfRun := map[string]int{}
-	for _, s := range pl.unmerged {
-		run := s.node.workflow
-		switch i, isSeen := indexOfRun[run]; {
-		case s.callPath != "":
-			pl.named = append(pl.named, s)
-		case !isSeen:
-			indexOfRun[run] = len(pl.named)
-			pl.named = append(pl.named, s)
-		case s.node.number <= 0: // the root cannot be one of the other nodes
-			r.otherNodes[run] = append(r.otherNodes[run], pl.named[i].node.number)
-			pl.named[i] = s
-		default:
-			r.otherNodes[run] = append(r.otherNodes[run], s.node.number)
+	byRun := map[string][]snapshot{}
+	for _, s := range pl.named {
+		if s.callPath == "" {
+			byRun[s.node.workflow] = append(byRun[s.node.workflow], s)
 		}
+	}
+	r.targetsOfRequest = map[node][]snapshot{}
+	pl.unmerged, pl.named = pl.named, nil
+	for _, s := range pl.unmerged {
+		if s.callPath != "" {
+			pl.named = append(pl.named, s)
+			continue
+		}
+		run := s.node.workflow
+		r.warnIfSplit(pl, run, len(byRun[run]), maxIDsPerRequest)
+		for targets := range slices.Chunk(byRun[run], maxIDsPerRequest) {
+			root := slices.IndexFunc(targets, func(s snapshot) bool { return s.node.number <= 0 })
+			first := targets[max(root, 0)] // the root cannot be one of the other nodes
+			pl.named = append(pl.named, first)
+			r.targetsOfRequest[first.node] = targets
+		}
+		delete(byRun, run)
+	}
+}
+
+func (r *retryChange) warnIfSplit(pl *changePlan, run string, jobs, limit int) {
+	if jobs > limit {
+		pl.warnings = append(pl.warnings, fmt.Sprintf("warning: the IDs select more than %s jobs of %s, so the retry is split, and a batch may finish in between; "+
+			"to avoid that, pass only the ID of the run or of one batch", when.Number(int64(limit)), r.p.shortID(run)))
 	}
 }
 
 // nodesSentWith returns the other nodes in the request for s.
-func (c *change) nodesSentWith(s snapshot) []int32 {
+func (c *change) nodesSentWith(s snapshot) (others []int32) {
 	if s.callPath != "" {
 		return nil
 	}
-	return c.otherNodes[s.node.workflow]
+	if c.targetsOfRequest == nil {
+		return c.otherNodes[s.node.workflow]
+	}
+	for _, target := range c.targetsOfRequest[s.node] {
+		if target.node != s.node {
+			others = append(others, target.node.number)
+		}
+	}
+	return others
 }
 
 // dropRefusedNodes removes the nodes from a retry that its plan refuses; see changeNamed.
@@ -65,23 +88,26 @@ func dropRefusedNodes(req *heddlev1.RetryRequest, plan *heddlev1.Plan) {
 }
 
 // splitOutcome turns the outcome of a request into one for each of its IDs. It leaves out, and prints, the IDs that the
-// engine has omitted on request.
+// engine has omitted on request. An omission is an error only if the whole command has nothing to retry.
 func (c *change) splitOutcome(pl *changePlan, whole changeOutcome) (outcomes []changeOutcome) {
+	plan := pl.enginePlanOf(whole.target)
+	retriesAnything := slices.ContainsFunc(pl.enginePlans, isAccepted)
 	if pl.unmerged == nil || len(c.nodesSentWith(whole.target)) == 0 {
+		if c.recommended && omitsEverything(plan) && retriesAnything {
+			c.p.sayf("%s: %s", c.p.nameOfSnapshot(whole.target), plan.GetRefused())
+			return nil
+		}
 		return []changeOutcome{whole}
 	}
 	res, _ := whole.response.(*heddlev1.RetryResponse)
 	results := map[int32]*heddlev1.RetryResult{}
-	for _, result := range slices.Concat(pl.enginePlanOf(whole.target).GetResults(), res.GetResults()) {
+	for _, result := range slices.Concat(plan.GetResults(), res.GetResults()) {
 		results[result.GetNode()] = result
 	}
 	notes := res.GetNotes()
-	for _, s := range pl.unmerged {
-		if s.node.workflow != whole.target.node.workflow || s.callPath != "" {
-			continue
-		}
+	for _, s := range c.targetsOfRequest[whole.target.node] {
 		switch result := results[s.node.numberOrRoot()]; {
-		case result.GetOmitted() && whole.err == nil:
+		case result.GetOmitted() && (whole.err == nil || plan.GetRefused() != "" && retriesAnything):
 			c.p.sayf("%s: %s", c.p.nameOfSnapshot(s), result.GetRefused())
 		case result.GetRefused() != "":
 			outcomes = append(outcomes, changeOutcome{target: s, err: errors.New(result.GetRefused())})
@@ -141,10 +167,7 @@ func (r *retryChange) selectByIDs(ctx context.Context, pl *changePlan, parts []*
 			return err
 		}
 	}
-	if len(found) > maxIDsPerOperation {
-		pl.warnings = append(pl.warnings, fmt.Sprintf("warning: the IDs select more than %s jobs of %s, so the retry is split, and a batch may finish in between; "+
-			"to avoid that, pass only the ID of the run or of one batch", when.Number(maxIDsPerOperation), r.p.shortID(runOfSelection(parts[0]))))
-	}
+	r.warnIfSplit(pl, runOfSelection(parts[0]), len(found), maxIDsPerOperation)
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(found)), maxIDsPerOperation) {
 		pl.selections = append(pl.selections, &heddlev1.Selection{Ids: ids})
 	}

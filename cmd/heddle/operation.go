@@ -70,31 +70,6 @@ func (p *program) restartCommand(op *heddlev1.Operation, flows []string) string 
 	return p.commandLine(words...)
 }
 
-// readSkippedFlows fills in the flows that the operations have skipped, which the engine omits in lists.
-func readSkippedFlows(ctx context.Context, e *dial.Engine, all []*heddlev1.Operation) error {
-	for _, op := range all {
-		if op.GetAction() != heddlev1.Action_ACTION_RETRY_FROM || op.GetPassedOver()+op.GetFailed() == 0 {
-			continue
-		}
-		res, err := e.Operations.Get(ctx, connect.NewRequest(&heddlev1.OperationServiceGetRequest{Id: op.GetId()}))
-		if err != nil {
-			return err
-		}
-		op.Skipped = res.Msg.GetOperation().GetSkipped()
-	}
-	return nil
-}
-
-// saySkippedFlows prints, below the table of operations, the commands that restart their skipped flows.
-func (p *program) saySkippedFlows(all []*heddlev1.Operation) {
-	for _, op := range all {
-		if skipped := op.GetSkipped(); len(skipped) > 0 && p.format == output.Table && !p.quiet {
-			p.sayf("%s skipped %s; to restart them, unless you already have (add --downstream if the operation used it): %s",
-				p.shortID(op.GetId()), skippedFlowsText(skipped), p.restartCommand(op, skipped))
-		}
-	}
-}
-
 func (p *program) operationListCommand() *cobra.Command {
 	var maxRows int32
 	cmd := p.withEngine(&cobra.Command{
@@ -109,10 +84,6 @@ func (p *program) operationListCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := readSkippedFlows(ctx, e, all); err != nil {
-			return err
-		}
-		defer p.saySkippedFlows(all)
 		defer p.sayIfMoreRows(len(all), nextPageToken)
 		short := p.idShortener(mapped(all, (*heddlev1.Operation).GetId))
 		return listing[*heddlev1.Operation]{

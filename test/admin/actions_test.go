@@ -82,7 +82,7 @@ func TestInspector(t *testing.T) {
 	}
 	c.ways(nil)
 	p.click("All of mail.send")
-	p.actInInspector("Retry 3")
+	p.actInInspector("Retry these")
 	p.agree("Retry 3 jobs?")
 	p.sees("63 succeeded")
 	s.ended(r, heddle.Succeeded)

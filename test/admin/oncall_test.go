@@ -82,7 +82,7 @@ func TestNoRetryButtonRepeatsWhatIsResolved(t *testing.T) {
 		}
 		if button.query == "" { // Only resolved failures are left.
 			p.sees("somebody has resolved that")
-			p.until(`![...document.querySelectorAll("main button")].some((b) => b.textContent.startsWith("Retry"))`)
+			p.until(`[...document.querySelectorAll("main button")].filter((b) => b.textContent.startsWith("Retry")).map((b) => b.firstChild.textContent).join() === "Retry explicitly"`)
 		}
 	}
 }

@@ -166,6 +166,12 @@ func TestAHealthyRunCanOnlyBeRetriedExplicitly(t *testing.T) {
 	}
 	p.agree("Retry everything that failed in spring?")
 	s.repeated("broken")
+
+	p.act("Retry explicitly")
+	p.sees("Skip 1 email")
+	p.click("Skip jobs that somebody has resolved")
+	p.agree("Retry everything that failed in spring?")
+	s.repeated("broken", "broken but resolved")
 }
 
 func TestTheOverviewDoesNotReopenFinishedCampaigns(t *testing.T) {
@@ -235,7 +241,7 @@ func TestOnlyTheExplicitRetryIsOfferedWithAnOlderEngine(t *testing.T) {
 	p.until(olderEngine)
 	p.types("r")
 	p.highlightsNothing()
-	p.act("Retry 1")
+	p.act("Retry these")
 	p.sees("not available until all engines are upgraded")
 	p.act("Retry explicitly")
 	p.agree("Retry everything that failed in spring?")
@@ -311,4 +317,5 @@ func TestFlowsThatABulkRestartSkippedAreRestartedAlone(t *testing.T) {
 	s.ended(idleRun, heddle.Succeeded)
 	s.ended(busyRun, heddle.Succeeded)
 	s.repeated("idle", "busy")
+	p.misses("Restart only the skipped flows")
 }

@@ -83,7 +83,9 @@ func TestARetryAfterARefundNeedsConfirmation(t *testing.T) {
 		s.want(s.heddle("n\n", "retry", id, "--recommended"), exitRefused, warning, "[y/N]")
 	}
 	s.want(s.line("retry --dry-run workflow:"+refunded), exitDone, warning)
-	s.want(s.line("show "+s.runToEnd(sell.Job(false))), exitDone, warning)
+	_, preview, _ := strings.Cut(s.line("show "+s.runToEnd(sell.Job(false))).out, "failed job; to see what an explicit retry would do: heddle ")
+	preview, _, _ = strings.Cut(preview, "\n")
+	s.want(s.line(preview), exitDone, warning)
 	undone := s.line("show " + s.runToEnd(sell.Job(true)))
 	s.want(undone, exitDone, "heddle give-up")
 	wantNone(t, undone, "heddle retry")
@@ -100,6 +102,26 @@ func TestARetryAfterARefundNeedsConfirmation(t *testing.T) {
 		s.want(s.line("show "+id), exitDone, "heddle retry")
 		s.want(s.heddle("n\n", "retry", id), exitDone, "retried")
 	}
+}
+
+func TestAdviceForFailuresThatTheRepairOmits(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	works(t, s.worker)
+	wf := heddle.NewWorkflow("nightly")
+	load := wf.Add(s.part.Job(partArgs{1}, heddle.JobOptions{Name: "load"}))
+	wf.Add(s.part.Job(partArgs{2}, heddle.JobOptions{Name: "report"})).After(load.On(heddle.Always))
+	id := s.runToEnd(wf)
+	repair := "to repair the run: heddle retry " + id + " --recommended\n"
+	s.want(s.line("show "+id+"/report"), exitDone, repair)
+	s.want(s.line("retry --recommended "+id+"/report"), exitRefused, repair)
+
+	for _, job := range []string{"/report", "/load"} {
+		s.want(s.line("give-up "+id+job), exitDone)
+		wantNone(t, s.line("show "+id+job), "heddle retry")
+	}
+	wantNone(t, s.line("show "+id), "heddle retry")
+	wantNone(t, s.line("explain "+id), "heddle retry")
 }
 
 func wantNone(t *testing.T, got said, text string) {

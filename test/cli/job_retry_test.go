@@ -173,6 +173,28 @@ func TestTheRecommendedRepair(t *testing.T) {
 	}
 }
 
+func TestARepairSucceedsIfItOmitsOneOfSeveralRuns(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	works(t, s.worker)
+	finish := func(tolerance int) string {
+		wf := heddle.NewWorkflow("sum")
+		wf.Batch("parts", heddle.BatchOptions{Tolerance: heddle.Count(tolerance)}).AddAll(slices.Values(s.parts(2)))
+		return s.runToEnd(wf)
+	}
+	tolerated, failed := finish(2), finish(0)
+	for _, ids := range []string{"RUN", "RUN/parts/part1", "RUN/parts/part1 RUN/parts/part2"} {
+		command := "retry --recommended " + strings.ReplaceAll(ids, "RUN", tolerated)
+		s.calls.Store(0)
+		s.want(s.line(command), exitRefused, "tolerated failure")
+		s.want(s.line(command+" "+failed), exitDone, "tolerated failure", "retried 2 jobs")
+		s.want(s.line("watch "+failed), exitFailed)
+		if calls := s.calls.Load(); calls != 2 {
+			t.Errorf("with %s, %d parts ran again, want 2", ids, calls)
+		}
+	}
+}
+
 func TestCompletingABulkRestartPaysOnlyForTheSkippedFlows(t *testing.T) {
 	t.Parallel()
 	s := newRepairScene(t)
@@ -207,7 +229,6 @@ func TestCompletingABulkRestartPaysOnlyForTheSkippedFlows(t *testing.T) {
 	const offer = "to restart only the skipped flows: heddle "
 	s.want(got, exitDone, "retried 1 flow", offer)
 	_, command, _ := strings.Cut(got.err, offer)
-	s.want(s.line("operation list"), exitDone, "skipped 1 flow", strings.TrimSuffix(command, " --yes\n"))
 	awaitBoth := func() {
 		s.want(s.line("watch "+finishedID), exitDone)
 		s.want(s.line("watch "+busyRun.ID()), exitDone)
@@ -216,7 +237,31 @@ func TestCompletingABulkRestartPaysOnlyForTheSkippedFlows(t *testing.T) {
 	awaitBoth()
 	s.want(s.line(command), exitDone, "retried 1 flow")
 	awaitBoth()
+	wantNone(t, s.line("operation list"), "heddle retry")
 	if a, b := payments[finished].Load(), payments[busy].Load(); a != 3 || b != 3 {
 		t.Errorf("the flows paid %d and %d times; each should repeat only the last of its two payments", a, b)
 	}
+}
+
+// Scripts rely on the exit codes of release 0.7.0, which saw only the emails that the IDs select.
+func TestAScriptStopsOnlyAtSelectedEmailsInDoubt(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	send := heddle.NewKind[heddle.None, heddle.None]("send")
+	send.Do(s.worker, func(context.Context, heddle.None) error {
+		return heddle.NoRetry(errors.New("the email may have been delivered"))
+	})
+	notify := heddle.NewFlowKind[heddle.None, heddle.None]("notify")
+	notify.Do(s.worker, func(f *heddle.Flow, _ heddle.None) error {
+		if _, err := send.Run(f, heddle.None{}, heddle.JobOptions{Name: "email"}); err != nil {
+			return errors.New("the customer was not notified")
+		}
+		return nil
+	})
+	works(t, s.worker)
+	wf := heddle.NewWorkflow("order")
+	wf.Add(notify.Job(heddle.None{}, heddle.JobOptions{Name: "notify"}))
+	id := s.runToEnd(wf)
+	s.want(s.line("retry "+id+"/notify/email"), exitUsage, "would then arrive twice")
+	s.want(s.line("retry "+id+"/notify"), exitDone, "would then arrive twice")
 }

@@ -210,12 +210,16 @@ func TestAdviceRepairsTheBatchOfAFlow(t *testing.T) {
 	s.limit.Store(3)
 	partlyResolved := s.runToEnd(campaign.Job(heddle.None{}))
 	s.want(s.line("give-up "+partlyResolved+"/emails/part4"), exitDone)
-	s.want(s.line("show "+partlyResolved), exitDone, "retry the unresolved failures in emails: heddle retry workflow:", " within:2 resolved:no")
+	const offer = "emails has 2 failed jobs; to see what an explicit retry would do: heddle "
+	s.want(s.line("show "+partlyResolved), exitDone, offer)
+	s.want(s.line("retry --dry-run "+partlyResolved+"/emails"), exitDone, "resolved")
+	s.want(s.line("give-up "+partlyResolved+"/emails/part5"), exitDone)
+	wantNone(t, s.line("show "+partlyResolved), "heddle retry")
 	s.calls.Store(0)
 	id := s.runToEnd(campaign.Job(heddle.None{}))
 
-	_, advised, _ := strings.Cut(s.line("show "+id).out, "retry the 2 failed jobs in emails: heddle ")
-	advised, _, _ = strings.Cut(advised, "\n")
+	_, advised, _ := strings.Cut(s.line("show "+id).out, offer)
+	advised, _, _ = strings.Cut(advised, " --dry-run\n")
 	s.limit.Store(5)
 	s.want(s.line(advised+" --wait"), exitDone, "retried 2 jobs")
 	if calls := s.calls.Load(); calls != 7 {

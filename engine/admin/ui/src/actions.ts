@@ -98,7 +98,7 @@ function troubleActions(t: Target): Action[] {
 }
 
 function canRetry(t: GroupTarget): boolean {
-  return t.cancelled > 0 || t.state === "cancelled" || (!t.isResolved && (t.failed > 0 || t.state === "failed"));
+  return t.cancelled > 0 || t.state === "cancelled" || t.failed > 0 || t.state === "failed";
 }
 
 /** Actions on a batch; open: it does not end until sealed. */

@@ -1,6 +1,6 @@
 // The retries of one node. The admin page sends the user's intent, and the engine selects the jobs.
 import { allHaveLevel, ORDER } from "./ability.ts";
-import { confirm, type Options, type Question } from "./components/dialog.tsx";
+import { confirm, type Option, type Options, type Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import { plural } from "./format.ts";
 import type { Plan, RetryRequest } from "./gen/api.ts";
@@ -21,6 +21,8 @@ interface RetryQuestion extends Question {
 export const EXPLICIT_RETRY = "Retry explicitly";
 
 export const downstream = { name: "downstream", label: "Also reset downstream jobs that already ran, including failure branches" };
+
+const skipResolved: Option = { name: "skipResolved", label: "Skip jobs that somebody has resolved", isTicked: true };
 
 const resume: Naming = { label: "Resume cancelled work", effect: "Runs the work that was cancelled" };
 
@@ -52,14 +54,13 @@ export function groupRetries(t: GroupTarget): Action[] {
     options: [downstream],
     outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run again`,
   };
-  const skips = { skipResolved: true };
-  if (t.state === "cancelled" || (t.state !== "failed" && t.failed === 0)) return [explicitRetry(t, resume, resuming(t, question), skips)];
+  if (t.state === "cancelled" || (t.state !== "failed" && t.failed === 0)) return [explicitRetry(t, resume, resuming(t, question), [skipResolved])];
   const repair = recommendedRepair(t, {
     ...question,
     title: `Retry the failures of ${t.label}?`,
     text: "This retries the failures that keep the run from succeeding, and failed compensation and cleanup, in dependency order. Jobs that were skipped because of them return to waiting.",
   });
-  return [repair, explicitRetry(t, explicit("Also retries tolerated failures and cancelled work"), question, skips)];
+  return [repair, explicitRetry(t, explicit("Also retries tolerated failures and cancelled work"), question, [skipResolved])];
 }
 
 export function flowRetries(t: Target): Action[] {
@@ -137,18 +138,18 @@ function recommendedRepair(t: Target & Partial<GroupTarget>, question: RetryQues
     label: question.action,
     command: "retry",
     effect: "Retries the failures that keep the run from succeeding",
-    repair: { request, situation, explainsRefusal: t.state === "failed" },
+    repair: { request, situation, explainsRefusal: t.state === "failed" && !t.isResolved },
     run: () => void confirmAndRetry(t, { ...question, options: [], plan: planWithHint }, () => request),
   };
 }
 
 /** A retry of what the user has named. It can omit jobs only if all engines support that; until then, the plan warns about them. */
-function explicitRetry(t: NamedNode, naming: Naming, question: RetryQuestion, skips: Pick<RetryRequest, "skipResolved"> = {}): Action {
+function explicitRetry(t: NamedNode, naming: Naming, question: RetryQuestion, skips: Option[] = []): Action {
   const ask = async (): Promise<void> => {
     const canOmit = await allHaveLevel(ORDER);
-    const request = (options: Options): RetryRequest => ({ ...nodeAddress(t), downstream: options.downstream ?? false, ...(canOmit ? skips : {}), ...skipInDoubtIn(options) });
+    const request = (options: Options): RetryRequest => ({ ...nodeAddress(t), downstream: options.downstream ?? false, ...(options.skipResolved ? { skipResolved: true } : {}), ...skipInDoubtIn(options) });
     const planned = { ...question, plan: (options: Options, signal: AbortSignal) => planWithCount({ retry: request(options) }, signal) };
-    await confirmAndRetry(t, canOmit ? { ...planned, ...withSkipInDoubt(planned) } : planned, request);
+    await confirmAndRetry(t, canOmit ? { ...planned, ...withSkipInDoubt({ ...planned, options: [...(question.options ?? []), ...skips] }) } : planned, request);
   };
   return {
     ...naming,

@@ -76,17 +76,19 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
   );
 }
 
-/** Lists the flows that were not restarted, and offers to restart only those. */
+/** Lists the flows that were not restarted. It offers to restart only those, unless a later operation may have done so. */
 function SkippedFlows({ of: o }: { of: Operation }): JSX.Element | null {
   const ids = o.skipped ?? [];
+  const recent = useLoad(ids.length > 0 ? `restarts since ${o.id}` : "", (signal) => call("OperationService/List", {}, signal), 5000).data;
   if (ids.length === 0) return null;
+  const isLatestRestart = recent?.operations?.find((other) => other.action === o.action && other.fromCall === o.fromCall)?.id === o.id;
   const restart = (): void => void startBulk("ACTION_RETRY_FROM", { ids }, { call: o.fromCall });
   return (
     <>
       <JobLinks name="skipped" ids={ids} summary={`${plural(ids.length, "flow")} could not be restarted`} />
       <p class="row">
         <span>Repeating the whole operation would restart the other flows a second time.</span>
-        {isOperator.value && o.finishedAt ? <button type="button" class="small" onClick={restart}>Restart only the skipped flows</button> : null}
+        {isOperator.value && o.finishedAt && isLatestRestart ? <button type="button" class="small" onClick={restart}>Restart only the skipped flows</button> : null}
       </p>
     </>
   );

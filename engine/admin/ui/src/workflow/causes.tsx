@@ -79,7 +79,7 @@ function Cause({ of: g, part }: { of: FailureGroup; part: Part }): JSX.Element {
       {isTolerated(g) ? <span class="tag">tolerated</span> : null}
       {filter && isTolerated(g) ? <More actions={[explicitBulkRetry(filter)]} size="small" /> : null}
       {filter && !isTolerated(g)
-        ? <button type="button" class="small" aria-label={`Retry ${count(g.jobs)} with the error ${error}`} onClick={() => void startBulk("ACTION_RETRY", { filter }, { recommended: true })}>Retry {count(g.jobs)}</button>
+        ? <button type="button" class="small" aria-label={`Retry these failures with the error ${error}`} onClick={() => void startBulk("ACTION_RETRY", { filter }, { recommended: true })}>Retry these</button>
         : null}
     </li>
   );
