@@ -19,13 +19,15 @@ type session struct {
 	standby, readOnly bool
 }
 
-// whichSession changes nothing in the session: behind a pooler, it may belong to others.
-// It still has the settings of the role, under which the question itself might fail.
+// whichSession is the first statement of every connection. It sets the keepalives if the session is the one that took
+// the login. It changes nothing behind a pooler, where the session may belong to others.
+// The session still has the settings of the role, under which the question itself might fail.
 const whichSession = `SET LOCAL transaction_isolation = 'read committed'; SET LOCAL statement_timeout = 0;
+` + setKeepalives + ` AND pg_backend_pid() = %d;
 SELECT pg_backend_pid(), pg_is_in_recovery(), current_setting('transaction_read_only')::bool`
 
 func sessionOf(ctx context.Context, conn *pgconn.PgConn) (session, error) {
-	results, err := conn.Exec(ctx, whichSession).ReadAll()
+	results, err := conn.Exec(ctx, fmt.Sprintf(whichSession, conn.PID())).ReadAll()
 	if err != nil {
 		return session{}, err
 	}
@@ -54,7 +56,7 @@ func (s session) direct(conn *pgconn.PgConn) bool {
 }
 
 // Writable is the check of a connection that only finds out whether its server would
-// serve. It needs no settings.
+// serve. It needs no settings but the keepalives.
 func Writable(ctx context.Context, conn *pgconn.PgConn) error {
 	s, err := sessionOf(ctx, conn)
 	if err != nil {
@@ -73,7 +75,7 @@ const (
 
 // settle gives a session its settings, and checks that the next transaction has them.
 // They are not sent with the login, because proxies drop or refuse them there.
-func settle(ctx context.Context, conn *pgconn.PgConn, want map[string]string) error {
+func settle(ctx context.Context, conn *pgconn.PgConn, want map[string]string, isPooled bool) error {
 	values, err := json.Marshal(want)
 	if err != nil {
 		return err
@@ -83,6 +85,9 @@ func settle(ctx context.Context, conn *pgconn.PgConn, want map[string]string) er
 	// Text travels as it is stored. That is UTF-8, but for old databases.
 	if encoding := conn.ParameterStatus("server_encoding"); encoding != "" && conn.ParameterStatus("client_encoding") != encoding {
 		batch.ExecParams("SELECT set_config('client_encoding', $1, false)", [][]byte{[]byte(encoding)}, nil, nil, nil)
+	}
+	if isPooled {
+		batch.ExecParams(setKeepalives, nil, nil, nil, nil) // for the connection between the pooler and Postgres
 	}
 	batch.ExecParams(set, [][]byte{values}, nil, nil, nil)
 	if _, err := conn.ExecBatch(ctx, &batch).ReadAll(); err != nil {

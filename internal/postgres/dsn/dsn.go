@@ -115,7 +115,7 @@ func (s *Source) Require(config *pgx.ConnConfig, schema string, special map[stri
 				return err
 			}
 		}
-		if err := settle(ctx, conn, want); err != nil {
+		if err := settle(ctx, conn, want, !met.direct(conn)); err != nil {
 			return err
 		}
 		noteGood(at)

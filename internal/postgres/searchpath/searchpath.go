@@ -91,7 +91,15 @@ func connect(ctx context.Context, address string, hook dsn.Hook) (*pgx.Conn, err
 		return nil, err
 	}
 	delete(config.RuntimeParams, "search_path") // that of the engine, if there is one
-	return pgx.ConnectConfig(ctx, config)
+	conn, err := pgx.ConnectConfig(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	if err := dsn.SetKeepalives(ctx, conn.PgConn()); err != nil {
+		_ = conn.Close(ctx)
+		return nil, err
+	}
+	return conn, nil
 }
 
 func look(ctx context.Context, conn *pgx.Conn, name string) (Place, error) {
