@@ -8,7 +8,6 @@ package link
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -22,6 +21,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/network/dialer"
 )
 
 // Replicas are those that may call, and may be called.
@@ -36,10 +37,6 @@ const (
 	// dialTime bounds a connection, and helloTime what its two ends say to begin.
 	dialTime  = 2 * time.Second
 	helloTime = 5 * time.Second
-	// nextAddress is how long an address that is silent is tried before the next one, too.
-	// If there are many, it is less: the last one is begun within allAddresses.
-	nextAddress  = 100 * time.Millisecond
-	allAddresses = dialTime / 4
 )
 
 // Link is this replica's end.
@@ -128,57 +125,11 @@ func (l *Link) dial(ctx context.Context, name string) (net.Conn, error) {
 	if len(addresses) == 0 {
 		return nil, errors.New("it has no address")
 	}
-	return race(ctx, addresses, func(ctx context.Context, address string) (net.Conn, error) { return l.try(ctx, address, key) })
-}
-
-// race returns the first connection that one of the addresses gives. It begins with the next
-// address as soon as one has failed, or has been silent for a while (RFC 8305).
-func race(ctx context.Context, addresses []string, try func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type result struct {
-		conn net.Conn
-		err  error
-	}
-	results := make(chan result, len(addresses))
-	pause := min(nextAddress, allAddresses/time.Duration(len(addresses)))
-	var found net.Conn
-	var errs []error
-	for running := 0; ; {
-		var silent <-chan time.Time
-		if len(addresses) > 0 && ctx.Err() == nil {
-			address := addresses[0]
-			addresses, running, silent = addresses[1:], running+1, time.After(pause)
-			go func() {
-				conn, err := try(ctx, address)
-				results <- result{conn, err}
-			}()
-		} else if running == 0 {
-			break
-		}
-		select {
-		case <-silent:
-		case r := <-results:
-			running--
-			switch {
-			case r.err != nil:
-				errs = append(errs, r.err)
-			case found == nil:
-				found = r.conn
-				cancel()
-			default:
-				r.conn.Close()
-			}
-		}
-	}
-	if found == nil {
-		return nil, cmp.Or(errors.Join(errs...), ctx.Err())
-	}
-	return found, nil
+	return dialer.Race(ctx, addresses, func(ctx context.Context, address string) (net.Conn, error) { return l.try(ctx, address, key) })
 }
 
 func (l *Link) try(ctx context.Context, address string, key []byte) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := dialer.Dialer{}.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}

@@ -7,13 +7,15 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/heddle-io/heddle/internal/network/dialer"
 	"github.com/heddle-io/heddle/internal/postgres/dsn"
 	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 )
 
 // beforeConnect sets how the engine dials, and then lets the program change that.
 func (s *Server) beforeConnect(ctx context.Context, config *pgx.ConnConfig) error {
-	config.DialFunc = dialer.DialContext
+	config.DialFunc = systemDialer.DialContext
+	config.LookupFunc = dialer.LookupHost // Answers must not mistake a slow name server for a silent Postgres
 	if config.ConnectTimeout == 0 {
 		config.ConnectTimeout = connectTime
 	}

@@ -35,8 +35,8 @@ var (
 	errCut    = fmt.Errorf("postgres is given up: %w", net.ErrClosed)
 )
 
-// dialer makes the connections, unless the program has a dialer of its own.
-var dialer = net.Dialer{KeepAlive: keepAlive, Control: giveUpUnacked}
+// systemDialer makes the connections, unless the program has a dialer of its own.
+var systemDialer = net.Dialer{KeepAlive: keepAlive, Control: giveUpUnacked}
 
 // line is the way to the server. It makes all connections, knows for how long
 // the server has left everything unanswered, and can give up what waits.

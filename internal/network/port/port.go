@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/concurrency/logthrottle"
+	"github.com/heddle-io/heddle/internal/network/dialer"
 )
 
 const (
@@ -39,7 +40,7 @@ type Config struct {
 	Node string
 	// Identity is the certificate of this node; nil: plaintext.
 	Identity *Identity
-	// Dial makes connections. Nil: a net.Dialer does.
+	// Dial makes connections. If nil, a dialer.Dialer does.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Logger is told of connections that were refused. Nil: nobody is.
 	Logger *slog.Logger
@@ -61,7 +62,7 @@ type Port struct {
 // New takes over a listener and begins to accept. Close closes it.
 func New(l net.Listener, c Config) *Port {
 	if c.Dial == nil {
-		c.Dial = new(net.Dialer).DialContext
+		c.Dial = dialer.Dialer{}.DialContext
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

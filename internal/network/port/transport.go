@@ -7,17 +7,19 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/network/dialer"
 )
 
 // Transport carries calls to the API of other nodes: HTTP/2 in plaintext, or,
 // with an identity, under TLS with this node's certificate. There the other
 // side's certificate must be signed by the CA, and name the node which expect
-// says is at the address, if it knows; nil: it knows none. dial nil: a net.Dialer
+// says is at the address, if it knows; nil: it knows none. dial nil: a dialer.Dialer
 // does. The connections are closed with CloseIdleConnections once no call is
 // under way.
 func Transport(i *Identity, expect func(addr string) (node string, known bool), dial func(ctx context.Context, network, addr string) (net.Conn, error)) *http.Transport {
 	if dial == nil {
-		dial = (&net.Dialer{Timeout: 2 * time.Second}).DialContext
+		dial = dialer.Dialer{Timeout: 2 * time.Second}.DialContext
 	}
 	var protocols http.Protocols
 	t := &http.Transport{
@@ -31,12 +33,12 @@ func Transport(i *Identity, expect func(addr string) (node string, known bool), 
 	}
 	protocols.SetHTTP2(true)
 	t.DialTLSContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, helloTime)
-		defer cancel()
 		conn, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
+		ctx, cancel := context.WithTimeout(ctx, helloTime)
+		defer cancel()
 		tc := tls.Client(conn, i.client(protocolHTTP2))
 		err = Explain(tc.HandshakeContext(ctx))
 		if err == nil && expect != nil {

@@ -10,11 +10,13 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/network/dialer"
 )
 
 const (
 	// DialTimeout bounds how long it may take to make a connection, and to find out which version
-	// of HTTP the server speaks. It is short because another engine can be tried.
+	// of HTTP the server speaks. It is short because another engine can be tried. It excludes the name lookup.
 	DialTimeout = 2 * time.Second
 	// http1Timeout is how long a server that speaks HTTP/1.1 may take to begin its response.
 	// HTTP/2 needs no such limit, because pings show whether the server is still there.
@@ -49,13 +51,6 @@ type protocolProbe struct {
 	err   error
 }
 
-// dialer makes the connections. With its keep-alives, the system notices within half a minute that the
-// other end is gone, also while a call over HTTP/1.1 is only waiting.
-var dialer = net.Dialer{
-	Timeout:         DialTimeout,
-	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3},
-}
-
 // NewTransports returns the transports of a client. addrs is the number of its configured addresses.
 func NewTransports(conf *tls.Config, addrs int) *Transports {
 	var bothVersions, onlyHTTP1 http.Protocols
@@ -73,7 +68,7 @@ func NewTransports(conf *tls.Config, addrs int) *Transports {
 	t.plainHTTP1.Protocols = &onlyHTTP1
 	t.plainHTTP1.ResponseHeaderTimeout = http1Timeout
 	t.slow.Protocols = &onlyHTTP1
-	t.slow.DialContext = (&net.Dialer{Timeout: http1Timeout}).DialContext
+	t.slow.DialContext = dialer.Dialer{Timeout: http1Timeout}.DialContext
 	t.slow.TLSHandshakeTimeout = http1Timeout
 	return t
 }
@@ -89,7 +84,7 @@ func NewHTTP2Transport(conf *tls.Config, addrs int) *http.Transport {
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           dialer.DialContext,
+		DialContext:           dialer.Dialer{Timeout: DialTimeout}.DialContext,
 		Protocols:             &protocols,
 		TLSClientConfig:       conf.Clone(), // a transport writes its protocols into it
 		TLSHandshakeTimeout:   5 * time.Second,
@@ -194,9 +189,7 @@ const (
 // speaksHTTP2 reports whether the server at an address speaks HTTP/2 in clear text. An
 // error means that no server responds there.
 func speaksHTTP2(dial func(ctx context.Context, network, addr string) (net.Conn, error), addr string) (bool, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), DialTimeout)
-	defer cancel()
-	conn, err := dial(ctx, "tcp", addr)
+	conn, err := dial(context.Background(), "tcp", addr)
 	if err != nil {
 		return false, err
 	}

@@ -23,6 +23,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/network/dialer"
 )
 
 // Target is where to call, and as whom.
@@ -92,7 +93,7 @@ func (t Target) Open() (*Engine, error) {
 	}
 	transport := &http.Transport{
 		TLSClientConfig: config, IdleConnTimeout: idleTime, Proxy: http.ProxyFromEnvironment,
-		DialContext: (&net.Dialer{Timeout: dialTime}).DialContext,
+		DialContext: dialer.Dialer{Timeout: dialTime}.DialContext,
 	}
 	caller := &http.Client{Transport: &firstReached{urls: urls, next: transport}, CheckRedirect: refuseRedirect}
 	// Answers in JSON have arguments and results as text.

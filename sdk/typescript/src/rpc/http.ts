@@ -1,6 +1,7 @@
 import { randomUUID } from "node:crypto";
 import http from "node:http";
 import https from "node:https";
+import { isIP } from "node:net";
 import { TLSSocket } from "node:tls";
 import { urlToHttpOptions } from "node:url";
 import { Code, ConnectError } from "@connectrpc/connect";
@@ -8,6 +9,7 @@ import { messageOf } from "../errors.js";
 import { clearTimeout, setTimeout } from "../values/timers.js";
 import { onAbort } from "./abort.js";
 import { failure } from "./failures.js";
+import { createLookup } from "./lookup.js";
 import type { ConnectionSettings } from "./settings.js";
 
 /** The longest body that is sure to pass a proxy. It is half of what nginx lets through by default. */
@@ -16,7 +18,7 @@ const partBytes = 512 << 10;
 /** How large the items of one request may be together, so that it passes a proxy in one part. */
 export const maxRequestBytes = partBytes - (16 << 10);
 
-// This is short, because another engine can be tried.
+// This is short, because another engine can be tried. It excludes the name lookup.
 const connectTimeoutMs = 5000;
 
 /** A POST to an engine. */
@@ -46,7 +48,7 @@ export class HttpClient {
     this.#module = url.protocol === "https:" ? https : http;
     // The timeout closes idle connections before most proxies would.
     this.#agent = new this.#module.Agent({ keepAlive: true, keepAliveMsecs: 15_000, timeout: 30_000, noDelay: true, ...tls });
-    this.#target = { hostname, port, method: "POST", agent: this.#agent };
+    this.#target = { hostname, port, method: "POST", agent: this.#agent, lookup: createLookup() };
     this.#pathPrefix = url.pathname.replace(/\/$/, "");
   }
 
@@ -107,7 +109,11 @@ export class HttpClient {
       request.on("socket", (socket) => {
         isConnected = !socket.connecting;
         if (isConnected) return;
-        connectTimer = setTimeout(giveUp, connectTimeoutMs);
+        const startTimer = () => {
+          if (!request.destroyed) connectTimer = setTimeout(giveUp, connectTimeoutMs);
+        };
+        if (isIP(this.#target.hostname ?? "")) startTimer();
+        else socket.once("lookup", startTimer);
         socket.once(socket instanceof TLSSocket ? "secureConnect" : "connect", () => {
           isConnected = true;
           clearTimeout(connectTimer);

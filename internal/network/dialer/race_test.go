@@ -1,4 +1,4 @@
-package link
+package dialer
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 // The addresses say what they do. No socket is opened.
 func TestManyAddresses(t *testing.T) {
+	const dialTime = 2 * time.Second
 	const handshake = 300 * time.Millisecond
 	many := func(n int, addresses ...string) []string { return slices.Repeat(addresses, n) }
 	for name, c := range map[string]struct {
@@ -35,7 +36,7 @@ func TestManyAddresses(t *testing.T) {
 			defer cancel()
 			var tried atomic.Int64
 			began := time.Now()
-			conn, err := race(ctx, c.addresses, func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := Race(ctx, c.addresses, func(ctx context.Context, address string) (net.Conn, error) {
 				tried.Add(1)
 				if address == "fails" {
 					return nil, errors.New("refused")
