@@ -22,6 +22,8 @@ type Engine struct {
 	avoidedUntil atomic.Int64
 	// TimesAvoided counts how often Avoid has taken effect since a call last reached the engine.
 	TimesAvoided atomic.Int32
+	// hasResponded and wasSilent record whether any call so far has got a response, or has waited for one in vain.
+	hasResponded, wasSilent atomic.Bool
 	// services is a *Services, which API returns. If that type were named here or in a method, each
 	// package that uses the SDK would compile some 1,400 generic methods of connect again.
 	services any

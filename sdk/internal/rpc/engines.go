@@ -74,11 +74,27 @@ func (es *Engines) Count() int {
 	return len(es.Configured) + len(es.learned)
 }
 
-// Next returns the engine to try after e. It skips those that are avoided, unless all are.
+// Next returns the engine to try after e. The engines take turns, those that are configured or have responded first.
+// It skips those that are avoided, unless all are.
+//
+// A learned address may be one that only a proxy can reach, and each try there uses up seconds of a worker's session.
+// So one that has only ever been silent is not tried while it is avoided, and is followed by a preferred engine.
 func (es *Engines) Next(e *Engine) *Engine {
 	es.mu.Lock()
 	defer es.mu.Unlock()
-	list := append(slices.Clip(es.Configured), es.learned...)
+	list := slices.Clone(es.Configured)
+	var unproven []*Engine
+	for _, learned := range es.learned {
+		if learned.hasResponded.Load() {
+			list = append(list, learned)
+		} else {
+			unproven = append(unproven, learned)
+		}
+	}
+	seemsUnreachable := func(e *Engine) bool { return e.wasSilent.Load() && e.IsAvoided() && slices.Contains(unproven, e) }
+	if !seemsUnreachable(e) {
+		list = slices.DeleteFunc(append(list, unproven...), seemsUnreachable)
+	}
 	at := slices.Index(list, e) // if e is not in the list, the search begins with the first
 	for i := 1; i <= len(list); i++ {
 		if next := list[(at+i)%len(list)]; !next.IsAvoided() {
@@ -97,7 +113,10 @@ func (es *Engines) AvoidUnreached(e *Engine, err error) {
 	var ce *connect.Error
 	if !connect.IsWireError(err) {
 		e.Avoid(err)
-	} else if errors.As(err, &ce) && ce.Meta().Get(header.Doubt) != "" {
+		return
+	}
+	e.hasResponded.Store(true)
+	if errors.As(err, &ce) && ce.Meta().Get(header.Doubt) != "" {
 		if leader := es.UsableLeader(ce.Meta().Get(header.Leader)); leader != nil {
 			leader.Avoid(err)
 		}
@@ -161,12 +180,13 @@ func (es *Engines) isTrusted(addr string) bool {
 
 // Avoid makes calls prefer other engines for a while. err is why this one could not be reached.
 func (e *Engine) Avoid(err error) {
+	first := AvoidAfterRefusal
+	if !failedAtOnce(err) {
+		first = AvoidAfterSilence
+		e.wasSilent.Store(true)
+	}
 	if e.IsAvoided() {
 		return
-	}
-	first := AvoidAfterSilence
-	if failedAtOnce(err) {
-		first = AvoidAfterRefusal
 	}
 	d := first << min(e.TimesAvoided.Add(1)-1, 10)
 	e.avoidedUntil.Store(time.Now().Add(min(d, MaxAvoidTime)).UnixNano())
@@ -190,6 +210,7 @@ func (e *Engine) IsAvoided() bool { return time.Now().UnixNano() < e.avoidedUnti
 
 // NoteReached records that a call has reached the engine, so that the next Avoid begins with its shortest time again.
 func (e *Engine) NoteReached() {
+	e.hasResponded.Store(true)
 	if e.TimesAvoided.Load() != 0 {
 		e.TimesAvoided.Store(0)
 	}

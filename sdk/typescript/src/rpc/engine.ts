@@ -17,6 +17,10 @@ export type WrapTransport = (transport: Transport) => Transport;
 export class Engine {
   readonly address: string;
   readonly transport: Transport;
+  /** Some call has got a response, even if that was an error. */
+  hasResponded = false;
+  /** Some call has waited for a response in vain. */
+  wasSilent = false;
   readonly #http: HttpClient;
   readonly #services = new Map<DescService, unknown>();
   #avoidedUntil = 0;
@@ -41,6 +45,7 @@ export class Engine {
 
   /** Makes calls prefer other engines for a while. `error` is why this one could not be reached. */
   avoid(error: unknown): void {
+    this.wasSilent ||= isSilence(error);
     if (this.isAvoided) return;
     const firstMs = isSilence(error) ? avoidAfterSilenceMs : avoidAfterRefusalMs;
     this.#avoidedUntil = performance.now() + Math.min(firstMs * 2 ** this.#timesAvoided++, maxAvoidMs);
@@ -48,6 +53,7 @@ export class Engine {
 
   /** Records that a call has reached the engine. */
   noteReached(): void {
+    this.hasResponded = true;
     this.#timesAvoided = 0;
   }
 

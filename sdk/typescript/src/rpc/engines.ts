@@ -35,10 +35,20 @@ export class Engines {
     return engine;
   }
 
-  /** Returns the engine to try after this one. It skips those that are avoided, unless all are. */
+  /**
+   * Returns the engine to try after this one. The engines take turns, those that are configured or have responded first.
+   * It skips those that are avoided, unless all are.
+   *
+   * A learned address may be one that only a proxy can reach, and each try there uses up seconds of a worker's session.
+   * So one that has only ever been silent is not tried while it is avoided, and is followed by a preferred engine.
+   */
   next(engine: Engine): Engine {
-    const start = this.#known.indexOf(engine) + 1;
-    const inTurn = [...this.#known.slice(start), ...this.#known.slice(0, start)];
+    const list = this.#configuredAnd(this.#known.filter((each) => each.hasResponded).map((each) => each.address));
+    const unproven = this.#known.filter((each) => !list.includes(each));
+    const seemsUnreachable = (each: Engine) => each.wasSilent && each.isAvoided && unproven.includes(each);
+    if (!seemsUnreachable(engine)) list.push(...unproven.filter((each) => !seemsUnreachable(each)));
+    const start = list.indexOf(engine) + 1;
+    const inTurn = [...list.slice(start), ...list.slice(0, start)];
     return inTurn.find((each) => !each.isAvoided) ?? inTurn[0]!;
   }
 
@@ -49,9 +59,9 @@ export class Engines {
 
   /** Avoids the engine that a failed call has not reached: this one, or the leader to which it has passed the call on. */
   avoidUnreached(engine: Engine, error: unknown): void {
-    if (!isEngineError(error)) {
-      engine.avoid(error);
-    } else if (error instanceof ConnectError && error.metadata.has("Heddle-Doubt")) {
+    if (!isEngineError(error)) return engine.avoid(error);
+    engine.hasResponded = true;
+    if (error instanceof ConnectError && error.metadata.has("Heddle-Doubt")) {
       this.usableLeader(error.metadata.get("Heddle-Leader"))?.avoid(error);
     }
   }
@@ -68,6 +78,7 @@ export class Engines {
   adopt(address: string): Engine {
     this.#known = this.#configuredAnd([address]);
     this.current = this.byAddress(address);
+    this.current.hasResponded = true;
     return this.current;
   }
 
