@@ -1,10 +1,13 @@
 // How the client shares, repeats and secures its calls.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import dns from "node:dns";
 import { test, type TestContext } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
+import { Code } from "@connectrpc/connect";
 import { SubmitRequestSchema, WaitManyRequestSchema, WorkflowService } from "../src/gen/heddle/v1/workflow_pb.js";
 import { createClient, job, UnavailableError, workflow } from "../src/index.js";
+import { failure } from "../src/rpc/failures.js";
 import { sharedEngine, uniqueName } from "./support/engine.js";
 import { startProxy, type Treatment } from "./support/proxy.js";
 import { startWorker } from "./support/worker.js";
@@ -111,4 +114,27 @@ test("TLS checks the server, and shows the client's certificate", async (t) => {
   const plain = await startProxy(t);
   await assert.rejects(createClient({ engine: plain.url.replace("http", "https"), retryFor: "1h" }).submit(Idle.job(1)), /use http:/);
   assert.equal(client.connection.engines.usableLeader(plain.url), undefined);
+});
+
+test("a learned address that stays silent gets one try, and then the configured one is next", (t) => {
+  t.mock.method(performance, "now", () => 0);
+  const { engines } = createClient({ engine: "http://proxy" }).connection;
+  engines.learnMembers(new Headers({ "Heddle-Members": "http://a,http://b" }));
+  const tried = [];
+  for (let engine = engines.current; tried.length < 6; engine = engines.next(engine)) {
+    tried.push(new URL(engine.address).host);
+    engines.avoidUnreached(engine, failure("connecting", Code.Unavailable, "timed out", { timedOut: true }));
+  }
+  assert.equal(tried.join(" "), "proxy a proxy b proxy proxy");
+});
+
+test("while the name servers are silent, new connections use the last known address", async (t) => {
+  const proxy = await startProxy(t);
+  const client = createClient({ engine: proxy.url.replace("127.0.0.1", "localhost"), retryFor: "5m" });
+  await client.submit(Idle.job(1));
+  const lookup = t.mock.method(dns, "lookup", () => {});
+  const treatments: Treatment[] = ["lose"];
+  proxy.treat = () => treatments.shift() ?? "pass";
+  await client.submit(Idle.job(2));
+  assert.equal(lookup.mock.callCount(), 1);
 });
