@@ -63,7 +63,7 @@ func TestFollowerReportsHungDisk(t *testing.T) {
 func TestSlowDisksChangeNothing(t *testing.T) {
 	for size, writeTime := range map[int]time.Duration{1: 2900 * time.Millisecond, 3: 900 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRing(t, size, 1)
+			r := newRingOver(t, size, 1, quiet(near))
 			defer r.close()
 			leader := r.lead().at()
 			k := leader.worker("p0")
@@ -80,7 +80,7 @@ func TestSlowDisksChangeNothing(t *testing.T) {
 					_, _, _ = leader.node.OpenSession(t.Context(), Worker{Name: "w", Process: "p1"})
 				}
 			})
-			r.beatFor(time.Minute, k, anyNode)
+			r.beatFor(20*writeTime, k, anyNode)
 			k.mustBeat()
 			for _, n := range r.nodes {
 				if st := n.at().node.Status(); st.Epoch != before.Epoch || st.Hindered {

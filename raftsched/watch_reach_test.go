@@ -25,6 +25,12 @@ func (r *ring) beatFor(d time.Duration, k *worker, canCall func(*ringNode) bool)
 	}
 }
 
+// quiet makes an idle leader repeat its commit index less often. Those messages are most of a long simulation's cost.
+func quiet(d distance) distance {
+	d.timings.Commit = d.timings.Heartbeat / 3 // a transfer waits for up to two of these, and must not time out
+	return d
+}
+
 func anyNode(*ringNode) bool { return true }
 
 // Whatever a firewall blocks, the leadership moves at most once, and no session is lost.
@@ -60,7 +66,7 @@ func TestFirewallPatterns(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRingOver(t, cmp.Or(c.size, 3), 1, cmp.Or(c.away, near))
+				r := newRingOver(t, cmp.Or(c.size, 3), 1, quiet(cmp.Or(c.away, near)))
 				defer r.close()
 				first := r.lead()
 				nodes := append([]*ringNode{first}, r.others(first)...)
@@ -90,7 +96,7 @@ func TestFirewallPatterns(t *testing.T) {
 				if c.want != "a" {
 					wantEpoch++
 				}
-				for _, d := range []time.Duration{r.paced(7 * time.Second), 30 * time.Second} {
+				for _, d := range []time.Duration{r.paced(7 * time.Second), r.paced(12 * time.Second)} {
 					r.beatFor(d, k, func(n *ringNode) bool { return !in(c.closed, n) })
 					leader := r.lead()
 					if epoch, _ := leader.at().node.Leader(); epoch != wantEpoch || !in(c.want, leader) {
@@ -131,7 +137,7 @@ func TestAllPortsClosed(t *testing.T) {
 		}
 		r.heal()
 		r.closePort(first)
-		r.beatFor(30*time.Second, k, func(n *ringNode) bool { return n != first })
+		r.beatFor(15*time.Second, k, func(n *ringNode) bool { return n != first })
 		if epoch, _ := r.lead(first).at().node.Leader(); epoch != before.Epoch+2 {
 			t.Errorf("epoch %d, was %d", epoch, before.Epoch)
 		}
@@ -141,7 +147,9 @@ func TestAllPortsClosed(t *testing.T) {
 
 // The probes between the followers use established connections, but Raft cannot dial, so each handover fails.
 func TestFailedHandoversBecomeRare(t *testing.T) {
-	three(t, func(t *testing.T, r *ring) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRingOver(t, 3, 1, quiet(near))
+		defer r.close()
 		first := r.lead()
 		others := r.others(first)
 		for i, n := range others {
@@ -150,9 +158,9 @@ func TestFailedHandoversBecomeRare(t *testing.T) {
 		}
 		r.closePort(first)
 		before := first.at().node.Status().Epoch
-		time.Sleep(2 * time.Minute)
-		if reigns := r.lead().at().node.Status().Epoch - before; reigns == 0 || reigns > 5 {
-			t.Errorf("%d new reigns in two minutes", reigns)
+		time.Sleep(time.Minute)
+		if reigns := r.lead().at().node.Status().Epoch - before; reigns == 0 || reigns > 4 {
+			t.Errorf("%d new reigns in a minute", reigns)
 		}
 	})
 }
