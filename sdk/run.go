@@ -254,6 +254,9 @@ const (
 	longPollTime = 25 * time.Second
 	// responseMargin is how much longer than its wait a request may take.
 	responseMargin = 10 * time.Second
+	// watchSilence is how long Watch waits for a status before it reconnects. The engine sends one every ten seconds. If its
+	// machine dies behind a proxy, the connection to the proxy stays healthy.
+	watchSilence = 30 * time.Second
 )
 
 // wait returns the end of a node. Unless withResult is set, that may lack the result.
@@ -320,15 +323,24 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 				ended = false
 				sctx, cancel := context.WithCancel(ctx)
 				defer cancel()
+				silence := time.AfterFunc(watchSilence, cancel)
+				defer silence.Stop()
+				explain := func(err error) error {
+					if sctx.Err() != nil && ctx.Err() == nil {
+						return connect.NewError(connect.CodeDeadlineExceeded, context.DeadlineExceeded)
+					}
+					return err
+				}
 				stream, err := rpc.API(e).Workflows.Watch(sctx, connect.NewRequest(&heddlev1.WatchRequest{WorkflowId: r.id}))
 				if err != nil {
-					return struct{}{}, err
+					return struct{}{}, explain(err)
 				}
 				defer stream.Close()
 				defer cancel() // runs first, or Close would wait for the rest of the stream
 				seen := false
 				for stream.Receive() {
 					seen = true
+					silence.Reset(watchSilence)
 					s := statusOf(stream.Msg().GetWorkflow())
 					ended = s.Outcome() != 0
 					more = yield(s, nil)
@@ -339,7 +351,7 @@ func (r *Run) Watch(ctx context.Context) iter.Seq2[*Status, error] {
 				if seen {
 					return struct{}{}, nil // the stream has worked for a while, so a new call with a new RetryFor follows
 				}
-				return struct{}{}, stream.Err()
+				return struct{}{}, explain(stream.Err())
 			})
 			switch {
 			case err != nil:

@@ -78,9 +78,15 @@ func (d *desk) Wait(ctx context.Context, r *connect.Request[heddlev1.WaitRequest
 	return respond(&heddlev1.WaitResponse{State: s, Ended: stateOf(s).Outcome() != 0, Result: []byte(`"it"`), Error: "why"}, nil)
 }
 
+// errStaySilent makes a stream hang, as it does behind a proxy whose engine has died.
+var errStaySilent = errors.New("silent")
+
 func (d *desk) Watch(ctx context.Context, r *connect.Request[heddlev1.WatchRequest], s *connect.ServerStream[heddlev1.WatchResponse]) error {
 	for {
 		if err := d.note("watch", r.Msg); err != nil {
+			if errors.Is(err, errStaySilent) {
+				<-ctx.Done()
+			}
 			return err
 		}
 		if err := pace.Sleep(ctx, 250*time.Millisecond); err != nil {
@@ -269,6 +275,25 @@ func TestWatchGoesOnUntilTheEnd(t *testing.T) {
 			if s != nil || !errors.Is(err, ErrNotFound) {
 				t.Errorf("%v, %v", s, err)
 			}
+		}
+	})
+}
+
+func TestWatchLeavesASilentStream(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk, run *Run) {
+		// The first stream is silent from its start, and the second one after a message.
+		d.will([]heddlev1.State{heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_SUCCEEDED}, errStaySilent, nil, errStaySilent)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*watchSilence)
+		defer cancel()
+		var seen []State
+		for s, err := range run.Watch(ctx) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			seen = append(seen, s.State)
+		}
+		if fmt.Sprint(seen) != "[running succeeded]" {
+			t.Errorf("seen %v", seen)
 		}
 	})
 }
