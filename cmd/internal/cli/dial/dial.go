@@ -28,7 +28,7 @@ import (
 
 // Target is where to call, and as whom.
 type Target struct {
-	// Addrs are URLs of engines of one cluster: the first one that can be reached gets the calls.
+	// Addrs are URLs of engines of one cluster: the first one that is ready gets the calls.
 	Addrs []string
 	Token string
 	// TokenIsLogin says that Token comes from "heddle login".
@@ -199,12 +199,12 @@ func (t Target) interceptor() connect.UnaryInterceptorFunc {
 	}
 }
 
-// firstReached sends a request to the first address at which an engine is running.
+// firstReached sends a request to the first address at which an engine is ready, or else to one at which an engine is running.
 type firstReached struct {
 	urls []*url.URL
 	next http.RoundTripper
 	good int // the one that accepted the last request
-	// responded is true if the last request got a response.
+	// responded is true if the last request got a response other than "unavailable".
 	responded atomic.Bool
 }
 
@@ -213,8 +213,8 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 	maxTries := len(f.urls)
 	for tried := 1; ; tried++ {
 		u := f.urls[f.good]
-		if tried < len(f.urls) && (tried > 1 || !f.responded.Load()) && f.isFrozen(req.Context(), u) {
-			maxTries = len(f.urls) + tried // it may only be slow, so come back to it if all others are down
+		if tried < len(f.urls) && (tried > 1 || !f.responded.Load()) && f.isUnready(req.Context(), u) {
+			maxTries = len(f.urls) + tried // it may still serve this request, so come back to it if all others are down
 			f.good = (f.good + 1) % len(f.urls)
 			continue
 		}
@@ -228,7 +228,7 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 			}
 		}
 		res, err := f.next.RoundTrip(to)
-		f.responded.Store(err == nil)
+		f.responded.Store(err == nil && res.StatusCode != http.StatusServiceUnavailable)
 		if tried == maxTries || req.Context().Err() != nil {
 			return res, err
 		}
@@ -242,12 +242,12 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 }
 
-// isFrozen reports whether an engine's health check times out. A frozen process still accepts connections, and a request
-// that was sent to it cannot be sent elsewhere, because it may yet take effect.
-func (f *firstReached) isFrozen(ctx context.Context, engine *url.URL) bool {
+// isUnready reports whether an engine's readiness check fails or times out. An engine that is frozen or has lost Postgres still
+// accepts connections, and a request that was sent to it cannot be sent elsewhere, because it may yet take effect.
+func (f *firstReached) isUnready(ctx context.Context, engine *url.URL) bool {
 	probeCtx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	probe, err := http.NewRequestWithContext(probeCtx, http.MethodGet, engine.JoinPath("healthz").String(), nil)
+	probe, err := http.NewRequestWithContext(probeCtx, http.MethodGet, engine.JoinPath("readyz").String(), nil)
 	if err != nil {
 		return false
 	}
@@ -256,7 +256,7 @@ func (f *firstReached) isFrozen(ctx context.Context, engine *url.URL) bool {
 		return probeCtx.Err() != nil && ctx.Err() == nil // the request itself reports any other error
 	}
 	_ = res.Body.Close()
-	return false
+	return res.StatusCode == http.StatusServiceUnavailable
 }
 
 // notRunning reports whether an engine has refused a call because it is starting or has stopped.

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -56,24 +57,37 @@ func TestFirstReached(t *testing.T) {
 	}
 }
 
-func TestAFrozenEngineIsSkipped(t *testing.T) {
-	frozen := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/healthz" {
-			t.Errorf("the frozen engine was sent %s", r.URL.Path)
-			return
-		}
-		<-r.Context().Done()
-	}))
-	defer frozen.Close()
+func TestAnUnreadyEngineIsTheLastResort(t *testing.T) {
 	_, handler := heddlev1connect.NewClusterServiceHandler(echo{})
 	running := httptest.NewServer(handler)
 	defer running.Close()
-	e, err := Target{Addrs: []string{frozen.URL, running.URL}}.Open()
-	if err != nil {
-		t.Fatal(err)
-	}
-	res, err := e.Cluster.Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: "b"}))
-	if err != nil || res.Msg.GetLeader() != "b " {
-		t.Errorf("got %v, %v; want the response of the second engine", res, err)
+	stopped := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "the engine is not running", http.StatusServiceUnavailable)
+	}))
+	defer stopped.Close()
+	for name, readiness := range map[string]http.HandlerFunc{
+		"frozen":           func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+		"without Postgres": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
+	} {
+		for other, want := range map[string]int32{running.URL: 0, stopped.URL: 1} {
+			var calls atomic.Int32
+			unready := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/readyz" {
+					readiness(w, r)
+					return
+				}
+				calls.Add(1)
+				handler.ServeHTTP(w, r)
+			}))
+			t.Cleanup(unready.Close)
+			e, err := Target{Addrs: []string{unready.URL, other}}.Open()
+			if err != nil {
+				t.Fatal(err)
+			}
+			res, err := e.Cluster.Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: "b"}))
+			if err != nil || res.Msg.GetLeader() != "b " || calls.Load() != want {
+				t.Errorf("%s: got %v, %v, and the engine got %d calls instead of %d", name, res, err, calls.Load(), want)
+			}
+		}
 	}
 }
