@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/test/installed"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
+	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 
 // assignments returns the lines of a unit or an environment file that set something.
@@ -22,18 +23,33 @@ func assignments(file string) (lines []string) {
 	return lines
 }
 
-func unit(name string) *service {
+// unit returns the service that a unit and its drop-in files describe. A credential stands for its source file.
+func unit(files ...string) *service {
 	s := &service{}
-	for _, line := range assignments("systemd/" + name) {
+	var lines, fromFile, credentials []string
+	for _, name := range files {
+		lines = append(lines, assignments("systemd/"+name)...)
+	}
+	for _, line := range lines {
 		switch key, value, _ := strings.Cut(line, "="); key {
 		case "ExecStart":
 			s.command = strings.Fields(value)
+		case "LoadCredential":
+			name, source, _ := strings.Cut(value, ":")
+			credentials = append(credentials, "%d/"+name, source)
+		case "Environment":
+			s.env = append(s.env, strings.NewReplacer(credentials...).Replace(value))
 		case "EnvironmentFile":
-			s.env = assignments("systemd/" + strings.TrimPrefix(value, "/etc/heddle/"))
+			if value == "" {
+				fromFile = nil
+			} else {
+				fromFile = append(fromFile, assignments("systemd/"+strings.TrimPrefix(value, "/etc/heddle/"))...)
+			}
 		case "TimeoutStopSec":
 			s.grace = must(time.ParseDuration(value + "s"))
 		}
 	}
+	s.env = append(s.env, fromFile...)
 	return s
 }
 
@@ -53,12 +69,41 @@ func TestUnits(t *testing.T) {
 	s.exercise(t)
 }
 
+func TestUnitsRunARaftCluster(t *testing.T) {
+	t.Parallel()
+	dsn, tokens, ca, addrs := pgtest.DSN(t), filepath.Join(t.TempDir(), "tokens"), porttest.New(t), porttest.Addrs(t, 3)
+	s := site{worker: unit("heddle-worker.service"), token: newToken(t, tokens, "ada", "admin"), ca: ca.File}
+	s.worker.env = append(s.worker.env,
+		"HEDDLE_ENGINE=https://"+strings.Join(addrs, ",https://"), "HEDDLE_TLS_CA="+ca.File, "HEDDLE_TOKEN="+newToken(t, tokens, "worker", "worker"))
+	for i, name := range []string{"a", "b", "c"} {
+		node, files := unit("heddle-engine.service", "raft.conf"), ca.Issue(t, name, nil)
+		wantText(t, read("systemd/raft.conf"), "\nStateDirectory="+strings.TrimPrefix(node.setting("data-dir"), "/var/lib/")+"\n")
+		node.api = addrs[i]
+		node.moved = []string{
+			node.setting("postgres"), dsn, node.setting("peers"), strings.Join(addrs, ","), node.setting("listen"), node.api,
+			"NODE_ID=a", "NODE_ID=" + name, node.setting("data-dir"), t.TempDir(),
+			"/etc/heddle/tokens", tokens, "/etc/heddle/ca.pem", ca.File, "/etc/heddle/node.pem", files.Cert, "/etc/heddle/node.key", files.Key,
+		}
+		node.ready = node.healthCheck(t, "engine", "ready")
+		node.start(t)
+		s.engines = append(s.engines, node)
+	}
+	s.exercise(t)
+}
+
 func TestUnitsAreValidAndHardened(t *testing.T) {
 	t.Parallel()
-	analyze, dir := installed.Program(t, "systemd-analyze"), t.TempDir()
-	for _, name := range []string{"heddle-engine.service", "heddle-worker.service"} {
-		file := filepath.Join(dir, name)
-		write(file, strings.Replace(read("systemd/"+name), "ExecStart=", "ExecStart="+theImage().root, 1), 0o644)
+	analyze := installed.Program(t, "systemd-analyze")
+	install := func(name, to string) {
+		write(to, strings.Replace(read("systemd/"+name), "ExecStart=/", "ExecStart="+theImage().root+"/", 1), 0o644)
+	}
+	for _, files := range [][]string{{"heddle-engine.service"}, {"heddle-engine.service", "raft.conf"}, {"heddle-worker.service"}} {
+		name := files[0]
+		file := filepath.Join(t.TempDir(), name)
+		install(name, file)
+		for _, dropIn := range files[1:] {
+			install(dropIn, filepath.Join(file+".d", dropIn))
+		}
 		// It only warns of a key that it does not know.
 		out, err := command(t.Context(), "", nil, analyze, "verify", "--man=no", file).CombinedOutput()
 		if err != nil || strings.Contains(string(out), name) {
