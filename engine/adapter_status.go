@@ -16,13 +16,11 @@ import (
 	"github.com/heddle-io/heddle/engine/live"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/redundancy"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
-
-// contactTimeout is how long a member may be silent and still count as reachable.
-const contactTimeout = 3 * time.Second
 
 // statusAdapter gives the admin page and the API the state of this node and of its workers.
 type statusAdapter struct{ engine *Engine }
@@ -48,6 +46,7 @@ func (a statusAdapter) Health() *heddlev1.Health {
 		h.Dispatching = status.GetLeader() != ""
 		return h
 	}
+	h.Trouble = cmp.Or(h.GetTrouble(), a.engine.cluster.RedundancyWarning())
 	for _, m := range status.GetMembers() {
 		if status.GetDiscover() && !m.GetLonely() {
 			h.Reachable++
@@ -56,7 +55,7 @@ func (a statusAdapter) Health() *heddlev1.Health {
 		if m.GetSuffrage() != heddlev1.Suffrage_SUFFRAGE_VOTER {
 			continue
 		}
-		respondedRecently := m.GetLastContact() != nil && m.GetLastContact().AsDuration() < contactTimeout
+		respondedRecently := m.GetLastContact() != nil && m.GetLastContact().AsDuration() < redundancy.ContactTimeout
 		if m.GetId() == status.GetNode() || respondedRecently {
 			h.Reachable++
 		}

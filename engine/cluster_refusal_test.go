@@ -83,7 +83,7 @@ func TestTwoClustersOnOneDatabase(t *testing.T) {
 	for _, node := range []string{"x", "y", "z"} {
 		await.Until(t, node+" is not ready", func() bool { ok, _ := second.ready(node); return !ok })
 	}
-	says := "engine cluster adopt --owner " + owner.String()
+	says := "heddle cluster adopt --owner " + owner.String()
 	var refused string
 	await.Until(t, "the node that would lead says what to do", func() bool {
 		for node, e := range second.engines {

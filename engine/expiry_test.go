@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"os"
@@ -133,6 +134,9 @@ func TestCertificateNearItsEndIsAProblem(t *testing.T) {
 	}{{80 * day, 10 * day, 0}, {84 * day, 6 * day, 1}, {16 * time.Hour, 8 * time.Hour, 0}, {20 * time.Hour, 4 * time.Hour, 1}} {
 		if got := certificateExpiries("a", now.Add(-c.age), now.Add(c.left), now); len(got) != c.want {
 			t.Errorf("with %v of its life left after %v: %v", c.left, c.age, got)
+		}
+		if got := caExpiries(&x509.Certificate{NotBefore: now.Add(-c.age), NotAfter: now.Add(c.left)}, now); len(got) != c.want {
+			t.Errorf("a CA with %v of its life left after %v: %v", c.left, c.age, got)
 		}
 	}
 }

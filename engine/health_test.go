@@ -62,6 +62,9 @@ func allWell(t *testing.T, all []*Engine) (leader *Engine) {
 			if s := e.cluster.Status(t.Context()); code != http.StatusOK || !s.GetDispatching() || s.GetStalled() != "" || metric(t, e, "heddle_trouble") != 0 {
 				return false
 			}
+			if metric(t, e, "heddle_ready") != 1 {
+				return false
+			}
 			if e.isDispatching() {
 				leader = e
 			}
@@ -100,7 +103,7 @@ func TestHealthWhilePostgresAils(t *testing.T) {
 				t.Helper()
 				allAil(t, all, why)
 				for _, e := range all {
-					await.Until(t, "the alarm of "+e.cfg.NodeID, func() bool { return metric(t, e, "heddle_trouble") == 1 })
+					await.Until(t, "the alarm of "+e.cfg.NodeID, func() bool { return metric(t, e, "heddle_trouble") == 1 && metric(t, e, "heddle_ready") == 0 })
 				}
 			}
 			recovers := func() {
@@ -195,4 +198,33 @@ func foreignDatabase(t *testing.T) string {
 	other.leader()
 	other.stop("z")
 	return other.dsn
+}
+
+func TestHealthShowsThatNoEngineIsSpare(t *testing.T) {
+	for name, discover := range map[string]bool{"discovery mode": true, "Raft": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			all := threeOf(t, pgtest.DSN(t), discover)
+			leader := allWell(t, all)
+			spare := 1.0
+			if discover {
+				spare = 2
+			}
+			hasSpare := func() bool { return metric(t, leader, "heddle_spare_engines") == spare }
+			await.Until(t, "all engines count", func() bool { return hasSpare() && statusAdapter{leader}.Health().GetTrouble() == "" })
+			for _, e := range all {
+				if e == leader || spare == 0 {
+					continue
+				}
+				stopEngine(t, e)
+				spare--
+				if !discover { // there, an engine that stops leaves the cluster
+					want := "engine " + e.cfg.NodeID + " does not respond; the cluster cannot lose another engine"
+					await.Until(t, "the admin page warns", func() bool { return statusAdapter{leader}.Health().GetTrouble() == want })
+				}
+				await.Until(t, "the stopped engine no longer counts", hasSpare)
+			}
+			allWell(t, []*Engine{leader})
+		})
+	}
 }

@@ -1,8 +1,12 @@
 package engine
 
 import (
+	"sync"
+
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/internal/rules/redundancy"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
@@ -32,6 +36,9 @@ var (
 	poolDesc       = prometheus.NewDesc("heddle_postgres_connections", "Connections to Postgres.", []string{"pool", "state"}, nil)
 	poolWaitDesc   = prometheus.NewDesc("heddle_postgres_acquire_wait_seconds_total", "Time spent waiting for a Postgres connection.", []string{"pool"}, nil)
 	certExpiryDesc = prometheus.NewDesc("heddle_certificate_not_after_seconds", "When the node's certificate expires, in seconds since the Unix epoch.", nil, nil)
+	caExpiryDesc   = prometheus.NewDesc("heddle_ca_not_after_seconds", "When the first CA certificate in the node's chain expires, in seconds since the Unix epoch.", nil, nil)
+	readyDesc      = prometheus.NewDesc("heddle_ready", "1 if the node passes the readiness check /readyz.", nil, nil)
+	spareDesc      = prometheus.NewDesc("heddle_spare_engines", "How many more engines can fail before jobs stop. Only the leader reports this metric.", nil, nil)
 	buildDesc      = prometheus.NewDesc("heddle_build_info", "Always 1; the labels have the version and the node.", []string{"version", "node"}, nil)
 )
 
@@ -40,6 +47,7 @@ func (c nodeCollector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		leaderDesc, leaderKnownDesc, membersDesc, quorumDesc, contactDesc, lagDesc, termDesc, epochDesc, indexDesc, electionsDesc, termsDesc,
 		limitDesc, limitRunningDesc, limitWaitingDesc, leasesDesc, sessionsDesc, endedDesc, troubleDesc, poolDesc, poolWaitDesc, certExpiryDesc, buildDesc,
+		caExpiryDesc, readyDesc, spareDesc,
 	} {
 		out <- d
 	}
@@ -53,7 +61,7 @@ func (c nodeCollector) Collect(out chan<- prometheus.Metric) {
 	counter := func(d *prometheus.Desc, v float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
 	}
-	c.engine.cluster.Examine(c.engine.backgroundCtx)
+	c.collectHealth(gauge)
 	st := c.engine.node.Status()
 	_, known := c.engine.node.LeaderHint()
 	gauge(leaderDesc, oneIf(st.Dispatching))
@@ -95,8 +103,28 @@ func (c nodeCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	if id := c.engine.cluster.Identity(); id != nil {
 		gauge(certExpiryDesc, float64(id.NotAfter().Unix()))
+		if ca := id.FirstExpiringCA(); ca != nil {
+			gauge(caExpiryDesc, float64(ca.NotAfter.Unix()))
+		}
 	}
 	gauge(buildDesc, 1, c.engine.cfg.Version, st.Node)
+}
+
+// collectHealth checks Postgres and the other engines. The checks run in parallel, so that their timeouts do not add up
+// to that of the scrape.
+func (c nodeCollector) collectHealth(gauge func(d *prometheus.Desc, v float64, labels ...string)) {
+	e := c.engine
+	var readiness sync.WaitGroup
+	defer readiness.Wait()
+	readiness.Go(func() {
+		problems := api.ReadinessProblems(e.backgroundCtx, api.Deps{Ping: e.cluster.Ping, Scheduler: e.scheduler(), Cluster: e.cluster})
+		gauge(readyDesc, oneIf(len(problems) == 0))
+	})
+	if e.node.Status().Dispatching {
+		gauge(spareDesc, float64(redundancy.Of(e.cluster.Status(e.backgroundCtx)).Spare))
+	} else {
+		e.cluster.Examine(e.backgroundCtx)
+	}
 }
 
 // collectLimits reports the use of each limit on running jobs. It sums over the resources that a limit matches,

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"crypto/x509"
 	"slices"
 	"time"
 
@@ -43,6 +44,7 @@ func (e *Engine) problemSearch() model.ProblemSearch {
 	if identity := e.cluster.Identity(); identity != nil {
 		from, until := identity.Validity()
 		expiries = append(expiries, certificateExpiries(e.cluster.Here().GetNode(), from, until, now)...)
+		expiries = append(expiries, caExpiries(identity.FirstExpiringCA(), now)...)
 	}
 	return model.ProblemSearch{Serves: serves, Congestion: e.congestionBefore, StalledAfter: stalledAfter, Expiries: expiries}
 }
@@ -135,5 +137,20 @@ func certificateExpiries(node string, validFrom, validUntil, now time.Time) []mo
 	return []model.Expiry{{
 		Subject: node, What: "The certificate of " + node, At: validUntil, WarnFrom: warnFrom,
 		WayOut: "replace the certificate files; the engine reloads them automatically",
+	}}
+}
+
+// caExpiries returns a CA certificate if its end is near. ca may be nil.
+func caExpiries(ca *x509.Certificate, now time.Time) []model.Expiry {
+	if ca == nil {
+		return nil
+	}
+	warnFrom := startOfNotice(ca.NotBefore, ca.NotAfter)
+	if now.Before(warnFrom) {
+		return nil
+	}
+	return []model.Expiry{{
+		Subject: ca.Subject.String(), What: "The CA certificate " + ca.Subject.String(), At: ca.NotAfter, WarnFrom: warnFrom,
+		WayOut: "add a new CA to the CA file of every engine, worker and client, and then give each engine a certificate from it",
 	}}
 }

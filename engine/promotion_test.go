@@ -11,7 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	serversql "github.com/heddle-io/heddle/internal/gen/server"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -111,6 +114,11 @@ func TestPromotedStandby(t *testing.T) {
 					t.Errorf("engine %d reports lost commits: %v, want %v", i, got, lacks)
 				}
 			}
+			if !lacks {
+				await.Until(t, "the status reports a failover, and no restore", func() bool {
+					return strings.HasPrefix(all[0].cluster.Status(t.Context()).GetMoved(), "Postgres switched to a new primary at ")
+				})
+			}
 		})
 	}
 }
@@ -154,4 +162,51 @@ func TestAbsentSynchronousStandby(t *testing.T) {
 	}
 	requireStandby("")
 	await.Until(t, "the engine works again", func() bool { return e.isDispatching() && trouble() == "" })
+}
+
+// An engine that never used the original server cannot rule out a copy, such as one for staging.
+func TestPromotedCopyIsReportedAsACopy(t *testing.T) {
+	t.Parallel()
+	original := pgtest.Server(t, false, replicated)
+	stopEngine(t, replicas(t, original.DSN(), 1)[0])
+	staging := standby(t, original, 0)
+	if err := staging.Promote(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if moved, fresh := replicas(t, staging.DSN(), 1)[0].cluster.Moved(); !fresh || !strings.Contains(moved, "copied or restored") {
+		t.Errorf("the notice is %q (fresh: %v)", moved, fresh)
+	}
+}
+
+// No engine runs here, so no commit is waiting.
+func TestAbsentStandbyIsFoundWhileIdle(t *testing.T) {
+	t.Parallel()
+	primary := pgtest.Server(t, false, replicated)
+	pgtest.Exec(t, primary.DSN(), "CREATE ROLE ordinary")
+	standby(t, primary, 0)
+	conn, err := pgx.Connect(t.Context(), primary.DSN())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+	for _, c := range []struct {
+		role, names string
+		lacks       bool
+	}{
+		{"NONE", "absent", true}, {"NONE", "*", false}, {"NONE", "FIRST 2 (*)", true}, {"NONE", "", false},
+		{"ordinary", "ANY 2 (*)", true}, {"ordinary", "ANY 1 (*)", false},
+	} {
+		pgtest.Exec(t, primary.DSN(), "ALTER SYSTEM SET synchronous_standby_names = '"+c.names+"'")
+		pgtest.Exec(t, primary.DSN(), "SELECT pg_reload_conf()")
+		if _, err := conn.Exec(t.Context(), "SET ROLE "+c.role); err != nil {
+			t.Fatal(err)
+		}
+		await.Until(t, "the result changes for "+c.names, func() bool {
+			lacks, err := serversql.New(conn).LacksStandby(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return lacks == c.lacks
+		})
+	}
 }

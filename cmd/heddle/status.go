@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/rules/redundancy"
 )
 
 func (p *program) statusCommand() *cobra.Command {
@@ -67,6 +68,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 	if err := p.out.Fields([][2]string{
 		{"engine", fmt.Sprintf("%s%s, version %s", p.enginePrefix(), strings.Join(p.engine.Addrs, ", "), s.GetHealth().GetVersion())},
 		{"trouble", s.GetHealth().GetTrouble()},
+		{"cluster", onlyEngineText(ctx, e, s.GetHealth())},
 		{"note", s.GetHealth().GetMoved()},
 		{"you", me.Msg.GetName() + ", " + strings.ToLower(strings.TrimPrefix(me.Msg.GetRole().String(), "ROLE_"))},
 		{"scope", me.Msg.GetScope()},
@@ -90,6 +92,18 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 	running := slices.DeleteFunc(s.GetOverview().GetRunning(), isKeeper)
 	workflows := p.workflowListing(running)
 	return p.printBelow(output.Grid{Columns: workflows.columns, Rows: mapped(running, workflows.tableRow)})
+}
+
+// onlyEngineText says if a cluster in discovery mode has only one engine. It is empty after an error.
+func onlyEngineText(ctx context.Context, e *dial.Engine, health *heddlev1.Health) string {
+	if health.GetMembers() != 1 {
+		return ""
+	}
+	res, err := e.Cluster.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{Here: true}))
+	if err != nil || !res.Msg.GetDiscover() {
+		return ""
+	}
+	return redundancy.OnlyEngine
 }
 
 // showProblems prints the ongoing problems, and then the failures that have stopped.

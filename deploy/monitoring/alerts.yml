@@ -95,19 +95,29 @@ groups:
         annotations:
           summary: Prometheus cannot reach the engine {{ $labels.instance }}.
       - alert: HeddleNoLeader
+        # A Raft leader keeps leading without Postgres. Engines before 0.8.0 have no heddle_ready, and count as ready.
         expr: |
-          count by (job) (up{job=~"heddle.*"}) unless max by (job) (heddle_leader) == 1
+          count by (job) (up{job=~"heddle.*"}) unless max by (job) (heddle_leader unless heddle_ready == 0) == 1
           or absent(up{job=~"heddle.*"})
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No engine is dispatching jobs. Run "engine cluster status".
+          summary: No engine is ready to dispatch jobs. Run "heddle cluster status".
+      - alert: HeddleNoSpareEngine
+        # An installation with one engine stays quiet. Service discovery may drop dead engines, so the last day counts too.
+        expr: |
+          max by (job) (heddle_spare_engines) == 0
+          and (count by (job) (up) > 1 or avg_over_time((max by (job) (heddle_spare_engines) > bool 0)[1d:1m]) > 0.5)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Jobs will stop if one more engine fails. Run "heddle cluster status".
       - alert: HeddleTrouble
         expr: heddle_trouble == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The engine {{ $labels.instance }} has a problem. Run "engine cluster status".
+          summary: The engine {{ $labels.instance }} has a problem. Run "heddle cluster status".
       - alert: HeddleWritesFail
         expr: sum by (job) (increase(heddle_flush_failures_total[2m])) > 0
         for: 5m
@@ -125,3 +135,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The certificate of {{ $labels.instance }} expires within a week.
+      - alert: HeddleCAExpires
+        expr: min by (job) (heddle_ca_not_after_seconds) - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: The engines' CA certificate expires within 30 days. After that, they cannot connect to each other.

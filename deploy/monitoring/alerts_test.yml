@@ -133,13 +133,13 @@ tests:
         exp_alerts:
           - exp_labels: {job: heddle, severity: critical}
             exp_annotations:
-              summary: No engine is dispatching jobs. Run "engine cluster status".
+              summary: No engine is ready to dispatch jobs. Run "heddle cluster status".
       - eval_time: 23m
         alertname: HeddleTrouble
         exp_alerts:
           - exp_labels: {job: heddle, instance: b, severity: warning}
             exp_annotations:
-              summary: The engine b has a problem. Run "engine cluster status".
+              summary: The engine b has a problem. Run "heddle cluster status".
   - name: no engine is scraped at all
     interval: 1m
     input_series:
@@ -150,7 +150,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: No engine is dispatching jobs. Run "engine cluster status".
+              summary: No engine is ready to dispatch jobs. Run "heddle cluster status".
   - name: Postgres fails once, and later for long; a transaction stays open; a certificate runs out
     interval: 1m
     input_series:
@@ -230,3 +230,72 @@ tests:
           - exp_labels: {job: heddle, kind: "flow:sell", severity: warning}
             exp_annotations:
               summary: Mailboxes of flow:sell are more than half full, and a full mailbox rejects new messages. Search for problem:mailbox.
+  - name: an idle Raft leader loses Postgres
+    interval: 1m
+    input_series:
+      - {series: 'up{job="heddle", instance="a"}', values: 1x20}
+      - {series: 'heddle_leader{job="heddle", instance="a"}', values: 1x20}
+      - {series: 'heddle_ready{job="heddle", instance="a"}', values: 1x9 0x10}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: HeddleNoLeader}
+      - eval_time: 12m
+        alertname: HeddleNoLeader
+        exp_alerts:
+          - exp_labels: {job: heddle, severity: critical}
+            exp_annotations:
+              summary: No engine is ready to dispatch jobs. Run "heddle cluster status".
+  - name: a healthy leader of 0.7.0, whose follower is upgraded later and is not ready
+    interval: 1m
+    input_series:
+      - {series: 'up{job="heddle", instance="a"}', values: 1x40}
+      - {series: 'up{job="heddle", instance="b"}', values: 1x40}
+      - {series: 'heddle_leader{job="heddle", instance="a"}', values: 1x40}
+      - {series: 'heddle_leader{job="heddle", instance="b"}', values: 0x40}
+      - {series: 'heddle_ready{job="heddle", instance="b"}', values: _x20 0x20}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: HeddleNoLeader}
+      - {eval_time: 35m, alertname: HeddleNoLeader}
+      - {eval_time: 35m, alertname: HeddleNoSpareEngine}
+      - {eval_time: 35m, alertname: HeddleCAExpires}
+  - name: an engine restarts, and later stays unhealthy although it can be scraped
+    interval: 1m
+    input_series:
+      - {series: 'up{job="heddle", instance="a"}', values: 1x40}
+      - {series: 'up{job="heddle", instance="b"}', values: 1x40}
+      - {series: 'heddle_spare_engines{job="heddle", instance="a"}', values: 1 0 0 1x5 0x31}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: HeddleNoSpareEngine}
+      - eval_time: 40m
+        alertname: HeddleNoSpareEngine
+        exp_alerts:
+          - exp_labels: {job: heddle, severity: warning}
+            exp_annotations:
+              summary: Jobs will stop if one more engine fails. Run "heddle cluster status".
+  - name: a dead engine disappears from service discovery, while a single engine elsewhere is replaced in a deploy
+    interval: 1m
+    input_series:
+      - {series: 'up{job="heddle", instance="a"}', values: 1x40}
+      - {series: 'up{job="heddle", instance="b"}', values: 1x29 stale}
+      - {series: 'heddle_spare_engines{job="heddle", instance="a"}', values: 1x29 0x10}
+      - {series: 'up{job="heddle-single", instance="a"}', values: 1x40}
+      - {series: 'heddle_spare_engines{job="heddle-single", instance="a"}', values: 0x20 1 0x18}
+    alert_rule_test:
+      - {eval_time: 29m, alertname: HeddleNoSpareEngine}
+      - eval_time: 38m
+        alertname: HeddleNoSpareEngine
+        exp_alerts:
+          - exp_labels: {job: heddle, severity: warning}
+            exp_annotations:
+              summary: Jobs will stop if one more engine fails. Run "heddle cluster status".
+  - name: the CA expires
+    interval: 1m
+    input_series:
+      - {series: 'heddle_ca_not_after_seconds{job="heddle", instance="a"}', values: 2593200x40}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: HeddleCAExpires}
+      - eval_time: 38m
+        alertname: HeddleCAExpires
+        exp_alerts:
+          - exp_labels: {job: heddle, severity: warning}
+            exp_annotations:
+              summary: The engines' CA certificate expires within 30 days. After that, they cannot connect to each other.

@@ -35,8 +35,8 @@ func (s *liveService) Look(ctx context.Context, req *connect.Request[heddlev1.Li
 	if err != nil {
 		return nil, err
 	}
-	if s.cluster != nil && view.GetOverview() { // "heddle status" looks only once, so it cannot wait for a later examination
-		s.cluster.Examine(ctx)
+	if s.cluster != nil && view.GetOverview() { // "heddle status" looks only once, so it cannot wait for a later check of Postgres and the members
+		s.cluster.Status(ctx)
 	}
 	sight, err := s.live.Look(ctx, view)
 	if err != nil {

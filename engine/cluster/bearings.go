@@ -19,6 +19,8 @@ const (
 	settleTime = 2 * time.Second
 	// noticeTime is how long every page says that the database was copied or restored.
 	noticeTime = 24 * time.Hour
+	// failoverNoticeTime replaces noticeTime after a failover.
+	failoverNoticeTime = time.Hour
 )
 
 // bearings follows which database this node leads over, and its clock. Its one goroutine is run.
@@ -147,7 +149,7 @@ func (b *bearings) pause(ctx context.Context, depose bool) error {
 // Pause carries out Config.Paused at once. The caller knows that the database is this cluster's.
 func (c *Cluster) Pause(ctx context.Context) error { return c.bearings.pause(ctx, true) }
 
-// Moved says that the database was copied or restored, as this node found when it last took over; "": it never was.
+// Moved says that the database was copied, restored or failed over, as this node found when it last took over; "": never.
 // fresh reports whether that is still news.
 func (c *Cluster) Moved() (text string, fresh bool) {
 	c.bearings.mu.Lock()
@@ -156,6 +158,9 @@ func (c *Cluster) Moved() (text string, fresh bool) {
 	if b.Moved == "" || b.Moved == model.LostCommits { // lost commits are a problem of their own
 		return "", false
 	}
-	return fmt.Sprintf("the database was copied or restored before %s: %s", b.MovedAt.UTC().Format("2006-01-02 15:04 MST"), b.Moved),
-		now.Sub(b.MovedAt) < noticeTime
+	at, age := b.MovedAt.UTC().Format("2006-01-02 15:04 MST"), now.Sub(b.MovedAt)
+	if b.Moved == takeover.FailedOver {
+		return b.Moved + " at " + at, age < failoverNoticeTime
+	}
+	return fmt.Sprintf("the database was copied or restored before %s: %s", at, b.Moved), age < noticeTime
 }

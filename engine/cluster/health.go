@@ -24,6 +24,8 @@ const (
 	// the last one counts.
 	examineEvery = 250 * time.Millisecond
 	findingKept  = 5 * time.Second
+	// surveyEvery is how often an open admin page makes the leader ask all members.
+	surveyEvery = 2 * time.Second
 )
 
 // health finds out whether Postgres and the leader work. It asks them only when somebody
@@ -32,6 +34,8 @@ type health struct {
 	database pace.Reading[struct{}]
 	leader   pace.Reading[string] // why it hands out no jobs
 	finding  atomic.Pointer[finding]
+	members  pace.Reading[struct{}]
+	survey   atomic.Pointer[survey]
 
 	life  context.Context
 	end   context.CancelFunc
@@ -45,6 +49,12 @@ type finding struct {
 	at      time.Time
 }
 
+// survey is what the latest call of Status has learned from the members.
+type survey struct {
+	warning string // see redundancy.Report
+	at      time.Time
+}
+
 func (h *health) init(c *Cluster) {
 	h.life, h.end = context.WithCancel(context.Background())
 	h.finding.Store(&finding{})
@@ -54,6 +64,11 @@ func (h *health) init(c *Cluster) {
 		return struct{}{}, nil
 	}
 	h.leader.Every, h.leader.Go, h.leader.Read = examineEvery, h.start, c.askLeader
+	h.members.Every, h.members.Go = surveyEvery, h.start
+	h.members.Read = func(ctx context.Context) (struct{}, error) {
+		c.Status(ctx)
+		return struct{}{}, nil
+	}
 }
 
 func (c *Cluster) examineDatabase(ctx context.Context) *finding {
@@ -78,11 +93,12 @@ func (c *Cluster) examineDatabase(ctx context.Context) *finding {
 
 func (h *health) start(read func(context.Context)) {
 	h.mu.Lock()
-	defer h.mu.Unlock()
 	if h.life.Err() != nil {
-		read(h.life) // it fails at once
+		h.mu.Unlock() // one read may start another
+		read(h.life)  // it fails at once
 		return
 	}
+	defer h.mu.Unlock()
 	h.reads.Go(func() { read(h.life) })
 }
 
@@ -139,6 +155,18 @@ func (c *Cluster) ExamineSoon() {
 	c.Examine(ctx)
 }
 
+// RedundancyWarning returns the warning of a recent call of Status about unhealthy members, if there is one. It does not
+// wait, but asks the members again in the background for later callers.
+func (c *Cluster) RedundancyWarning() string {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	_, _ = c.health.members.Recent(ctx)
+	if s := c.health.survey.Load(); s != nil && time.Since(s.at) < findingKept {
+		return s.warning
+	}
+	return ""
+}
+
 // Trouble of this node, in a sentence; "": none.
 func (c *Cluster) Trouble(s raftsched.Status) string {
 	if err := c.stray.err(); err != nil {
@@ -164,6 +192,9 @@ func (c *Cluster) Stalled(ctx context.Context) string {
 		}
 		c.pg.NoteUnready()
 		return c.Trouble(s)
+	}
+	if c.cfg.Link == nil && c.node.DiskError() != nil {
+		return "this node cannot write its Raft log"
 	}
 	why, err := c.health.leader.Recent(ctx)
 	if err != nil {

@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/redundancy"
 )
 
 // Status implements api.Cluster: what this node knows, with what the others say
@@ -45,6 +47,9 @@ func (c *Cluster) Status(ctx context.Context) *heddlev1.ClusterServiceStatusResp
 		if answer.GetState() == "leader" && answer.GetNode() == out.GetLeader() {
 			ofLeader(out, answer)
 		}
+	}
+	if ctx.Err() == nil { // otherwise, healthy members may look silent
+		c.health.survey.Store(&survey{warning: redundancy.Of(out).Warning, at: time.Now()})
 	}
 	return out
 }

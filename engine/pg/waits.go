@@ -30,6 +30,9 @@ func (s *Server) Waits(ctx context.Context) string {
 // StandbyWaits is Waits for an engine that seems healthy. It reports only a wait for a synchronous standby, since long waits
 // for locks also occur in normal work. It uses the same pool as Ping, so slow searches do not delay it.
 func (s *Server) StandbyWaits(ctx context.Context) string {
+	if lacks, err := s.sql.LacksStandby(ctx); err == nil && lacks { // an idle cluster has no waiting commit
+		return standbyTrouble
+	}
 	waits, err := s.sql.LongestWait(ctx)
 	if err != nil || len(waits) == 0 || waits[0].Event != standbyEvent {
 		return ""

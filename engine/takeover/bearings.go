@@ -20,6 +20,11 @@ const (
 	NoteEvery = 10 * time.Second
 	// clockSlack is how far the database's clock may differ from what is expected before it counts as having been set.
 	clockSlack = 2 * time.Second
+	// maxFailoverGap is how old the previous leader's last write may be after a failover. An older one suggests a backup.
+	maxFailoverGap = 5 * time.Minute
+
+	// FailedOver is Bearings.Moved after a failover or switchover. The text is stored and compared, so do not reword it.
+	FailedOver = "Postgres switched to a new primary"
 )
 
 // ClockTracker follows the database's clock, so that a process notices when somebody sets it. The zero value has no reading
@@ -109,6 +114,10 @@ func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted Cloc
 	now := row.Now.Time
 	moved := describeMove(row, reign.Timeline)
 	isSameDatabase := row.WasServer == row.Server && row.WasDatabase == row.Database && row.WasTables == row.Tables
+	// A promoted standby looks like a recovered backup, except to an engine that has kept running through a short outage.
+	if moved != "" && isSameDatabase && now.Sub(row.SeenAt.Time) < maxFailoverGap && r.Commits.predates(walHistory{row.Server, reign.Timeline}) {
+		moved = FailedOver
+	}
 	reportsLoss := isSameDatabase && row.Moved == model.LostCommits && now.Sub(row.MovedAt.Time) < model.LostCommitsNotice
 	if moved != "" && !reportsLoss { // a switch back to the former primary must not end that problem
 		bearings.Moved = moved
@@ -145,7 +154,9 @@ func (r *Reader) takeBearings(ctx context.Context, reign model.Reign, noted Cloc
 	if err := tx.Commit(ctx); err != nil {
 		return bearings, err
 	}
-	if moved != "" {
+	if moved == FailedOver {
+		r.log.Info("postgres switched to a new primary", "timeline", reign.Timeline)
+	} else if moved != "" {
 		r.log.Warn("the database was copied or restored", "how", moved,
 			"advice", "its unfinished jobs and its schedules will run from this copy; if the original is still in use, start the engines of the copy with --paused")
 	}

@@ -27,8 +27,9 @@ type CommitWatch struct {
 	log     *slog.Logger
 
 	mu        sync.Mutex
-	probed    bool // Check has succeeded once
-	showsLog  bool // the server lets this role read positions
+	probed    bool       // Check has succeeded once
+	showsLog  bool       // the server lets this role read positions
+	first     walHistory // what the first Check found
 	sampledAt time.Time
 	latest    map[walHistory]commitSample
 }
@@ -95,6 +96,9 @@ func (w *CommitWatch) Check(ctx context.Context) error {
 		return err
 	}
 	w.mu.Lock()
+	if !w.probed {
+		w.first = walHistory{server: now.Server, timeline: now.Timeline}
+	}
 	w.probed, w.showsLog = true, now.Server != "" && now.Timeline > 0
 	w.mu.Unlock()
 	if now.LeaderTimeline != now.Timeline {
@@ -112,6 +116,13 @@ func (w *CommitWatch) Check(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// predates reports whether this engine has used an earlier timeline of a server.
+func (w *CommitWatch) predates(history walHistory) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.showsLog && w.first.server == history.server && w.first.timeline < history.timeline
 }
 
 func (w *CommitWatch) noteIfLost(ctx context.Context, sample commitSample) error {

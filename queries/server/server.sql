@@ -33,3 +33,10 @@ SELECT a.wait_event_type::text AS type, a.wait_event::text AS event
    AND (a.wait_event = 'SyncRep' OR a.wait_event_type = 'Lock' OR a.wait_event LIKE 'WAL%' OR a.wait_event LIKE 'Wal%')
    AND a.query_start < clock_timestamp() - interval '2 s'
  ORDER BY a.wait_event = 'SyncRep' DESC, a.query_start LIMIT 1;
+
+-- name: LacksStandby :one
+-- Whether a commit would wait, because fewer synchronous standbys are connected than synchronous_standby_names requires.
+-- A role without pg_read_all_stats sees no sync_state, so for it, every replication connection counts.
+SELECT (CASE WHEN current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') IN ('off', 'local') THEN false
+             ELSE (SELECT count(*) FROM pg_catalog.pg_stat_replication r WHERE r.sync_state IS DISTINCT FROM 'async')
+                  < coalesce(substring(current_setting('synchronous_standby_names'), '(\d+)\s*\(')::int8, 1) END)::bool AS lacks;

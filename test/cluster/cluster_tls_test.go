@@ -100,7 +100,8 @@ func TestClusterWithTLS(t *testing.T) {
 	if s := r.Status(leader); s.GetEpoch() != epoch || s.GetLeader() != leader {
 		t.Errorf("the leader changed with the certificates: %v", s)
 	}
-	if code, body := getTLS(t, ca, r.Engines[leader].URL()+"/metrics"); code != http.StatusOK || !strings.Contains(body, "heddle_certificate_not_after_seconds") {
+	if code, body := getTLS(t, ca, r.Engines[leader].URL()+"/metrics"); code != http.StatusOK || !strings.Contains(body, "heddle_certificate_not_after_seconds") ||
+		!strings.Contains(body, "heddle_ca_not_after_seconds") {
 		t.Errorf("metrics: %d, %s", code, body)
 	}
 }

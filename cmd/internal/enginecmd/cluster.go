@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/engines"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/rules/redundancy"
 )
 
 const clusterSynopsis = `cluster status|remove|transfer|adopt [flags]
@@ -218,8 +219,13 @@ func (p program) showCluster(s *heddlev1.ClusterServiceStatusResponse) error {
 	return nil
 }
 
-// showNotes prints what is wrong with the node that has answered, and where its database comes from.
+// showNotes prints what is wrong with the cluster and with the node that has answered, and where its database comes from.
 func (p program) showNotes(s *heddlev1.ClusterServiceStatusResponse) {
+	if warning := redundancy.Of(s).Warning; warning != "" {
+		fmt.Fprintf(p.out, "\nwarning: %s\n", warning)
+	} else if s.GetDiscover() && len(s.GetMembers()) == 1 {
+		fmt.Fprintf(p.out, "\n%s\n", redundancy.OnlyEngine)
+	}
 	if s.GetMoved() != "" {
 		fmt.Fprintf(p.out, "\n%s\n", s.GetMoved())
 	}

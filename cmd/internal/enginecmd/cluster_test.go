@@ -104,7 +104,7 @@ func TestClusterStatus(t *testing.T) {
 		{"a member is away", func(s *heddlev1.ClusterServiceStatusResponse) {
 			m := s.Members[2]
 			m.State, m.Trouble, m.LastContact = "", "no answer within 1s", durationpb.New(90*time.Second)
-		}, 0, []string{"c     away      10.0.0.1:7400  ?    1m30s", "c: no answer within 1s"}},
+		}, 0, []string{"c     away      10.0.0.1:7400  ?    1m30s", "c: no answer within 1s", "warning: engine c does not respond; the cluster cannot lose another engine"}},
 		{"no quorum", func(s *heddlev1.ClusterServiceStatusResponse) {
 			s.Leader, s.Dispatching, s.Members[0].Leader, s.Members[0].State = "", false, false, ""
 		}, 1, []string{"leader unknown", "no quorum: 1 of 2 voters are reachable, but 2 are needed; start the other nodes (submissions and reads still work, but no job starts)"}},

@@ -32,6 +32,10 @@ func TestReplicasStatus(t *testing.T) {
 			t.Errorf("exit code %d, and %q is not said in:\n%s", code, says, out)
 		}
 	}
+	s.Members = s.Members[:1]
+	if code, out, _ := call(nil, "cluster", "status", "--engine", url); code != 0 || !strings.Contains(out, "no other can take over") {
+		t.Errorf("with one engine: exit code %d, %s", code, out)
+	}
 	s.Dispatching, s.Leader = false, ""
 	if code, _, err := call(nil, "cluster", "status", "--engine", url); code != 1 || !strings.Contains(err, "no leader is dispatching jobs") {
 		t.Errorf("without a leader: exit code %d, %s", code, err)

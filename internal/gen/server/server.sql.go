@@ -81,6 +81,21 @@ func (q *Queries) Encoding(ctx context.Context) (string, error) {
 	return column_1, err
 }
 
+const LacksStandby = `-- name: LacksStandby :one
+SELECT (CASE WHEN current_setting('synchronous_standby_names') = '' OR current_setting('synchronous_commit') IN ('off', 'local') THEN false
+             ELSE (SELECT count(*) FROM pg_catalog.pg_stat_replication r WHERE r.sync_state IS DISTINCT FROM 'async')
+                  < coalesce(substring(current_setting('synchronous_standby_names'), '(\d+)\s*\(')::int8, 1) END)::bool AS lacks
+`
+
+// Whether a commit would wait, because fewer synchronous standbys are connected than synchronous_standby_names requires.
+// A role without pg_read_all_stats sees no sync_state, so for it, every replication connection counts.
+func (q *Queries) LacksStandby(ctx context.Context) (bool, error) {
+	row := q.db.QueryRow(ctx, LacksStandby)
+	var lacks bool
+	err := row.Scan(&lacks)
+	return lacks, err
+}
+
 const LongestWait = `-- name: LongestWait :many
 SELECT a.wait_event_type::text AS type, a.wait_event::text AS event
   FROM pg_catalog.pg_stat_activity a

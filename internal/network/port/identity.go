@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -49,6 +50,8 @@ type material struct {
 	cert   tls.Certificate
 	public *tls.Certificate // nil: none
 	ca     *x509.CertPool   // nil: none
+
+	firstExpiringCA *x509.Certificate
 }
 
 // LoadIdentity reads a node's certificate, and refuses one with which the node
@@ -84,6 +87,10 @@ func (i *Identity) Validity() (from, until time.Time) {
 	}
 	return first.NotBefore, first.NotAfter
 }
+
+// FirstExpiringCA returns the root or intermediate certificate whose expiry invalidates the node's certificate. It is nil
+// without a CA file. Other certificates in that file, such as the old CA after a rotation, do not count.
+func (i *Identity) FirstExpiringCA() *x509.Certificate { return i.current().firstExpiringCA }
 
 // Mutual tells whether there is a CA, so that nodes can know each other.
 func (i *Identity) Mutual() bool { return i.current().ca != nil }
@@ -167,7 +174,7 @@ func (f Files) load(node, stamp string) (*material, error) {
 		key  x509.ExtKeyUsage
 		name string
 	}{{x509.ExtKeyUsageServerAuth, "serverAuth"}, {x509.ExtKeyUsageClientAuth, "clientAuth"}} {
-		err := m.verify(cert.Leaf, intermediates(cert), use.key)
+		chains, err := m.verify(cert.Leaf, intermediates(cert), use.key)
 		var invalid x509.CertificateInvalidError
 		switch {
 		case errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
@@ -175,6 +182,7 @@ func (f Files) load(node, stamp string) (*material, error) {
 		case err != nil:
 			return nil, fmt.Errorf("certificate %s, checked against CA %s: %w", f.Cert, f.CA, err)
 		}
+		m.firstExpiringCA = firstExpiringCA(chains)
 	}
 	if err := Names(cert.Leaf, node); err != nil {
 		return nil, fmt.Errorf("certificate %s: %w", f.Cert, err)
@@ -206,9 +214,22 @@ func intermediates(c tls.Certificate) *x509.CertPool {
 
 // verify that the CA vouches for a certificate. The host's name plays no part:
 // a node is known by its id, wherever it runs.
-func (m *material) verify(leaf *x509.Certificate, between *x509.CertPool, use x509.ExtKeyUsage) error {
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: m.ca, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{use}})
-	return err
+func (m *material) verify(leaf *x509.Certificate, between *x509.CertPool, use x509.ExtKeyUsage) (chains [][]*x509.Certificate, err error) {
+	return leaf.Verify(x509.VerifyOptions{Roots: m.ca, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{use}})
+}
+
+// firstExpiringCA returns the CA certificate that expires first in the chain that stays valid longest.
+func firstExpiringCA(chains [][]*x509.Certificate) (found *x509.Certificate) {
+	for _, chain := range chains {
+		if len(chain) < 2 { // the leaf itself is trusted
+			continue
+		}
+		first := slices.MinFunc(chain[1:], func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if found == nil || first.NotAfter.After(found.NotAfter) {
+			found = first
+		}
+	}
+	return found
 }
 
 // Names answers nil if a certificate names a node: its id as a DNS name, or the
@@ -276,7 +297,8 @@ func (i *Identity) client(protocols ...string) *tls.Config {
 			for _, c := range s.PeerCertificates[1:] {
 				between.AddCert(c)
 			}
-			return m.verify(s.PeerCertificates[0], between, x509.ExtKeyUsageServerAuth)
+			_, err := m.verify(s.PeerCertificates[0], between, x509.ExtKeyUsageServerAuth)
+			return err
 		},
 	}
 }

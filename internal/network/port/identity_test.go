@@ -229,3 +229,21 @@ func TestExpiry(t *testing.T) {
 		t.Errorf("dialled to an expired certificate: %v", err)
 	}
 }
+
+func TestTheCAExpiresBeforeTheCertificate(t *testing.T) {
+	ca := porttest.New(t)
+	files := ca.Issue(t, "a", func(c *x509.Certificate) { c.NotAfter = time.Now().AddDate(2, 0, 0) })
+	id, err := LoadIdentity("a", Files(files), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !id.FirstExpiringCA().Equal(ca.Cert) || !id.NotAfter().After(ca.Cert.NotAfter) {
+		t.Errorf("the CA is %v, and the certificate expires at %v", id.FirstExpiringCA(), id.NotAfter())
+	}
+
+	lasting := func(days int) *x509.Certificate { return &x509.Certificate{NotAfter: time.Now().AddDate(0, 0, days)} }
+	leaf, oldRoot, intermediate, renewedRoot := lasting(1), lasting(2), lasting(30), lasting(3650)
+	if got := firstExpiringCA([][]*x509.Certificate{{leaf, intermediate, oldRoot}, {leaf, intermediate, renewedRoot}}); got != intermediate {
+		t.Errorf("with a renewed root, the chain expires at %v, want %v", got.NotAfter, intermediate.NotAfter)
+	}
+}

@@ -124,7 +124,7 @@ func TestDashboard(t *testing.T) {
 		}
 	}
 	for _, metric := range regexp.MustCompile(`heddle_\w+`).FindAllString(string(must(os.ReadFile("alerts.yml"))), -1) {
-		if metric != "heddle_certificate_not_after_seconds" { // only with TLS
+		if !strings.HasSuffix(metric, "_not_after_seconds") { // only with TLS
 			queries = append(queries, metric)
 		}
 	}
