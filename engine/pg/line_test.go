@@ -55,7 +55,7 @@ func newFar(t *testing.T) *far {
 // dial makes a connection over a line and gives both of its ends.
 func (f *far) dial(line *line) (near, away net.Conn) {
 	f.t.Helper()
-	near, err := line.dial(f.t.Context(), dialer.DialContext, "tcp", f.l.Addr().String())
+	near, err := line.dial(f.t.Context(), systemDialer.DialContext, "tcp", f.l.Addr().String())
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -219,7 +219,7 @@ func TestBreakAndCut(t *testing.T) {
 	}
 
 	line.end(errCut, true)
-	if _, err := line.dial(context.Background(), dialer.DialContext, "tcp", f.l.Addr().String()); !errors.Is(err, errCut) {
+	if _, err := line.dial(context.Background(), systemDialer.DialContext, "tcp", f.l.Addr().String()); !errors.Is(err, errCut) {
 		t.Errorf("a dial after the cut: %v", err)
 	}
 }
