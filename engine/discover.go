@@ -171,6 +171,7 @@ func (e *Engine) adjustForReplica(c *raftsched.Config) {
 	// The workers inside other replicas keep running when a leader ends, so none counts as dead.
 	c.DeadProcess = nil
 	c.Agree = e.seat.Agree
+	c.Reachability = e.seat.Reachability
 	c.UnpacedSingleGrants = true // in Postgres, such an entry is one small row
 }
 

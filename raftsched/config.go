@@ -99,6 +99,11 @@ type Config struct {
 	// heartbeats away, so no session is lost until two TTLs after that time, unless it has been silent for 15 minutes
 	// while other workers get jobs. It must not block. If nil, the node is always ready.
 	LastUnready func() time.Time
+	// Reachability is for a leader whose peers are not Raft voters. It reports whether the outcome of their calls to this
+	// node after the given time is known, and when such calls last failed. No session is lost while the outcome is unknown,
+	// or for two TTLs after a failure, but the delay is limited to three minutes. It must not block. If nil, the node asks
+	// the voters.
+	Reachability func(since time.Time) (isKnown bool, missedAt time.Time)
 	// Lead does the engine's own work while this node leads and dispatches. It must return soon after ctx has
 	// ended, because the reign cannot end before that.
 	Lead func(ctx context.Context, epoch uint64)

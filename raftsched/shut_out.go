@@ -1,6 +1,10 @@
 package raftsched
 
-import "time"
+import (
+	"time"
+
+	"github.com/heddle-io/heddle/internal/network/reach"
+)
 
 // While the leader fails its readiness checks, a load balancer sends it no calls, and heartbeats of healthy workers do not
 // arrive. The same is true while a firewall blocks calls to the leader. The silence of a worker then proves nothing.
@@ -21,15 +25,13 @@ func (l *loop) mayBeShutOut(s *session) bool {
 	if s.lastHeartbeat.After(silentSince) {
 		silentSince = s.lastHeartbeat
 	}
-	if l.node.surveysVoters() && l.reach.surveyedAt.Before(silentSince.Add(s.ttl/2)) {
-		return true // with a short TTL, no survey has finished since the heartbeat became overdue
+	if l.mayBeUnreachable(silentSince, s.ttl) {
+		return true
 	}
-	unreadyAt := l.reach.missedAt
-	if l.cfg.LastUnready != nil {
-		if failedAt := l.cfg.LastUnready(); failedAt.After(unreadyAt) {
-			unreadyAt = failedAt
-		}
+	if l.cfg.LastUnready == nil {
+		return false
 	}
+	unreadyAt := l.cfg.LastUnready()
 	if l.now.Sub(unreadyAt) >= shutOutTTLs*s.ttl {
 		return false
 	}
@@ -41,4 +43,18 @@ func (l *loop) mayBeShutOut(s *session) bool {
 	}
 	// The others may just have been quicker to return after the outage. That is ruled out once a later check has failed.
 	return !unreadyAt.After(s.othersServedAt)
+}
+
+// mayBeUnreachable reports whether blocked calls to the leader may explain why a session is silent.
+func (l *loop) mayBeUnreachable(silentSince time.Time, ttl time.Duration) bool {
+	if l.now.Sub(silentSince) >= ttl+reach.MaxProtection {
+		return false // a series of short outages must not keep a dead worker either
+	}
+	// With a short TTL, there may be no result yet from after the heartbeat became overdue.
+	overdueAt := silentSince.Add(ttl / 2)
+	isKnown, missedAt := !l.node.surveysVoters() || !l.reach.surveyedAt.Before(overdueAt), l.reach.missedAt
+	if l.cfg.Reachability != nil {
+		isKnown, missedAt = l.cfg.Reachability(overdueAt)
+	}
+	return !isKnown || l.now.Sub(missedAt) < shutOutTTLs*ttl
 }

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/network/reach"
 )
 
 // The sleeps in this file only move the fake clock of synctest.
@@ -63,4 +65,23 @@ func TestADeadWorkerIsLostIfOthersGetJobsFromAnUnreadyLeader(t *testing.T) {
 			t.Errorf("after 16 minutes: %v", err)
 		}
 	})
+}
+
+func TestReachabilityDelaysExpiryForALimitedTime(t *testing.T) {
+	for name, reachability := range map[string]func(time.Time) (bool, time.Time){
+		"unknown": func(time.Time) (bool, time.Time) { return false, time.Time{} },
+		"missed":  func(time.Time) (bool, time.Time) { return true, time.Now() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(c *Config) { c.Reachability = reachability }, func(t *testing.T, w *world) {
+				late, dead := w.worker("late"), w.worker("dead")
+				time.Sleep(reach.MaxProtection)
+				late.mustBeat()
+				time.Sleep(2 * w.cfg.SessionTTL)
+				if _, err := dead.beat(); !errors.Is(err, ErrUnknownSession) {
+					t.Errorf("after the limit: %v", err)
+				}
+			})
+		})
+	}
 }

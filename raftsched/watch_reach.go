@@ -24,7 +24,7 @@ var errUnreachable = errors.New("the other voters cannot call this leader; check
 // reachState is what a leader knows about the calls of the other voters to it. It belongs to the loop.
 type reachState struct {
 	surveyedAt time.Time // when the latest complete survey started
-	missedAt   time.Time // when a voter last failed to call this node, while no majority was known to succeed
+	missedAt   time.Time // when a survey last gave a reason to protect sessions; see reach.Outage
 }
 
 // surveysVoters reports whether this node has a reachWatch, and other members to ask.
@@ -39,7 +39,9 @@ type reachWatch struct {
 	node   *Node
 	prober Prober
 
-	reign             uint64 // the number of the reign to which unreachableRounds belongs
+	reign             uint64 // the number of the reign to which the next three fields belong
+	outage            reach.Outage
+	previous          reach.Survey
 	unreachableRounds int
 	handovers         int // how many were tried since this node was last a reachable leader
 	nextHandover      time.Time
@@ -66,23 +68,21 @@ func (w *reachWatch) check(ctx context.Context, r *reign) {
 	self := w.node.cfg.ID
 	startedAt := time.Now()
 	survey := w.survey(r.ctx)
-	isMissed := false
+	if w.reign != r.number {
+		w.reign, w.outage, w.previous, w.unreachableRounds = r.number, reach.Outage{}, nil, 0
+	}
+	previous := w.previous
+	w.previous = survey
 	if survey.Reachable(self) {
 		w.handovers, w.nextHandover = 0, time.Time{}
-	} else {
-		for _, results := range survey {
-			isMissed = isMissed || results.Missed(self)
-		}
 	}
+	isMissed := w.outage.Observe(survey, self, w.node.cfg.Logger)
 	r.post(func(l *loop) {
 		l.reach.surveyedAt = startedAt
 		if isMissed {
 			l.reach.missedAt = l.now
 		}
 	})
-	if w.reign != r.number {
-		w.reign, w.unreachableRounds = r.number, 0
-	}
 	if !survey.Unreachable(self) {
 		w.unreachableRounds = 0
 		return
@@ -92,7 +92,7 @@ func (w *reachWatch) check(ctx context.Context, r *reign) {
 		w.node.cfg.Logger.Warn("leader is unreachable", "error", errUnreachable)
 	}
 	if w.unreachableRounds >= reach.Rounds && time.Now().After(w.nextHandover) {
-		w.handOver(ctx, survey)
+		w.handOver(ctx, previous, survey)
 	}
 }
 
@@ -132,15 +132,18 @@ func (w *reachWatch) survey(ctx context.Context) reach.Survey {
 	return survey
 }
 
-// handOver transfers the leadership to a voter that is better placed, if there is one.
-func (w *reachWatch) handOver(ctx context.Context, survey reach.Survey) {
+// handOver transfers the leadership to a voter that is better placed in both surveys, if there is one. A single survey
+// can mix calls from before and after a repair of the network.
+func (w *reachWatch) handOver(ctx context.Context, previous, latest reach.Survey) {
 	n := w.node
 	candidates, err := n.successorCandidates("")
 	if err != nil {
 		return
 	}
 	candidates = slices.DeleteFunc(candidates, func(s raft.Server) bool {
-		return !survey.ShouldReplace(n.cfg.ID, string(s.ID)) || !survey.CallsMajority(string(s.ID))
+		id := string(s.ID)
+		isBetterPlaced := func(survey reach.Survey) bool { return survey.ShouldReplace(n.cfg.ID, id) && survey.CallsMajority(id) }
+		return !isBetterPlaced(previous) || !isBetterPlaced(latest)
 	})
 	candidates = n.serversWithDatabase(ctx, candidates)
 	if len(candidates) == 0 {

@@ -2,11 +2,16 @@ package raftsched
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/network/reach"
 )
 
 // beatFor sends the worker's heartbeats to the current leader, unless the worker cannot call that node.
@@ -161,6 +166,62 @@ func TestFailedHandoversBecomeRare(t *testing.T) {
 		time.Sleep(time.Minute)
 		if reigns := r.lead().at().node.Status().Epoch - before; reigns == 0 || reigns > 4 {
 			t.Errorf("%d new reigns in a minute", reigns)
+		}
+	})
+}
+
+// One follower cannot call the leader, and the other runs 0.7.0. Workers can call it, so this may last indefinitely.
+func TestDeadWorkersExpireBehindAPermanentFirewall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRingOver(t, 3, 1, quiet(far))
+		defer r.close()
+		first := r.lead()
+		others := r.others(first)
+		r.town.ignoresProbes.Store(others[0].addr, true)
+		r.net.setRule(others[1].addr, first.addr, dropAll)
+		ttl := first.at().node.cfg.SessionTTL
+		for _, silence := range []time.Duration{reach.MaxProtection + 2*ttl, 2*ttl + 4*far.timings.Answer} {
+			dead := first.at().worker(silence.String())
+			time.Sleep(silence)
+			if _, err := dead.beat(); !errors.Is(err, ErrUnknownSession) {
+				t.Errorf("after a silence of %v: %v", silence, err)
+			}
+		}
+	})
+}
+
+// fixedProber gives every voter the same results.
+type fixedProber map[string]bool
+
+func (p fixedProber) Probe(context.Context, string, []string) (map[string]bool, error) { return p, nil }
+
+// No follower can call out. The network is repaired during a survey, too late for the calls to the leader.
+func TestRepairDuringSurveyKeepsLeader(t *testing.T) {
+	three(t, func(t *testing.T, r *ring) {
+		first := r.lead()
+		time.Sleep(2 * time.Second)
+		n := first.at().node
+		current, err := n.activeReign()
+		if err != nil {
+			t.Fatal(err)
+		}
+		results := fixedProber{n.cfg.ID: false}
+		w := reachWatch{node: n, prober: results}
+		for range reach.Rounds {
+			w.check(t.Context(), current)
+		}
+		for _, other := range r.others(first) {
+			results = maps.Clone(results)
+			results[other.at().node.cfg.ID] = true
+		}
+		w.prober = results
+		w.check(t.Context(), current)
+		if r.lead() != first {
+			t.Fatal("the leadership has moved after one survey")
+		}
+		w.check(t.Context(), current)
+		if r.lead() == first {
+			t.Error("the leadership has not moved after a second survey")
 		}
 	})
 }

@@ -16,6 +16,8 @@ const (
 	probeTimeout  = time.Second
 	// probeValidity is how long an incoming probe proves that its sender can call this replica.
 	probeValidity = 2*probeInterval + probeTimeout
+	// missDelay is how long the leader's survey may take to show that calls have started to fail.
+	missDelay = probeValidity + probeInterval
 )
 
 // leaderMisses counts the probes in a row that have not reached a leader. The count restarts for each new leader, or
@@ -23,6 +25,7 @@ const (
 type leaderMisses struct {
 	leader string
 	count  int
+	outage reach.Outage // only used while this replica is the leader
 }
 
 // probeLeader calls the leader. If that fails several times, and this replica is better placed, it lets the next poll
@@ -37,21 +40,65 @@ func (s *Seat) probeLeader() {
 	if s.leaderMisses.leader != seen.holder {
 		s.leaderMisses = leaderMisses{leader: seen.holder}
 	}
-	results := reach.Probe(s.ctx, s.probeTargets(seen.holder), probeTimeout, s.cfg.Reaches)
-	if results.Missed(seen.holder) {
-		s.leaderMisses.count++
-		s.publishMissedLeader(seen.holder)
-	} else {
-		s.leaderMisses.count = 0
-		s.publishMissedLeader("")
+	if seen.holder == s.cfg.Self.Name {
+		s.surveyOwnReach()
 	}
+	isMissed := s.probe(seen.holder, s.probeTargets(seen.holder))
 	var termToDepose int64
-	if s.leaderMisses.count >= reach.Rounds && s.isBetterPlaced(seen) {
+	// The leader is probed once more, because the evidence for this replica may come from a network that was just repaired.
+	if isMissed && s.leaderMisses.count >= reach.Rounds && s.isBetterPlaced(seen) && s.probe(seen.holder, []string{seen.holder}) {
 		termToDepose = seen.term
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.termToDepose = termToDepose
+}
+
+// probe calls the targets, and reports whether the call to the leader has failed. An unknown result leaves the count of
+// misses unchanged, so that an overloaded replica still comes to a decision.
+func (s *Seat) probe(leader string, targets []string) bool {
+	results := reach.Probe(s.ctx, targets, probeTimeout, s.cfg.Reaches)
+	switch {
+	case results.Missed(leader):
+		s.leaderMisses.count++
+		s.publishMissedLeader(leader)
+	case results[leader] || s.leaderMisses.count == 0:
+		s.leaderMisses.count = 0
+		s.publishMissedLeader("")
+	}
+	return results.Missed(leader)
+}
+
+// surveyOwnReach records for Reachability whether the other replicas miss this one, which is the leader.
+func (s *Seat) surveyOwnReach() {
+	self, startedAt := s.cfg.Self.Name, time.Now()
+	if !s.survey(self).Reachable(self) {
+		ctx, cancel := context.WithTimeout(s.ctx, queryTimeout)
+		defer cancel()
+		if s.readReplicas(ctx) != nil {
+			return
+		}
+	}
+	isMissed := s.leaderMisses.outage.Observe(s.survey(self), self, s.log)
+	s.replicas.mu.Lock()
+	defer s.replicas.mu.Unlock()
+	s.replicas.surveyedAt = startedAt
+	if isMissed {
+		s.replicas.missedAt = startedAt
+	}
+}
+
+// Reachability implements raftsched.Config.Reachability. The outcome is known once a majority has probed this replica,
+// or the others have had time to report their failures.
+func (s *Seat) Reachability(since time.Time) (isKnown bool, missedAt time.Time) {
+	self := s.cfg.Self.Name
+	isReached := s.surveySince(self, since).Reachable(self)
+	s.replicas.mu.Lock()
+	defer s.replicas.mu.Unlock()
+	if time.Since(s.replicas.missedAt) < missDelay {
+		return true, time.Now() // a result stays valid until the next survey, which may be more than two short TTLs away
+	}
+	return isReached || s.replicas.surveyedAt.Sub(since) >= missDelay, s.replicas.missedAt
 }
 
 // probeTargets returns the replicas that probeLeader has to call.
@@ -91,6 +138,11 @@ func (s *Seat) isBetterPlaced(seen seatState) bool {
 // survey returns which of the live replicas miss the leader, and which can call this replica. A replica that has
 // skipped a write of its row no longer counts, so that a dead one cannot delay the decision until sessions expire.
 func (s *Seat) survey(leader string) reach.Survey {
+	return s.surveySince(leader, time.Now().Add(-probeValidity))
+}
+
+// surveySince is like survey, but counts the incoming probes after the given time.
+func (s *Seat) surveySince(leader string, since time.Time) reach.Survey {
 	self := s.cfg.Self.Name
 	s.replicas.mu.Lock()
 	defer s.replicas.mu.Unlock()
@@ -103,7 +155,7 @@ func (s *Seat) survey(leader string) reach.Survey {
 		if r.Misses == leader {
 			results[leader] = false
 		}
-		if time.Since(s.replicas.probedAt[r.Name]) < probeValidity {
+		if s.replicas.probedAt[r.Name].After(since) {
 			results[self] = true
 		}
 		survey[r.Name] = results

@@ -1,8 +1,11 @@
 package seat
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/heddle-io/heddle/internal/network/reach"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
@@ -66,4 +69,76 @@ func TestFirewallPatterns(t *testing.T) {
 			}
 		})
 	}
+}
+
+// leaderAndFollower returns two replicas that know each other, and both have workers.
+func leaderAndFollower(t *testing.T) (a, b *replica) {
+	t.Helper()
+	server := open(t, enginetest.Database(t))
+	b, a = join(t, server, "b", nil), join(t, server, "a", nil)
+	a.workers, b.workers = true, true
+	a.poll()
+	a.begins()
+	a.poll()
+	b.poll()
+	b.refreshReplicas()
+	return a, b
+}
+
+func TestHealedPartitionKeepsLeader(t *testing.T) {
+	a, b := leaderAndFollower(t)
+	b.cut["a"] = true
+	for range reach.Rounds {
+		b.probeLeader()
+	}
+	reaches := b.cfg.Reaches
+	b.cfg.Reaches = func(context.Context, string) error {
+		b.cfg.Reaches, b.cut["a"] = reaches, false
+		a.probeLeader()
+		return errors.New("sent before the repair")
+	}
+	b.probeLeader()
+	b.poll()
+	if b.leads() {
+		t.Error("b has taken the seat from a leader that it can call")
+	}
+}
+
+func TestUnknownProbeKeepsCount(t *testing.T) {
+	a, b := leaderAndFollower(t)
+	b.cut["a"] = true
+	for range reach.Rounds - 1 {
+		b.probeLeader()
+	}
+	b.probe("a", nil) // has no result for a, like a probe that failed late
+	a.probeLeader()
+	b.probeLeader()
+	b.poll()
+	if !b.leads() {
+		t.Error("b has not taken the seat")
+	}
+}
+
+func TestLeaderLearnsItsReachability(t *testing.T) {
+	a, b := leaderAndFollower(t)
+	start := time.Now()
+	check := func(when string, since time.Time, wantKnown, wantMissed bool) {
+		t.Helper()
+		if isKnown, missedAt := a.Reachability(since); isKnown != wantKnown || missedAt.IsZero() == wantMissed {
+			t.Errorf("%s: known %t, missed at %v", when, isKnown, missedAt)
+		}
+	}
+	a.probeLeader()
+	check("before any probe", time.Now(), false, false)
+	check("b is dead or runs 0.7.0", start.Add(-missDelay), true, false)
+	b.probeLeader()
+	check("after a probe", start, true, false)
+	check("the probe is too old", time.Now(), false, false)
+
+	clear(a.replicas.probedAt) // as after probeValidity
+	b.cut["a"] = true
+	b.probeLeader()
+	b.refreshReplicas()
+	a.probeLeader()
+	check("b misses a", start.Add(-missDelay), true, true)
 }

@@ -63,6 +63,9 @@ type replicaCache struct {
 	hasAnswered map[string]bool
 	// probedAt has the time at which the latest probe of each other replica arrived.
 	probedAt map[string]time.Time
+	// surveyedAt is when this replica, as the leader, last checked who can call it. missedAt is when that last gave a
+	// reason to protect sessions.
+	surveyedAt, missedAt time.Time
 }
 
 // writeOwnRow writes this replica's row, and then reads all rows.

@@ -2,7 +2,9 @@ package reach
 
 import (
 	"context"
+	"log/slog"
 	"maps"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,6 +51,28 @@ func TestPausedProcessBlamesNobody(t *testing.T) {
 		})
 		if want := (Results{"responds": true, "silent": false}); !maps.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
+
+func TestEachOutageProtectsForALimitedTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var outage Outage
+		for range 2 {
+			var lines strings.Builder
+			log := slog.New(slog.NewTextHandler(&lines, nil))
+			for i, want := range []bool{true, true, false, false} {
+				if got := outage.Observe(Survey{"a": nil, "b": {"a": false}, "c": nil}, "a", log); got != want {
+					t.Errorf("survey %d protects: %t", i, got)
+				}
+				time.Sleep(MaxProtection / 2)
+			}
+			if outage.Observe(Survey{"a": nil, "b": {"a": false}, "c": {"a": true}}, "a", log) {
+				t.Error("sessions are protected although a majority can call the leader")
+			}
+			if strings.Count(lines.String(), "level=WARN") != 2 {
+				t.Errorf("want one warning at the start and one at the limit, got:\n%s", &lines)
+			}
 		}
 	})
 }
