@@ -1,5 +1,9 @@
 package dag
 
+import (
+	"cmp"
+)
+
 // withoutRepair is the argument mayRepair for an event that never repairs.
 const withoutRepair = false
 
@@ -34,6 +38,9 @@ func (d *decider) checkFlowsOrRepair(node nodeIndex, mayRepair bool) error {
 				return d.detach(*repairable)
 			}
 			refusal = err
+			if slot := d.slotOf(flow); slot != nil && d.hasMark(flow, markReset) { // only this retry has made the flow run
+				refusal = cmp.Or(checkFlowHasNotActed(&slot.node, c, &d.nodes[node]), err)
+			}
 		}
 		inner = flow
 	}
