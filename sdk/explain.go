@@ -144,7 +144,7 @@ func explainFailedFast(w *heddlev1.Workflow, path string) (reasons []Reason) {
 	}
 	for _, b := range batches {
 		if b.GetFailedFast() && b.GetStopped() > 0 && len(reasons) < maxExplainedJobs {
-			text := fmt.Sprintf("the batch %q has failed fast and stopped %d of its members; to resume them, retry the batch's failed jobs, or count them as succeeded with Run.Dismiss", b.GetPath(), b.GetStopped())
+			text := fmt.Sprintf("the batch %q has failed fast and stopped %d of its members; to resume them, retry the batch's failed jobs, or dismiss them, which counts them as succeeded", b.GetPath(), b.GetStopped())
 			reasons = append(reasons, Reason{Code: "failed fast", Text: text, Nodes: []int{int(b.GetNode())}})
 		}
 	}

@@ -84,6 +84,9 @@ func (o Omission) Describe(jobs int64) string {
 	return countOf(jobs, omissionTexts[o].noun) + omissionTexts[o].rest
 }
 
+// AdviceForDoubts says how a run gets past omitted emails that may have been delivered.
+const AdviceForDoubts = "look them up in your mail server's log, dismiss those that were delivered, and retry the others explicitly"
+
 // Omissions counts the omitted jobs by reason.
 type Omissions [numOmissions]int64
 

@@ -106,7 +106,10 @@ func (f *RetryFindings) selectionNotes() (notes []string) {
 		notes = append(notes, fmt.Sprintf("%s of these emails %s already, and would then arrive twice: %s.", withCommas(f.InDoubt), errcode.MayHaveBeenDelivered, f.InDoubtJobs))
 	}
 	if f.Omitted.Total() > 0 {
-		notes = append(notes, fmt.Sprintf("The retry omits %s. You can still retry omitted jobs explicitly.", &f.Omitted))
+		notes = append(notes, fmt.Sprintf("The retry omits %s.", &f.Omitted))
+	}
+	if f.Omitted[OmittedInDoubt] > 0 {
+		notes = append(notes, "The omitted emails still count as failures, and can keep the run from continuing: "+AdviceForDoubts+".")
 	}
 	if len(f.FromCalls) > 0 {
 		notes = append(notes, fmt.Sprintf("The restart begins at the call %s.", f.FromCalls))

@@ -89,7 +89,11 @@ func (r *runRetry) refusalOfCommand() error {
 	}
 	switch goneOn, hasGoneOn := errors.AsType[*dag.GoneOnError](refusal); {
 	case r.omitted.Total() > 0 && (isOmission(refusal) || errors.As(refusal, &dag.NothingToRetryError{})):
-		return fmt.Errorf("%w: nothing is left to retry after omitting %s", model.ErrRefused, &r.omitted)
+		err := fmt.Errorf("%w: nothing is left to retry after omitting %s", model.ErrRefused, &r.omitted)
+		if r.omitted[model.OmittedInDoubt] > 0 {
+			return fmt.Errorf("%w; to get past those emails, %s", err, model.AdviceForDoubts)
+		}
+		return err
 	case isOmission(refusal):
 		return errNothingToRepair
 	case hasGoneOn && !r.mayRepair && r.nodeOf(goneOn.Call).IsBatch:

@@ -16,7 +16,7 @@ import (
 // the later calls of flows. onlyUndoes reports whether a job is a flow whose retry can only continue its compensation.
 func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph, onlyUndoes func(uid.Job) bool) error {
 	var parents nodeList
-	started, spent := map[uid.Job]bool{}, map[uid.Job]bool{}
+	started, spent, failed := map[uid.Job]bool{}, map[uid.Job]bool{}, map[uid.Job]bool{}
 	for _, g := range graphs {
 		if !g.retriesWork(onlyUndoes) {
 			continue
@@ -29,6 +29,7 @@ func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFin
 				started[child] = true
 				change := g.changeOf(edge.Child)
 				spent[child] = change == nil || !change.Reset
+				failed[child] = g.rows[edge.Child].before.Outcome == dag.Failed
 				parents.add(g.id, edge.Parent)
 			}
 		}
@@ -40,11 +41,15 @@ func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFin
 	params.First, params.Last = tables.BoundsOf(params.Ids)
 	continuations, err := tx.queries().ContinuationsOf(ctx, params)
 	for _, c := range continuations {
-		if started[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
-			findings.Reactions.Add(nameOfContinuation(c))
+		job, name := uid.Job{Workflow: c.WorkflowID, Node: c.Node}, nameOfContinuation(c)
+		if failed[job] {
+			name += " (failed)"
 		}
-		if spent[uid.Job{Workflow: c.WorkflowID, Node: c.Node}] {
-			findings.SpentBranches.Add(nameOfContinuation(c))
+		if started[job] {
+			findings.Reactions.Add(name)
+		}
+		if spent[job] {
+			findings.SpentBranches.Add(name)
 		}
 	}
 	if len(findings.Reactions) == 0 { // the query has reached its limit among other continuations
