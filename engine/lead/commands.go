@@ -96,6 +96,11 @@ func deleteError(err error) error {
 // Append implements api.Commander.
 func (c commander) Append(ctx context.Context, req api.Append) (first dag.ID, n int32, created bool, err error) {
 	l := c.leader
+	unlock, err := l.appendLocks.lock(ctx, req.ID)
+	if err != nil {
+		return 0, 0, false, err
+	}
+	defer unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
 	reign, leading := l.cfg.Reign()

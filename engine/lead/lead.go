@@ -130,6 +130,9 @@ type Leader struct {
 	startSemaphore chan struct{}
 	// postMu lets the posts of callers and those from the outbox take turns.
 	postMu sync.Mutex
+	// appendLocks makes the appends to one run wait here. If they waited for the run's lock in Postgres, they would
+	// occupy the connections that all other work needs.
+	appendLocks runLocks
 	// importMu allows one import of the inbox at a time.
 	importMu sync.Mutex
 	// pauseMu is held from the write of a pause or a resume until the dispatcher knows of it. The dispatcher thus
