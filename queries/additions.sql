@@ -3,8 +3,9 @@
 
 -- name: AdditionOfJob :many
 -- What a job has added under a key, also through an engine of an earlier release.
-SELECT first_node, nodes FROM append_keys
- WHERE workflow_id = @id AND key IN (chr(31) || @by_node::int4 || '/' || @key::text, @key::text) AND (by_node IS NULL OR by_node = @by_node::int4);
+SELECT a.first_node, a.nodes FROM unnest(ARRAY[chr(31) || @by_node::int4 || '/' || @key::text, @key::text]) r (key)
+ CROSS JOIN LATERAL (SELECT i.first_node, i.nodes, i.by_node FROM append_keys i WHERE i.workflow_id = @id AND i.key = r.key LIMIT 1) a
+ WHERE a.by_node IS NULL OR a.by_node = @by_node::int4;
 
 -- name: PutAdditionOfJob :exec
 -- The second row keeps a leader of an earlier release from adding the nodes again.
@@ -30,7 +31,7 @@ WITH RECURSIVE gone AS (
     SELECT (r.id)::uuid AS id, (r.node)::int4 AS lo, (r.node)::int4 AS hi FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
     UNION
     SELECT a.workflow_id, a.first_node, a.first_node + a.nodes - 1
-      FROM gone g JOIN append_keys a ON a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node BETWEEN g.lo AND g.hi AND a.replaced IS NULL
+      FROM gone g CROSS JOIN LATERAL (SELECT * FROM append_keys i WHERE i.workflow_id = g.id AND i.by_node BETWEEN g.lo AND g.hi AND i.replaced IS NULL OFFSET 0) a
 ), keys AS (
     UPDATE append_keys a SET replaced = true, key = chr(31) || a.first_node || CASE WHEN strpos(a.key, '/') > 0 THEN '/' ELSE '' END
       FROM gone g WHERE a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node BETWEEN g.lo AND g.hi AND a.replaced IS NULL
@@ -42,15 +43,15 @@ WITH RECURSIVE gone AS (
     SELECT unnest(@large_ids::uuid[]) AS id, unnest(@large_batches::int4[]) AS batch
 ), open AS (
     UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), name = left(j.name, 45) || '~' || j.node
-      FROM named n WHERE j.workflow_id = ANY(ARRAY[n.id]) AND j.node BETWEEN n.lo AND n.hi AND j.batch < n.lo AND j.name <> ''
+      FROM named n WHERE j.workflow_id = ANY(ARRAY[n.id]) AND j.node BETWEEN n.lo AND n.hi AND j.batch < n.lo AND coalesce(j.name, '') <> ''
        AND NOT EXISTS (SELECT FROM large l WHERE l.id = n.id AND l.batch = j.batch)
 ), finished AS (
     UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), name = left(f.name, 45) || '~' || f.node
-      FROM named n WHERE f.workflow_id = ANY(ARRAY[n.id]) AND f.node BETWEEN n.lo AND n.hi AND f.batch < n.lo AND f.name <> ''
+      FROM named n WHERE f.workflow_id = ANY(ARRAY[n.id]) AND f.node BETWEEN n.lo AND n.hi AND f.batch < n.lo AND coalesce(f.name, '') <> ''
        AND NOT EXISTS (SELECT FROM large l WHERE l.id = n.id AND l.batch = f.batch)
 )
 UPDATE batches b SET name = left(b.name, 45) || '~' || b.node
-  FROM named n WHERE b.workflow_id = ANY(ARRAY[n.id]) AND b.node BETWEEN n.lo AND n.hi AND b.parent < n.lo AND b.name <> '';
+  FROM named n WHERE b.workflow_id = ANY(ARRAY[n.id]) AND b.node BETWEEN n.lo AND n.hi AND b.parent < n.lo AND coalesce(b.name, '') <> '';
 
 -- name: HeadersOfWorkflows :many
 -- As JobOptions. A workflow without a digest was submitted as a single job, which has them.

@@ -9,7 +9,7 @@ SELECT (u.ord)::int4 AS ord, COALESCE(a.error, '')::text AS error, a.error_codes
 -- name: FindAttempts :many
 SELECT (r.ord)::int4 AS ord, a.how
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn) r
-  JOIN attempts a ON a.workflow_id = r.id AND a.node = r.node AND a.turn = r.turn;
+  JOIN attempts a ON a.workflow_id = ANY(ARRAY[r.id]) AND a.node = r.node AND a.turn = r.turn;
 
 -- Keeps the ends of jobs that somebody is about to undo. What never ran has
 -- none, unless it failed.

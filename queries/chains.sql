@@ -133,9 +133,10 @@ SELECT (r.id)::uuid AS id FROM (SELECT unnest(@ids::uuid[]) AS id) r WHERE NOT h
 -- Those of some open runs that Again has started after a snapshot, in a chain that began before an id.
 -- With a signal, it leaves out the flows that already have a message.
 SELECT j.workflow_id FROM (SELECT unnest(@ids::uuid[]) AS id) r
-  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1
-  JOIN flows f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = 1
- WHERE f.origin < @before::uuid AND NOT heddle_seen(j.entered, j.xmin, CAST(@seen::text AS pg_snapshot))
+  CROSS JOIN LATERAL (SELECT i.workflow_id FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1
+                         AND NOT heddle_seen(i.entered, i.xmin, CAST(@seen::text AS pg_snapshot)) LIMIT 1) j
+  CROSS JOIN LATERAL (SELECT i.origin FROM flows i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) f
+ WHERE f.origin < @before::uuid
    AND (@signal::text = '' OR NOT EXISTS (
         SELECT FROM messages m
          WHERE m.scope = ('1/' || coalesce((SELECT 'key ' || d.key FROM keyed d WHERE d.workflow_id = r.id AND d.run = r.id), f.origin::text)) COLLATE "C"

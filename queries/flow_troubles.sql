@@ -11,8 +11,9 @@ SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_re
        (SELECT c.notes FROM calls c WHERE j.stuck_at IS NOT NULL AND c.workflow_id = r.id AND c.node = r.node AND c.name IS NULL AND c.notes <> ''
          ORDER BY c.place DESC LIMIT 1)::bytea AS undoing
   FROM (SELECT generate_subscripts(@nodes::int4[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
-  LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.stuck_at IS NOT NULL AND j.flags & FlagCancelled() = 0
+  LEFT JOIN LATERAL (SELECT * FROM flows i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) x ON true
+  LEFT JOIN LATERAL (SELECT i.stuck_at, i.flags FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) j
+         ON j.stuck_at IS NOT NULL AND j.flags & FlagCancelled() = 0
   LEFT JOIN LATERAL (SELECT i.error, i.error_codes FROM attempts i WHERE j.stuck_at IS NOT NULL AND i.workflow_id = r.id AND i.node = r.node AND i.how = 1
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 1) a ON true
  WHERE x.mark <> 0 OR j.stuck_at IS NOT NULL;
@@ -79,7 +80,7 @@ SELECT count(*) FROM flows x WHERE x.mark_open AND x.workflow_id = ANY(@ids::uui
 -- name: CloseMarks :many
 UPDATE flows x SET mark_open = false, earlier_mark = 0, earlier_reason = ''
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
- WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark_open
+ WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND coalesce(x.mark_open, false)
 RETURNING x.workflow_id, x.node;
 
 -- name: OpenMarksOf :many

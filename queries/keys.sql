@@ -4,7 +4,7 @@
 -- How many graphs jobs have returned before, or have added and a retry has replaced.
 SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, (count(*))::int4 AS graphs
   FROM (SELECT DISTINCT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  JOIN append_keys a ON a.workflow_id = ANY(ARRAY[r.id]) AND a.by_node = r.node
+  CROSS JOIN LATERAL (SELECT i.replaced, i.key, i.is_part FROM append_keys i WHERE i.workflow_id = r.id AND i.by_node = r.node OFFSET 0) a
  WHERE (a.replaced OR strpos(a.key, '/') = 0) AND a.is_part IS NULL
  GROUP BY r.id, r.node;
 

@@ -14,12 +14,14 @@ SELECT key FROM left_out WHERE workflow_id = @id LIMIT 1;
 
 -- name: NoteLeftOut :exec
 -- reason is an encoded JobOptions. Two encoded messages in a row are read as one that has the fields of both.
-WITH open AS (
+WITH r AS MATERIALIZED (
+    SELECT @id::uuid AS id, unnest(@nodes::int4[]) AS node
+), open AS (
     UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), opts = coalesce(j.opts, '') || @reason::bytea
-     WHERE j.workflow_id = @id AND j.node = ANY(@nodes::int4[]) AND @reason::bytea <> ''
+     FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND @reason::bytea <> ''
 ), finished AS (
     UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), opts = coalesce(f.opts, '') || @reason::bytea
-     WHERE f.workflow_id = @id AND f.node = ANY(@nodes::int4[]) AND @reason::bytea <> ''
+     FROM r WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND @reason::bytea <> ''
 )
 INSERT INTO audit (workflow_id, node, action, note, author)
 SELECT @id, unnest(@nodes::int4[]), 'leave out', nullif(@note::text, ''), nullif(@author::text, '');

@@ -26,7 +26,8 @@ DELETE FROM job_logs l USING (
     SELECT a.workflow_id, a.node, a.lease, row_number() OVER (PARTITION BY a.workflow_id, a.node ORDER BY min(a.ord)) AS n,
            count(*) OVER (PARTITION BY a.workflow_id, a.node) AS total
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-      JOIN job_logs a ON a.workflow_id = ANY(ARRAY[r.id]) AND a.node = r.node AND a.workflow_id BETWEEN @first::uuid AND @last::uuid
+      CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.lease, i.ord FROM job_logs i
+                           WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) a
      GROUP BY a.workflow_id, a.node, a.lease) old
  WHERE old.n > 1 AND old.n <= old.total - @newest::int8 AND l.workflow_id = ANY(ARRAY[old.workflow_id]) AND l.node = old.node AND l.lease = old.lease
    AND l.last_node = l.node AND l.workflow_id BETWEEN @first::uuid AND @last::uuid;
@@ -92,10 +93,10 @@ SELECT EXISTS (SELECT FROM batches b WHERE b.workflow_id = @workflow_id AND b.no
 SELECT l.ord, l.body FROM job_logs l WHERE l.workflow_id = @workflow_id AND l.ord > @after ORDER BY l.ord LIMIT @max_rows;
 
 -- name: ReadJobLogs :many
--- The rows in which a job may be: their first job is not before @lowest. The sum keeps
+-- The rows in which a job may be: their first job is not before @lowest. The sums keep
 -- the planner from reading the lines of all other jobs.
 SELECT l.ord, l.body FROM job_logs l
- WHERE l.workflow_id = @workflow_id AND l.node BETWEEN @lowest::int4 AND @node::int4 AND l.last_node >= @node::int4 AND l.ord > @after
+ WHERE l.workflow_id = @workflow_id AND l.node BETWEEN @lowest::int4 AND @node::int4 AND l.last_node >= @node::int4 AND l.ord + 0 > @after::int8
  ORDER BY l.ord + 0 LIMIT @max_rows;
 
 -- name: ReadBatchLogs :many

@@ -138,7 +138,7 @@ WITH r AS MATERIALIZED (
       FROM (SELECT r.id, r.box, r.starts, r.followers, b.signal, b.oldest
               FROM r JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node + 0 = 1
              WHERE r.box <> r.id AND NOT r.everything AND (b.starts < b.messages OR NOT r.starts) OFFSET 0) mixed
-     WHERE m.workflow_id = ANY(ARRAY[mixed.box]) AND m.node + 0 = 1 AND m.signal = mixed.signal AND m.number >= mixed.oldest
+     WHERE m.workflow_id = ANY(ARRAY[mixed.box]) AND m.node + 0 = 1 AND m.signal || '' = mixed.signal AND m.number >= mixed.oldest
        AND NOT (mixed.starts AND m.start IS NOT NULL OR mixed.followers AND m.follows_key)
 ), given AS (
     UPDATE flows x SET mailbox = NULL FROM r WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node + 0 = 1 AND r.box <> r.id
@@ -149,8 +149,8 @@ ON CONFLICT (workflow_id, node) DO UPDATE SET mailbox = excluded.mailbox;
 -- name: SpendStarts :exec
 -- These messages have started the runs that have them now, and start no other.
 UPDATE messages m SET start = NULL, start_route = NULL, start_opts = NULL
-  FROM (SELECT a.number, heddle_mailbox(a.id, 1) AS box FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@numbers::int8[]) AS number) a OFFSET 0) r
- WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = 1 AND m.number = r.number;
+  FROM (SELECT a.number, 1 AS node, heddle_mailbox(a.id, 1) AS box FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@numbers::int8[]) AS number) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number;
 
 -- name: FailedRunsWithMail :many
 -- For new runs of flows: the run that had their unique key before, if that is of the same flow, has failed by itself

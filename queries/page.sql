@@ -15,19 +15,20 @@ SELECT x.node, x.state FROM (
 
 -- name: NodeFacts :many
 -- What there is to say of a few nodes; state as in NodeStates.
+WITH r AS (SELECT DISTINCT unnest(@nodes::int4[]) AS node)
 SELECT j.node, false AS is_batch, COALESCE(j.batch, 0)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags, j.route,
        COALESCE(j.name, '')::text AS name,
        (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY(@leased::int4[]) THEN 4 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at
-  FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = ANY(@nodes::int4[])
+  FROM r CROSS JOIN LATERAL (SELECT * FROM jobs i WHERE i.workflow_id = @workflow_id AND i.node = r.node LIMIT 1) j
 UNION ALL
 SELECT f.node, false, COALESCE(f.batch, 0)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4, f.route, COALESCE(f.name, '')::text,
        (10 + f.outcome)::int4, f.started_at, f.finished_at
-  FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = ANY(@nodes::int4[])
+  FROM r CROSS JOIN LATERAL (SELECT * FROM finished_jobs i WHERE i.workflow_id = @workflow_id AND i.node = r.node LIMIT 1) f
 UNION ALL
 SELECT b.node, true, b.parent, COALESCE(b.released_by, 0)::int4, b.flags, 0::int4, COALESCE(b.name, '')::text,
        (CASE b.state WHEN 0 THEN 1 WHEN 1 THEN 4 ELSE 10 + b.outcome END)::int4, b.started_at, b.finished_at
-  FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = ANY(@nodes::int4[]);
+  FROM r CROSS JOIN LATERAL (SELECT * FROM batches i WHERE i.workflow_id = @workflow_id AND i.node = r.node LIMIT 1) b;
 
 -- name: ReleaseChain :many
 -- A node, the one whose end released it, and so on: through jobs, up to the first
@@ -63,12 +64,14 @@ SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND (j.state = 1 OR
  ORDER BY j.state DESC, (j.run_at <= @now::timestamptz) DESC, j.run_at DESC, j.node DESC LIMIT 1;
 
 -- name: EdgesUp :many
-SELECT e.parent, e.child, e.on_set FROM edges e WHERE e.workflow_id = @workflow_id AND e.child = ANY(@nodes::int4[])
- ORDER BY e.child, e.parent LIMIT @max_rows;
+SELECT e.parent, e.child, e.on_set FROM (SELECT DISTINCT unnest(@nodes::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT * FROM edges i WHERE i.workflow_id = @workflow_id AND i.child = r.node ORDER BY i.parent LIMIT @max_rows) e
+ ORDER BY r.node, e.parent LIMIT @max_rows;
 
 -- name: EdgesDown :many
-SELECT e.parent, e.child, e.on_set FROM edges e WHERE e.workflow_id = @workflow_id AND e.parent = ANY(@nodes::int4[])
- ORDER BY e.parent, e.child LIMIT @max_rows;
+SELECT e.parent, e.child, e.on_set FROM (SELECT DISTINCT unnest(@nodes::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT * FROM edges i WHERE i.workflow_id = @workflow_id AND i.parent = r.node ORDER BY i.child LIMIT @max_rows) e
+ ORDER BY r.node, e.child LIMIT @max_rows;
 
 -- name: CountEdges :one
 SELECT (SELECT count(*) FROM edges e WHERE e.workflow_id = @workflow_id AND e.child = @node) AS up,
@@ -103,8 +106,10 @@ SELECT (s.card)::int4 AS card, (grouping(s.began) = 1)::bool AS ending, COALESCE
  GROUP BY GROUPING SETS ((s.card, s.began), (s.card, s.ended));
 
 -- name: AttemptsOf :many
-SELECT node, turn, attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, started_at, finished_at, undone_at
-  FROM attempts WHERE workflow_id = @workflow_id AND node = ANY(@nodes::int4[]) ORDER BY node, turn LIMIT @max_rows;
+SELECT a.node, turn, attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, started_at, finished_at, undone_at
+  FROM (SELECT DISTINCT unnest(@nodes::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT * FROM attempts i WHERE i.workflow_id = @workflow_id AND i.node = r.node OFFSET 0) a
+ ORDER BY r.node, turn LIMIT @max_rows;
 
 -- name: EndEvents :many
 -- Ends of jobs of a workflow, the latest first, behind a position; of @one_node alone
@@ -206,7 +211,7 @@ SELECT (r.ord)::int4 AS ord, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at <= @now
 -- Leased jobs by the batch they are in.
 SELECT j.workflow_id, j.batch, count(*) AS jobs
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+  CROSS JOIN LATERAL (SELECT i.workflow_id, i.batch, i.state FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) j
  WHERE j.state = 1 AND j.batch > 0 GROUP BY 1, 2;
 
 -- name: BatchJobCounts :many

@@ -47,7 +47,7 @@ SELECT count(*)
 -- The steps of jobs that have succeeded, up to a number. See internal/payload/failedstep for chr(21).
 SELECT count(*) FROM (
     SELECT FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-      JOIN steps s ON s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node
+      CROSS JOIN LATERAL (SELECT i.name FROM steps i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) s
      WHERE ascii(s.name) <> 21 LIMIT @max_rows::int4) stored;
 
 -- name: JobsNotYetDue :many
@@ -90,7 +90,7 @@ SELECT coalesce(bool_or(w.state <> 2 OR w.id IS NULL AND EXISTS (SELECT FROM job
   FROM (SELECT @id::uuid AS id
         UNION SELECT heddle_first_run(@id::uuid) WHERE @whole_flow::bool
         UNION SELECT x.workflow_id FROM flows x WHERE @whole_flow::bool AND x.origin = (SELECT heddle_first_run(@id::uuid))) r
-  LEFT JOIN workflows w ON w.id = r.id
+  LEFT JOIN LATERAL (SELECT i.id, i.state, i.next_node FROM workflows i WHERE i.id = r.id LIMIT 1) w ON true
  CROSS JOIN LATERAL (SELECT count(*) AS jobs FROM finished_jobs f WHERE w.id IS NULL AND f.workflow_id = r.id AND f.node = 1) lone;
 
 -- name: UnsuccessfulCalls :many

@@ -277,7 +277,7 @@ UPDATE schedule_fires f SET fate = 5, reason = t.reason FROM timely_runs t WHERE
 
 -- name: ForgetTimelyRuns :many
 WITH gone AS (DELETE FROM timely_runs WHERE run = ANY(@runs::uuid[]) RETURNING run)
-SELECT gone.run FROM gone WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = gone.run AND w.flags & FlagPaused() <> 0);
+SELECT gone.run FROM gone WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = gone.run AND w.flags & FlagPaused() <> 0 OFFSET 0);
 
 -- name: RetainTimelyRuns :exec
 -- Those that are overdue are left to the leader, which may be holding them back.

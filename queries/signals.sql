@@ -80,7 +80,7 @@ UPDATE links SET used = true WHERE workflow_id = @id AND node = @node AND hash =
 -- the priority 1, so the ready index has them in this order.
 -- name: OpenApprovals :many
 SELECT j.workflow_id, j.node, j.run_at, COALESCE(j.flags, 0)::int4 AS flags, j.args, COALESCE(j.name, '')::text AS name, COALESCE(w.name, '')::text AS workflow
-  FROM jobs j JOIN workflows w ON w.id = j.workflow_id
+  FROM jobs j CROSS JOIN LATERAL (SELECT i.name FROM workflows i WHERE i.id = j.workflow_id LIMIT 1) w
  WHERE j.state = 1 AND j.route = -3 AND j.key = '' AND j.priority = 1
    AND (j.run_at, j.workflow_id, j.node >> 6) >= (@run_at::timestamptz, @id::uuid, @node::int4 >> 6)
    AND (j.run_at, j.workflow_id, j.node) > (@run_at, @id, @node)

@@ -37,8 +37,9 @@ UPDATE jobs j
        stand_call = r.call, stand_for = r.waits, stand_undoing = r.undoing, stand_since = least(r.since, now())
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@writes::int4[]) AS writes,
                unnest(@calls::text[]) AS call, unnest(@waits::int2[]) AS waits, unnest(@undoing::bool[]) AS undoing, unnest(@since::timestamptz[]) AS since) r
- CROSS JOIN LATERAL (SELECT i.node FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node FOR NO KEY UPDATE SKIP LOCKED) locked
- WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = locked.node AND j.turn = r.turn AND coalesce(j.writes, 0) = r.writes;
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node
+                        AND i.turn = r.turn AND coalesce(i.writes, 0) = r.writes FOR NO KEY UPDATE SKIP LOCKED) locked
+ WHERE j.workflow_id = ANY(ARRAY[locked.workflow_id]) AND j.node = locked.node;
 
 -- name: StandingsOf :many
 -- Of those among some jobs that are open flows. ord counts from 1.

@@ -39,7 +39,7 @@ SELECT t.workflow_id, t.node FROM tags t
  ORDER BY t.workflow_id DESC, t.node DESC LIMIT @max_rows;
 
 -- name: TaggedWorkflows :many
-SELECT w.* FROM tags t JOIN workflows w ON w.id = t.workflow_id
+SELECT w.* FROM tags t CROSS JOIN LATERAL (SELECT * FROM workflows i WHERE i.id = t.workflow_id LIMIT 1) w
  WHERE t.hash = @hash AND t.workflow_id < @id ORDER BY t.workflow_id DESC LIMIT @max_rows;
 
 -- name: ReplaceTags :exec

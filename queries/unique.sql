@@ -78,7 +78,7 @@ UPDATE keyed SET run = @holder WHERE run = @next_id;
 SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = @id)
         OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = @id)
         OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[@id::uuid]) AND j.flags & FlagBegun() <> 0)
-        OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND x.origin IS NOT NULL))::bool;
+        OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND num_nonnulls(x.origin) > 0))::bool;
 
 -- name: HasMessages :one
 SELECT (EXISTS (SELECT FROM messages m WHERE m.workflow_id = @id) OR heddle_mailbox(@id::uuid, 1) <> @id::uuid)::bool;
@@ -153,7 +153,7 @@ SELECT workflow_id, key FROM keyed WHERE workflow_id = ANY(@ids::uuid[]) AND run
 SELECT workflow_id FROM keyed WHERE key = @key AND run = workflow_id ORDER BY workflow_id DESC LIMIT @max_rows;
 
 -- name: KeyedWorkflows :many
-SELECT w.* FROM keyed d JOIN workflows w ON w.id = d.workflow_id
+SELECT w.* FROM keyed d CROSS JOIN LATERAL (SELECT * FROM workflows i WHERE i.id = d.workflow_id LIMIT 1) w
  WHERE d.key = @key AND d.run = d.workflow_id AND d.workflow_id < @id
    AND (@name::text = '' OR w.name = @name) AND (w.state = 1 AND @running::bool OR w.state = 2 AND w.outcome & @outcomes::int4 <> 0)
  ORDER BY d.workflow_id DESC LIMIT @max_rows;

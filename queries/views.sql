@@ -262,7 +262,9 @@ SELECT * FROM batches WHERE workflow_id = @workflow_id ORDER BY node LIMIT @max_
 SELECT * FROM batches WHERE workflow_id = @workflow_id AND node = @node;
 
 -- name: BatchesByNode :many
-SELECT * FROM batches WHERE workflow_id = @workflow_id AND node = ANY(@nodes::int4[]) ORDER BY node;
+SELECT b.* FROM (SELECT DISTINCT unnest(@nodes::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT * FROM batches i WHERE i.workflow_id = @workflow_id AND i.node = r.node LIMIT 1) b
+ ORDER BY r.node;
 
 -- name: BatchAncestry :many
 -- A batch or flow and those around it, the innermost first. single: it is a flow that was submitted alone.
@@ -329,7 +331,8 @@ WITH RECURSIVE up AS (
 SELECT up.node::int4 AS node, up.parent::int4 AS parent, up.name::text AS name FROM up WHERE up.node <> 0 ORDER BY up.node;
 
 -- name: ResultPayloads :many
-SELECT node, slot, body FROM payloads WHERE workflow_id = @workflow_id AND node = ANY(@nodes::int4[]);
+SELECT p.node, p.slot, p.body FROM (SELECT DISTINCT unnest(@nodes::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT * FROM payloads i WHERE i.workflow_id = @workflow_id AND i.node = r.node OFFSET 0) p;
 
 -- name: OpenParents :many
 -- Parents of a node that have not ended, at most @max_rows; jobs and batches.

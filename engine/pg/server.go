@@ -122,7 +122,7 @@ func Open(ctx context.Context, config Config) (*Server, error) {
 		settings     map[string]string
 	}{
 		// A submission beside the leader's background work.
-		{&s.Main, config.MaxConns, 3, nil},
+		{&s.Main, config.MaxConns, 3, mainSettings()},
 		// The beat, the log, group commit and the scheduler's reads, all at once.
 		{&s.Flush, config.FlushConns, 4, flushSettings()},
 		{&s.Read, config.ReadConns, 1, readSettings(config.ReadTimeout)},

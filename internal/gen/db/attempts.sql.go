@@ -14,7 +14,7 @@ import (
 const findAttempts = `-- name: FindAttempts :many
 SELECT (r.ord)::int4 AS ord, a.how
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::int4[]) AS turn) r
-  JOIN attempts a ON a.workflow_id = r.id AND a.node = r.node AND a.turn = r.turn
+  JOIN attempts a ON a.workflow_id = ANY(ARRAY[r.id]) AND a.node = r.node AND a.turn = r.turn
 `
 
 type FindAttemptsParams struct {

@@ -14,9 +14,10 @@ import (
 
 const begunAnewSince = `-- name: BegunAnewSince :many
 SELECT j.workflow_id FROM (SELECT unnest($1::uuid[]) AS id) r
-  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1
-  JOIN flows f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = 1
- WHERE f.origin < $2::uuid AND NOT heddle_seen(j.entered, j.xmin, CAST($3::text AS pg_snapshot))
+  CROSS JOIN LATERAL (SELECT i.workflow_id FROM jobs i WHERE i.workflow_id = r.id AND i.node = 1
+                         AND NOT heddle_seen(i.entered, i.xmin, CAST($2::text AS pg_snapshot)) LIMIT 1) j
+  CROSS JOIN LATERAL (SELECT i.origin FROM flows i WHERE i.workflow_id = r.id AND i.node = 1 LIMIT 1) f
+ WHERE f.origin < $3::uuid
    AND ($4::text = '' OR NOT EXISTS (
         SELECT FROM messages m
          WHERE m.scope = ('1/' || coalesce((SELECT 'key ' || d.key FROM keyed d WHERE d.workflow_id = r.id AND d.run = r.id), f.origin::text)) COLLATE "C"
@@ -25,8 +26,8 @@ SELECT j.workflow_id FROM (SELECT unnest($1::uuid[]) AS id) r
 
 type BegunAnewSinceParams struct {
 	Ids     []uid.Workflow
-	Before  uid.Workflow
 	Seen    string
+	Before  uid.Workflow
 	Signal  string
 	Message string
 }
@@ -36,8 +37,8 @@ type BegunAnewSinceParams struct {
 func (q *Queries) BegunAnewSince(ctx context.Context, arg BegunAnewSinceParams) ([]uid.Workflow, error) {
 	rows, err := q.db.Query(ctx, begunAnewSince,
 		arg.Ids,
-		arg.Before,
 		arg.Seen,
+		arg.Before,
 		arg.Signal,
 		arg.Message,
 	)

@@ -12,12 +12,14 @@ import (
 )
 
 const edgesAmong = `-- name: EdgesAmong :many
-SELECT parent, child, on_set FROM edges WHERE workflow_id = $1 AND child = ANY($2::int4[]) ORDER BY child, parent LIMIT $3
+SELECT e.parent, e.child, e.on_set FROM (SELECT DISTINCT unnest($1::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT workflow_id, parent, child, on_set FROM edges i WHERE i.workflow_id = $2 AND i.child = r.node ORDER BY i.parent LIMIT $3) e
+ ORDER BY r.node, e.parent LIMIT $3
 `
 
 type EdgesAmongParams struct {
-	WorkflowID uid.Workflow
 	Children   []int32
+	WorkflowID uid.Workflow
 	MaxRows    int32
 }
 
@@ -29,7 +31,7 @@ type EdgesAmongRow struct {
 
 // The edges whose child is one of these nodes.
 func (q *Queries) EdgesAmong(ctx context.Context, arg EdgesAmongParams) ([]EdgesAmongRow, error) {
-	rows, err := q.db.Query(ctx, edgesAmong, arg.WorkflowID, arg.Children, arg.MaxRows)
+	rows, err := q.db.Query(ctx, edgesAmong, arg.Children, arg.WorkflowID, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}

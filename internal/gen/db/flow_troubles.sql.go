@@ -15,7 +15,7 @@ import (
 const closeMarks = `-- name: CloseMarks :many
 UPDATE flows x SET mark_open = false, earlier_mark = 0, earlier_reason = ''
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
- WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND x.mark_open
+ WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND coalesce(x.mark_open, false)
 RETURNING x.workflow_id, x.node
 `
 
@@ -69,8 +69,9 @@ SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_re
        (SELECT c.notes FROM calls c WHERE j.stuck_at IS NOT NULL AND c.workflow_id = r.id AND c.node = r.node AND c.name IS NULL AND c.notes <> ''
          ORDER BY c.place DESC LIMIT 1)::bytea AS undoing
   FROM (SELECT generate_subscripts($1::int4[], 1) AS ord, unnest($2::uuid[]) AS id, unnest($1::int4[]) AS node) r
-  LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
-  LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.stuck_at IS NOT NULL AND j.flags & 32 = 0
+  LEFT JOIN LATERAL (SELECT workflow_id, origin, continued_by, node, era, unreached, published, args, undos, undo_positions, undos_at_failure, undos_seen, waived, began_with_undo, mark, mark_reason, mark_open, earlier_mark, earlier_reason, counted_eras, forgotten, mailbox, tags FROM flows i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) x ON true
+  LEFT JOIN LATERAL (SELECT i.stuck_at, i.flags FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) j
+         ON j.stuck_at IS NOT NULL AND j.flags & 32 = 0
   LEFT JOIN LATERAL (SELECT i.error, i.error_codes FROM attempts i WHERE j.stuck_at IS NOT NULL AND i.workflow_id = r.id AND i.node = r.node AND i.how = 1
                         AND i.workflow_id BETWEEN $3::uuid AND $4::uuid ORDER BY i.turn DESC LIMIT 1) a ON true
  WHERE x.mark <> 0 OR j.stuck_at IS NOT NULL

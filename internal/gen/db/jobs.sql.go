@@ -15,7 +15,7 @@ import (
 const argsOf = `-- name: ArgsOf :many
 SELECT (r.ord)::int4 AS ord, p.body
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
-  JOIN payloads p ON p.workflow_id = r.id AND p.node = r.node AND p.slot = 0
+  CROSS JOIN LATERAL (SELECT i.body FROM payloads i WHERE i.workflow_id = r.id AND i.node = r.node AND i.slot = 0 LIMIT 1) p
 `
 
 type ArgsOfParams struct {

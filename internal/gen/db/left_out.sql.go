@@ -68,12 +68,14 @@ func (q *Queries) LeftOutAmong(ctx context.Context, arg LeftOutAmongParams) ([]L
 }
 
 const noteLeftOut = `-- name: NoteLeftOut :exec
-WITH open AS (
+WITH r AS MATERIALIZED (
+    SELECT $1::uuid AS id, unnest($2::int4[]) AS node
+), open AS (
     UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), opts = coalesce(j.opts, '') || $5::bytea
-     WHERE j.workflow_id = $1 AND j.node = ANY($2::int4[]) AND $5::bytea <> ''
+     FROM r WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND $5::bytea <> ''
 ), finished AS (
     UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), opts = coalesce(f.opts, '') || $5::bytea
-     WHERE f.workflow_id = $1 AND f.node = ANY($2::int4[]) AND $5::bytea <> ''
+     FROM r WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node AND $5::bytea <> ''
 )
 INSERT INTO audit (workflow_id, node, action, note, author)
 SELECT $1, unnest($2::int4[]), 'leave out', nullif($3::text, ''), nullif($4::text, '')

@@ -17,7 +17,8 @@ DELETE FROM job_logs l USING (
     SELECT a.workflow_id, a.node, a.lease, row_number() OVER (PARTITION BY a.workflow_id, a.node ORDER BY min(a.ord)) AS n,
            count(*) OVER (PARTITION BY a.workflow_id, a.node) AS total
       FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
-      JOIN job_logs a ON a.workflow_id = ANY(ARRAY[r.id]) AND a.node = r.node AND a.workflow_id BETWEEN $3::uuid AND $4::uuid
+      CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.lease, i.ord FROM job_logs i
+                           WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN $3::uuid AND $4::uuid OFFSET 0) a
      GROUP BY a.workflow_id, a.node, a.lease) old
  WHERE old.n > 1 AND old.n <= old.total - $5::int8 AND l.workflow_id = ANY(ARRAY[old.workflow_id]) AND l.node = old.node AND l.lease = old.lease
    AND l.last_node = l.node AND l.workflow_id BETWEEN $3::uuid AND $4::uuid
@@ -171,7 +172,7 @@ func (q *Queries) ReadBatchLogs(ctx context.Context, arg ReadBatchLogsParams) ([
 
 const readJobLogs = `-- name: ReadJobLogs :many
 SELECT l.ord, l.body FROM job_logs l
- WHERE l.workflow_id = $1 AND l.node BETWEEN $2::int4 AND $3::int4 AND l.last_node >= $3::int4 AND l.ord > $4
+ WHERE l.workflow_id = $1 AND l.node BETWEEN $2::int4 AND $3::int4 AND l.last_node >= $3::int4 AND l.ord + 0 > $4::int8
  ORDER BY l.ord + 0 LIMIT $5
 `
 
@@ -188,7 +189,7 @@ type ReadJobLogsRow struct {
 	Body []byte
 }
 
-// The rows in which a job may be: their first job is not before @lowest. The sum keeps
+// The rows in which a job may be: their first job is not before @lowest. The sums keep
 // the planner from reading the lines of all other jobs.
 func (q *Queries) ReadJobLogs(ctx context.Context, arg ReadJobLogsParams) ([]ReadJobLogsRow, error) {
 	rows, err := q.db.Query(ctx, readJobLogs,

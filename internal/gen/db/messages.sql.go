@@ -299,7 +299,7 @@ WITH r AS MATERIALIZED (
       FROM (SELECT r.id, r.box, r.starts, r.followers, b.signal, b.oldest
               FROM r JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node + 0 = 1
              WHERE r.box <> r.id AND NOT r.everything AND (b.starts < b.messages OR NOT r.starts) OFFSET 0) mixed
-     WHERE m.workflow_id = ANY(ARRAY[mixed.box]) AND m.node + 0 = 1 AND m.signal = mixed.signal AND m.number >= mixed.oldest
+     WHERE m.workflow_id = ANY(ARRAY[mixed.box]) AND m.node + 0 = 1 AND m.signal || '' = mixed.signal AND m.number >= mixed.oldest
        AND NOT (mixed.starts AND m.start IS NOT NULL OR mixed.followers AND m.follows_key)
 ), given AS (
     UPDATE flows x SET mailbox = NULL FROM r WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node + 0 = 1 AND r.box <> r.id
@@ -704,8 +704,8 @@ func (q *Queries) ReadMail(ctx context.Context, arg ReadMailParams) ([]ReadMailR
 
 const spendStarts = `-- name: SpendStarts :exec
 UPDATE messages m SET start = NULL, start_route = NULL, start_opts = NULL
-  FROM (SELECT a.number, heddle_mailbox(a.id, 1) AS box FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int8[]) AS number) a OFFSET 0) r
- WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = 1 AND m.number = r.number
+  FROM (SELECT a.number, 1 AS node, heddle_mailbox(a.id, 1) AS box FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int8[]) AS number) a OFFSET 0) r
+ WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number
 `
 
 type SpendStartsParams struct {

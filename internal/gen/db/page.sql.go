@@ -146,13 +146,15 @@ func (q *Queries) AttemptStrips(ctx context.Context, arg AttemptStripsParams) ([
 }
 
 const attemptsOf = `-- name: AttemptsOf :many
-SELECT node, turn, attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, started_at, finished_at, undone_at
-  FROM attempts WHERE workflow_id = $1 AND node = ANY($2::int4[]) ORDER BY node, turn LIMIT $3
+SELECT a.node, turn, attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, started_at, finished_at, undone_at
+  FROM (SELECT DISTINCT unnest($1::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT workflow_id, started_at, finished_at, node, turn, attempt, how, worker, error, undone_at, error_codes FROM attempts i WHERE i.workflow_id = $2 AND i.node = r.node OFFSET 0) a
+ ORDER BY r.node, turn LIMIT $3
 `
 
 type AttemptsOfParams struct {
-	WorkflowID uid.Workflow
 	Nodes      []int32
+	WorkflowID uid.Workflow
 	MaxRows    int32
 }
 
@@ -169,7 +171,7 @@ type AttemptsOfRow struct {
 }
 
 func (q *Queries) AttemptsOf(ctx context.Context, arg AttemptsOfParams) ([]AttemptsOfRow, error) {
-	rows, err := q.db.Query(ctx, attemptsOf, arg.WorkflowID, arg.Nodes, arg.MaxRows)
+	rows, err := q.db.Query(ctx, attemptsOf, arg.Nodes, arg.WorkflowID, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
@@ -606,13 +608,14 @@ func (q *Queries) CountEdges(ctx context.Context, arg CountEdgesParams) (CountEd
 }
 
 const edgesDown = `-- name: EdgesDown :many
-SELECT e.parent, e.child, e.on_set FROM edges e WHERE e.workflow_id = $1 AND e.parent = ANY($2::int4[])
- ORDER BY e.parent, e.child LIMIT $3
+SELECT e.parent, e.child, e.on_set FROM (SELECT DISTINCT unnest($1::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT workflow_id, parent, child, on_set FROM edges i WHERE i.workflow_id = $2 AND i.parent = r.node ORDER BY i.child LIMIT $3) e
+ ORDER BY r.node, e.child LIMIT $3
 `
 
 type EdgesDownParams struct {
-	WorkflowID uid.Workflow
 	Nodes      []int32
+	WorkflowID uid.Workflow
 	MaxRows    int32
 }
 
@@ -623,7 +626,7 @@ type EdgesDownRow struct {
 }
 
 func (q *Queries) EdgesDown(ctx context.Context, arg EdgesDownParams) ([]EdgesDownRow, error) {
-	rows, err := q.db.Query(ctx, edgesDown, arg.WorkflowID, arg.Nodes, arg.MaxRows)
+	rows, err := q.db.Query(ctx, edgesDown, arg.Nodes, arg.WorkflowID, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
@@ -643,13 +646,14 @@ func (q *Queries) EdgesDown(ctx context.Context, arg EdgesDownParams) ([]EdgesDo
 }
 
 const edgesUp = `-- name: EdgesUp :many
-SELECT e.parent, e.child, e.on_set FROM edges e WHERE e.workflow_id = $1 AND e.child = ANY($2::int4[])
- ORDER BY e.child, e.parent LIMIT $3
+SELECT e.parent, e.child, e.on_set FROM (SELECT DISTINCT unnest($1::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT workflow_id, parent, child, on_set FROM edges i WHERE i.workflow_id = $2 AND i.child = r.node ORDER BY i.parent LIMIT $3) e
+ ORDER BY r.node, e.parent LIMIT $3
 `
 
 type EdgesUpParams struct {
-	WorkflowID uid.Workflow
 	Nodes      []int32
+	WorkflowID uid.Workflow
 	MaxRows    int32
 }
 
@@ -660,7 +664,7 @@ type EdgesUpRow struct {
 }
 
 func (q *Queries) EdgesUp(ctx context.Context, arg EdgesUpParams) ([]EdgesUpRow, error) {
-	rows, err := q.db.Query(ctx, edgesUp, arg.WorkflowID, arg.Nodes, arg.MaxRows)
+	rows, err := q.db.Query(ctx, edgesUp, arg.Nodes, arg.WorkflowID, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
@@ -1040,7 +1044,7 @@ func (q *Queries) LastReleased(ctx context.Context, arg LastReleasedParams) ([]i
 const leasedMembers = `-- name: LeasedMembers :many
 SELECT j.workflow_id, j.batch, count(*) AS jobs
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
-  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
+  CROSS JOIN LATERAL (SELECT i.workflow_id, i.batch, i.state FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) j
  WHERE j.state = 1 AND j.batch > 0 GROUP BY 1, 2
 `
 
@@ -1234,26 +1238,27 @@ func (q *Queries) NestedCounts(ctx context.Context, arg NestedCountsParams) ([]N
 }
 
 const nodeFacts = `-- name: NodeFacts :many
+WITH r AS (SELECT DISTINCT unnest($1::int4[]) AS node)
 SELECT j.node, false AS is_batch, COALESCE(j.batch, 0)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags, j.route,
        COALESCE(j.name, '')::text AS name,
-       (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY($1::int4[]) THEN 4 WHEN j.run_at <= $2::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
+       (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY($2::int4[]) THEN 4 WHEN j.run_at <= $3::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at
-  FROM jobs j WHERE j.workflow_id = $3 AND j.node = ANY($4::int4[])
+  FROM r CROSS JOIN LATERAL (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i WHERE i.workflow_id = $4 AND i.node = r.node LIMIT 1) j
 UNION ALL
 SELECT f.node, false, COALESCE(f.batch, 0)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4, f.route, COALESCE(f.name, '')::text,
        (10 + f.outcome)::int4, f.started_at, f.finished_at
-  FROM finished_jobs f WHERE f.workflow_id = $3 AND f.node = ANY($4::int4[])
+  FROM r CROSS JOIN LATERAL (SELECT workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority, attempt, max_attempts, key, name, worker, args, opts, result, error, entered, error_codes, order_flags FROM finished_jobs i WHERE i.workflow_id = $4 AND i.node = r.node LIMIT 1) f
 UNION ALL
 SELECT b.node, true, b.parent, COALESCE(b.released_by, 0)::int4, b.flags, 0::int4, COALESCE(b.name, '')::text,
        (CASE b.state WHEN 0 THEN 1 WHEN 1 THEN 4 ELSE 10 + b.outcome END)::int4, b.started_at, b.finished_at
-  FROM batches b WHERE b.workflow_id = $3 AND b.node = ANY($4::int4[])
+  FROM r CROSS JOIN LATERAL (SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details, order_flags FROM batches i WHERE i.workflow_id = $4 AND i.node = r.node LIMIT 1) b
 `
 
 type NodeFactsParams struct {
+	Nodes      []int32
 	Leased     []int32
 	Now        pgtype.Timestamptz
 	WorkflowID uid.Workflow
-	Nodes      []int32
 }
 
 type NodeFactsRow struct {
@@ -1272,10 +1277,10 @@ type NodeFactsRow struct {
 // What there is to say of a few nodes; state as in NodeStates.
 func (q *Queries) NodeFacts(ctx context.Context, arg NodeFactsParams) ([]NodeFactsRow, error) {
 	rows, err := q.db.Query(ctx, nodeFacts,
+		arg.Nodes,
 		arg.Leased,
 		arg.Now,
 		arg.WorkflowID,
-		arg.Nodes,
 	)
 	if err != nil {
 		return nil, err

@@ -186,7 +186,7 @@ func (q *Queries) CountFlowsForgettingUndos(ctx context.Context, arg CountFlowsF
 const countStoredSteps = `-- name: CountStoredSteps :one
 SELECT count(*) FROM (
     SELECT FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
-      JOIN steps s ON s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node
+      CROSS JOIN LATERAL (SELECT i.name FROM steps i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) s
      WHERE ascii(s.name) <> 21 LIMIT $3::int4) stored
 `
 
@@ -376,7 +376,7 @@ SELECT coalesce(bool_or(w.state <> 2 OR w.id IS NULL AND EXISTS (SELECT FROM job
   FROM (SELECT $1::uuid AS id
         UNION SELECT heddle_first_run($1::uuid) WHERE $2::bool
         UNION SELECT x.workflow_id FROM flows x WHERE $2::bool AND x.origin = (SELECT heddle_first_run($1::uuid))) r
-  LEFT JOIN workflows w ON w.id = r.id
+  LEFT JOIN LATERAL (SELECT i.id, i.state, i.next_node FROM workflows i WHERE i.id = r.id LIMIT 1) w ON true
  CROSS JOIN LATERAL (SELECT count(*) AS jobs FROM finished_jobs f WHERE w.id IS NULL AND f.workflow_id = r.id AND f.node = 1) lone
 `
 

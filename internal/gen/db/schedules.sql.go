@@ -383,7 +383,7 @@ func (q *Queries) ForgetRemovedSchedules(ctx context.Context, arg ForgetRemovedS
 
 const forgetTimelyRuns = `-- name: ForgetTimelyRuns :many
 WITH gone AS (DELETE FROM timely_runs WHERE run = ANY($1::uuid[]) RETURNING run)
-SELECT gone.run FROM gone WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = gone.run AND w.flags & 1 <> 0)
+SELECT gone.run FROM gone WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = gone.run AND w.flags & 1 <> 0 OFFSET 0)
 `
 
 func (q *Queries) ForgetTimelyRuns(ctx context.Context, runs []uid.Workflow) ([]uid.Workflow, error) {

@@ -254,7 +254,7 @@ func (q *Queries) LockGraph(ctx context.Context, id uid.Workflow) ([]int16, erro
 
 const openApprovals = `-- name: OpenApprovals :many
 SELECT j.workflow_id, j.node, j.run_at, COALESCE(j.flags, 0)::int4 AS flags, j.args, COALESCE(j.name, '')::text AS name, COALESCE(w.name, '')::text AS workflow
-  FROM jobs j JOIN workflows w ON w.id = j.workflow_id
+  FROM jobs j CROSS JOIN LATERAL (SELECT i.name FROM workflows i WHERE i.id = j.workflow_id LIMIT 1) w
  WHERE j.state = 1 AND j.route = -3 AND j.key = '' AND j.priority = 1
    AND (j.run_at, j.workflow_id, j.node >> 6) >= ($1::timestamptz, $2::uuid, $3::int4 >> 6)
    AND (j.run_at, j.workflow_id, j.node) > ($1, $2, $3)

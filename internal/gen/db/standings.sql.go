@@ -458,8 +458,9 @@ UPDATE jobs j
        stand_call = r.call, stand_for = r.waits, stand_undoing = r.undoing, stand_since = least(r.since, now())
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::int4[]) AS writes,
                unnest($5::text[]) AS call, unnest($6::int2[]) AS waits, unnest($7::bool[]) AS undoing, unnest($8::timestamptz[]) AS since) r
- CROSS JOIN LATERAL (SELECT i.node FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node FOR NO KEY UPDATE SKIP LOCKED) locked
- WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = locked.node AND j.turn = r.turn AND coalesce(j.writes, 0) = r.writes
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node
+                        AND i.turn = r.turn AND coalesce(i.writes, 0) = r.writes FOR NO KEY UPDATE SKIP LOCKED) locked
+ WHERE j.workflow_id = ANY(ARRAY[locked.workflow_id]) AND j.node = locked.node
 `
 
 type PutStandingsParams struct {

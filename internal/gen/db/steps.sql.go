@@ -35,8 +35,8 @@ func (q *Queries) DropStepResults(ctx context.Context, arg DropStepResultsParams
 const findDone = `-- name: FindDone :many
 SELECT d.workflow_id, d.node, d.result
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
-  JOIN done_jobs d ON d.workflow_id = ANY(ARRAY[r.id]) AND d.node = r.node
-  JOIN jobs j ON j.workflow_id = ANY(ARRAY[d.workflow_id]) AND j.node = d.node AND coalesce(j.life, 0) = d.life
+  CROSS JOIN LATERAL (SELECT workflow_id, done_at, node, life, result FROM done_jobs i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) d
+  WHERE d.life = (SELECT coalesce(j.life, 0) FROM jobs j WHERE j.workflow_id = d.workflow_id AND j.node = d.node)
 `
 
 type FindDoneParams struct {
@@ -292,7 +292,7 @@ const renewAttempts = `-- name: RenewAttempts :exec
 UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), max_attempts = greatest(j.max_attempts, r.most), losses = 0
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn, unnest($4::int2[]) AS most) r
  WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND (j.max_attempts < r.most OR j.losses <> 0)
-   AND EXISTS (SELECT FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node AND s.turn = j.turn AND s.stored_at = now())
+   AND EXISTS (SELECT FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node AND s.turn = j.turn AND s.stored_at = now() OFFSET 0)
 `
 
 type RenewAttemptsParams struct {

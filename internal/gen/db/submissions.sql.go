@@ -85,7 +85,7 @@ const keepRefusals = `-- name: KeepRefusals :exec
 INSERT INTO finished_jobs (workflow_id, run_at, finished_at, node, route, turn, flags, outcome, priority, attempt, max_attempts, key, error)
 SELECT r.id, now(), now(), 1, $1::int4, 0, 512, 2, 2, 0, 1, '', r.error
   FROM (SELECT unnest($2::uuid[]) AS id, unnest($3::text[]) AS error) r
- WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = r.id) AND NOT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1)
+ WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0) AND NOT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 OFFSET 0)
 ON CONFLICT (workflow_id, node) DO UPDATE SET error = excluded.error, finished_at = excluded.finished_at WHERE finished_jobs.flags & 512 <> 0
 `
 

@@ -250,7 +250,7 @@ func (q *Queries) TaggedJobs(ctx context.Context, arg TaggedJobsParams) ([]Tagge
 }
 
 const taggedWorkflows = `-- name: TaggedWorkflows :many
-SELECT w.id, w.created_at, w.finished_at, w.next_node, w.flags, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent, w.life, w.state, w.outcome, w.priority, w.name, w.unique_key, w.digest, w.headers, w.details FROM tags t JOIN workflows w ON w.id = t.workflow_id
+SELECT w.id, w.created_at, w.finished_at, w.next_node, w.flags, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent, w.life, w.state, w.outcome, w.priority, w.name, w.unique_key, w.digest, w.headers, w.details FROM tags t CROSS JOIN LATERAL (SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows i WHERE i.id = t.workflow_id LIMIT 1) w
  WHERE t.hash = $1 AND t.workflow_id < $2 ORDER BY t.workflow_id DESC LIMIT $3
 `
 

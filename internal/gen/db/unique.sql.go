@@ -126,7 +126,7 @@ const hasStarted = `-- name: HasStarted :one
 SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $1) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = $1)
         OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = $1)
         OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[$1::uuid]) AND j.flags & 524288 <> 0)
-        OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND x.origin IS NOT NULL))::bool
+        OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND num_nonnulls(x.origin) > 0))::bool
 `
 
 // Whether a job of a run has ended, or begun in vain, or a flow has made a call. A flow has also begun if it has
@@ -241,7 +241,7 @@ func (q *Queries) KeyHolders(ctx context.Context, arg KeyHoldersParams) ([]KeyHo
 }
 
 const keyedWorkflows = `-- name: KeyedWorkflows :many
-SELECT w.id, w.created_at, w.finished_at, w.next_node, w.flags, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent, w.life, w.state, w.outcome, w.priority, w.name, w.unique_key, w.digest, w.headers, w.details FROM keyed d JOIN workflows w ON w.id = d.workflow_id
+SELECT w.id, w.created_at, w.finished_at, w.next_node, w.flags, w.total, w.succeeded, w.failed, w.cancelled, w.skipped, w.tolerance_count, w.tolerance_percent, w.life, w.state, w.outcome, w.priority, w.name, w.unique_key, w.digest, w.headers, w.details FROM keyed d CROSS JOIN LATERAL (SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows i WHERE i.id = d.workflow_id LIMIT 1) w
  WHERE d.key = $1 AND d.run = d.workflow_id AND d.workflow_id < $2
    AND ($3::text = '' OR w.name = $3) AND (w.state = 1 AND $4::bool OR w.state = 2 AND w.outcome & $5::int4 <> 0)
  ORDER BY d.workflow_id DESC LIMIT $6

@@ -128,16 +128,18 @@ func (q *Queries) BatchSums(ctx context.Context, ids []uid.Workflow) ([]BatchSum
 }
 
 const batchesByNode = `-- name: BatchesByNode :many
-SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details, order_flags FROM batches WHERE workflow_id = $1 AND node = ANY($2::int4[]) ORDER BY node
+SELECT b.workflow_id, b.started_at, b.finished_at, b.node, b.parent, b.lo, b.hi, b.need, b.slack, b.join_k, b.released_by, b.flags, b.total, b.succeeded, b.failed, b.cancelled, b.skipped, b.tolerance_count, b.tolerance_percent, b.life, b.state, b.outcome, b.priority, b.name, b.details, b.order_flags FROM (SELECT DISTINCT unnest($1::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT workflow_id, started_at, finished_at, node, parent, lo, hi, need, slack, join_k, released_by, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, details, order_flags FROM batches i WHERE i.workflow_id = $2 AND i.node = r.node LIMIT 1) b
+ ORDER BY r.node
 `
 
 type BatchesByNodeParams struct {
-	WorkflowID uid.Workflow
 	Nodes      []int32
+	WorkflowID uid.Workflow
 }
 
 func (q *Queries) BatchesByNode(ctx context.Context, arg BatchesByNodeParams) ([]Batch, error) {
-	rows, err := q.db.Query(ctx, batchesByNode, arg.WorkflowID, arg.Nodes)
+	rows, err := q.db.Query(ctx, batchesByNode, arg.Nodes, arg.WorkflowID)
 	if err != nil {
 		return nil, err
 	}
@@ -2106,12 +2108,13 @@ func (q *Queries) RecordCounts(ctx context.Context, arg RecordCountsParams) ([]R
 }
 
 const resultPayloads = `-- name: ResultPayloads :many
-SELECT node, slot, body FROM payloads WHERE workflow_id = $1 AND node = ANY($2::int4[])
+SELECT p.node, p.slot, p.body FROM (SELECT DISTINCT unnest($1::int4[]) AS node ORDER BY 1) r
+ CROSS JOIN LATERAL (SELECT workflow_id, node, slot, body FROM payloads i WHERE i.workflow_id = $2 AND i.node = r.node OFFSET 0) p
 `
 
 type ResultPayloadsParams struct {
-	WorkflowID uid.Workflow
 	Nodes      []int32
+	WorkflowID uid.Workflow
 }
 
 type ResultPayloadsRow struct {
@@ -2121,7 +2124,7 @@ type ResultPayloadsRow struct {
 }
 
 func (q *Queries) ResultPayloads(ctx context.Context, arg ResultPayloadsParams) ([]ResultPayloadsRow, error) {
-	rows, err := q.db.Query(ctx, resultPayloads, arg.WorkflowID, arg.Nodes)
+	rows, err := q.db.Query(ctx, resultPayloads, arg.Nodes, arg.WorkflowID)
 	if err != nil {
 		return nil, err
 	}
