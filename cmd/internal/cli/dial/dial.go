@@ -210,14 +210,12 @@ type firstReached struct {
 
 func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 	path := strings.TrimPrefix(req.URL.Path, f.urls[0].Path)
-	maxTries := len(f.urls)
+	if !f.responded.Load() {
+		f.good = f.bestOf(req.Context(), nil)
+	}
+	failed := map[int]bool{}
 	for tried := 1; ; tried++ {
 		u := f.urls[f.good]
-		if tried < len(f.urls) && (tried > 1 || !f.responded.Load()) && f.isUnready(req.Context(), u) {
-			maxTries = len(f.urls) + tried // it may still serve this request, so come back to it if all others are down
-			f.good = (f.good + 1) % len(f.urls)
-			continue
-		}
 		to := req.Clone(req.Context())
 		to.URL.Scheme, to.URL.Host, to.URL.Path, to.Host = u.Scheme, u.Host, u.Path+path, ""
 		if tried > 1 && req.GetBody != nil {
@@ -229,7 +227,7 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		res, err := f.next.RoundTrip(to)
 		f.responded.Store(err == nil && res.StatusCode != http.StatusServiceUnavailable)
-		if tried == maxTries || req.Context().Err() != nil {
+		if tried == len(f.urls) || req.Context().Err() != nil {
 			return res, err
 		}
 		var dial *net.OpError
@@ -238,25 +236,65 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 		} else if !errors.As(err, &dial) || dial.Op != "dial" {
 			return res, err
 		}
-		f.good = (f.good + 1) % len(f.urls)
+		failed[f.good] = true
+		f.good = f.bestOf(req.Context(), failed)
 	}
 }
 
-// isUnready reports whether an engine's readiness check fails or times out. An engine that is frozen or has lost Postgres still
-// accepts connections, and a request that was sent to it cannot be sent elsewhere, because it may yet take effect.
-func (f *firstReached) isUnready(ctx context.Context, engine *url.URL) bool {
+// readiness is the result of an engine's readiness check. Higher is better.
+type readiness int
+
+const (
+	engineSilent readiness = iota
+	engineUnready
+	engineReady
+)
+
+// bestOf returns the first address with the best readiness, beginning at f.good and omitting those that have failed. An engine that is
+// frozen or has lost Postgres still accepts connections, and a request that was sent to it cannot be sent elsewhere, because it may yet take effect.
+func (f *firstReached) bestOf(ctx context.Context, failed map[int]bool) int {
+	var candidates []int
+	for offset := range f.urls {
+		if i := (f.good + offset) % len(f.urls); !failed[i] {
+			candidates = append(candidates, i)
+		}
+	}
+	best, bestReadiness := candidates[0], engineSilent
+	for n, i := range candidates {
+		if n == len(candidates)-1 && bestReadiness == engineSilent {
+			return i // it cannot be worse than the others
+		}
+		found := f.probe(ctx, f.urls[i])
+		if found == engineReady {
+			return i
+		}
+		if found > bestReadiness {
+			best, bestReadiness = i, found
+		}
+	}
+	return best
+}
+
+// probe checks an engine's readiness. An error other than a timeout counts as ready, so that the request itself reports it.
+func (f *firstReached) probe(ctx context.Context, engine *url.URL) readiness {
 	probeCtx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
-	probe, err := http.NewRequestWithContext(probeCtx, http.MethodGet, engine.JoinPath("readyz").String(), nil)
+	req, err := http.NewRequestWithContext(probeCtx, http.MethodGet, engine.JoinPath("readyz").String(), nil)
 	if err != nil {
-		return false
+		return engineReady
 	}
-	res, err := f.next.RoundTrip(probe)
+	res, err := f.next.RoundTrip(req)
 	if err != nil {
-		return probeCtx.Err() != nil && ctx.Err() == nil // the request itself reports any other error
+		if probeCtx.Err() != nil {
+			return engineSilent
+		}
+		return engineReady
 	}
 	_ = res.Body.Close()
-	return res.StatusCode == http.StatusServiceUnavailable
+	if res.StatusCode == http.StatusServiceUnavailable {
+		return engineUnready
+	}
+	return engineReady
 }
 
 // notRunning reports whether an engine has refused a call because it is starting or has stopped.

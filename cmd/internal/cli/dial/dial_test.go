@@ -91,3 +91,25 @@ func TestAnUnreadyEngineIsTheLastResort(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnreadyEngineIsPreferredToAFrozenOne(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.Handle(heddlev1connect.NewClusterServiceHandler(echo{}))
+	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
+	unready := httptest.NewServer(mux)
+	defer unready.Close()
+	frozen := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readyz" {
+			<-r.Context().Done()
+		}
+	}))
+	defer frozen.Close()
+	e, err := Target{Addrs: []string{unready.URL, frozen.URL}}.Open()
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := e.Cluster.Transfer(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceTransferRequest{To: "b"}))
+	if err != nil || res.Msg.GetLeader() != "b " {
+		t.Errorf("got %v, %v; want the response of the unready engine", res, err)
+	}
+}
