@@ -87,9 +87,9 @@ SELECT (r.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, 
  WHERE j.state + 0 = 1;
 
 -- name: ArgsOf :many
-SELECT (r.ord)::int4 AS ord, p.body
+SELECT (r.ord)::int4 AS ord, found.body
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  CROSS JOIN LATERAL (SELECT i.body FROM payloads i WHERE i.workflow_id = r.id AND i.node = r.node AND i.slot = 0 LIMIT 1) p;
+  CROSS JOIN LATERAL (SELECT p.body FROM payloads p WHERE p.workflow_id = r.id AND p.node = r.node AND p.slot = 0 LIMIT 1) found;
 
 -- name: PausedQueues :many
 SELECT name FROM queues WHERE paused_at IS NOT NULL ORDER BY name;

@@ -169,10 +169,10 @@ func refuseUnfinished(ctx context.Context, q Querier) error {
 // These patterns find the statements that begin a line. Those in the bodies of functions are indented.
 var (
 	createTablePattern = regexp.MustCompile(`(?m)^CREATE TABLE (\w+)`)
-	alterTablePattern  = regexp.MustCompile(`(?m)^(?:ALTER TABLE|CREATE (?:CONSTRAINT )?TRIGGER [^;]*? ON) (\w+)`)
+	alterTablePattern  = regexp.MustCompile(`(?m)^(?:ALTER TABLE|LOCK TABLE|CREATE (?:CONSTRAINT )?TRIGGER [^;]*? ON) (\w+)`)
 )
 
-// alteredTables returns the tables that a migration alters or gives a trigger, without those that it creates.
+// alteredTables returns the tables that a migration alters, locks or gives a trigger, without those that it creates.
 func alteredTables(sql string) []string {
 	var tables []string
 	for _, match := range alterTablePattern.FindAllStringSubmatch(sql, -1) {

@@ -160,7 +160,7 @@ func queueAppendReads(tx *pipelinedTx, graphs *graphSet, req *AppendRequest, bat
 	switch {
 	case req.Key == "":
 	case req.Lease != nil:
-		queueQuery(tx, db.AdditionOfJobQuery, req.ID, req.Lease.Job.Node, req.Key).forEach(readEarlierAppend)
+		queueQuery(tx, db.AdditionOfJobQuery, req.Lease.Job.Node, req.Key, req.ID).forEach(readEarlierAppend)
 		graphs.queueEarlierGraphsRead(tx, nodeList{ids: ids, nodes: []int32{req.Lease.Job.Node}})
 	default:
 		queueQuery(tx, db.AppendOfKeyQuery, req.ID, req.Key).forEach(readEarlierAppend)

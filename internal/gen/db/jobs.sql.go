@@ -13,9 +13,9 @@ import (
 )
 
 const argsOf = `-- name: ArgsOf :many
-SELECT (r.ord)::int4 AS ord, p.body
+SELECT (r.ord)::int4 AS ord, found.body
   FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
-  CROSS JOIN LATERAL (SELECT i.body FROM payloads i WHERE i.workflow_id = r.id AND i.node = r.node AND i.slot = 0 LIMIT 1) p
+  CROSS JOIN LATERAL (SELECT p.body FROM payloads p WHERE p.workflow_id = r.id AND p.node = r.node AND p.slot = 0 LIMIT 1) found
 `
 
 type ArgsOfParams struct {
