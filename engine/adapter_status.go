@@ -46,7 +46,6 @@ func (a statusAdapter) Health() *heddlev1.Health {
 		h.Dispatching = status.GetLeader() != ""
 		return h
 	}
-	h.Trouble = cmp.Or(h.GetTrouble(), a.engine.cluster.RedundancyWarning())
 	for _, m := range status.GetMembers() {
 		if status.GetDiscover() && !m.GetLonely() {
 			h.Reachable++
@@ -61,6 +60,14 @@ func (a statusAdapter) Health() *heddlev1.Health {
 		}
 	}
 	return h
+}
+
+// RedundancyWarning implements live.Node.
+func (a statusAdapter) RedundancyWarning() string {
+	if !a.Leads() {
+		return ""
+	}
+	return a.engine.cluster.RedundancyWarning()
 }
 
 // Workers implements live.Node.

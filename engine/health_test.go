@@ -211,7 +211,7 @@ func TestHealthShowsThatNoEngineIsSpare(t *testing.T) {
 				spare = 2
 			}
 			hasSpare := func() bool { return metric(t, leader, "heddle_spare_engines") == spare }
-			await.Until(t, "all engines count", func() bool { return hasSpare() && statusAdapter{leader}.Health().GetTrouble() == "" })
+			await.Until(t, "all engines count", func() bool { return hasSpare() && statusAdapter{leader}.RedundancyWarning() == "" })
 			for _, e := range all {
 				if e == leader || spare == 0 {
 					continue
@@ -220,7 +220,7 @@ func TestHealthShowsThatNoEngineIsSpare(t *testing.T) {
 				spare--
 				if !discover { // there, an engine that stops leaves the cluster
 					want := "engine " + e.cfg.NodeID + " does not respond; the cluster cannot lose another engine"
-					await.Until(t, "the admin page warns", func() bool { return statusAdapter{leader}.Health().GetTrouble() == want })
+					await.Until(t, "the admin page warns", func() bool { return statusAdapter{leader}.RedundancyWarning() == want })
 				}
 				await.Until(t, "the stopped engine no longer counts", hasSpare)
 			}

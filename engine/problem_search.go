@@ -151,6 +151,6 @@ func caExpiries(ca *x509.Certificate, now time.Time) []model.Expiry {
 	}
 	return []model.Expiry{{
 		Subject: ca.Subject.String(), What: "The CA certificate " + ca.Subject.String(), At: ca.NotAfter, WarnFrom: warnFrom,
-		WayOut: "add a new CA to the CA file of every engine, worker and client, and then give each engine a certificate from it",
+		WayOut: "if it is an intermediate CA, renew it and the engines' certificates; otherwise add a new CA to the CA file of every engine, worker and client, and then give each engine a certificate from it",
 	}}
 }

@@ -66,6 +66,8 @@ type Store interface {
 // Node provides the data of the pages that is in this engine's memory.
 type Node interface {
 	Health() *heddlev1.Health
+	// RedundancyWarning names the unhealthy engines of a cluster that still works. It may be empty.
+	RedundancyWarning() string
 	// Workers counts the open sessions that poll a queue in a scope.
 	Workers(scope access.Scope) int
 	// ProblemSearch returns what the search for problems needs to know about workers, limits and tokens.
@@ -256,6 +258,7 @@ func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight,
 func (p *Pages) readSight(ctx context.Context, view *heddlev1.View, since time.Time) (*heddlev1.Sight, error) {
 	own := p.pagesFor(ctx)
 	sight := &heddlev1.Sight{Health: own.node.Health()}
+	sight.Health.Trouble = cmp.Or(sight.GetHealth().GetTrouble(), own.node.RedundancyWarning())
 	var err error
 	sight.Totals, err = own.totals.Recent(ctx)
 	if err != nil {

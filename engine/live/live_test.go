@@ -68,6 +68,8 @@ func (f *fakePage) WorkflowGraph(_ context.Context, id uid.Workflow, _ int) (*he
 	return &heddlev1.Workflow{Id: id.String(), Nodes: f.nodes}, g, nil
 }
 
+func (f *fakePage) RedundancyWarning() string { return "" }
+
 func (f *fakePage) Health() *heddlev1.Health { return &heddlev1.Health{Node: "n"} }
 func (f *fakePage) Workers(access.Scope) int { return 2 }
 func (f *fakePage) Running() map[string]int  { return nil }

@@ -39,6 +39,9 @@ func (n scopedNode) Health() *heddlev1.Health {
 	return health
 }
 
+// RedundancyWarning implements Node. It does not concern those who may not see the cluster, because their jobs still run.
+func (scopedNode) RedundancyWarning() string { return "" }
+
 // Running implements Node.
 func (n scopedNode) Running() map[string]int {
 	running := maps.Clone(n.Node.Running())

@@ -58,6 +58,9 @@ func (s *Seat) probeLeader() {
 // misses unchanged, so that an overloaded replica still comes to a decision.
 func (s *Seat) probe(leader string, targets []string) bool {
 	results := reach.Probe(s.ctx, targets, probeTimeout, s.cfg.Reaches)
+	if slices.ContainsFunc(targets, func(name string) bool { return results[name] }) {
+		s.replicas.hadContact.Store(true)
+	}
 	switch {
 	case results.Missed(leader):
 		s.leaderMisses.count++
@@ -79,7 +82,7 @@ func (s *Seat) surveyOwnReach() {
 			return
 		}
 	}
-	isMissed := s.leaderMisses.outage.Observe(s.survey(self), self, s.log)
+	isMissed := s.replicas.hadContact.Load() && s.leaderMisses.outage.Observe(s.survey(self), self, s.log)
 	s.replicas.mu.Lock()
 	defer s.replicas.mu.Unlock()
 	s.replicas.surveyedAt = startedAt
@@ -166,6 +169,7 @@ func (s *Seat) surveySince(leader string, since time.Time) reach.Survey {
 
 // ProbedBy records that a call of Config.Reaches on another replica has arrived here.
 func (s *Seat) ProbedBy(name string) {
+	s.replicas.hadContact.Store(true)
 	s.replicas.mu.Lock()
 	defer s.replicas.mu.Unlock()
 	s.replicas.probedAt[name] = time.Now()

@@ -142,3 +142,14 @@ func TestLeaderLearnsItsReachability(t *testing.T) {
 	a.probeLeader()
 	check("b misses a", start.Add(-missDelay), true, true)
 }
+
+func TestReplicasThatNeverHadContactProtectNoSession(t *testing.T) {
+	a, b := leaderAndFollower(t)
+	a.cut["b"], b.cut["a"] = true, true
+	b.probeLeader()
+	b.refreshReplicas()
+	a.probeLeader()
+	if isKnown, missedAt := a.Reachability(time.Now().Add(-time.Hour)); !isKnown || !missedAt.IsZero() {
+		t.Errorf("known %t, missed at %v", isKnown, missedAt)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
@@ -61,6 +62,9 @@ type replicaCache struct {
 	// hasAnswered has the replicas that have answered a probe. Only those that use this very database can, since
 	// they need this replica's key.
 	hasAnswered map[string]bool
+	// hadContact is true once a probe to or from this replica has succeeded. On platforms where none can, a missed
+	// leader is normal, and no reason to keep the sessions of silent workers.
+	hadContact atomic.Bool
 	// probedAt has the time at which the latest probe of each other replica arrived.
 	probedAt map[string]time.Time
 	// surveyedAt is when this replica, as the leader, last checked who can call it. missedAt is when that last gave a

@@ -98,11 +98,11 @@ func (p program) clusterArgs(fs *flag.FlagSet, args []string) (action, name stri
 	case action != "status" && action != "remove" && action != "transfer" && action != "adopt":
 		return "", "", usage("%q is not one of status, remove, transfer, adopt", action)
 	case action == "remove" && name == "":
-		return "", "", usage(`remove needs the ID of a node; "engine cluster status" lists them`)
+		return "", "", usage(`remove needs the ID of a node; "heddle cluster status" lists them`)
 	case len(words) > 4, name != "" && (action == "status" || action == "adopt"):
 		return "", "", usage("unexpected argument %q", words[len(words)-3])
 	case action == "adopt" && fs.Lookup("owner").Value.String() == "":
-		return "", "", usage(`adopt needs --owner, the ID of the cluster that owns the database; "engine cluster status" and the engine's log show it`)
+		return "", "", usage(`adopt needs --owner, the ID of the cluster that owns the database; "heddle cluster status" and the engine's log show it`)
 	}
 	return action, name, nil
 }

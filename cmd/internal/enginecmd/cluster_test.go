@@ -189,7 +189,7 @@ func TestClusterCommands(t *testing.T) {
 		{args: []string{"transfer", "b"}, asks: "transfer b", says: "b leads"},
 		{args: []string{"adopt", "--owner", "c1"}, asks: "adopt c1", says: "this cluster now owns the database"},
 		{args: []string{"adopt"}, env: []string{"HEDDLE_OWNER=c2"}, asks: "adopt c2"},
-		{args: []string{"remove"}, code: 2, says: `remove needs the ID of a node; "engine cluster status" lists them`},
+		{args: []string{"remove"}, code: 2, says: `remove needs the ID of a node; "heddle cluster status" lists them`},
 		{args: []string{"adopt"}, code: 2, says: "adopt needs --owner"},
 		{args: []string{"status", "b"}, code: 2, says: `unexpected argument "b"`},
 		{args: []string{"remove", "b", "c"}, code: 2, says: `unexpected argument "c"`},
