@@ -182,7 +182,7 @@ func noLeader(s *heddlev1.ClusterServiceStatusResponse) error {
 	case voters == 0:
 		return errors.New("no cluster yet: " + cmp.Or(s.GetTrouble(), "this node is waiting for the other cluster nodes"))
 	case up < int(s.GetQuorum()):
-		return fmt.Errorf("no quorum: %d of %d voters are reachable, but %d are needed; start the other nodes (submissions and reads still work, but no job starts)", up, voters, s.GetQuorum())
+		return fmt.Errorf("no quorum: %d of %d voters are reachable, but %d are needed; start the other nodes, or check the network and firewalls if they are running (submissions and reads still work, but no job starts)", up, voters, s.GetQuorum())
 	}
 	return errors.New("no leader is dispatching jobs: " + cmp.Or(why, "no engine reports a cause; a leader election or failover normally ends within seconds"))
 }

@@ -107,7 +107,7 @@ func TestClusterStatus(t *testing.T) {
 		}, 0, []string{"c     away      10.0.0.1:7400  ?    1m30s", "c: no answer within 1s", "warning: engine c does not respond; the cluster cannot lose another engine"}},
 		{"no quorum", func(s *heddlev1.ClusterServiceStatusResponse) {
 			s.Leader, s.Dispatching, s.Members[0].Leader, s.Members[0].State = "", false, false, ""
-		}, 1, []string{"leader unknown", "no quorum: 1 of 2 voters are reachable, but 2 are needed; start the other nodes (submissions and reads still work, but no job starts)"}},
+		}, 1, []string{"leader unknown", "no quorum: 1 of 2 voters are reachable, but 2 are needed; start the other nodes, or check the network and firewalls if they are running (submissions and reads still work, but no job starts)"}},
 		{"an election", func(s *heddlev1.ClusterServiceStatusResponse) { s.Leader, s.Dispatching = "", false }, 1,
 			[]string{"no leader is dispatching jobs: no engine reports a cause; a leader election or failover normally ends within seconds"}},
 		{"a foreign database", func(s *heddlev1.ClusterServiceStatusResponse) {
