@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -76,9 +77,20 @@ type progress struct {
 	// satisfiedAt is the beginning of the first step, before the current one, in which the node's conditions were met.
 	satisfiedAt                         time.Time
 	hasStarted, hasRunStep, isDelayOver bool
+	// delayBeganAt is the satisfiedAt from before a restart that has not made the job wait for a dependency.
+	delayBeganAt time.Time
 	// ending is how its handler last returned, or what a command put in its place.
 	ending eventType
 	result int
+}
+
+// afterRestart returns the progress that is left after a rerun or a downstream retry.
+func (n *node) afterRestart(keepsDependencies bool) (left progress) {
+	left.isDelayOver = keepsDependencies && (n.isDelayOver || n.hasStarted)
+	if keepsDependencies && n.typ == typeJob {
+		left.delayBeganAt = cmp.Or(n.delayBeganAt, n.satisfiedAt)
+	}
+	return left
 }
 
 func (n *node) wasSatisfied() bool { return !n.satisfiedAt.IsZero() }

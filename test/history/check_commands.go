@@ -117,7 +117,7 @@ func (c *checker) readRestart(reached map[*node]bool) {
 			}
 			// A Delay that has elapsed is owed again only if a dependency finishes again.
 			keepsDependencies := n.isSatisfied(afterStep)
-			n.progress = progress{isDelayOver: keepsDependencies && (n.isDelayOver || n.hasStarted)}
+			n.progress = n.afterRestart(keepsDependencies)
 			n.mayBegin, n.isRetried = false, false
 			n.needsNewKey = n.needsNewKey || c.action == actRerun
 			if n.typ == typeFlow && !n.needsNewKey {

@@ -63,7 +63,7 @@ func (c *checker) checkStart(n *node, e event) {
 
 // isEarly reports whether the node's timer cannot have elapsed, according to both the monotonic clock and the wall clock.
 func (c *checker) isEarly(n *node, at time.Time) bool {
-	since := cmp.Or(n.satisfiedAt, c.began)
+	since := cmp.Or(n.delayBeganAt, n.satisfiedAt, c.began)
 	return n.timer > 0 && max(at.Sub(since), at.Round(0).Sub(since)) < n.timer-clockTolerance
 }
 
