@@ -203,19 +203,21 @@ func (t Target) interceptor() connect.UnaryInterceptorFunc {
 type firstReached struct {
 	urls []*url.URL
 	next http.RoundTripper
-	good int // the one that accepted the last request
+	good atomic.Int64 // the one that accepted the last request
 	// responded is true if the last request got a response other than "unavailable".
 	responded atomic.Bool
 }
 
 func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 	path := strings.TrimPrefix(req.URL.Path, f.urls[0].Path)
+	current := int(f.good.Load())
 	if !f.responded.Load() {
-		f.good = f.bestOf(req.Context(), nil)
+		current = f.bestOf(req.Context(), current, nil)
 	}
 	failed := map[int]bool{}
 	for tried := 1; ; tried++ {
-		u := f.urls[f.good]
+		f.good.Store(int64(current))
+		u := f.urls[current]
 		to := req.Clone(req.Context())
 		to.URL.Scheme, to.URL.Host, to.URL.Path, to.Host = u.Scheme, u.Host, u.Path+path, ""
 		if tried > 1 && req.GetBody != nil {
@@ -236,8 +238,8 @@ func (f *firstReached) RoundTrip(req *http.Request) (*http.Response, error) {
 		} else if !errors.As(err, &dial) || dial.Op != "dial" {
 			return res, err
 		}
-		failed[f.good] = true
-		f.good = f.bestOf(req.Context(), failed)
+		failed[current] = true
+		current = f.bestOf(req.Context(), current, failed)
 	}
 }
 
@@ -250,12 +252,12 @@ const (
 	engineReady
 )
 
-// bestOf returns the first address with the best readiness, beginning at f.good and omitting those that have failed. An engine that is
+// bestOf returns the first address with the best readiness, beginning at first and omitting those that have failed. An engine that is
 // frozen or has lost Postgres still accepts connections, and a request that was sent to it cannot be sent elsewhere, because it may yet take effect.
-func (f *firstReached) bestOf(ctx context.Context, failed map[int]bool) int {
+func (f *firstReached) bestOf(ctx context.Context, first int, failed map[int]bool) int {
 	var candidates []int
 	for offset := range f.urls {
-		if i := (f.good + offset) % len(f.urls); !failed[i] {
+		if i := (first + offset) % len(f.urls); !failed[i] {
 			candidates = append(candidates, i)
 		}
 	}
