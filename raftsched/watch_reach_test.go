@@ -44,7 +44,7 @@ func TestFirewallPatterns(t *testing.T) {
 		name string
 		size int // 3 by default
 		away distance
-		// The nodes are named by letters, and a leads at first.
+		// Nodes have single-letter names, and "a" is the initial leader.
 		closed     string // these accept no calls from nodes or workers
 		blocked    string // "ba" means that b cannot call a
 		newOnly    string // likewise, but established connections survive

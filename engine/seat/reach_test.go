@@ -15,7 +15,7 @@ import (
 func TestFirewallPatterns(t *testing.T) {
 	for _, c := range []struct {
 		name     string
-		replicas string // one letter each; a leads at first
+		replicas string // single-letter names; "a" is the initial leader
 		blocked  string // "ba" means that b cannot call a
 		workers  string // the replicas that workers call
 		dead     string

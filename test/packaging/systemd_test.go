@@ -23,7 +23,7 @@ func assignments(file string) (lines []string) {
 	return lines
 }
 
-// unit returns the service that a unit and its drop-in files describe. A credential stands for its source file.
+// unit returns the service that a unit and its drop-in files describe. Credentials resolve to their source files.
 func unit(files ...string) *service {
 	s := &service{}
 	var lines, fromFile, credentials []string
