@@ -204,7 +204,7 @@ func heddleWorker(ctx context.Context, urls string, rec *recorder) error {
 		return err
 	}
 	defer c.Close()
-	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: 1000})
+	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: slots})
 	noopKind.Do(w, func(context.Context, heddle.None) error {
 		rec.noop()
 		return nil

@@ -234,7 +234,7 @@ func riverWorker(ctx context.Context, dsn string, rec *recorder) error {
 		Logger:            slog.New(slog.DiscardHandler),
 		FetchCooldown:     time.Millisecond,
 		FetchPollInterval: 2 * time.Millisecond,
-		Queues:            map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 1000}},
+		Queues:            map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: slots}},
 		Workers:           ws,
 	})
 	if err != nil {

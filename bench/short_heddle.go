@@ -41,9 +41,10 @@ func (h *heddleCaller) open(ctx context.Context, dsn string, o options) (err err
 	if err != nil {
 		return err
 	}
-	w := heddle.NewWorker(h.client, heddle.WorkerConfig{Slots: 1000, Logger: quiet})
+	w := heddle.NewWorker(h.client, heddle.WorkerConfig{Slots: slots, Logger: quiet})
 	h.register(w)
 	h.registerLongFlows(w)
+	registerPipeline(w)
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() { done <- w.Run(running) }()

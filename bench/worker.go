@@ -17,6 +17,9 @@ import (
 	"time"
 )
 
+// slots is how many handlers a worker may run at the same time.
+const slots = 1000
+
 // recorder collects in the worker process what its handlers see, and tells it
 // to the parent: a line of JSON every 10 ms and a last one at the end.
 type recorder struct {

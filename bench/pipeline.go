@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+)
+
+const (
+	// pipelineItems is the size of the pipeline workload, unless -n is given.
+	pipelineItems = 10_000
+	// warmUpItems is the size of the unmeasured pipeline that opens connections and prepares statements.
+	warmUpItems = 100
+)
+
+// pipelinePeer is a peer that runs the pipeline workload, with the handlers in this process.
+type pipelinePeer interface {
+	open(ctx context.Context, dsn string, o options) error
+	close()
+	enginePids() []int
+	// pipeline runs listItems, then extract and transform for each item, and returns the stored sum of the results.
+	// The result of extract is committed before transform starts, so that each stage can be retried separately.
+	pipeline(ctx context.Context, items int) (int, error)
+}
+
+var pipelinePeers = map[string]func() pipelinePeer{
+	"heddle":       func() pipelinePeer { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}} },
+	"heddle-three": func() pipelinePeer { return &heddleCaller{heddleSystem: heddleSystem{nodes: 3}} },
+}
+
+// listItems is the producer's work.
+func listItems(count int) []int {
+	items := make([]int, count)
+	for i := range items {
+		items[i] = i + 1
+	}
+	return items
+}
+
+// extract is an item's first stage.
+func extract(item int) int { return 2 * item }
+
+// transform is an item's second stage. It multiplies, so that the sum is wrong if two items swap their first results.
+func transform(item, extracted int) int { return item * extracted }
+
+// measurePipeline measures one pipeline, from its submission until the caller has the sum.
+func measurePipeline(ctx context.Context, pg *postgres, dsn string, o options, r *Result) error {
+	peer := pipelinePeers[r.Peer]()
+	defer peer.close()
+	if err := peer.open(ctx, dsn, o); err != nil {
+		return err
+	}
+	if err := checkPipeline(ctx, peer, warmUpItems); err != nil {
+		return fmt.Errorf("warm up: %w", err)
+	}
+	var profiling sync.WaitGroup
+	defer profiling.Wait()
+	if o.profile != "" && r.Peer == "heddle" {
+		profiling.Go(func() { profile(filepath.Join(o.profile, "engine-pipeline.pprof"), o.seconds) })
+	}
+	all := processes{postgres: o.postgres, engines: peer.enginePids(), worker: os.Getpid()}
+	m := &meter{pg: pg, processes: all, options: o, result: r}
+	jobs := 2*o.items + 2 // with the producer and the sum
+	return m.measure(ctx, jobs, func() error { return checkPipeline(ctx, peer, o.items) })
+}
+
+// checkPipeline runs a pipeline, and returns an error if its sum is wrong.
+func checkPipeline(ctx context.Context, peer pipelinePeer, items int) error {
+	want := 0
+	for _, item := range listItems(items) {
+		want += transform(item, extract(item))
+	}
+	got, err := peer.pipeline(ctx, items)
+	return checkResult(got, want, err)
+}

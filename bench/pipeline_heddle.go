@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+var (
+	listKind      = heddle.NewKind[int, heddle.None]("list")
+	extractKind   = heddle.NewKind[int, int]("extract")
+	transformKind = heddle.NewKind[int, int]("transform")
+	sumKind       = heddle.NewKind[heddle.None, int]("sum")
+)
+
+// registerPipeline follows docs/workflows.md: a producer adds a nested batch for each item.
+func registerPipeline(w *heddle.Worker) {
+	listKind.Do(w, produceItems)
+	extractKind.Handle(w, func(_ context.Context, item int) (int, error) { return extract(item), nil })
+	transformKind.Handle(w, func(ctx context.Context, item int) (int, error) {
+		extracted, err := extractKind.Result(ctx, "extract")
+		if err != nil {
+			return 0, err
+		}
+		return transform(item, extracted), nil
+	})
+	sumKind.Handle(w, func(ctx context.Context, _ heddle.None) (total int, _ error) {
+		for member, err := range transformKind.AllResults(ctx, "items") {
+			if err != nil {
+				return 0, err
+			}
+			total += member.Value
+		}
+		return total, nil
+	})
+}
+
+// produceItems adds the items with Then. Nested batches must fit in one API message, so it splits a longer list across
+// AddNow calls, as docs/workflow-reference.md advises.
+func produceItems(ctx context.Context, count int) error {
+	const itemsPerMessage = 10_000
+	items := listItems(count)
+	for len(items) > itemsPerMessage {
+		page := items[:itemsPerMessage]
+		if err := heddle.AddNow(ctx, "from/"+strconv.Itoa(page[0]), func(g *heddle.Group) { addItems(g, page) }); err != nil {
+			return err
+		}
+		items = items[itemsPerMessage:]
+	}
+	addItems(heddle.Then(ctx), items)
+	return nil
+}
+
+func addItems(g *heddle.Group, items []int) {
+	for _, item := range items {
+		stages := g.Batch("item-" + strconv.Itoa(item))
+		first := stages.Add(extractKind.Job(item, heddle.JobOptions{Name: "extract"}))
+		stages.Add(transformKind.Job(item)).After(first)
+	}
+}
+
+func (h *heddleCaller) pipeline(ctx context.Context, items int) (int, error) {
+	wf := heddle.NewWorkflow("pipeline")
+	batch := wf.Batch("items")
+	batch.AddFrom(listKind.Job(items))
+	wf.Add(sumKind.Job(heddle.None{}, heddle.JobOptions{Name: "sum"})).After(batch)
+	run, err := h.client.Submit(ctx, wf)
+	if err != nil {
+		return 0, err
+	}
+	outcome, err := run.Wait(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if outcome != heddle.Succeeded {
+		return 0, fmt.Errorf("the pipeline's outcome is %v", outcome)
+	}
+	return sumKind.ResultOf(ctx, run, "sum")
+}
