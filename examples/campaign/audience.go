@@ -12,14 +12,15 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-const createCustomers = `CREATE TABLE customers (
-	id         bigint PRIMARY KEY,
-	email      text NOT NULL UNIQUE,
-	name       text NOT NULL,
-	token      text NOT NULL UNIQUE DEFAULT gen_random_uuid(), -- for the unsubscribe link
-	subscribed boolean NOT NULL DEFAULT true,
-	bought     boolean NOT NULL DEFAULT false
-)`
+// The demo runs one campaign, and recognizes its emails by their subjects.
+const (
+	demoCampaign = "campaign"
+
+	offerSubject    = "The new looms are here"
+	reminderSubject = "Last chance for a new loom"
+	reportSubject   = "Campaign report: " + demoCampaign
+	alertSubject    = "Campaign failed: " + demoCampaign
+)
 
 const (
 	// One in buyersOneIn customers buys as soon as the offer arrives.
@@ -44,10 +45,14 @@ type audience struct {
 	err          error
 }
 
-// newAudience creates the table of customers, and fills it.
+// newAudience creates the shop's tables, and adds the customers and the campaign.
 func newAudience(ctx context.Context, db *pgxpool.Pool, to []recipient) (*audience, error) {
 	a := &audience{db: db, ids: map[string]int{}, offered: map[int]bool{}, reminded: map[int]bool{}}
-	if _, err := db.Exec(ctx, createCustomers); err != nil {
+	if _, err := db.Exec(ctx, schema); err != nil {
+		return nil, err
+	}
+	const addCampaign = "INSERT INTO campaigns VALUES ($1, $2, 'Our new looms are 10% off this week.', $3, 'Our offer ends tomorrow.')"
+	if _, err := db.Exec(ctx, addCampaign, demoCampaign, offerSubject, reminderSubject); err != nil {
 		return nil, err
 	}
 	rows := make([][]any, len(to))
@@ -73,7 +78,7 @@ func (a *audience) read(ctx context.Context, address, subject string) {
 	case subject == offerSubject && !a.offered[id]:
 		a.offered[id] = true
 		if buys {
-			a.update(ctx, "UPDATE customers SET bought = true WHERE id = $1", id)
+			a.update(ctx, "INSERT INTO purchases VALUES ($1, $2)", demoCampaign, id)
 		} else {
 			a.due = append(a.due, id)
 		}
@@ -98,8 +103,8 @@ func (a *audience) unsubscribe(ctx context.Context, id int) {
 	a.unsubscribed = append(a.unsubscribed, id)
 }
 
-func (a *audience) update(ctx context.Context, statement string, id int) {
-	_, err := a.db.Exec(ctx, statement, id)
+func (a *audience) update(ctx context.Context, statement string, args ...any) {
+	_, err := a.db.Exec(ctx, statement, args...)
 	a.fail(err)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,28 +17,50 @@ import (
 const (
 	provider = "smtp/campaign" // a limit or a quota on this name applies to all workers
 	team     = "team@example.com"
-
-	offerSubject    = "The new looms are here"
-	reminderSubject = "Last chance for a new loom"
-	reportSubject   = "Campaign report"
-	alertSubject    = "Too many emails have failed"
 )
+
+// schema has the shop's own tables. Texts and purchases belong to a campaign, so that campaigns can overlap.
+const schema = `
+CREATE TABLE customers (
+	id         bigint PRIMARY KEY,
+	email      text NOT NULL UNIQUE,
+	name       text NOT NULL,
+	token      text NOT NULL UNIQUE DEFAULT gen_random_uuid(), -- for the unsubscribe link
+	subscribed boolean NOT NULL DEFAULT true
+);
+CREATE TABLE campaigns (
+	name             text PRIMARY KEY,
+	offer_subject    text NOT NULL,
+	offer_text       text NOT NULL,
+	reminder_subject text NOT NULL,
+	reminder_text    text NOT NULL
+);
+CREATE TABLE purchases (
+	campaign text REFERENCES campaigns,
+	customer bigint REFERENCES customers ON DELETE CASCADE,
+	PRIMARY KEY (campaign, customer)
+)`
 
 // email is the argument of Send. It has no address and no text, so both can be corrected while the job waits.
 type email struct {
+	Campaign string
 	Customer int64
 	Reminder bool
 }
 
+// job gives each campaign its own fairness key, so that campaigns take turns instead of waiting for each other.
+func (e email) job() heddle.Job { return Send.Job(e, heddle.JobOptions{Key: "campaign/" + e.Campaign}) }
+
+// Every kind except Send takes the campaign's name as its argument.
 var (
 	// The retries are this quick only for the demo. The default policy suits real mail servers.
 	quickly = &heddle.Retry{Attempts: 6, Backoff: heddle.Exponential, Initial: 200 * time.Millisecond}
 
-	AddOffers    = heddle.NewKind[heddle.None, heddle.None]("add-offers")
-	AddReminders = heddle.NewKind[heddle.None, heddle.None]("add-reminders")
+	AddOffers    = heddle.NewKind[string, heddle.None]("add-offers")
+	AddReminders = heddle.NewKind[string, heddle.None]("add-reminders")
 	Send         = heddle.NewKind[email, sdkmail.Receipt]("send", heddle.JobOptions{Uses: []string{provider}, Retry: quickly})
-	Report       = heddle.NewKind[heddle.None, map[string]int]("report", heddle.JobOptions{Name: "report"})
-	Alert        = heddle.NewKind[sdkmail.Message, sdkmail.Receipt]("alert", heddle.JobOptions{Name: "alert"})
+	Report       = heddle.NewKind[string, map[string]int]("report", heddle.JobOptions{Name: "report"})
+	Alert        = heddle.NewKind[string, sdkmail.Receipt]("alert", heddle.JobOptions{Name: "alert"})
 )
 
 // newCampaign returns the workflow. If more than tolerance percent of a batch fail, the team gets
@@ -45,19 +68,17 @@ var (
 //
 //	offers ─▶ wait ─▶ reminders ─▶ report
 //	   └──────────────────┴─ failed ─▶ alert
-func newCampaign(wait time.Duration, tolerance float64) *heddle.Workflow {
-	wf := heddle.NewWorkflow("campaign")
+func newCampaign(name string, wait time.Duration, tolerance float64) *heddle.Workflow {
+	wf := heddle.NewWorkflow(name, heddle.WorkflowOptions{Unique: name, UniqueFor: heddle.Forever})
 	options := heddle.BatchOptions{Tolerance: heddle.Percent(tolerance)}
 
 	offers := wf.Batch("offers", options)
-	offers.AddFrom(AddOffers.Job(heddle.None{}))
+	offers.AddFrom(AddOffers.Job(name))
 	waited := wf.Sleep(wait, heddle.JobOptions{Name: "wait"}).After(offers)
 	reminders := wf.Batch("reminders", options).After(waited)
-	reminders.AddFrom(AddReminders.Job(heddle.None{}))
-	wf.Add(Report.Job(heddle.None{})).After(reminders.On(heddle.Always))
-
-	alert := sdkmail.Message{To: []string{team}, Subject: alertSubject, Text: "To see the errors, run: heddle list kind:send --state failed"}
-	wf.Add(Alert.Job(alert)).AfterAny(offers.On(heddle.Failed), reminders.On(heddle.Failed))
+	reminders.AddFrom(AddReminders.Job(name))
+	wf.Add(Report.Job(name)).After(reminders.On(heddle.Always))
+	wf.Add(Alert.Job(name)).AfterAny(offers.On(heddle.Failed), reminders.On(heddle.Failed))
 	return wf
 }
 
@@ -72,22 +93,23 @@ func (s shop) register(w heddle.Registry) {
 	AddReminders.Do(w, addReminders)
 	Send.Handle(w, s.send)
 	Report.Handle(w, s.report)
-	Alert.Handle(w, s.mailer.Send)
+	Alert.Handle(w, s.alert)
 }
 
 // addOffers adds a job for each subscriber. The jobs are stored only if addOffers succeeds, so a retry cannot create
 // duplicates.
-func (s shop) addOffers(ctx context.Context, _ heddle.None) error {
+func (s shop) addOffers(ctx context.Context, campaign string) error {
 	rows, _ := s.db.Query(ctx, "SELECT id FROM customers WHERE subscribed ORDER BY id") // CollectRows returns the error
 	ids, err := pgx.CollectRows(rows, pgx.RowTo[int64])
 	for _, id := range ids {
-		heddle.Then(ctx).Add(Send.Job(email{Customer: id}))
+		heddle.Then(ctx).Add(email{Campaign: campaign, Customer: id}.job())
 	}
 	return err
 }
 
-// addReminders adds a job for each customer who got the offer.
-func addReminders(ctx context.Context, _ heddle.None) error {
+// addReminders adds a job for each customer who got the offer. Under a rate limit, also omit the buyers here,
+// because a skipped job counts against the limit.
+func addReminders(ctx context.Context, campaign string) error {
 	for offer, err := range Send.AllResults(ctx, "offers") {
 		if err != nil {
 			return err
@@ -97,7 +119,7 @@ func addReminders(ctx context.Context, _ heddle.None) error {
 			return err
 		}
 		if offer.Outcome == heddle.Succeeded {
-			heddle.Then(ctx).Add(Send.Job(email{Customer: e.Customer, Reminder: true}))
+			heddle.Then(ctx).Add(email{Campaign: campaign, Customer: e.Customer, Reminder: true}.job())
 		}
 	}
 	return nil
@@ -108,9 +130,8 @@ func addReminders(ctx context.Context, _ heddle.None) error {
 func (s shop) send(ctx context.Context, e email) (sdkmail.Receipt, error) {
 	var address, name, token string
 	var bought bool
-	err := s.db.QueryRow(ctx, "SELECT email, name, token, bought FROM customers WHERE id = $1 AND subscribed", e.Customer).
-		Scan(&address, &name, &token, &bought)
-	subject, text := offerSubject, "Our new looms are 10% off this week."
+	err := s.db.QueryRow(ctx, `SELECT email, name, token, EXISTS (SELECT FROM purchases WHERE campaign = $1 AND customer = $2)
+		FROM customers WHERE id = $2 AND subscribed`, e.Campaign, e.Customer).Scan(&address, &name, &token, &bought)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return sdkmail.Receipt{}, heddle.Skip("has unsubscribed")
@@ -118,17 +139,24 @@ func (s shop) send(ctx context.Context, e email) (sdkmail.Receipt, error) {
 		return sdkmail.Receipt{}, err
 	case e.Reminder && bought:
 		return sdkmail.Receipt{}, heddle.Skip("has bought")
-	case e.Reminder:
-		subject, text = reminderSubject, "Our offer ends tomorrow."
+	}
+	query := "SELECT offer_subject, offer_text FROM campaigns WHERE name = $1"
+	if e.Reminder {
+		query = "SELECT reminder_subject, reminder_text FROM campaigns WHERE name = $1"
+	}
+	var subject, text string
+	if err := s.db.QueryRow(ctx, query, e.Campaign).Scan(&subject, &text); err != nil {
+		return sdkmail.Receipt{}, fmt.Errorf("read the campaign %q: %w", e.Campaign, err)
 	}
 	link := "https://example.com/unsubscribe/" + token
 	body := fmt.Sprintf("Dear %s,\n\n%s\n\nUnsubscribe: %s\n", name, text, link)
 	return s.mailer.Send(ctx, sdkmail.Message{To: []string{address}, Subject: subject, Text: body, Unsubscribe: link})
 }
 
-// report emails and returns the number of jobs for each batch and outcome, under keys such as "offers failed".
-func (s shop) report(ctx context.Context, _ heddle.None) (map[string]int, error) {
+// report emails a summary, and returns the number of jobs for each batch and outcome, under keys such as "offers failed".
+func (s shop) report(ctx context.Context, campaign string) (map[string]int, error) {
 	counts := map[string]int{}
+	var text strings.Builder
 	for _, batch := range []string{"offers", "reminders"} {
 		for job, err := range Send.AllResults(ctx, batch) {
 			if err != nil {
@@ -136,7 +164,15 @@ func (s shop) report(ctx context.Context, _ heddle.None) (map[string]int, error)
 			}
 			counts[batch+" "+job.Outcome.String()]++
 		}
+		fmt.Fprintf(&text, "%s: %d sent, %d skipped, %d failed, %d cancelled\n", batch,
+			counts[batch+" succeeded"], counts[batch+" skipped"], counts[batch+" failed"], counts[batch+" cancelled"])
 	}
-	_, err := s.mailer.Send(ctx, sdkmail.Message{To: []string{team}, Subject: reportSubject, Text: fmt.Sprint(counts)})
+	text.WriteString("\nFor details, run: heddle show " + campaign)
+	_, err := s.mailer.Send(ctx, sdkmail.Message{To: []string{team}, Subject: "Campaign report: " + campaign, Text: text.String()})
 	return counts, err
+}
+
+func (s shop) alert(ctx context.Context, campaign string) (sdkmail.Receipt, error) {
+	text := "To see the errors, run: heddle show " + campaign
+	return s.mailer.Send(ctx, sdkmail.Message{To: []string{team}, Subject: "Campaign failed: " + campaign, Text: text})
 }

@@ -176,7 +176,7 @@ func demo(ctx context.Context, out io.Writer, o options, to []recipient) (err er
 	if err := c.PutLimit(ctx, heddle.Limit{Match: provider, Running: connections}); err != nil {
 		return err
 	}
-	run, err := c.Submit(ctx, newCampaign(o.wait, o.tolerance))
+	run, err := c.Submit(ctx, newCampaign(demoCampaign, o.wait, o.tolerance))
 	if err != nil {
 		return err
 	}

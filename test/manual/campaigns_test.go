@@ -7,7 +7,8 @@ import (
 
 func TestCampaignGuideWorks(t *testing.T) {
 	t.Parallel()
-	runTests(t, slices.Concat(granted(t, "campaigns.md"), blocks(t, "campaigns.md"), []string{
+	withoutImports := blocks(t, "campaigns.md")[1:]
+	runTests(t, slices.Concat(granted(t, "campaigns.md"), withoutImports, []string{
 		"//line testdata/campaigns_test.go:1\n" + read(t, testdata+"campaigns_test.go"),
 	}))
 }

@@ -37,7 +37,7 @@ var imports = map[string]string{
 	"engine": "github.com/heddle-io/heddle/engine",
 	"heddle": "github.com/heddle-io/heddle/sdk",
 	"bytes":  "bytes", "gzip": "compress/gzip", "io": "io",
-	"json": "encoding/json", "maps": "maps", "strconv": "strconv",
+	"json": "encoding/json", "maps": "maps", "strconv": "strconv", "strings": "strings", "cmp": "cmp",
 	"sdkmail":  "github.com/heddle-io/heddle/sdk/sdkmail",
 	"sdklock":  "github.com/heddle-io/heddle/sdk/sdklock",
 	"sdkcodec": "github.com/heddle-io/heddle/sdk/sdkcodec",
@@ -68,7 +68,9 @@ func TestCodeCompiles(t *testing.T) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			config := types.Config{Importer: packages, Error: func(err error) {
 				// A block may end before it uses what it has declared.
-				if !strings.Contains(err.Error(), "declared and not used") {
+				// The campaign guide has its imports in a block of their own, and buildGuideProgram checks them.
+				isGuideImport := page == "campaigns.md" && strings.Contains(err.Error(), "and not used")
+				if !strings.Contains(err.Error(), "declared and not used") && !isGuideImport {
 					t.Error(err)
 				}
 			}}

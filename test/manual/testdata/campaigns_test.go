@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	offer, reminder = "Spring sale", "Last chance"
-	report, alert   = "Campaign report", "Too many emails have failed"
+	offer, reminder = "spring offer", "spring reminder"
+	report, alert   = "Campaign report: spring", "Campaign failed: spring"
 )
 
-func subscribers(n int64) fakeCustomers {
-	customers := fakeCustomers{}
+func subscribers(n int64) map[int64]*Customer {
+	customers := map[int64]*Customer{}
 	for id := range n {
 		customers[id] = &Customer{Email: fmt.Sprintf("%d@example.org", id), Subscribed: true}
 	}
@@ -35,14 +35,14 @@ func subscribers(n int64) fakeCustomers {
 type shop struct {
 	*testing.T
 	e         *sdktest.Engine
-	customers fakeCustomers
+	customers map[int64]*Customer
 	errs      map[string]error // by address
 	sent      map[string]int   // by subject
 }
 
 func newShop(t *testing.T, customers int64) *shop {
 	s := &shop{T: t, e: sdktest.New(t), customers: subscribers(customers), errs: map[string]error{}, sent: map[string]int{}}
-	Register(s.e, s.customers, func(_ context.Context, m sdkmail.Message) (sdkmail.Receipt, error) {
+	Register(s.e, fakeShop{customers: s.customers}, func(_ context.Context, m sdkmail.Message) (sdkmail.Receipt, error) {
 		err := s.errs[m.To[0]]
 		if err == nil {
 			s.sent[m.Subject]++
@@ -119,13 +119,16 @@ func TestCancelUnsubscribeAndRetry(t *testing.T) {
 
 func TestHTTPMailer(t *testing.T) {
 	var mu sync.Mutex
-	statuses := map[string][]int{"0@example.org": {429, 500, 202}, "1@example.org": {422}, team[0]: {200, 200}}
+	statuses := map[string][]int{"0@example.org": {429, 500, 422, 202}, "1@example.org": {422}, team[0]: {200, 200}}
 	keys := map[string][]string{}
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		mu.Lock()
 		defer mu.Unlock()
-		var m struct{ To []string }
-		if err := json.NewDecoder(r.Body).Decode(&m); err != nil || len(statuses[m.To[0]]) == 0 {
+		var m struct {
+			To   []string
+			From string
+		}
+		if err := json.NewDecoder(r.Body).Decode(&m); err != nil || len(statuses[m.To[0]]) == 0 || m.From != "news@example.com" {
 			t.Errorf("an unexpected request for %v: %v", m.To, err)
 			return
 		}
@@ -133,16 +136,20 @@ func TestHTTPMailer(t *testing.T) {
 		keys[to] = append(keys[to], r.Header.Get("Idempotency-Key"))
 		w.Header().Set("Retry-After", "30")
 		w.WriteHeader(statuses[to][0])
+		if to == "1@example.org" {
+			fmt.Fprint(w, "invalid_recipient")
+		}
 		statuses[to] = statuses[to][1:]
 	}))
 	defer provider.Close()
 	e := sdktest.New(t)
-	Register(e, subscribers(2), HTTPMailer(provider.URL, "secret"))
+	Register(e, fakeShop{customers: subscribers(2)}, HTTPMailer(provider.URL, "secret", "news@example.com"))
 
 	run := e.Submit(Campaign("spring"))
 	e.Advance(time.Hour)
 
-	if got := sdktest.Result(run, Report, "report"); !maps.Equal(got, map[string]int{"offers succeeded": 1, "offers failed": 1}) {
+	const want = "offers: 1 sent, 0 skipped, 1 failed, 0 cancelled\n  422 Unprocessable Entity: invalid_recipient\nreminders: 0 sent, 0 skipped, 0 failed, 0 cancelled\n"
+	if got := sdktest.Result(run, Report, "report"); got != want {
 		t.Errorf("the report is %v", got)
 	}
 	mu.Lock()
