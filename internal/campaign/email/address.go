@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/mail"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -120,7 +121,10 @@ func (d Defaults) BounceAddress(l Message, from *mail.Address) (string, error) {
 // ParseAddress reads "Zoë <zoe@example.org>" or "zoe@example.org". A domain with
 // other than ASCII letters is written as all mail servers know it.
 func ParseAddress(field, text string) (*mail.Address, error) {
-	a, err := mail.ParseAddress(OneLine(text))
+	a, err := mail.ParseAddress(repairAddress(OneLine(text)))
+	if err != nil && strings.Contains(text, ",") && !strings.Contains(text, `"`) {
+		return nil, fmt.Errorf("%s: %q: %w; write one address, and put a name that contains a comma in double quotes", field, text, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %q: %w", field, text, err)
 	}
@@ -128,6 +132,17 @@ func ParseAddress(field, text string) (*mail.Address, error) {
 		return nil, fmt.Errorf("%s: %q has a word of more than %d bytes, which mail servers reject", field, textcut.Excerpt(text), wordLimit)
 	}
 	return a, plainDomain(field, a)
+}
+
+var encodedWord = regexp.MustCompile(`=\?utf-8\?q\?[^? ]*\?=`)
+
+// repairAddress corrects what mail.Address.String writes but mail.ParseAddress refuses: a backslash in an encoded name,
+// and spaces after the address.
+func repairAddress(text string) string {
+	if rest, ok := strings.CutSuffix(text, ">"); ok {
+		text = strings.TrimSpace(rest) + ">"
+	}
+	return encodedWord.ReplaceAllStringFunc(text, func(word string) string { return strings.ReplaceAll(word, `\`, "=5C") })
 }
 
 func plainDomain(field string, a *mail.Address) error {

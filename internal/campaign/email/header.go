@@ -152,7 +152,9 @@ func shortWords(s string) string {
 
 // addressText writes an address with its name. A name that looks encoded is encoded, or readers would decode it.
 func addressText(a *mail.Address) string {
-	if !strings.Contains(a.Name, "=?") {
+	a = &mail.Address{Name: OneLine(a.Name), Address: a.Address}        // an encoded word may have hidden a line break
+	isMisencoded := !printable(a.Name) && strings.Contains(a.Name, `\`) // String would leave the backslash in the word
+	if !isMisencoded && !strings.Contains(a.Name, "=?") {
 		return a.String()
 	}
 	return shortWords(a.Name) + " " + (&mail.Address{Address: a.Address}).String()
