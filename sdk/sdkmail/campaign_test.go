@@ -81,6 +81,8 @@ func (c *campaign) work(m *Mailer) {
 			c.mu.Lock()
 			if h := heldBack(err); h != nil {
 				time.AfterFunc(max(h.left(), time.Second), func() { c.queue <- next })
+			} else if uncounted(err) {
+				c.queue <- next
 			} else {
 				c.verdicts[verdict(err)]++
 			}

@@ -5,12 +5,14 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"regexp"
 	"strings"
 	"time"
 
+	"github.com/wneessen/go-mail/log"
 	"github.com/wneessen/go-mail/smtp"
 )
 
@@ -28,13 +30,13 @@ func (m *Mailer) connect(ctx context.Context) (*connection, *setback) {
 	if err != nil {
 		return nil, &setback{connecting, m.cfg.errorf("%w; check Config.Addr, and that the server is running and not blocked by a firewall", err)}
 	}
-	c := &connection{socket: socket, stopWait: m.cfg.StopWait}
+	c := &connection{socket: socket, extensions: extensions{}, stopWait: m.cfg.StopWait}
 	c.watch(ctx)
 	defer c.release()
 	at := connecting
-	c.Client, err = m.open(patient{socket})
+	c.Client, err = m.open(patient{socket}, c.extensions)
 	if err == nil && m.cfg.User != "" {
-		at, err = loggingIn, m.authenticate(c.Client)
+		at, err = loggingIn, m.authenticate(c)
 	}
 	if err != nil {
 		c.close()
@@ -58,7 +60,7 @@ func (m *Mailer) withTLSAdvice(err error) error {
 	return err
 }
 
-func (m *Mailer) open(conn net.Conn) (*smtp.Client, error) {
+func (m *Mailer) open(conn net.Conn, offered extensions) (*smtp.Client, error) {
 	conf := &tls.Config{ServerName: m.host(), RootCAs: m.roots.Pool()}
 	greeting := m.greeting(conn.LocalAddr())
 	if m.cfg.Security == TLS {
@@ -68,16 +70,42 @@ func (m *Mailer) open(conn net.Conn) (*smtp.Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.SetLogger(greetingReader{offered: offered})
+	c.SetDebugLog(true)
+	defer c.SetDebugLog(false)
 	if err := c.Hello(greeting); err != nil {
 		return nil, err
 	}
 	if m.cfg.Security != StartTLS {
 		return c, nil
 	}
-	if offered, _ := c.Extension("STARTTLS"); !offered {
+	if !offered.offers("STARTTLS") {
 		return nil, m.cfg.errorf("it does not offer STARTTLS; use a port with TLS and Config.Security=tls or, for a relay on this machine, Config.Security=none")
 	}
 	return c, c.StartTLS(conf)
+}
+
+// extensions maps the keywords in the server's reply to EHLO, in upper case, to their parameters.
+type extensions map[string]string
+
+func (e extensions) offers(keyword string) bool {
+	_, ok := e[keyword]
+	return ok
+}
+
+// greetingReader takes the extensions from go-mail's debug log, the only place where it reveals the reply to EHLO. Its
+// own lookup misses keywords in lower case, which RFC 5321 (2.4) allows.
+type greetingReader struct {
+	log.Logger // the SMTP client calls only Debugf
+	offered    extensions
+}
+
+func (g greetingReader) Debugf(entry log.Log) {
+	clear(g.offered) // only the last reply counts
+	for _, line := range strings.Split(fmt.Sprintf(entry.Format, entry.Messages...), "\n")[1:] {
+		keyword, parameters, _ := strings.Cut(line, " ")
+		g.offered[strings.ToUpper(keyword)] = parameters
+	}
 }
 
 func (m *Mailer) host() string {

@@ -20,6 +20,7 @@ const quitWait = time.Second
 // connection is one to the mail server, secured and logged in. One job uses it at a time.
 type connection struct {
 	*smtp.Client
+	extensions
 	socket net.Conn
 	mails  int  // transactions that have begun
 	ahead  int  // commands that are sent, but whose answers are not read
@@ -39,11 +40,6 @@ func (c *connection) quit() {
 	defer c.close()
 	defer time.AfterFunc(quitWait, c.close).Stop()
 	_ = c.Quit()
-}
-
-func (c *connection) offers(extension string) bool {
-	offered, _ := c.Extension(extension)
-	return offered
 }
 
 // watch breaks the connection off when ctx ends, until release is called.
@@ -108,16 +104,16 @@ func (c *connection) reset() {
 	c.dirty = false
 }
 
-// rehearse asks whether the server would take a mail with these addresses, and sends none. The recipient may be empty.
-func (c *connection) rehearse(ctx context.Context, r addressPair) *setback {
+// rehearse asks whether the server would take a mail with these addresses, and sends none.
+func (c *connection) rehearse(ctx context.Context, sender, recipient string) *setback {
 	c.watch(ctx)
 	defer c.release()
 	c.begin()
 	defer c.reset()
-	if s := c.ask(atSender, 250, "MAIL FROM:"+wire(r.sender)); s != nil || r.recipient == "" {
+	if s := c.ask(atSender, 250, "MAIL FROM:"+wire(sender)); s != nil {
 		return s
 	}
-	return c.ask(atRecipient, 25, recipientCommand(r.recipient))
+	return c.ask(atRecipient, 25, recipientCommand(recipient))
 }
 
 // deliver sends a mail whose lines end in CRLF. If ctx ends before the final dot, the server

@@ -16,5 +16,8 @@
 // the provider in JobOptions.Uses, with a resource name that starts with "smtp/". Flows cannot set Uses, so each worker
 // postpones flow steps independently.
 //
-// The guide docs/campaigns.md shows a whole campaign.
+// A rejection whose meaning is unclear holds at most one campaign: the emails of one kind and sender in one run or
+// series. Single jobs of one kind and sender count as one campaign.
+//
+// The guide docs/campaigns.md shows a whole campaign, and cmd/worker/README.md has the rules for rejected emails.
 package sdkmail

@@ -24,6 +24,9 @@ type handover struct {
 	headers map[string]string
 	content email.Part
 	known   sending
+	breaker *breaker
+
+	usesDefaultSender bool
 
 	outcome
 	todo    []string // recipients without an outcome
@@ -62,8 +65,7 @@ func (d *handover) run(ctx context.Context, c *connection) error {
 	}
 	d.unexplained = nil
 	body := email.Write(d.headers, d.Envelope, d.content, utf8)
-	_, size := c.Extension("SIZE")
-	if limit, _ := strconv.Atoi(size); limit > 0 && len(body) > limit {
+	if limit, _ := strconv.Atoi(c.extensions["SIZE"]); limit > 0 && len(body) > limit {
 		return heddle.NoRetry(fmt.Errorf("it accepts emails of up to %d bytes, but this one has %d; send a link instead of an attachment", limit, len(body)))
 	}
 	c.watch(ctx)
@@ -102,7 +104,7 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 			break
 		}
 		s := c.ask(atRecipient, 25, recipientCommand(to))
-		if s != nil && to == d.Rcpts[0] && s.blames(d.known) == nobodyYet {
+		if s != nil && to == d.Rcpts[0] && s.blames(d.known) == unclear {
 			d.unexplained = s
 		}
 		switch {
@@ -110,7 +112,7 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 			now.accepted = append(now.accepted, to)
 		case len(now.accepted) > 0 && (code(s) == 452 || code(s) == 552): // too many, RFC 5321, 4.5.3.1.10
 			rest = append(rest, to)
-		case c.broken, c.mails > 1 && s.stale(), s.blames(d.known) == theAccount:
+		case c.broken, c.mails > 1 && s.stale(), s.blames(d.known) == theAccount, s.mayNeedLogin(d.known):
 			return s
 		case code(s) >= 500:
 			now.refused[to] = s.Error()

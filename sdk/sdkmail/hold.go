@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/internal/program/workerhook"
@@ -20,32 +19,32 @@ const (
 	holdRefused  = time.Minute
 	holdPassword = 10 * time.Minute // servers lock an account after a few tries within half an hour
 	holdLongest  = 15 * time.Minute
+	// closedForLogin is how long a worker with wrong credentials closes the resource at a time. It closes it again with its
+	// next job, without another login, so the closing ends soon after the worker does. A closing of a minute or less
+	// would raise no alert.
+	closedForLogin = 70 * time.Second
 	// holdHandedOver is the time by which the engine has closed a resource.
 	holdHandedOver = 5 * time.Second
 )
 
-// originsTried is how many origins may try a mail during one hold.
-const originsTried = 4
-
-// hold is a time in which no mail is sent, because the server has refused the account or cannot
-// be reached. It is the error of the mails that meet it.
+// hold is a time in which one email, a campaign or all emails wait. It is the error of the emails that meet it.
 type hold struct {
 	why     string
 	summary string // replaces why if payloads are hidden
 	at      time.Time
 	length  time.Duration
 	login   bool // more tries may lock the account
-	// triedOrigins are those of which a mail has tried. A mail of another origin may disprove the hold. It is nil if the
-	// server has refused before it saw a mail. The pool's mutex guards it.
-	triedOrigins []string
+	// unclearReply is the reply for which a breaker holds its campaign. Such a hold never closes the shared resource.
+	unclearReply string
+	// unbounded exempts a rejected email from the engine's limit of a day: see history.renews.
+	unbounded bool
 }
 
 // applicant is a mail that asks for a seat.
 type applicant struct {
-	job    string
-	origin string // its sender and its workflow
-	named  bool   // its job names the provider in uses
-	trial  bool   // somebody is waiting for its answer: see email.TrialHeader
+	job   string
+	named bool // its job names the provider in uses
+	trial bool // somebody is waiting for its answer: see email.TrialHeader
 }
 
 func (h *hold) Error() string { return h.textWith(h.why) }
@@ -70,14 +69,16 @@ func (h *hold) stops(a applicant) bool {
 		return false
 	case h.login:
 		return true
-	case h.isNewOrigin(a.origin):
-		return false
 	}
 	return !a.named && !a.trial || time.Since(h.at) < holdHandedOver
 }
 
-func (h *hold) isNewOrigin(origin string) bool {
-	return h.triedOrigins != nil && len(h.triedOrigins) < originsTried && !slices.Contains(h.triedOrigins, origin)
+// beginAfter starts the hold, and makes it at least twice as long as the previous one, which may be nil.
+func (h *hold) beginAfter(previous *hold) {
+	h.at = time.Now()
+	if previous != nil {
+		h.length = min(max(h.length, 2*previous.length), holdLongest)
+	}
 }
 
 // putOff ends the attempt of a job without counting it, and closes the resource that it names. Only a job that the
@@ -85,7 +86,10 @@ func (h *hold) isNewOrigin(origin string) bool {
 func (h *hold) putOff(ctx context.Context, trial, refused bool) error {
 	wait := max(h.left(), time.Second)
 	switch provider := resource.OfKind(heddle.JobInfo(ctx).Uses, resourceKind); {
-	case provider != "" && !trial:
+	case provider != "" && !trial && h.unclearReply == "":
+		if h.login {
+			wait = min(wait, closedForLogin)
+		}
 		return fmt.Errorf("%w: %w", heddle.Throttled(provider, wait), errcode.Attach(errcode.Held, h))
 	case refused || trial:
 		return h.putOffAlone(trial)
@@ -98,5 +102,9 @@ func (h *hold) putOffAlone(trial bool) error {
 	if trial {
 		return heddle.NoRetry(workerhook.WithSummary(errors.New(h.why), h.summary))
 	}
-	return fmt.Errorf("%w: %w", heddle.Throttled(resourceKind, max(h.left(), time.Second)), errcode.Attach(errcode.Held, h))
+	wait := max(h.left(), time.Second)
+	if h.unbounded {
+		return fmt.Errorf("%w: %w", heddle.Snooze(wait), errcode.Attach(errcode.Held, h))
+	}
+	return fmt.Errorf("%w: %w", heddle.Throttled(resourceKind, wait), errcode.Attach(errcode.Held, h))
 }

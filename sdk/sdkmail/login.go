@@ -10,7 +10,7 @@ import (
 )
 
 // authenticate logs in by a way that the server offers.
-func (m *Mailer) authenticate(c *smtp.Client) error {
+func (m *Mailer) authenticate(c *connection) error {
 	if m.cfg.TokenFile != "" {
 		token, err := os.ReadFile(m.cfg.TokenFile) // somebody else renews it
 		if err != nil {
@@ -18,7 +18,7 @@ func (m *Mailer) authenticate(c *smtp.Client) error {
 		}
 		return c.Auth(smtp.XOAuth2Auth(m.cfg.User, strings.TrimSpace(string(token))))
 	}
-	_, offer := c.Extension("AUTH")
+	offer := c.extensions["AUTH"]
 	offered := strings.Fields(strings.ToUpper(offer))
 	unencrypted := m.cfg.Security == NoTLS // New has seen to it that this is wanted
 	for _, way := range []struct {

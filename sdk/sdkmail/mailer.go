@@ -17,7 +17,8 @@ type Mailer struct {
 	// roots are the CAs of the server's certificate. If nil, the system's are used.
 	roots    *cafile.File
 	pool     *pool
-	evidence *evidence
+	history  *history
+	breakers *breakers
 	dial     func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
@@ -31,7 +32,8 @@ func New(cfg Config) (*Mailer, error) {
 	m := &Mailer{
 		cfg:      cfg,
 		pool:     newPool(cfg.Connections, cfg.MailsPerConnection),
-		evidence: newEvidence(),
+		history:  newHistory(),
+		breakers: &breakers{all: map[campaignKey]*breaker{}},
 		dial:     (&net.Dialer{Timeout: 30 * time.Second}).DialContext,
 	}
 	var caErr error

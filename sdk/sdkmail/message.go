@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/network/loopback"
 	"github.com/heddle-io/heddle/internal/text/textcut"
 )
 
@@ -29,8 +30,8 @@ type Message struct {
 	HTML string `json:"html,omitempty"`
 	// Unsubscribe is the URL at which this recipient unsubscribes. It sets the headers List-Unsubscribe and
 	// List-Unsubscribe-Post, which large providers require of bulk senders (RFC 8058). Your server must then accept a POST
-	// to that URL without a login, and providers expect https. A mailto: URL sets only the first header. If Unsubscribe is
-	// set, Headers must have neither of the two.
+	// to that URL without a login. One-click requires https, so a mailto: or http: URL sets only the first header, except
+	// on localhost. If Unsubscribe is set, Headers must have neither of the two.
 	Unsubscribe string `json:"unsubscribe,omitempty"`
 	// Headers are additional headers, such as Reply-To and List-Id. They replace those of the same name, such as Message-ID.
 	// Bcc, MIME-Version and Content-* are refused.
@@ -115,7 +116,9 @@ func unsubscribeHeaders(link string) (map[string]string, error) {
 	case u.Scheme == "mailto" && u.Opaque != "":
 		return headers, nil
 	case (u.Scheme == "https" || u.Scheme == "http") && u.Host != "":
-		headers["List-Unsubscribe-Post"] = "List-Unsubscribe=One-Click"
+		if u.Scheme == "https" || loopback.IsHost(u.Hostname()) {
+			headers["List-Unsubscribe-Post"] = "List-Unsubscribe=One-Click"
+		}
 		return headers, nil
 	}
 	return nil, fmt.Errorf("unsubscribe: %q is not a URL such as https://example.com/unsubscribe/7f3a", textcut.Excerpt(link))

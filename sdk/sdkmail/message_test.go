@@ -2,6 +2,7 @@ package sdkmail
 
 import (
 	"maps"
+	"net/mail"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +19,7 @@ func TestUnsubscribeSetsItsHeaders(t *testing.T) {
 		{"", "", ""},
 		{"https://shop.test/leave?who=7&sig=a%2Fb", "<https://shop.test/leave?who=7&sig=a%2Fb>", oneClick},
 		{"http://localhost:8080/leave/7", "<http://localhost:8080/leave/7>", oneClick},
+		{"http://shop.test/leave/7", "<http://shop.test/leave/7>", ""},
 		{"https://bücher.test/zoë", "<https://xn--bcher-kva.test/zo%C3%AB>", oneClick},
 		{"mailto:leave@shop.test?subject=7", "<mailto:leave@shop.test?subject=7>", ""},
 		// These must add neither a link nor a header.
@@ -95,5 +97,25 @@ func TestBinaryAttachments(t *testing.T) {
 	msg.Attachments = []Attachment{{Name: "empty.pdf"}}
 	if _, err := m.Send(t.Context(), msg); !heddle.IsNoRetry(err) || !strings.Contains(err.Error(), `attachments[0]: the content of "empty.pdf" is empty`) {
 		t.Errorf("an empty attachment: %v", err)
+	}
+}
+
+func TestAddressesBuiltByNetMail(t *testing.T) {
+	box, m := serveMail(t)
+	for name, want := range map[string]string{`René \ Co`: `René \ Co`, `A \ B`: `A \ B`, "Ann\r\nBerg": "Ann Berg", "Berg, Zoë": "Berg, Zoë", "": ""} {
+		for _, address := range []string{"ann@b.c", "ann@b.c "} {
+			to := (&mail.Address{Name: name, Address: address}).String()
+			if _, err := m.Send(t.Context(), Message{To: []string{to}, Text: "t"}); err != nil {
+				t.Fatal(err)
+			}
+			got, err := mail.ParseAddress(mailtest.Read(t, box.Mails[len(box.Mails)-1]).Get("To"))
+			if err != nil || got.Name != want || got.Address != "ann@b.c" {
+				t.Errorf("%s arrives as %v, %v", to, got, err)
+			}
+		}
+	}
+	_, err := m.Send(t.Context(), Message{From: "Tea, Inc. <a@b.c>", To: hello.To, Text: "t"})
+	if err == nil || !strings.Contains(err.Error(), "comma in double quotes") {
+		t.Errorf("unquoted comma: %v", err)
 	}
 }

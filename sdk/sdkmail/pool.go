@@ -93,9 +93,6 @@ func (p *pool) free(a applicant) (s *seat, wait time.Duration, err error) {
 	if wait := p.pace.start(); wait > 0 {
 		return nil, wait, nil
 	}
-	if p.hold != nil && p.hold.isNewOrigin(a.origin) {
-		p.hold.triedOrigins = append(p.hold.triedOrigins, a.origin)
-	}
 	p.seats++
 	s = &seat{after: p.hold, began: time.Now()}
 	if p.hold != nil {
@@ -174,10 +171,7 @@ func (p *pool) holdBack(s *seat, wanted *hold) (h *hold, begun bool) {
 	p.change(func() {
 		begun = p.hold == nil || p.hold == s.after && p.hold.left() == 0 || wanted.login && !p.hold.login
 		if begun {
-			wanted.at = time.Now()
-			if p.hold != nil {
-				wanted.length = min(max(wanted.length, 2*p.hold.length), holdLongest)
-			}
+			wanted.beginAfter(p.hold)
 			p.hold, p.pace, p.allowance = wanted, pace{}, allowance{}
 		}
 		h = p.hold

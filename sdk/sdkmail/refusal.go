@@ -59,7 +59,7 @@ var (
 
 	// mailStatus is about an address or its mailbox, or about the size or the content of one mail.
 	mailStatus = regexp.MustCompile(`^(1\.([1-46]|10)|2\.[1-4]|3\.4|5\.3|6\.\d+)$`)
-	mailWords  = regexp.MustCompile(`too (big|large)|size|invalidrecipient|too many recipients`)
+	mailWords  = regexp.MustCompile(`too (big|large)|message (is )?too long|size|invalidrecipient`)
 
 	// mailboxWords say what is wrong with a mailbox. "Mailbox unavailable" does not: RFC 5321 suggests it for every 450
 	// and 550, and some servers use it for their sending limit.
@@ -73,12 +73,10 @@ var (
 	// Microsoft's quotas and blocked senders.
 	accountStatus = regexp.MustCompile(`^(4\.5|3\.[12]|7\.(8|9|11|12|14|57|139)|1\.90|7\.(23[2-6]|50[1-3]|70[058]|750))$`)
 	accountWords  = regexp.MustCompile(`(sending|send|daily|hourly|monthly|message|messages|relay|submission|outbound) ?(quota|limit)|rate.?limit|sending rate|throttl|` +
-		`too many (messages|e?-?mails|connections|logins)|too much mail|limited to \d+ messages ?(/|per) ?(hour|day)|credits|bad outbound sender|outboundspam|storedrv\.submission.*quota|` +
+		`too many (messages|e?-?mails|connections|logins|recipients from)|too much mail|limited to \d+ messages ?(/|per) ?(hour|day)|credits|bad outbound sender|outboundspam|storedrv\.submission.*quota|` +
 		`(sending|your account|sender account) (is |has been |was )?(temporarily )?(suspended|paused|disabled|blocked|locked)|` +
 		`max (emails|defers and failures) per hour|limit of \d+ rcpts per (\d+ )?(hour|day)|outgoing mail from .*suspended|` +
 		`auth(entication)? (is )?required|not authenticated|client host rejected|unusual sending activity`)
-	// quotaWords do not say whose quota is used up. It is the account's, unless the server would take another recipient.
-	quotaWords = regexp.MustCompile(`policy rejection\W+quota exceeded|only \d+ messages per (hour|day)`)
 
 	// countdownWords say when a refusal will end, so it is not for good.
 	countdownWords = regexp.MustCompile(`\bin \d+ seconds`)
@@ -92,16 +90,16 @@ var (
 // sending is what the worker knows beside an answer.
 type sending struct {
 	sender, recipient string // of the mail; the first recipient
-	usualSender       bool   // the mail is from the addresses in the mailer's settings
+	toSeveral         bool   // the email has more than one recipient
 	proven            bool   // the server has accepted a mail from this worker before
 	disproved         string // the essence of a reply that has turned out to be about this mail
 }
 
-// blame is whom a setback seems to concern. Only theMail is taken for certain. Evidence decides about the others.
+// blame is whom a setback concerns.
 type blame int
 
 const (
-	nobodyYet blame = iota
+	unclear blame = iota
 	theMail
 	theAccount // or the server
 )
@@ -109,41 +107,42 @@ const (
 // blames returns whom a setback concerns, going by its step, its codes and its words.
 func (s *setback) blames(known sending) blame {
 	n, status, words := code(s.err), status(s.err), s.words()
-	// Google gives 4.2.1 both for a busy recipient and for a busy account.
-	isAboutMail := mailStatus.MatchString(status) && !strings.Contains(words, "storedrv.submission") && (n >= 500 || status != "2.1")
+	// Google gives 4.2.1 both for a busy recipient and for a busy account. 5.3 means too many recipients.
+	isAboutMail := mailStatus.MatchString(status) && !strings.Contains(words, "storedrv.submission") && (n >= 500 || status != "2.1") &&
+		(known.toSeveral || status != "5.3")
+	isTooLarge := mailWords.MatchString(words) || known.toSeveral && strings.Contains(words, "too many recipients")
 	switch {
 	case s.step <= loggingIn, n < 400 && s.step == atSender:
 		return theAccount
 	case n < 400:
 		return theMail
 	case s.step == atRecipient && s.essence(known.sender) == known.disproved: // the other recipients can have the mail
-		return nobodyYet
+		return unclear
 	case relayWords.MatchString(words) && s.step != atSender: // a server may relay to some domains only
-		return accountIf(!known.proven || known.usualSender && senderWords.MatchString(words))
+		return unclear
 	case slices.Contains(accountCodes, n):
 		return theAccount
 	case isAboutMail && (s.step != atSender || mailWords.MatchString(words)):
 		return theMail
 	case status == "2.1" && s.step == atRecipient:
-		return nobodyYet
-	case accountStatus.MatchString(status), accountWords.MatchString(words), quotaWords.MatchString(words), s.crowded():
+		return unclear
+	case accountStatus.MatchString(status), accountWords.MatchString(words), s.crowded():
 		return theAccount
-	case s.step == atSender, senderWords.MatchString(words):
-		return accountIf(known.usualSender)
-	case email.NoSuchRecipient.MatchString(words), mailboxWords.MatchString(words), mailWords.MatchString(words) && !laterWords.MatchString(words):
+	case s.step == atSender, senderWords.MatchString(words): // other campaigns may have other senders
+		return unclear
+	case email.NoSuchRecipient.MatchString(words), mailboxWords.MatchString(words), isTooLarge && n >= 500 && !laterWords.MatchString(words):
 		return theMail
 	case s.step > atRecipient && s.names(known.recipient) && !s.names(known.sender):
 		return theMail
 	}
-	// Microsoft answers so when it stops an account.
-	return accountIf(s.step == afterDot && n == 554 && status == "2.0" && !strings.Contains(words, "sendasdenied"))
+	return unclear
 }
 
-func accountIf(likely bool) blame {
-	if likely {
-		return theAccount
-	}
-	return nobodyYet
+// mayNeedLogin reports whether the server may refuse to relay at all. It would still accept its own domain, so other
+// recipients prove nothing.
+func (s *setback) mayNeedLogin(known sending) bool {
+	words := s.words()
+	return relayWords.MatchString(words) && (!known.proven || senderWords.MatchString(words)) && s.essence(known.sender) != known.disproved
 }
 
 // words returns the reply in lower case, without the addresses that it repeats.
@@ -170,7 +169,7 @@ func (s *setback) crowded() bool { return code(s.err)/100 == 4 && crowdWords.Mat
 func (s *setback) aboutSender() bool {
 	words := s.words()
 	isOtherwiseExplained := slices.Contains(accountCodes, code(s.err)) || accountStatus.MatchString(status(s.err)) ||
-		accountWords.MatchString(words) || quotaWords.MatchString(words)
+		accountWords.MatchString(words) || strings.Contains(words, "quota")
 	return code(s.err) >= 500 && !isOtherwiseExplained && (s.step == atSender || senderWords.MatchString(words))
 }
 

@@ -41,10 +41,12 @@ func TestRelayDeniedForOne(t *testing.T) {
 }
 
 func TestMailLargerThanTheServerTakes(t *testing.T) {
-	s, m := serveScript(t, mailtest.At("", ""), "SIZE 1000")
-	_, err := m.Send(t.Context(), Message{To: hello.To, Text: strings.Repeat("x", 1000)})
-	if !heddle.IsNoRetry(err) || !strings.Contains(err.Error(), "up to 1000 bytes") || s.Count("MAIL") > 0 {
-		t.Error(err)
+	for _, extension := range []string{"SIZE 1000", "size 1000"} {
+		s, m := serveScript(t, mailtest.At("", ""), extension)
+		_, err := m.Send(t.Context(), Message{To: hello.To, Text: strings.Repeat("x", 1000)})
+		if !heddle.IsNoRetry(err) || !strings.Contains(err.Error(), "up to 1000 bytes") || s.Count("MAIL") > 0 {
+			t.Error(extension, err)
+		}
 	}
 }
 

@@ -24,6 +24,12 @@ var ErrInDoubt = heddle.NewError(errcode.MayHaveBeenDelivered)
 // resourceKind begins the names by which jobs name their mail provider in JobOptions.Uses.
 const resourceKind = "smtp"
 
+// queueWait is how long an email may wait inside the mailer. Its job then returns to the engine, where a pause, a
+// correction or a new check of consent can reach it.
+const queueWait = 5 * time.Second
+
+var errQueuedTooLong = errors.New("the server accepts emails more slowly than their jobs start")
+
 // Send sends one email to the mail server. It succeeds if the server accepts at least one address in To or, if To is
 // empty, any recipient. If the server accepts no address in To, the email is not sent to Cc or Bcc either.
 //
@@ -33,15 +39,18 @@ const resourceKind = "smtp"
 //   - If a quota is exhausted, the credentials are wrong or the server is unreachable, the error is a
 //     [heddle.Throttled] or [heddle.Snooze]. The job waits without using up an attempt. It fails if the server keeps
 //     rejecting it for 24 hours.
-//   - If it is unclear whether a rejection applies to this email or to the whole SMTP account, the job waits in the
-//     same way until the mailer has determined which. This usually takes a few seconds.
+//   - If a rejection is unclear, the job waits in the same way. The rejection counts against the email once it recurs
+//     while other emails are accepted. If three recipients in a row get one, their campaign is held for up to 24 hours,
+//     and other email continues.
+//   - If no connection becomes free within five seconds, the error is a [heddle.Snooze]. The handler then runs again
+//     from its start, so send each email in its own job or step.
 //   - If the server does not reply after the email was fully transmitted, the error wraps [ErrInDoubt].
 //
 // If a worker dies after the server accepts the email but before it reports the job as done, the email is sent again.
-// Both copies have the same Message-ID, so many mailboxes show only one. The Message-ID is derived from
-// [heddle.IdempotencyKey], the recipients and the subject. To send two different emails with the same recipients and
-// subject, use a separate job or step for each. Outside a handler, the Message-ID is random and failures are not
-// retried.
+// Both copies have the same Message-ID, so many mailboxes show only one, unless the provider replaces it, as Amazon SES
+// does. The Message-ID is derived from [heddle.IdempotencyKey], the recipients and the subject. To send two different
+// emails with the same recipients and subject, use a separate job or step for each. Outside a handler, the Message-ID is
+// random and failures are not retried.
 func (m *Mailer) Send(ctx context.Context, msg Message) (Receipt, error) {
 	return m.sendFor(ctx, heddle.JobInfo(ctx), msg)
 }
@@ -52,7 +61,16 @@ func (m *Mailer) sendFor(ctx context.Context, job heddle.Info, msg Message) (Rec
 	if err != nil {
 		return Receipt{}, heddle.NoRetry(err)
 	}
-	err = m.hand(ctx, d)
+	queueCtx := ctx
+	if job.WorkflowID != "" && !d.trial { // nobody would try the others again
+		var cancel context.CancelFunc
+		queueCtx, cancel = context.WithTimeoutCause(ctx, queueWait, errQueuedTooLong)
+		defer cancel()
+	}
+	err = errTryAgain
+	for errors.Is(err, errTryAgain) {
+		err = m.hand(ctx, queueCtx, d)
+	}
 	switch {
 	case len(d.unknown) > 0 && !msg.RepeatIfUnknown:
 		return Receipt{}, heddle.NoRetry(d.doubt(err))
@@ -81,7 +99,7 @@ func (m *Mailer) prepare(ctx context.Context, job heddle.Info, public Message) (
 	if cmp.Or(msg.From, m.cfg.From) == "" {
 		return nil, "", m.cfg.errorf("from: empty, and there is no default; set from, or Config.From")
 	}
-	e, err := m.defaults().Envelope(msg)
+	e, err := email.Defaults{From: m.cfg.From, BounceTo: m.cfg.BounceTo}.Envelope(msg)
 	if err != nil {
 		return nil, "", err
 	}
@@ -94,12 +112,13 @@ func (m *Mailer) prepare(ctx context.Context, job heddle.Info, public Message) (
 		return nil, "", err
 	}
 	d = &handover{Envelope: e, headers: headers, content: content, outcome: newOutcome(), todo: e.Rcpts}
-	d.known = sending{sender: e.From.Address, recipient: e.Rcpts[0], usualSender: m.usualSender(e)}
+	d.known = sending{sender: e.From.Address, recipient: e.Rcpts[0], toSeveral: len(e.Rcpts) > 1}
+	d.usesDefaultSender = msg.From == "" && msg.BounceTo == ""
+	d.breaker = m.breakers.of(job, e.From.Address)
 	d.applicant = applicant{
-		job:    job.ID() + " " + e.Rcpts[0], // the steps of a flow share its id
-		origin: e.From.Address + " " + job.WorkflowID,
-		named:  resource.OfKind(job.Uses, resourceKind) != "",
-		trial:  job.Headers[email.TrialHeader] != "",
+		job:   job.ID() + " " + e.Rcpts[0], // the steps of a flow share its id
+		named: resource.OfKind(job.Uses, resourceKind) != "",
+		trial: job.Headers[email.TrialHeader] != "",
 	}
 	return d, id, nil
 }
@@ -115,37 +134,45 @@ func (d *handover) doubt(err error) error {
 	return workerhook.WithSummary(err, "the email "+errcode.MayHaveBeenDelivered+": it was sent in full, but the server did not reply")
 }
 
-// hand takes a connection and hands the mail over. If the trouble lies with a connection, it
-// takes another.
-func (m *Mailer) hand(ctx context.Context, d *handover) error {
-	for {
-		s, err := m.pool.take(ctx, d.applicant)
-		if h, ok := errors.AsType[*hold](err); ok {
-			return h.putOff(ctx, d.trial, false)
-		} else if errors.Is(err, errClosed) {
-			return err
-		} else if err != nil { // the job has only waited for others
-			return fmt.Errorf("%w: no connection to the mail server %s was free: %w", heddle.Snooze(0), m.cfg.Addr, context.Cause(ctx))
-		}
-		err = m.use(ctx, s, d)
-		if len(d.accepted) > 0 {
-			m.evidence.accepted(d.applicant, s.began, addressPair{d.Bounce, d.accepted[0]})
-			m.pool.accepted(s)
-		}
-		if err != nil {
-			err = m.judge(ctx, s, d, err)
-		}
-		m.pool.leave(s)
-		if !errors.Is(err, errTryAgain) {
-			return err
+// hand waits for a connection until queueCtx ends, and hands the email over.
+func (m *Mailer) hand(ctx, queueCtx context.Context, d *handover) error {
+	var s *seat
+	isProbe, err := d.breaker.admit(queueCtx, d.trial)
+	if err == nil {
+		s, err = m.pool.take(queueCtx, d.applicant)
+		if isProbe {
+			defer d.breaker.endTurn()
+		} else {
+			d.breaker.endTurn()
 		}
 	}
+	if h, ok := errors.AsType[*hold](err); ok {
+		return h.putOff(ctx, d.trial, false)
+	} else if errors.Is(err, errClosed) {
+		return err
+	} else if err != nil { // the job has only waited for others
+		return fmt.Errorf("%w: no connection to the mail server %s was free: %w", heddle.Snooze(0), m.cfg.Addr, context.Cause(queueCtx))
+	}
+	defer m.pool.leave(s)
+	err = m.use(ctx, s, d)
+	if len(d.accepted) > 0 {
+		heldBy := d.breaker.accepted(s.began)
+		m.history.accepted(d.job, d.accepted[0], heldBy, s.began)
+		m.pool.accepted(s)
+	}
+	if err != nil {
+		return m.judge(ctx, s, d, err)
+	}
+	return nil
 }
 
 // use hands the mail over on the connection of a seat, or on a new one.
 func (m *Mailer) use(ctx context.Context, s *seat, d *handover) error {
-	_, d.known.proven = m.evidence.lastAccepted()
-	d.known.disproved = m.evidence.disproved(d.job)
+	good, _ := m.history.lastAccepted()
+	d.known.proven = good != ""
+	if before := m.history.previous(d.job); m.history.singledOut(before) {
+		d.known.disproved = before.reply
+	}
 	if s.conn != nil {
 		err := d.run(ctx, s.conn)
 		if back, ok := errors.AsType[*setback](err); !ok || !back.stale() || ctx.Err() != nil {

@@ -152,6 +152,33 @@ func TestUnexplainedRefusalFailsOnlyItsEmail(t *testing.T) {
 	})
 }
 
+func TestALoneUnexplainedRefusalFailsAfterADay(t *testing.T) {
+	forEachCaller(t, func(t *testing.T, start func(func(mailtest.Turn) string) *scenario) {
+		s := start(mailtest.At(".", unexplained))
+		run := s.submit(hello, 1)
+		s.pass(23 * time.Hour)
+		run.Want(map[string]heddle.Outcome{"": 0})
+		s.pass(2 * time.Hour)
+		run.Want(map[string]heddle.Outcome{"": heddle.Failed})
+	})
+}
+
+func TestAWrongPasswordClosesTheResourceOnlyWhileItsWorkerRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wrong := startCampaign(t, 1, mailtest.At("AUTH", "535 5.7.8 wrong password"))
+		m, s := wrong.workers[0], &scenario{Engine: sdktest.New(t)}
+		emailJob.Handle(s.Engine, func(ctx context.Context, msg Message) (Receipt, error) { return m.Send(ctx, msg) })
+		run := s.Submit(emailJob.Job(hello, heddle.JobOptions{Uses: []string{"smtp/shop"}}))
+		s.pass(5 * time.Minute)
+		m = startCampaign(t, 1, mailtest.At("", "")).workers[0]
+		s.pass(closedForLogin)
+		run.Want(map[string]heddle.Outcome{"": heddle.Succeeded})
+		if logins := wrong.server.Count("AUTH"); logins != 1 {
+			t.Errorf("%d wrong logins", logins)
+		}
+	})
+}
+
 func TestEmailInDoubtIsRepeatedOnlyIfAllowed(t *testing.T) {
 	for repeat, copies := range map[bool]int{false: 1, true: 3} {
 		forEachCaller(t, func(t *testing.T, start func(func(mailtest.Turn) string) *scenario) {

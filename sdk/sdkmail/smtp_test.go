@@ -67,13 +67,13 @@ func TestSendTellsRefusalsApart(t *testing.T) {
 			t.Errorf("%s: %v, want an error for good: %v", c.to, err, c.final)
 		}
 	}
-	for _, command := range []string{"EHLO", "MAIL", "DATA"} { // only the last is about the mail
+	for _, command := range []string{"EHLO", "MAIL", "DATA"} { // none of these replies is clearly about the email
 		for _, code := range []int{450, 550} {
 			_, m := serveMail(t, func(b *mailtest.Inbox, _ *smtp.Server) { b.Fault = map[string]int{command: code} })
 			if _, err := m.Send(t.Context(), hello); heldBack(err) == nil {
 				t.Errorf("%d after %s, the first time: %v", code, command, err)
 			}
-			if _, err := m.Send(t.Context(), hello); err == nil || heddle.IsNoRetry(err) != (code == 550 && command == "DATA") {
+			if _, err := m.Send(t.Context(), hello); heldBack(err) == nil {
 				t.Errorf("%d after %s: %v", code, command, err)
 			}
 		}

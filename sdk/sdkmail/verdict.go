@@ -1,17 +1,17 @@
 package sdkmail
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/protocol/builtin"
-	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -25,8 +25,8 @@ const (
 // errTryAgain tells hand to take another seat for the same mail.
 var errTryAgain = errors.New("try again")
 
-// judge returns the error for a mail that the server has not taken. It slows down or holds back the others if the
-// trouble lies with the account.
+// judge returns the error for an email that the server has not accepted. It applies the table under "Rejected emails"
+// in cmd/worker/README.md.
 func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) error {
 	back, _ := errors.AsType[*setback](err)
 	if back == nil && len(d.accepted) == 0 {
@@ -44,43 +44,89 @@ func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) err
 	if blamed == theMail {
 		return m.charge(ctx, d, err)
 	}
-	r := refusal{job: d.job, origin: d.origin, recipient: strings.ToLower(d.Rcpts[0]), reply: back.essence(d.known.sender), temporary: code(back) < 500}
-	blamed = m.crossCheck(ctx, s, d, back, blamed)
-	r.accountSuspected, r.othersTaken = blamed == theAccount, blamed == theMail
-	// A quota may have opened between the refusal and the check.
-	if r.othersTaken && (r.temporary || !m.evidence.isGeneral(r.reply)) {
+	r := rejection{reply: back.essence(d.known.sender), at: time.Now()}
+	before := m.history.previous(d.job)
+	if before.reply != r.reply {
+		before = rejection{reply: r.reply, first: r.at}
+	}
+	r.times, r.first = before.times+1, before.first
+	if blamed == unclear && m.acceptsOtherRecipient(ctx, s, d, back) {
+		if code(back) >= 500 && m.history.isLimit(r.reply) { // it may have ended just before the check
+			return m.postpone(d, back, holdRefused)
+		}
 		return m.charge(ctx, d, err)
 	}
-	if !r.temporary && !r.accountSuspected && !d.trial {
-		r.waitingSince = time.Now()
-		r.refusedElsewhere = firstRefused(ctx, r.reply)
+	// The engine applies the same limit to a throttled job, but not to a step of a flow.
+	isOverdue := r.times >= retry.ThrottledTimes && r.at.Sub(r.first) >= giveUpAfter
+	if blamed == unclear && !m.history.renews(r.reply) && (d.breaker.giveUp() || isOverdue) {
+		return heddle.NoRetry(fmt.Errorf("%w; the server has rejected this email or its campaign for 24 hours", m.charge(ctx, d, err)))
 	}
-	f := m.evidence.weigh(r)
-	if f.charged {
-		return m.charge(ctx, d, err)
-	}
-	if f.slowDown {
-		f.holdAll = m.slowDown(ctx, s, back) && f.holdAll
+	if blamed == unclear && r.times == 1 && code(back) >= 500 && !d.trial && !m.history.isLimit(r.reply) {
+		before.at = firstRefused(ctx, r.reply)
 	}
 	switch {
-	case d.trial && r.temporary && r.accountSuspected && f.times < trialTries:
+	case m.history.singledOut(before):
+		return m.charge(ctx, d, err)
+	case blamed == theAccount:
+		return m.limitAccount(ctx, s, d, back, r)
+	}
+	return m.limitCampaign(ctx, s, d, back, r)
+}
+
+// limitAccount handles a reply about the account. Here and in limitCampaign, only an email's first rejection can begin a
+// hold. Otherwise a few bad emails would stop the others whenever they return.
+func (m *Mailer) limitAccount(ctx context.Context, s *seat, d *handover, back *setback, r rejection) error {
+	holds := m.history.rejected(d.job, r, false) && r.times == 1
+	_, acceptedAt := m.history.lastAccepted()
+	// A permanent code right after an accepted email may also be a limit per second.
+	if r.times == 1 && (code(back) < 500 || time.Since(acceptedAt) < pacePause) {
+		holds = m.slowDown(ctx, s, back) && holds
+	}
+	switch {
+	case d.trial && code(back) < 500 && r.times < trialTries:
 		return errTryAgain
-	case f.holdAll:
+	case holds:
 		return m.holdBack(ctx, s, d, back)
 	}
-	alone := &hold{why: m.describe(d, back), summary: back.Summary(), at: time.Now(), length: doubtWait}
-	if f.times > 1 {
-		first := back.firstHold(d.known)
-		if f.passed {
-			first = holdBrief
-		}
-		alone.length = min(first<<min(f.times-2, 10), holdLongest)
+	return m.postpone(d, back, r.backoff())
+}
+
+// limitCampaign handles an unclear reply. It affects no email outside the campaign.
+func (m *Mailer) limitCampaign(ctx context.Context, s *seat, d *handover, back *setback, r rejection) error {
+	tripped, wasSending := d.breaker.rejected(strings.ToLower(d.Rcpts[0]), r.at)
+	m.history.rejected(d.job, r, tripped)
+	holds := tripped && r.times == 1
+	if tripped && wasSending || r.times == 1 && code(back) < 500 && m.history.isLimit(r.reply) {
+		holds = d.breaker.slowDown(s.began) && holds
 	}
+	if !holds || d.trial {
+		return m.postpone(d, back, r.backoff())
+	}
+	why := m.describe(d, back) + "; this holds only the campaign that got this reply"
+	h, begun := d.breaker.holdBack(&hold{why: why, summary: back.Summary(), length: holdBrief, unclearReply: r.reply})
+	if begun {
+		heddle.Logger(ctx).Warn("campaign held back", "for", h.left(), "error", loggable(ctx, why, back))
+	}
+	return m.postpone(d, back, h.left())
+}
+
+func (r rejection) backoff() time.Duration {
+	if r.times == 1 {
+		return doubtWait
+	}
+	return min(holdBrief<<min(r.times-2, 10), holdLongest)
+}
+
+// postpone returns the error for an email that waits alone, without using up an attempt.
+func (m *Mailer) postpone(d *handover, back *setback, wait time.Duration) error {
+	alone := &hold{why: m.describe(d, back), summary: back.Summary(), at: time.Now(), length: wait}
+	alone.unbounded = back.blames(d.known) == unclear && m.history.renews(back.essence(d.known.sender))
 	return alone.putOffAlone(d.trial)
 }
 
 // charge returns the error for a mail that has failed by itself. Its attempt counts.
 func (m *Mailer) charge(ctx context.Context, d *handover, err error) error {
+	m.history.forget(d.job)
 	if back, ok := errors.AsType[*setback](err); ok && back.aboutSender() {
 		err = fmt.Errorf("%w%s", err, m.senderAdvice(d))
 	}
@@ -93,43 +139,27 @@ func (m *Mailer) charge(ctx context.Context, d *handover, err error) error {
 	return because(ctx, fmt.Errorf("mail server %s: %w", m.cfg.Addr, err))
 }
 
-// crossCheck asks the server whether it would take an envelope that should be good, and sends no mail. If it would,
-// the refusal is about the addresses of this mail. That settles a dead address at once, however many follow it.
-func (m *Mailer) crossCheck(ctx context.Context, s *seat, d *handover, back *setback, blamed blame) blame {
-	good, ok := m.goodPair(d)
-	switch {
-	case !ok, s.conn == nil, s.conn.broken:
-		return blamed
-	case back.step == atSender && code(back) >= 500 && good.sender != d.Bounce:
-		good.recipient = ""
-	case back.step != atRecipient, blamed == theAccount && !quotaWords.MatchString(back.words()):
-		return blamed
+// acceptsOtherRecipient asks the server about a recipient that should be good, without sending an email. If the answer
+// differs, the rejection is about this email's recipient. That settles a dead address at once, however many follow it.
+func (m *Mailer) acceptsOtherRecipient(ctx context.Context, s *seat, d *handover, back *setback) bool {
+	good, _ := m.history.lastAccepted()
+	good = cmp.Or(good, d.From.Address)
+	if back.step != atRecipient || s.conn.broken || back.mayNeedLogin(d.known) || !email.ASCII(d.Bounce+good) {
+		return false
 	}
-	other := s.conn.rehearse(ctx, good)
-	switch {
-	case other == nil:
-		return theMail
-	case s.conn.broken:
-		return blamed
-	case back.step == atSender:
-		return theAccount
-	case other.step == atRecipient && other.essence("") != back.essence(""): // the server tells recipients apart
-		return theMail
-	case other.step == atRecipient && d.known.proven && good.recipient != d.Rcpts[0]: // it has taken that recipient before
-		return theAccount
-	}
-	return blamed
+	other := s.conn.rehearse(ctx, d.Bounce, good)
+	return other == nil || !s.conn.broken && other.step == atRecipient && other.essence("") != back.essence("")
 }
 
 // firstRefused returns when an earlier attempt of the job got a reply, or zero. The time is stored as a step, since
-// the job may return to a worker that knows nothing of it. There, bad mails that return in a row would prove a hold.
+// the job may return to a worker that knows nothing of it. There, bad mails that return in a row would trip the breaker.
 func firstRefused(ctx context.Context, reply string) time.Time {
 	isFirst, sum := false, sha256.Sum256([]byte(reply))
 	at, err := heddle.Step(ctx, fmt.Sprintf("refusal %x", sum[:4]), func(context.Context) (time.Time, error) {
 		isFirst = true
 		return time.Now(), nil
 	})
-	if err != nil || isFirst { // without the step, this worker's own evidence decides
+	if err != nil || isFirst { // without the step, this worker's own history decides
 		return time.Time{}
 	}
 	return at
@@ -150,14 +180,6 @@ func (m *Mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setba
 	wanted := &hold{why: m.describe(d, back), summary: back.Summary(), length: back.firstHold(d.known), login: back.refusedLogin()}
 	if back.refusedLogin() && m.cfg.TokenFile == "" {
 		wanted.length = holdPassword
-		// The leader reopens the resource after a restart only for the built-in worker.
-		job := heddle.JobInfo(ctx)
-		if provider := resource.OfKind(job.Uses, resourceKind); provider != "" && !slices.Contains(builtin.HoldingKinds, job.Kind) {
-			wanted.why += fmt.Sprintf(`; then run "heddle limit open %s" to resume sending immediately`, provider)
-		}
-	}
-	if back.step > loggingIn {
-		wanted.triedOrigins = []string{d.origin}
 	}
 	h, begun := m.pool.holdBack(s, wanted)
 	if begun {
@@ -184,7 +206,7 @@ func (m *Mailer) describe(d *handover, back *setback) string {
 
 func (m *Mailer) senderAdvice(d *handover) string {
 	setting := "from or bounce_to"
-	if d.known.usualSender {
+	if d.usesDefaultSender {
 		setting = m.cfg.named("Config.From or Config.BounceTo")
 	}
 	return fmt.Sprintf("; check that your provider lets you send as %s, or change %s", d.From.Address, setting)

@@ -11,8 +11,8 @@ import (
 	"github.com/heddle-io/heddle/internal/test/mailtest"
 )
 
-// witnessesNeeded is how many emails the mailer tries before it holds back the others.
-const witnessesNeeded = 3
+// streakLength is how many emails the mailer tries before it holds back the others.
+const streakLength = 3
 
 // Through an engine: neither a stop nor a quota makes a mail go twice, or costs an attempt.
 func TestMailsWithAnEngine(t *testing.T) {
@@ -60,7 +60,7 @@ func TestMailsWithAnEngine(t *testing.T) {
 		await.Until(t, "the mails are held back", func() bool { return strings.Contains(w.log.String(), "mails held back") })
 		await.Until(t, "the mails wait", func() bool { return uses != "" || len(c.job(id, 20).Attempts) > 0 })
 		w.end()
-		if s.Count(".") > 4+witnessesNeeded || strings.Count(w.log.String(), "mails held back") != 1 {
+		if s.Count(".") > 4+streakLength || strings.Count(w.log.String(), "mails held back") != 1 {
 			t.Errorf("%s: %v; log:\n%s", queue, s.Seen(), w.log)
 		}
 		full.Store(false)

@@ -72,12 +72,17 @@ func TestALetterAndItsAlarmOutlastARefusalOfTheAccount(t *testing.T) {
 	}
 }
 
-func TestOneRefusedMailOnAnIdleWorkerFails(t *testing.T) {
+// Without another email to compare with, the reply may be a quota.
+func TestOneRefusedMailOnAnIdleWorkerWaitsForAnother(t *testing.T) {
 	for reply, want := range map[string]string{unexplained: "failed", "451 4.3.0 try again": "retried"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := startCampaign(t, 1, refusingBad(reply))
 			c.add(1, "bad", "")
-			if _, charged, last := c.after(doubtWait + time.Second); charged != 1 || verdict(last) != want {
+			if _, charged, last := c.after(time.Hour); charged != 0 {
+				t.Errorf("%s: %v", reply, last)
+			}
+			c.add(1, "reader", "")
+			if _, charged, last := c.after(holdLongest); charged != 1 || verdict(last) != want {
 				t.Errorf("%s: %v", reply, last)
 			}
 		})
@@ -95,8 +100,8 @@ func TestRefusedAccountIsLeftAlone(t *testing.T) {
 	})
 }
 
-// The server rejects the template of one list. That looks like a problem with the SMTP account until it accepts another email.
-func TestMailOfAnotherWorkflowDisprovesAHold(t *testing.T) {
+// The server rejects the template of one list.
+func TestMailOfAnotherWorkflowPassesAHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCampaign(t, 1, refusingBad(unexplained))
 		c.add(5, "bad", "")
@@ -105,13 +110,13 @@ func TestMailOfAnotherWorkflowDisprovesAHold(t *testing.T) {
 		if sent, _, last := c.after(time.Second); sent != 10 {
 			t.Errorf("%d of 10 were sent during the hold: %v", sent, last)
 		}
-		if _, charged, last := c.after(time.Minute); charged != 5 {
+		if _, charged, last := c.after(25 * time.Hour); charged != 5 {
 			t.Errorf("%d of 5 were charged: %v", charged, last)
 		}
 	})
 }
 
-// Emails of other runs are occasionally accepted, but the rejected template never is, so the rejection is not a quota.
+// Emails of other runs are occasionally accepted, but the rejected template never is.
 func TestALongListThatIsRefusedAsSpamFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCampaign(t, 1, refusingBad(unexplained))
@@ -120,7 +125,7 @@ func TestALongListThatIsRefusedAsSpamFails(t *testing.T) {
 			c.after(time.Minute)
 			c.add(1, "receipt", "")
 		}
-		if sent, charged, last := c.after(time.Hour); sent != 60 || charged != 50 {
+		if sent, charged, last := c.after(24 * time.Hour); sent != 60 || charged != 50 {
 			t.Errorf("%d of 60 receipts were sent, and %d of 50 letters were charged: %v", sent, charged, last)
 		}
 	})
@@ -149,7 +154,7 @@ func TestRollingQuotaLosesNoMail(t *testing.T) {
 func TestAQuotaInAnyWordsLosesNoMail(t *testing.T) {
 	for _, reply := range []string{"554 Your account is on probation", "550 5.7.1 no", "451 no", "550 5.4.5 Daily user sending limit exceeded", "550 mailbox unavailable"} {
 		for _, step := range []string{"MAIL", "RCPT", "."} {
-			for _, mails := range []int{23, 34} {
+			for _, mails := range []int{11, 12, 21, 23, 34} {
 				synctest.Test(t, func(t *testing.T) {
 					c := startCampaign(t, 1, quota(step, reply, 10, time.Hour))
 					c.add(mails, "reader", "")
@@ -159,6 +164,40 @@ func TestAQuotaInAnyWordsLosesNoMail(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+func TestAnUnrecognizedQuotaMayLastForDays(t *testing.T) {
+	for period, allowed := range map[time.Duration]int{time.Hour: 2, 24 * time.Hour: 50} {
+		for _, workers := range []int{1, 3} {
+			synctest.Test(t, func(t *testing.T) {
+				c := startCampaign(t, workers, quota(".", "550 no", allowed, period))
+				c.add(60, "spring", "")
+				c.add(60, "summer", "")
+				if sent, charged, last := c.after(100 * time.Hour); sent != 120 {
+					t.Errorf("%d per %v, %d workers: %d sent, %d charged: %v", allowed, period, workers, sent, charged, last)
+				}
+			})
+		}
+	}
+}
+
+func TestAHeldCampaignFailsAfterADayWhateverItsSize(t *testing.T) {
+	for _, reply := range []string{unexplained, "451 4.7.1 content deferred"} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCampaign(t, 1, refusingBad(reply))
+			c.add(500, "bad", "")
+			_, charged, last := c.after(giveUpAfter - time.Minute)
+			if tries := c.server.Count("."); charged > 0 || tries > 2500 { // without the breaker, there would be 50,000
+				t.Errorf("%d charged after %d tries: %v", charged, tries, last)
+			}
+			if _, charged, last := c.after(holdLongest + 2*time.Minute); charged != 500 || !heddle.IsNoRetry(last) || !strings.Contains(last.Error(), reply) {
+				t.Errorf("%d charged: %v", charged, last)
+			}
+			if _, err := c.workers[0].sendFor(t.Context(), heddle.Info{WorkflowID: "bad"}, hello); err != nil {
+				t.Errorf("a corrected email: %v", err)
+			}
+		})
 	}
 }
 
@@ -187,7 +226,7 @@ func TestADeadAddressFailsAlthoughItsReplyHasPassed(t *testing.T) {
 			}
 			c.add(1, "bad", "")
 			for range 80 {
-				c.after(15 * time.Second)
+				c.after(75 * time.Second)
 				c.add(1, "reader", "")
 			}
 			if sent, charged, last := c.after(time.Second); sent != 105 || charged != 1 {
@@ -204,7 +243,7 @@ func TestAReplyThatNeverPassesFailsItsMails(t *testing.T) {
 		c.add(3, "reader", "")
 		c.after(time.Second)
 		c.add(1, "reader", "")
-		if sent, charged, last := c.after(2 * passesWithin); sent != 1 || charged != 3 {
+		if sent, charged, last := c.after(25 * time.Hour); sent != 1 || charged != 3 {
 			t.Errorf("%d sent, %d charged: %v", sent, charged, last)
 		}
 	})

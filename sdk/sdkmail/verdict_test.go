@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/test/mailtest"
+	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // documentedReply is a provider's reply. TO stands for the recipient, and ID for what differs each time.
@@ -35,6 +36,7 @@ var documentedReplies = []documentedReply{
 	{"554 Message rejected: Email address is not verified. The following identities failed the check in region EU-WEST-1: shop@example.com", anyStep, true},
 	{"554 Message rejected: Email address is not verified. The following identities failed the check in region EU-WEST-1: TO, shop@example.com", ".", true},
 	{"554 Message rejected: Email address is not verified. The following identities failed the check in region EU-WEST-1: TO", ".", false},
+	{"552 Message is too long.", ".", false},
 	// support.google.com/a/answer/3726730 and 6140680
 	{"421 4.7.0 Try again later, closing connection. ID - gsmtp", "HELLO " + anyStep, true},
 	{"450 4.2.1 Peak SMTP relay limit exceeded for customer. ID - gsmtp", anyStep, true},
@@ -68,6 +70,8 @@ var documentedReplies = []documentedReply{
 	{"554 no service for your address", "HELLO", true},
 	{"451 Authentication failed: Maximum credits exceeded", "AUTH", true},
 	{"450 4.7.1 Error: too much mail from 192.0.2.1", anyStep, true},
+	{"450 4.7.1 Error: too many recipients from 192.0.2.1", "RCPT", true},
+	{"452 4.5.3 Too many recipients", "RCPT", true},
 	{"553 5.7.1 <shop@example.com>: Sender address rejected: not owned by user", anyStep, true},
 	{"554 5.7.1 <TO>: Relay access denied", "RCPT", true},
 	{"554 5.7.1 <TO>: Recipient address rejected: Access denied", "RCPT", true},
@@ -171,18 +175,21 @@ func quota(step, reply string, mails int, period time.Duration) func(mailtest.Tu
 
 func TestRefusalsThatAnAcceptedMailHasOvertakenProveNothing(t *testing.T) {
 	for name, overtaken := range map[string]bool{"overtaken": true, "in a row": false} {
-		e := newEvidence()
-		e.accepted(applicant{job: "good"}, time.Now(), addressPair{})
-		since := e.acceptedAt.Add(time.Millisecond)
+		m := mailerFor(t, "localhost:25")
+		b := m.breakers.of(heddle.Info{}, "")
+		m.history.accepted("good", "good@b.c", "", time.Now())
+		b.accepted(time.Now())
+		r := rejection{reply: "554 spam", at: time.Now()}
 		if overtaken {
-			since = e.acceptedAt.Add(-time.Millisecond)
+			r.at = r.at.Add(-time.Hour)
 		}
-		var last ruling
+		var tripped, inARow bool
 		for _, job := range []string{"a", "b", "c"} {
-			last = e.weigh(refusal{job: job, recipient: job, reply: "554 spam", waitingSince: since})
+			tripped, _ = b.rejected(job, r.at)
+			inARow = m.history.rejected(job, r, tripped)
 		}
-		if last.holdAll == overtaken || e.isGeneral("554 spam") == overtaken {
-			t.Errorf("%s: %+v", name, last)
+		if tripped == overtaken || inARow == overtaken || m.history.isLimit(r.reply) == overtaken {
+			t.Errorf("%s: tripped %v, in a row %v", name, tripped, inARow)
 		}
 	}
 }
