@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 )
 
@@ -13,6 +14,8 @@ const (
 	pipelineItems = 10_000
 	// warmUpItems is the size of the unmeasured pipeline that opens connections and prepares statements.
 	warmUpItems = 100
+	// chunkItems is how many items share a child workflow in DBOS and Restate. A child for each item costs them two to four times the CPU time.
+	chunkItems = 50
 )
 
 // pipelinePeer is a peer that runs the pipeline workload, with the handlers in this process.
@@ -28,6 +31,9 @@ type pipelinePeer interface {
 var pipelinePeers = map[string]func() pipelinePeer{
 	"heddle":       func() pipelinePeer { return &heddleCaller{heddleSystem: heddleSystem{nodes: 1}} },
 	"heddle-three": func() pipelinePeer { return &heddleCaller{heddleSystem: heddleSystem{nodes: 3}} },
+	"river":        func() pipelinePeer { return &riverPipeline{} },
+	"dbos":         func() pipelinePeer { return &dbosCaller{} },
+	"restate":      func() pipelinePeer { return newRestate().(pipelinePeer) },
 }
 
 // listItems is the producer's work.
@@ -74,4 +80,29 @@ func checkPipeline(ctx context.Context, peer pipelinePeer, items int) error {
 	}
 	got, err := peer.pipeline(ctx, items)
 	return checkResult(got, want, err)
+}
+
+// pendingSum waits for the result of a child that has been started.
+type pendingSum func() (int, error)
+
+// sumChunks starts a child for each chunk of items, at most limit at a time, and adds up their results.
+// It is deterministic, so that a workflow may call it.
+func sumChunks(items []int, limit int, start func(chunk []int) (pendingSum, error)) (total int, _ error) {
+	chunks := slices.Collect(slices.Chunk(items, chunkItems))
+	var started []pendingSum
+	for finished := range chunks {
+		for len(started) < min(finished+limit, len(chunks)) {
+			child, err := start(chunks[len(started)])
+			if err != nil {
+				return 0, err
+			}
+			started = append(started, child)
+		}
+		sum, err := started[finished]()
+		if err != nil {
+			return 0, err
+		}
+		total += sum
+	}
+	return total, nil
 }

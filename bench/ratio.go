@@ -16,10 +16,10 @@ type Ratio struct {
 	Max      float64 `json:"max"`
 }
 
-// ratios compares heddle with each other peer, and each of its variants with DBOS, Restate and Temporal.
+// ratios compares heddle with each other peer, and each of its variants with the other products.
 func ratios(results []Result, o options) []Ratio {
 	all := ratiosOf("heddle", o.peers, results, o)
-	others := slices.DeleteFunc(slices.Clone(o.peers), func(p string) bool { return p != "dbos" && p != "restate" && !isTemporal(p) })
+	others := slices.DeleteFunc(slices.Clone(o.peers), func(p string) bool { return strings.HasPrefix(p, "heddle") })
 	for _, p := range o.peers {
 		if strings.HasPrefix(p, "heddle-") {
 			all = append(all, ratiosOf(p, others, results, o)...)

@@ -230,6 +230,16 @@ func riverWorker(ctx context.Context, dsn string, rec *recorder) error {
 		rec.finale()
 		return nil
 	}))
+	client, err := startRiver(ctx, pool, ws)
+	if err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return client.Stop(context.Background())
+}
+
+// startRiver starts a client that works jobs.
+func startRiver(ctx context.Context, pool *pgxpool.Pool, ws *river.Workers) (*river.Client[pgx.Tx], error) {
 	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
 		Logger:            slog.New(slog.DiscardHandler),
 		FetchCooldown:     time.Millisecond,
@@ -238,11 +248,7 @@ func riverWorker(ctx context.Context, dsn string, rec *recorder) error {
 		Workers:           ws,
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := client.Start(ctx); err != nil {
-		return err
-	}
-	<-ctx.Done()
-	return client.Stop(context.Background())
+	return client, client.Start(ctx)
 }

@@ -23,6 +23,8 @@ func (d *dbosCaller) open(ctx context.Context, dsn string, _ options) (err error
 	dbos.RegisterWorkflow(d.ctx, dbosSteps)
 	dbos.RegisterWorkflow(d.ctx, dbosAdd)
 	dbos.RegisterWorkflow(d.ctx, d.listener)
+	dbos.RegisterWorkflow(d.ctx, dbosPipeline)
+	dbos.RegisterWorkflow(d.ctx, dbosChunk)
 	return dbos.Launch(d.ctx)
 }
 

@@ -90,6 +90,8 @@ func (r *restateCaller) serveHandlers() (string, error) {
 		Bind(restate.NewService("add").Handler("one", restate.NewServiceHandler(add))).
 		Bind(restate.NewWorkflow("steps").Handler("run", restate.NewWorkflowHandler(restateSteps))).
 		Bind(restate.NewObject("listen").Handler("ping", restate.NewObjectHandler(r.receive))).
+		Bind(restate.NewWorkflow("pipeline").Handler("run", restate.NewWorkflowHandler(restatePipeline))).
+		Bind(restate.NewService("chunk").Handler("process", restate.NewServiceHandler(restateChunk))).
 		Handler()
 	if err != nil {
 		return "", err

@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/riverqueue/river"
+	"github.com/riverqueue/river/riverdriver/riverpgxv5"
+)
+
+// riverPipeline runs the pipeline one stage at a time, because job dependencies need River Pro. A coordinating job waits
+// for a stage, reads its recorded outputs in one query, and inserts the next stage with COPY. The items' jobs then
+// need no transactions of their own, so River completes them in batches.
+type riverPipeline struct {
+	riverSystem
+	worker *river.Client[pgx.Tx]
+	sums   chan int // receives each sum after it is committed
+}
+
+// These are the arguments of the pipeline's jobs. Run is the id of the producer job.
+type (
+	riverList    struct{ Count int }
+	riverExtract struct {
+		Run  int64
+		Item int
+	}
+	riverAdvance   struct{ Run int64 }
+	riverTransform struct {
+		Run             int64
+		Item, Extracted int
+	}
+	riverSum struct{ Run int64 }
+)
+
+func (riverList) Kind() string      { return "list" }
+func (riverExtract) Kind() string   { return "extract" }
+func (riverAdvance) Kind() string   { return "advance" }
+func (riverTransform) Kind() string { return "transform" }
+func (riverSum) Kind() string       { return "sum" }
+
+func (p *riverPipeline) open(ctx context.Context, dsn string, o options) (err error) {
+	if err := p.riverSystem.open(ctx, dsn, o); err != nil {
+		return err
+	}
+	p.sums = make(chan int, 1)
+	handlers := river.NewWorkers()
+	river.AddWorker(handlers, river.WorkFunc(p.list))
+	river.AddWorker(handlers, river.WorkFunc(func(ctx context.Context, job *river.Job[riverExtract]) error {
+		return river.RecordOutput(ctx, extract(job.Args.Item))
+	}))
+	river.AddWorker(handlers, river.WorkFunc(p.advance))
+	river.AddWorker(handlers, river.WorkFunc(func(ctx context.Context, job *river.Job[riverTransform]) error {
+		return river.RecordOutput(ctx, transform(job.Args.Item, job.Args.Extracted))
+	}))
+	river.AddWorker(handlers, river.WorkFunc(p.sum))
+	p.worker, err = startRiver(ctx, p.pool, handlers)
+	return err
+}
+
+func (p *riverPipeline) close() {
+	if p.worker != nil {
+		if err := p.worker.Stop(context.Background()); err != nil {
+			slog.Error("stop river", "error", err)
+		}
+	}
+	p.riverSystem.close()
+}
+
+func (p *riverPipeline) pipeline(ctx context.Context, items int) (int, error) {
+	if _, err := p.client.Insert(ctx, riverList{Count: items}, nil); err != nil {
+		return 0, err
+	}
+	select {
+	case total := <-p.sums:
+		return total, nil
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	}
+}
+
+func (p *riverPipeline) list(ctx context.Context, job *river.Job[riverList]) error {
+	var stage []river.InsertManyParams
+	for _, item := range listItems(job.Args.Count) {
+		stage = append(stage, river.InsertManyParams{Args: riverExtract{Run: job.ID, Item: item}})
+	}
+	return completeAndInsert(ctx, p, job, append(stage, fetchedLast(riverAdvance{Run: job.ID})))
+}
+
+func (p *riverPipeline) advance(ctx context.Context, job *river.Job[riverAdvance]) error {
+	run := job.Args.Run
+	if err := p.awaitStage(ctx, "extract", run); err != nil {
+		return err
+	}
+	rows, _ := p.pool.Query(ctx, `select (args->'Item')::int8, (metadata->'output')::int8 from river_job
+		where kind = 'extract' and (args->'Run')::int8 = $1`, run) // CollectRows returns the error
+	stage, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (river.InsertManyParams, error) {
+		args := riverTransform{Run: run}
+		err := row.Scan(&args.Item, &args.Extracted)
+		return river.InsertManyParams{Args: args}, err
+	})
+	if err != nil {
+		return err
+	}
+	return completeAndInsert(ctx, p, job, append(stage, fetchedLast(riverSum{Run: run})))
+}
+
+func (p *riverPipeline) sum(ctx context.Context, job *river.Job[riverSum]) error {
+	if err := p.awaitStage(ctx, "transform", job.Args.Run); err != nil {
+		return err
+	}
+	var total int
+	err := p.pool.QueryRow(ctx, `select sum((metadata->'output')::int8)::int8 from river_job
+		where kind = 'transform' and (args->'Run')::int8 = $1`, job.Args.Run).Scan(&total)
+	if err != nil {
+		return err
+	}
+	if err := river.RecordOutput(ctx, total); err != nil {
+		return err
+	}
+	if err := completeAndInsert(ctx, p, job, nil); err != nil {
+		return err
+	}
+	p.sums <- total
+	return nil
+}
+
+// awaitStage polls until a run has no unfinished job of a kind. JobSnooze would wait for River's next batch of completions.
+func (p *riverPipeline) awaitStage(ctx context.Context, kind string, run int64) error {
+	for {
+		var unfinished bool
+		err := p.pool.QueryRow(ctx, `select exists (select from river_job
+			where state in ('available', 'running', 'retryable', 'scheduled') and kind = $1 and (args->'Run')::int8 = $2)`,
+			kind, run).Scan(&unfinished)
+		if err != nil || !unfinished {
+			return err
+		}
+		receive(ctx, time.After(20*time.Millisecond))
+	}
+}
+
+// fetchedLast gives a coordinating job a lower priority, so that it polls only after its whole stage has started.
+func fetchedLast(args river.JobArgs) river.InsertManyParams {
+	return river.InsertManyParams{Args: args, InsertOpts: &river.InsertOpts{Priority: 2}}
+}
+
+// completeAndInsert completes a job and inserts its successors in one transaction.
+func completeAndInsert[A river.JobArgs](ctx context.Context, p *riverPipeline, job *river.Job[A], next []river.InsertManyParams) error {
+	return pgx.BeginFunc(ctx, p.pool, func(tx pgx.Tx) error {
+		if len(next) > 0 {
+			if _, err := p.client.InsertManyFastTx(ctx, tx, next); err != nil {
+				return err
+			}
+		}
+		_, err := river.JobCompleteTx[*riverpgxv5.Driver](ctx, tx, job)
+		return err
+	})
+}
