@@ -30,6 +30,12 @@ const (
 	longestFileWait  = 5 * time.Minute
 )
 
+// These summaries say why a job waits. They contain nothing from the files, so they can be stored unencrypted.
+const (
+	filesUnreadable = "recheck cannot read its files"
+	rowInDoubt      = "recheck cannot tell whether a row is on the suppression list"
+)
+
 var errNothingToRecheck = heddle.NoRetry(errors.New("the \"recheck\" field is set, but this job has no row to recheck against a workflow file; remove the field"))
 
 // recheckList applies the except and the where of a list with recheck to the row of a job.
@@ -43,9 +49,9 @@ func (f *filler) recheckList(ctx context.Context, job heddle.Info, call placehol
 	}
 	row.Columns = record.List.Columns
 	if err := f.checkAllowed(record.Recheck); err != nil {
-		return f.waitForFiles(job, err)
+		return f.waitForFiles(job, filesUnreadable, err)
 	}
-	verdict, err := f.rechecker(record.Recheck).Check(ctx, row, call.Row)
+	verdict, err := f.checkRow(ctx, record.Recheck, row, call.Row)
 	for _, name := range verdict.BlankExcepts {
 		if !slices.Contains(record.Recheck.BeganBlank, name) {
 			err = blankExceptError(record.List.Entry, name, record.List.ID)
@@ -72,11 +78,14 @@ func (f *filler) recheckSeries(ctx context.Context, job heddle.Info, call placeh
 		defer file.Close()
 		isStrict = isStrict || file.SeriesRechecks()
 		if exclusion := file.SeriesExclusion(); exclusion != nil {
-			verdict, err = f.rechecker(exclusion).Check(ctx, row, call.Row)
+			verdict, err = f.checkRow(ctx, exclusion, row, call.Row)
 		}
 	}
 	if err == nil {
 		err = checkBlankExcept(ctx, file, verdict.BlankExcepts)
+	}
+	if !isStrict { // Only recheck holds a job.
+		verdict.Doubt = ""
 	}
 	switch {
 	case isStrict || err == nil:
@@ -116,15 +125,23 @@ func (f *filler) checkAllowed(exclusion *workfile.Exclusion) error {
 	return nil
 }
 
-// rechecker returns the Rechecker that all jobs with this exclusion share.
-func (f *filler) rechecker(exclusion *workfile.Exclusion) *workfile.Rechecker {
-	return f.recheckers.get(string(placeholder.JSON(exclusion)), func() *workfile.Rechecker { return workfile.NewRechecker(exclusion) })
+// checkRow asks the Rechecker that all jobs with this exclusion share, and logs its warnings.
+func (f *filler) checkRow(ctx context.Context, exclusion *workfile.Exclusion, row workfile.Row, cells map[string]string) (workfile.Verdict, error) {
+	rechecker := f.recheckers.get(string(placeholder.JSON(exclusion)), func() *workfile.Rechecker { return workfile.NewRechecker(exclusion) })
+	verdict, err := rechecker.Check(ctx, row, cells)
+	for _, warning := range verdict.Warnings {
+		heddle.Logger(ctx).Warn("suppression list may be damaged", "cause", warning)
+	}
+	return verdict, err
 }
 
 // conclude returns the error that ends the attempt, or nil if the job may run. unknown says why the files cannot tell.
 func (f *filler) conclude(job heddle.Info, verdict workfile.Verdict, unknown error) error {
 	if unknown != nil {
-		return f.waitForFiles(job, unknown)
+		return f.waitForFiles(job, filesUnreadable, unknown)
+	}
+	if verdict.Doubt != "" {
+		return f.waitForFiles(job, rowInDoubt, errors.New(verdict.Doubt))
 	}
 	f.unreadableSince(job).Store(0)
 	if verdict.Why != "" {
@@ -140,11 +157,11 @@ func (e skippedRow) Unwrap() error { return e.error }
 
 // waitForFiles postpones a job without using up an attempt. The engine recognizes the code of a hold, and reports the
 // cause as a problem.
-func (f *filler) waitForFiles(job heddle.Info, cause error) error {
+func (f *filler) waitForFiles(job heddle.Info, summary string, cause error) error {
 	since, now := f.unreadableSince(job), time.Now()
 	since.CompareAndSwap(0, now.UnixNano())
 	wait := min(max(now.Sub(time.Unix(0, since.Load()))/10, shortestFileWait), longestFileWait).Round(time.Second)
-	hold := errtext.HoldUntil(now.Add(wait)) + "recheck cannot read its files"
+	hold := errtext.HoldUntil(now.Add(wait)) + summary
 	return workerhook.WithSummary(fmt.Errorf("%w: %s: %w", errcode.Attach(errcode.Held, heddle.Snooze(wait)), hold, cause), hold)
 }
 

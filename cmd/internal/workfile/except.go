@@ -59,8 +59,7 @@ type exceptFile struct {
 	exact     map[digest]*exception   // by Identity
 	loose     map[digest][]*exception // without comments, dates and leading zeros
 	forms     idForm                  // of ids
-	// mentioned has the lines of the addresses in the other columns of a table. They leave out nobody.
-	mentioned map[digest]int
+	mentions  mentions
 	// isOfSeries is set for the except of a series. Its list may lack rows, and its ids 42 and 042 are one.
 	isOfSeries bool
 
@@ -255,35 +254,47 @@ type exceptions struct {
 	files []*exceptFile
 }
 
-// match returns why a row is left out, or an empty text. Every row of the list must pass here, to be counted.
-func (all *exceptions) match(row tableRow) (why string, err error) {
+// exceptVerdict is what the suppression lists say about a row. At most one of its fields is set.
+type exceptVerdict struct {
+	// why says why the row is excluded.
+	why string
+	// doubt says where a list has the row's ID or recipient, although it does not exclude the row.
+	doubt string
+}
+
+// doubtAdvice says how to resolve the doubt of an exceptVerdict.
+const doubtAdvice = "to exclude the row, add its ID to the suppression list on a separate line; to include it, remove that text from the list"
+
+// judge applies the suppression lists to a row, both at submission and for recheck. At submission, every row of the list
+// must pass here, to be counted.
+func (all *exceptions) judge(row tableRow) (verdict exceptVerdict, err error) {
 	if len(all.each.except) == 0 {
-		return "", nil
+		return verdict, nil
 	}
 	if err := all.read(row); err != nil {
-		return "", err
+		return verdict, err
 	}
 	id := Identity(row.Get(all.each.ID))
 	for _, f := range all.files {
-		why = cmp.Or(why, f.match(row, id, all.recipients))
+		verdict.why = cmp.Or(verdict.why, f.match(row, id, all.recipients))
 	}
-	return why, nil
+	if verdict.why != "" {
+		return verdict, nil
+	}
+	verdict.doubt = all.mention(id)
+	for _, column := range all.recipients {
+		if address := Identity(row.Get(column)); address != id && IsAddress(address) {
+			verdict.doubt = cmp.Or(verdict.doubt, all.mention(address))
+		}
+	}
+	return verdict, nil
 }
 
-// mention says where a file has the address in a cell, or returns an empty text.
-func (all *exceptions) mention(cell string) string {
-	address := Identity(cell)
-	if !IsAddress(address) {
-		return ""
-	}
-	key := digestOf(address)
+// mention says where a file has an Identity, or returns an empty text.
+func (all *exceptions) mention(identity string) string {
 	for _, f := range all.files {
-		line := f.mentioned[key]
-		if x := f.exact[key]; x != nil {
-			line = x.line
-		}
-		if line > 0 {
-			return fmt.Sprintf("%s: line %d has %s", f.path, line, address)
+		if place := f.mentions.find(cmp.Or(plainNumber(identity), identity)); place != "" {
+			return f.path + ": " + place
 		}
 	}
 	return ""

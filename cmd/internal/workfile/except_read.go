@@ -1,6 +1,7 @@
 package workfile
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"os"
@@ -18,6 +19,8 @@ type exceptReader struct {
 	each *Each
 	// columns are those of the list, and addressColumns those among them that hold mail addresses.
 	columns, addressColumns []string
+	// rowLines are the numbers of the lines that were read as rows of a table, in ascending order.
+	rowLines []int
 }
 
 // read reads the files, unless that was done. The row is the first of the list.
@@ -53,7 +56,8 @@ var (
 )
 
 func (r *exceptReader) begin(path, column string) {
-	r.exceptFile = &exceptFile{path: path, exact: map[digest]*exception{}, loose: map[digest][]*exception{}, mentioned: map[digest]int{}}
+	r.exceptFile = &exceptFile{path: path, exact: map[digest]*exception{}, loose: map[digest][]*exception{}, mentions: newMentions()}
+	r.rowLines = nil
 	r.setHeader(column)
 }
 
@@ -65,14 +69,17 @@ func (r *exceptReader) setHeader(column string) {
 }
 
 func (r *exceptReader) read(path string) error {
-	info, err := os.Stat(path)
+	raw, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	if info.Size() == 0 { // as an export leaves it that has failed
+	if len(raw) == 0 { // as an export leaves it that has failed
 		return fmt.Errorf("%s is empty; if the suppression list is meant to be empty, add only the header row %s", path, r.each.ID)
 	}
-	text, isText := wholeText(path)
+	if hasMixedEncodings(raw) {
+		return fmt.Errorf("%s mixes UTF-16 with another encoding, probably because a line was appended to it; save the file as UTF-8, and enter the appended lines again", path)
+	}
+	text, isText := wholeText(raw)
 	if webPage.MatchString(text) {
 		return fmt.Errorf("%s is a web page or XML, probably from a failed download; download the file again, as CSV or .xlsx", path)
 	}
@@ -98,6 +105,7 @@ func (r *exceptReader) readTable(text string, mayBeRenamed bool) error {
 			found, err := r.readColumn(column, encoding, mayBeRenamed)
 			if err == nil {
 				r.readAboveHeader(text, cmp.Or(found, column))
+				r.noteOtherLines(text)
 				return nil
 			}
 			first = cmp.Or(first, err)
@@ -106,10 +114,27 @@ func (r *exceptReader) readTable(text string, mayBeRenamed bool) error {
 	return first
 }
 
+var (
+	// singleByteEntry matches an address, a number or a last line that is written with one byte for each character.
+	singleByteEntry = regexp.MustCompile(`\w@[\w-]+\.[a-zA-Z]{2}|\d\d\r?\n|\n\x00[ -~]+\r?\n$`)
+	// doubleByteEnd matches the end of a text in UTF-16, as Windows PowerShell appends it.
+	doubleByteEnd = regexp.MustCompile(`^([ -~\r\n]\x00){3}$`)
+)
+
+// hasMixedEncodings reports whether only a part of a file is in UTF-16. Decoding would turn the other part into nonsense.
+func hasMixedEncodings(raw []byte) bool {
+	if bytes.IndexByte(raw, 0) < 0 {
+		return false
+	}
+	if encodingOf(raw[:min(len(raw), 4)]) != nil {
+		return singleByteEntry.Match(raw)
+	}
+	return doubleByteEnd.Match(raw[max(len(raw)-6, 0):])
+}
+
 // wholeText returns the text of a file, and whether it is a text that can be read at once.
-func wholeText(path string) (string, bool) {
-	raw, err := ReadBytes(path)
-	if err != nil {
+func wholeText(raw []byte) (string, bool) {
+	if len(raw) > MaxBytes {
 		return "", false
 	}
 	text, err := Decode(raw)
@@ -140,10 +165,19 @@ func (r *exceptReader) readLines(text string) bool {
 			return false
 		default:
 			r.add(line, number, isFirst || isComment)
+			if isFirst && r.beginsWithColumn(line) { // an address may be joined to the header
+				r.mentions.addText(line, number)
+			} else {
+				r.mentions.addAddressField(line, number)
+			}
 		}
 		isFirst = isFirst && isComment
 	}
 	return true
+}
+
+func (r *exceptReader) beginsWithColumn(line string) bool {
+	return slices.ContainsFunc(slices.Concat(r.columns, addressColumnNames), func(column string) bool { return strings.HasPrefix(fold(line), fold(column)) })
 }
 
 func trimCell(text string) string {
@@ -165,20 +199,18 @@ func (r *exceptReader) readColumn(column, encoding string, mayBeRenamed bool) (f
 		if found != "" && !mayBeRenamed {
 			return "", fmt.Errorf("%s has no column %q", r.path, column)
 		}
+		cell := row.Get(column)
+		r.noteMentions(row, cell)
+		if cell != "" {
+			r.add(cell, row.Number, false)
+			continue
+		}
 		var filled, addresses []string
 		for _, other := range row.All() {
 			if other != "" {
 				filled = append(filled, other)
 			}
-			for _, address := range addressesIn(other) {
-				r.mentioned[digestOf(Identity(address))] = row.Number
-				addresses = append(addresses, address)
-			}
-		}
-		cell := row.Get(column)
-		if cell != "" {
-			r.add(cell, row.Number, false)
-			continue
+			addresses = append(addresses, addressesIn(other)...)
 		}
 		if len(filled) == 1 && IsAddress(Identity(filled[0])) { // Somebody has appended a line with only the address.
 			r.add(filled[0], row.Number, false)
@@ -192,6 +224,33 @@ func (r *exceptReader) readColumn(column, encoding string, mayBeRenamed bool) (f
 		}
 	}
 	return found, nil
+}
+
+// noteMentions indexes the cells of a table's row. entry is the cell that is compared with the recipient list.
+func (r *exceptReader) noteMentions(row tableRow, entry string) {
+	r.rowLines = append(r.rowLines, row.Number)
+	mayBeSwapped := r.column == "" && entry != "" && formOf(Identity(entry)) == wordForm // as in Bob,42 under the header id,name
+	for name, cell := range row.All() {
+		switch {
+		case !strings.Contains(cell, "@"):
+			if mayBeSwapped && formOf(cell) != wordForm {
+				r.mentions.addIdentity(SeriesID(cell), row.Number)
+			}
+		case cell == entry, strings.Contains(fold(name), "mail"), columnAt(r.addressColumns, name) >= 0:
+			r.mentions.addAddressField(cell, row.Number)
+		default:
+			r.mentions.addText(cell, row.Number)
+		}
+	}
+}
+
+// noteOtherLines indexes the lines of a table that are not rows, such as its title and header.
+func (r *exceptReader) noteOtherLines(text string) {
+	for i, line := range strings.Split(text, "\n") {
+		if _, isRow := slices.BinarySearch(r.rowLines, i+1); !isRow {
+			r.mentions.addText(line, i+1)
+		}
+	}
 }
 
 // readAboveHeader reads the rows that a table takes for its title, because the file was sorted with its header.

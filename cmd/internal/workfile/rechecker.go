@@ -21,6 +21,7 @@ type Rechecker struct {
 	except        *exceptions
 	exceptErr     error
 	exceptSources []*fileVersion
+	newWarnings   []string
 
 	// where has the verdict for each id that the list has, by the keys of idKeys.
 	where       map[digest]whereVerdict
@@ -42,6 +43,10 @@ const (
 type Verdict struct {
 	// Why is ExceptedWhenDue or NotKeptWhenDue if the row is excluded, and otherwise empty.
 	Why string
+	// Doubt is set if it is unclear whether the row is on a suppression list. It says why, and how to resolve that.
+	Doubt string
+	// Warnings are those that a submission would print about the suppression lists. Only the first call after a change has them.
+	Warnings []string
 	// BlankExcepts names the files of except that have neither a row nor a header.
 	BlankExcepts []string
 }
@@ -60,14 +65,21 @@ func (r *Rechecker) Check(ctx context.Context, stored Row, cells map[string]stri
 	case <-ctx.Done():
 		return Verdict{}, context.Cause(ctx)
 	}
+	verdict, err := r.judge(ctx, stored, cells)
+	verdict.Warnings, r.newWarnings = r.newWarnings, nil
+	return verdict, err
+}
+
+func (r *Rechecker) judge(ctx context.Context, stored Row, cells map[string]string) (Verdict, error) {
 	rows := []Row{stored.WithCells(nil, r.each.ID)}
 	if changed := stored.WithCells(cells, r.each.ID); !slices.Equal(changed.Cells, rows[0].Cells) {
 		rows = append(rows, changed)
 	}
 	var unknown error
+	var doubt string
 	for _, row := range rows {
-		isExcepted, exceptErr := r.isExcepted(ctx, row)
-		if isExcepted {
+		excepted, exceptErr := r.judgeExcept(ctx, row)
+		if excepted.why != "" {
 			return Verdict{Why: ExceptedWhenDue}, nil
 		}
 		isNotKept, whereErr := r.isNotKept(ctx, row)
@@ -75,24 +87,27 @@ func (r *Rechecker) Check(ctx context.Context, stored Row, cells map[string]stri
 			return Verdict{Why: NotKeptWhenDue}, nil
 		}
 		unknown = cmp.Or(unknown, exceptErr, whereErr)
+		if excepted.doubt != "" {
+			doubt = excepted.doubt + "; " + doubtAdvice
+		}
 	}
 	if unknown != nil || r.except == nil {
 		return Verdict{}, unknown
 	}
-	return Verdict{BlankExcepts: r.except.blankFiles()}, nil
+	return Verdict{Doubt: doubt, BlankExcepts: r.except.blankFiles()}, nil
 }
 
 // isIOError reports whether an error may pass although the file stays the same.
 func isIOError(err error) bool { return errors.As(err, new(*fs.PathError)) }
 
-// isExcepted may report true together with an error about another file.
-func (r *Rechecker) isExcepted(ctx context.Context, stored Row) (bool, error) {
+// judgeExcept may exclude the row and also return an error about another file.
+func (r *Rechecker) judgeExcept(ctx context.Context, stored Row) (exceptVerdict, error) {
 	if len(r.exclusion.Except) == 0 {
-		return false, nil
+		return exceptVerdict{}, nil
 	}
 	for row, err := range stored.asTable(nil) {
 		if err != nil {
-			return false, err
+			return exceptVerdict{}, err
 		}
 		if r.exceptSources == nil || isIOError(r.exceptErr) || slices.ContainsFunc(r.exceptSources, (*fileVersion).hasChanged) {
 			r.readExcept(ctx, row)
@@ -100,10 +115,10 @@ func (r *Rechecker) isExcepted(ctx context.Context, stored Row) (bool, error) {
 		if r.except == nil {
 			break
 		}
-		why, err := r.except.match(row)
-		return why != "", cmp.Or(err, r.exceptErr)
+		verdict, err := r.except.judge(row)
+		return verdict, cmp.Or(err, r.exceptErr)
 	}
-	return false, r.exceptErr
+	return exceptVerdict{}, r.exceptErr
 }
 
 // readExcept parses the files of except. sample is a row of the list. That is enough to interpret the usual files, which
@@ -114,20 +129,22 @@ func (r *Rechecker) readExcept(ctx context.Context, sample tableRow) {
 		sources = append(sources, versionOf(ctx, path))
 	}
 	except := r.newExceptions()
-	if _, err := except.match(sample); err != nil {
+	if _, err := except.judge(sample); err != nil {
 		r.except, r.exceptErr, r.exceptSources = nil, err, sources
 		return
 	}
-	err := except.report(&Rows{})
+	var report Rows
+	err := except.report(&report)
 	if err != nil || slices.ContainsFunc(except.files, r.dependsOnList) {
 		sources = append(sources, versionOf(ctx, r.each.File))
 		var whole *exceptions
-		whole, err = r.exceptionsForWholeList(sample)
+		report = Rows{}
+		whole, err = r.exceptionsForWholeList(sample, &report)
 		if err == nil {
 			except = whole
 		}
 	}
-	r.except, r.exceptErr, r.exceptSources = except, err, sources
+	r.except, r.exceptErr, r.exceptSources, r.newWarnings = except, err, sources, report.Warnings
 }
 
 func (r *Rechecker) newExceptions() *exceptions {
@@ -141,22 +158,22 @@ func (r *Rechecker) dependsOnList(f *exceptFile) bool {
 }
 
 // exceptionsForWholeList compares the files of except with the list, and then with a row that it may no longer have.
-func (r *Rechecker) exceptionsForWholeList(sample tableRow) (*exceptions, error) {
+func (r *Rechecker) exceptionsForWholeList(sample tableRow, report *Rows) (*exceptions, error) {
 	except := r.newExceptions()
 	for again := true; again; again = except.revise() {
 		for row, err := range readTable(r.each.File, r.each.options) {
 			if err == nil {
-				_, err = except.match(row)
+				_, err = except.judge(row)
 			}
 			if err != nil {
 				return nil, err
 			}
 		}
-		if _, err := except.match(sample); err != nil {
+		if _, err := except.judge(sample); err != nil {
 			return nil, err
 		}
 	}
-	return except, except.report(&Rows{})
+	return except, except.report(report)
 }
 
 // isNotKept reports whether the list has the row's id, and where keeps no row with it.
@@ -204,9 +221,17 @@ func (r *Rechecker) readWhere() (map[digest]whereVerdict, error) {
 	}
 	if best == notKept && rows > maxRowsAllLeaving { // A skipped job cannot be retried, so an accident must not skip all.
 		return nil, fmt.Errorf(`%s: the "where" filter no longer matches any of its %s; check whether the spelling of the values changed; `+
-			"if this is intended, cancel the run with \"heddle cancel\", or exclude its unsent rows with \"heddle run FILE --drop-rows\"", r.each.File, Count(rows, "row"))
+			"if this is intended, %s", r.each.File, Count(rows, "row"), r.releaseAdvice())
 	}
 	return verdicts, nil
+}
+
+// releaseAdvice says how to skip the jobs that wait because where no longer keeps any row.
+func (r *Rechecker) releaseAdvice() string {
+	if r.exclusion.OfSeries {
+		return `exclude the waiting rows with "heddle leave-out", or add their IDs to the suppression list (except)`
+	}
+	return `skip the waiting rows with "heddle run FILE --drop-rows" or "heddle leave-out", and the rest of the run continues`
 }
 
 // idKeys returns the keys under which an id is looked up, the exact one first. A spreadsheet may have saved 0042 as 42

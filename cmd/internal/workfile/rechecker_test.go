@@ -98,7 +98,7 @@ func TestRecheckAgreesWithANewSubmission(t *testing.T) {
 			for _, i := range random.Perm(len(submitted)) {
 				row := submitted[i]
 				verdict, err := rechecker.Check(t.Context(), row, row.Used)
-				if isSent := verdict.Why == "" && err == nil; isSent != isKept[row.ID] || refusal == nil && err != nil {
+				if isSent := verdict.Why == "" && err == nil; isSent != isKept[row.ID] || refusal == nil && err != nil || verdict.Doubt != "" {
 					t.Fatalf("seed %d, id %s, except %q: the verdict is %+v, %v, but a submission keeps %v, %v", seed, row.ID, except, verdict, err, isKept, refusal)
 				}
 			}

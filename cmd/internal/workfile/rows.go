@@ -93,6 +93,9 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, except *exceptions) 
 		}
 	}
 	e.Rows.Warnings = append(e.Rows.Warnings, l.warningsOfExport()...)
+	if l.held.count > 0 {
+		e.Rows.Warnings = append(e.Rows.Warnings, fmt.Sprintf("recheck will hold %s that may be on the suppression list (except); %s; %s", l.held.text(), l.firstDoubt, doubtAdvice))
+	}
 	if l.mailedDespiteExcept > 0 {
 		e.Rows.Warnings = append(e.Rows.Warnings, fmt.Sprintf("%s will still be emailed at an address on the suppression list (except); %s",
 			Count(l.mailedDespiteExcept, "row"), l.firstDespiteExcept))
@@ -144,6 +147,9 @@ type listReader struct {
 	// mailedDespiteExcept counts the rows whose mail goes to an address in a file of except.
 	mailedDespiteExcept int
 	firstDespiteExcept  string
+	// held are the rows that recheck will hold, and firstDoubt is the reason for the first of them.
+	held       namedRows
+	firstDoubt string
 }
 
 func (l *listReader) options() table.Options {
@@ -176,7 +182,7 @@ func (l *listReader) take(from tableRow) error {
 	}
 	rows.addressColumn = from.found
 	l.notice(from, row)
-	excepted, err := l.except.match(from)
+	excepted, err := l.except.judge(from)
 	if err != nil {
 		return err
 	}
@@ -187,13 +193,13 @@ func (l *listReader) take(from tableRow) error {
 			rows.Known++
 			return nil
 		}
-		reason, why = l.judge(from, &row, identity, excepted)
+		reason, why = l.judge(from, &row, identity, excepted.why)
 	}
 	if reason == "" {
 		line := placeholder.JSON(row)
 		if len(line) <= maxRow {
 			l.seen[identity] = int32(row.Number)
-			l.noticeExceptedAddress(from)
+			l.noticeExceptedAddress(from, row, excepted.doubt)
 			l.noticeExceptedEarlier(row)
 			l.noticeDoubt(from, row)
 			rows.Read, rows.Jobs = rows.Read+1, rows.Jobs+1
@@ -269,13 +275,18 @@ func (l *listReader) notice(from tableRow, row Row) {
 }
 
 // noticeExceptedAddress counts a row that gets a job although except has one of its addresses, such as under another
-// id, or the one in cc. To leave the row out would be a guess.
-func (l *listReader) noticeExceptedAddress(from tableRow) {
+// id, or the one in cc. To leave the row out would be a guess. doubt comes from the row's exceptVerdict.
+func (l *listReader) noticeExceptedAddress(from tableRow, row Row, doubt string) {
+	if doubt != "" && l.Rechecks() {
+		l.held.add(from, row)
+		l.firstDoubt = cmp.Or(l.firstDoubt, doubt)
+		return
+	}
 	if len(l.except.files) == 0 {
 		return
 	}
 	for _, ref := range l.addressCells {
-		mention := l.except.mention(from.Get(ref.Field))
+		mention := l.except.mention(Identity(from.Get(ref.Field)))
 		if mention == "" {
 			continue
 		}

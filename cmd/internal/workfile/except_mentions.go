@@ -1,0 +1,97 @@
+package workfile
+
+import (
+	"fmt"
+	"strings"
+)
+
+// mentions indexes the addresses and IDs that occur in a suppression list, whether or not they exclude anybody. It finds
+// the people whom somebody may have tried to add: in the wrong column, or at the end of a line that had no line break.
+type mentions struct {
+	// lines has the line of each address or ID that stands on its own, by Identity.
+	lines map[digest]int
+	// fragments has the words that may contain an address joined to other text, by each possible fragmentKey.
+	fragments map[string][]fragment
+	// isIndexed has the words that need no further entry in fragments.
+	isIndexed map[digest]bool
+}
+
+type fragment struct {
+	word string
+	line int
+}
+
+// maxLocalPartBytes is the limit of RFC 5321 for the part of an address before the @.
+const maxLocalPartBytes = 64
+
+func newMentions() mentions {
+	return mentions{lines: map[digest]int{}, fragments: map[string][]fragment{}, isIndexed: map[digest]bool{}}
+}
+
+func (m mentions) addIdentity(identity string, line int) {
+	if key := digestOf(identity); m.lines[key] == 0 {
+		m.lines[key] = line
+	}
+}
+
+// addAddressField indexes a line or cell where one address is expected. If it has just one, that address is taken to be
+// complete, so that joann@example.com raises no doubt about ann@example.com.
+func (m mentions) addAddressField(text string, line int) {
+	addresses := addressesIn(text)
+	if len(addresses) != 1 || strings.Count(text, "@") != 1 {
+		m.addText(text, line)
+		return
+	}
+	identity := Identity(addresses[0])
+	m.addIdentity(identity, line)
+	m.isIndexed[digestOf(identity)] = true
+}
+
+// addText indexes any other text. An address in a comment counts only if it looks like part of an appended line, because people
+// comment out a line to take somebody off the list.
+func (m mentions) addText(text string, line int) {
+	if !strings.Contains(text, "@") {
+		return
+	}
+	commentStart := strings.Index(" "+text+" #", " #")
+	for _, at := range addressInLine.FindAllStringIndex(text, -1) {
+		word := Identity(strings.TrimLeft(text[at[0]:at[1]], "'#"))
+		followsDelimiter := at[0] > 0 && betweenCells.MatchString(text[at[0]-1:at[0]])
+		if at[0] < commentStart || commentStart > 0 && followsDelimiter {
+			m.addIdentity(word, line)
+		}
+		if key := digestOf(word); !m.isIndexed[key] {
+			m.isIndexed[key] = true
+			m.addFragment(word, line)
+		}
+	}
+}
+
+func (m mentions) addFragment(word string, line int) {
+	for start := range word {
+		if at := strings.IndexByte(word[start:], '@'); at > 0 && at <= maxLocalPartBytes {
+			key := fragmentKey(word[start:])
+			m.fragments[key] = append(m.fragments[key], fragment{word, line})
+		}
+	}
+}
+
+// fragmentKey cuts an address at the first dot of its domain, so that text joined to its end does not change the key.
+func fragmentKey(address string) string {
+	at := max(strings.IndexByte(address, '@'), 0)
+	label, _, _ := strings.Cut(address[at:], ".")
+	return address[:at+len(label)]
+}
+
+// find says where an Identity occurs, or returns an empty text.
+func (m mentions) find(identity string) string {
+	if line := m.lines[digestOf(identity)]; line > 0 {
+		return fmt.Sprintf("line %d has %s", line, identity)
+	}
+	for _, f := range m.fragments[fragmentKey(identity)] {
+		if f.word != identity && strings.Contains(f.word, identity) {
+			return fmt.Sprintf("line %d has %q, which contains %s", f.line, clip(f.word, 100), identity)
+		}
+	}
+	return ""
+}
