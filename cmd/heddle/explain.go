@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -9,6 +11,8 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -50,12 +54,37 @@ heddle explain 01a28863-1f0e/emails/welcome`,
 					return err
 				}
 			}
-			if text := p.lookUpAdvice(cmd.Context(), e, n); text != "" {
+			text := p.adviceWhileClosed(answer.GetReasons())
+			if text == "" {
+				text = p.lookUpAdvice(cmd.Context(), e, n)
+			}
+			if text != "" {
 				p.say("advice: " + text)
 			}
 			return nil
 		},
 	}
+}
+
+// adviceWhileClosed returns the advice for work that waits for a closed resource, where a retry would start nothing. It
+// is empty for other work, and for a paused run, which has to be resumed first.
+func (p *program) adviceWhileClosed(reasons []*heddlev1.Reason) string {
+	var closed string
+	for _, r := range reasons {
+		switch r.GetCode() {
+		case "paused":
+			return ""
+		case "limit":
+			closed = cmp.Or(closed, r.GetClosedResource(), errtext.ClosedResource(r.GetText()))
+		}
+	}
+	if closed == "" {
+		return ""
+	}
+	if name, isSeries := strings.CutPrefix(closed, resource.Series); isSeries {
+		return "resume: " + p.commandLine("resume", output.ShellWord(name))
+	}
+	return "wait, or fix the cause and open the resource: " + p.commandLine("limit", "open", output.ShellWord(closed))
 }
 
 // explainNode asks the engine why a job, batch or workflow is not running.

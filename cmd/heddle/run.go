@@ -161,6 +161,9 @@ func (r *fileRun) execute(ctx context.Context, path string, inputs []string) err
 	r.file.KeepOrigin(inputs)
 	if r.replace {
 		found, err := r.correctWithoutKey(ctx, lacksKey)
+		if found && err == nil {
+			return r.correctSeries(ctx)
+		}
 		if found || err != nil && (lacksKey || !r.isDryRun || !dial.NoAnswer(err)) {
 			return err
 		}
@@ -201,7 +204,11 @@ func (r *fileRun) joinOrSubmit(ctx context.Context) (id string, err error) {
 	case err != nil:
 		return "", err
 	case id != "":
-		return r.join(ctx, id)
+		id, err = r.join(ctx, id)
+		if err == nil && r.replace {
+			err = r.correctSeries(ctx)
+		}
+		return id, err
 	case r.dropRows && r.file.Once == "":
 		return "", usageErrorf("--drop-rows needs a file with a `once` key, which identifies the run; for other files, use heddle leave-out")
 	case r.dropRows:

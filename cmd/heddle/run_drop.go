@@ -83,6 +83,9 @@ func (d *listDrop) reasonToAsk() string {
 // dropLeftOutRows leaves out the rows that have not been sent, and that the files now leave out. It changes nothing
 // unless all lists could be read.
 func (r *fileRun) dropLeftOutRows(ctx context.Context, run *account.Run) error {
+	if slices.ContainsFunc(run.Readers, hasScannedSeries) {
+		return usageErrorf("cannot drop rows: the run has started a series, whose rows have their own runs; use heddle leave-out\nno row was dropped")
+	}
 	files, err := r.rereadFiles(run)
 	for _, file := range files {
 		defer file.Close()
@@ -121,11 +124,12 @@ func (r *fileRun) rereadFiles(run *account.Run) ([]*workfile.File, error) {
 	return r.filesReadBy(run)
 }
 
-// filesReadBy reads again the files that jobs of the run have read, with the same inputs.
+// filesReadBy reads again the files that jobs of the run have read, with the same inputs. It omits series, whose rows
+// have their own runs.
 func (p *program) filesReadBy(run *account.Run) (files []*workfile.File, err error) {
 	for _, reader := range run.Readers {
 		path := reader.Batch.GetPath()
-		if reader.Job.GetState() != heddlev1.State_STATE_SUCCEEDED {
+		if reader.Job.GetState() != heddlev1.State_STATE_SUCCEEDED || hasScannedSeries(reader) {
 			continue
 		}
 		var result workfile.RunResult
@@ -142,6 +146,11 @@ func (p *program) filesReadBy(run *account.Run) (files []*workfile.File, err err
 		files = append(files, file)
 	}
 	return files, nil
+}
+
+func hasScannedSeries(reader account.Reader) bool {
+	var result workfile.RunResult
+	return json.Unmarshal(reader.Job.GetResult(), &result) == nil && result.Series != ""
 }
 
 // findDrops compares the rows of the run with the files. adding is the path of a job whose rows it could not see, if there is one.

@@ -118,7 +118,7 @@ func (r *fileRun) printAccount(ctx context.Context, s snapshot) error {
 			lines = append(lines, "  left out: "+reasons)
 		}
 		for _, count := range sum.Except {
-			lines = append(lines, "  except "+count.String())
+			lines = append(lines, "  except "+count.String()+" (when the list was read)")
 		}
 		lines = append(lines, failureLines(sum, "  ")...)
 	}

@@ -64,7 +64,7 @@ func (r *fileRun) printDryRun(ctx context.Context) error {
 	if err := r.readRows(ctx); err != nil {
 		return err
 	}
-	if r.replace && joining == nil && !r.staysPaused { // as in joinOrSubmit
+	if r.replace { // as in joinOrSubmit
 		if err := r.correctSeries(ctx); err != nil && !dial.NoAnswer(err) {
 			return err
 		}

@@ -78,7 +78,9 @@ func (p *program) newRunAdvice(ctx context.Context, run *account.Run, list strin
 	advice := fmt.Sprintf("%sexport the rows with `%s > rest.csv`, and then edit the workflow file: "+
 		"under the `each` key, set `file: rest.csv` and `where: {heddle_status: {not: succeeded}}`, and give the `once` key a new value", first, p.commandLine("export", id+"/"+list))
 	if slices.ContainsFunc(run.Lists, func(l *account.List) bool { return l.Recheck != nil && len(l.Recheck.Where) > 0 }) {
-		advice += " (rest.csv is a copy that does not follow changes to your list, so add anyone who unsubscribes later to the suppression list)"
+		// The new run has to keep the original list, because an export does not show who withdraws their consent.
+		advice = fmt.Sprintf("%sexport the rows with `%s > done.csv`, delete from that file the rows that should still be sent (see its columns heddle_status and heddle_doubt), "+
+			"and then edit the workflow file: add done.csv to the suppression lists (`except`), and give the `once` key a new value", first, p.commandLine("export", id+"/"+list))
 	}
 	repeats, err := rowsDoneByOtherEntries(ctx, run, list)
 	if err != nil {

@@ -92,6 +92,13 @@ func (p *program) eachJobOfKind(ctx context.Context, e *dial.Engine, kind string
 // correctSeries gives the unsent jobs of the paused series that the file runs the templates that their files have now.
 // Jobs that are not due yet read their file anyway.
 func (r *fileRun) correctSeries(ctx context.Context) error {
+	hasLookedAhead := slices.ContainsFunc(r.file.Entries, func(e *workfile.Entry) bool { return e.Run != nil && e.Run.Ahead != nil })
+	if !hasLookedAhead { // The command has attached to a run, whose later files may be unfinished drafts.
+		if err := r.file.LookAhead(ctx, r.now, func(string) {}); err != nil {
+			r.sayf("warning: if this file starts a series, its emails were not corrected: %v", err)
+			return ctx.Err()
+		}
+	}
 	for _, entry := range r.file.AllEntries() {
 		if entry.Run == nil || entry.Run.Ahead == nil || entry.Run.Ahead.Series == nil {
 			continue

@@ -26,7 +26,7 @@ jobs:
 	}
 	got := o.heddle("", "run", file)
 	o.want(got, exitDone, "mails: "+matched)
-	if !strings.Contains(got.out, "  "+matched) {
+	if !strings.Contains(got.out, "  "+matched+" (when the list was read)") {
 		t.Errorf("the account lacks the line:\n%s", got.out)
 	}
 	o.wantMails("ada")

@@ -191,6 +191,72 @@ func TestRecheck(t *testing.T) {
 		o.wantMails("ann")
 	})
 
+	t.Run("only the email of somebody who may be on the suppression list waits", func(t *testing.T) {
+		o.t = t
+		o.write("doubt.csv", people("ann", "bob", "cy"))
+		o.write("doubt-left.csv", "email\n")
+		o.must("limit close smtp/doubt")
+		id := o.id(o.write("doubt.yaml", gatedList("doubt", "{file: doubt.csv, id: email, except: doubt-left.csv, recheck: true}", "Offer")))
+		o.write("doubt-left.csv", "email,name\nzoe@example.com,Zoecy@example.com\nBob,bob@example.com\n")
+		o.must("limit open smtp/doubt")
+		o.client.Await(id, "mails/rows/ann@example.com")
+		for command, cause := range map[string]string{
+			"status":                                "recheck cannot tell whether a row is on the suppression list",
+			"show doubt/mails/rows/bob@example.com": "line 3 has bob@example.com",
+			"show doubt/mails/rows/cy@example.com":  "which contains cy@example.com",
+		} {
+			await.Until(t, cause, func() bool { return strings.Contains(o.heddle("", strings.Fields(command)...).out, cause) })
+		}
+		o.wantMails("ann")
+		o.write("doubt-left.csv", people("bob"))
+		o.client.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
+		o.wantMails("cy")
+	})
+
+	t.Run("the advised command releases a run in which everybody has paid", func(t *testing.T) {
+		o.t = t
+		list := func(paid string) string {
+			return "email,paid\n" + strings.ReplaceAll(manyPeople("p", 11), "\n", ","+paid+"\n")
+		}
+		o.write("paid.csv", list("no"))
+		o.must("limit close smtp/paid")
+		file := o.write("paid.yaml", gatedList("paid", "{file: paid.csv, id: email, where: {paid: no}, recheck: true}", "Reminder")+
+			"  report: {after: mails, kind: smtp, args: {to: team@example.com, text: Done}}\n")
+		id := o.id(file)
+		o.write("paid.csv", list("yes"))
+		o.must("limit open smtp/paid")
+		o.must("show "+o.awaitEmails(11, heddlev1.State_STATE_SCHEDULED)[0].GetId(), "--drop-rows")
+		o.want(o.heddle("yes\n", "run", file, "--drop-rows"), exitDone)
+		o.client.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
+		o.wantMails("team")
+	})
+
+	t.Run("a new run for the remaining rows still rechecks consent", func(t *testing.T) {
+		o.t = t
+		o.write("rest.csv", before)
+		o.must("limit set smtp/rest --rate 1/1h")
+		const each = "{file: rest.csv, id: email, where: {consent: yes}, recheck: true"
+		id := o.id(o.write("rest.yaml", gatedList("rest", each+"}", "Wrong")))
+		o.client.Await(id, "mails/rows/ann@example.com")
+		o.must("cancel rest")
+		o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)
+		o.must("run "+o.write("rest.yaml", gatedList("rest", each+"}", "Right"))+" --no-wait", "/mails > done.csv")
+		exported := slices.Collect(strings.Lines(o.must("export rest/mails").out))
+		o.write("done.csv", strings.Join(slices.DeleteFunc(exported, func(line string) bool { return strings.Contains(line, ",cancelled,") }), ""))
+		o.wantMails("ann")
+
+		o.must("limit close smtp/second")
+		id = o.id(o.write("rest.yaml", gatedList("second", each+", except: done.csv}", "Right")))
+		email := o.awaitEmails(3, heddlev1.State_STATE_AVAILABLE)[0]
+		for _, node := range []string{id, email.GetId()} {
+			o.must("explain "+node, "open the resource: heddle limit open smtp/second")
+		}
+		o.write("rest.csv", after)
+		o.must("limit open smtp/second")
+		o.client.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
+		o.wantMails("bob", "dan")
+	})
+
 	t.Run("a worker does not read files outside its folders", func(t *testing.T) {
 		o.t = t
 		elsewhere := t.TempDir()
@@ -317,6 +383,36 @@ func TestCorrectingACampaign(t *testing.T) {
 		o.client.Want(run, "", heddlev1.State_STATE_SUCCEEDED)
 		o.wantIn(o.wantMails("back"), "back", "Subject: 9 off")
 	})
+
+	for name, moreJobs := range map[string]string{
+		"finished": "",
+		"paused":   "  note: {kind: smtp, args: {to: team@example.com, text: Hello}}\n  wait: {sleep: 1d}\n",
+	} {
+		t.Run("a series that is started by a "+name+" run with a key", func(t *testing.T) {
+			o.t = t
+			o.write(name+".csv", people("ann"))
+			o.startGatedSeries(name, o.write(name+".yaml", gatedSeries(name, "", "90 off")), 1)
+			file := o.write("keyed.yaml", fmt.Sprintf("name: keyed\nonce: keyed-%s\njobs:\n  scan: {run: %[1]s.yaml}\n%s", name, moreJobs))
+			id := o.id(file)
+			o.client.Await(id, "scan")
+			if name == "paused" {
+				o.client.Await(id, "note")
+				o.wantMails("team")
+				o.must("pause " + id)
+			}
+			o.must("pause " + name)
+			o.must("limit open smtp/" + name)
+			o.write(name+".yaml", gatedSeries(name, "", "9 off"))
+			o.must("run "+file+" --replace --dry-run", "would replace the template of 1 unsent job")
+			o.must("run "+file+" --replace", "replaced the template of 1 unsent job")
+			if name == "paused" {
+				o.must("cancel " + id)
+			}
+			o.must("resume " + name)
+			o.settle()
+			o.wantIn(o.wantMails("ann"), "ann", "Subject: 9 off")
+		})
+	}
 
 	t.Run("a series", func(t *testing.T) {
 		o.t = t

@@ -54,6 +54,7 @@ func TestAMailThatIsCancelledAndRetriedMayHaveGoneTwice(t *testing.T) {
 	o.want(o.heddle("", "cancel", id), exitDone)
 	o.want(o.heddle("", "watch", id), exitFailed)
 	o.wantTable(o.table(id, "heddle_status", "heddle_doubt"), "cancelled|may have been delivered")
+	o.must("list workflow:"+id+" error:delivered", "slow@example.com")
 	o.want(o.heddle("", "retry", id, "--yes", "--wait"), exitDone, "1 of these emails")
 	o.wantTable(o.table(id, "heddle_status", "heddle_attempts", "heddle_doubt"), "succeeded|1|may have gone twice")
 	if copies := len(o.take()["slow@example.com"]); copies != 2 {
