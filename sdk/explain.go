@@ -63,7 +63,10 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 	if err != nil {
 		return nil, err
 	}
-	w, err := c.getWorkflow(ctx, "explain", r.id)
+	w, err := c.getWorkflowSummary(ctx, "explain", r.id)
+	if err == nil && (path != "" || !isExplainedByJobs(w)) {
+		err = c.addOmittedBatches(ctx, "explain", w)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -106,6 +109,13 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 		all = slices.DeleteFunc(all, func(r Reason) bool { return r.Code == "upstream" })
 	}
 	return c.withLimitReasons(ctx, w, path, slices.Concat(ofBatch, all, explainFailedFast(w, path)))
+}
+
+// isExplainedByJobs reports whether a workflow has due or running jobs, and none that a batch could have stopped. Its
+// batches then add no reason. Wait asks for reasons regularly, and there may be a batch for each item.
+func isExplainedByJobs(w *heddlev1.Workflow) bool {
+	jobs := w.GetJobs()
+	return jobs.GetAvailable()+jobs.GetRunning() > 0 && jobs.GetCancelled()+jobs.GetSkipped() == 0
 }
 
 func reasonFromMessage(m *heddlev1.Reason) Reason {

@@ -15,21 +15,32 @@ import (
 
 // getWorkflow reads a workflow with all its batches. A submitter may not list them, and gets only the first.
 func (c *Client) getWorkflow(ctx context.Context, op, id string) (*heddlev1.Workflow, error) {
-	res, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.GetResponse, error) {
-		return messageOf(rpc.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
-	})
+	w, err := c.getWorkflowSummary(ctx, op, id)
 	if err != nil {
 		return nil, err
 	}
-	err = batchlist.Complete(func(req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
+	return w, c.addOmittedBatches(ctx, op, w)
+}
+
+// getWorkflowSummary reads a workflow with its first batches.
+func (c *Client) getWorkflowSummary(ctx context.Context, op, id string) (*heddlev1.Workflow, error) {
+	res, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.GetResponse, error) {
+		return messageOf(rpc.API(e).Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: id})))
+	})
+	return res.GetWorkflow(), err
+}
+
+// addOmittedBatches adds the remaining batches to a workflow from getWorkflowSummary.
+func (c *Client) addOmittedBatches(ctx context.Context, op string, w *heddlev1.Workflow) error {
+	err := batchlist.Complete(func(req *heddlev1.BatchServiceListRequest) (*heddlev1.BatchServiceListResponse, error) {
 		return call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.BatchServiceListResponse, error) {
 			return messageOf(rpc.API(e).Batches.List(ctx, connect.NewRequest(req)))
 		})
-	}, res.GetWorkflow())
-	if err != nil && !errors.Is(err, ErrDenied) {
-		return nil, err
+	}, w)
+	if errors.Is(err, ErrDenied) {
+		return nil
 	}
-	return res.GetWorkflow(), nil
+	return err
 }
 
 // listJobs reads a page of jobs.

@@ -17,6 +17,8 @@ const (
 	minDeadlineMargin = 50 * time.Millisecond
 	// explainAfterCancel is how long a cancelled wait may take to ask for the reason.
 	explainAfterCancel = 100 * time.Millisecond
+	// explainPauseFactor is the pause after a request, in multiples of its duration. Explaining a large run is expensive.
+	explainPauseFactor = 20
 )
 
 // waitExplainer finds out why a node for which Run.Wait waits has not ended, so that a timeout can say so. It
@@ -29,6 +31,7 @@ type waitExplainer struct {
 	cancel         context.CancelFunc // ends the newest request; nil before the first
 	requestDone    chan struct{}      // closed when that request has ended
 	reason         string             // the request writes it, so read it only after requestDone
+	pauseEnd       time.Time          // likewise
 }
 
 // nextWait returns how long the next long poll should wait, which is until it is time to ask for the reason.
@@ -52,7 +55,7 @@ func (x *waitExplainer) nextWait(ctx context.Context) time.Duration {
 	return wait
 }
 
-// start asks for the reason in the background, unless a request is under way.
+// start asks for the reason in the background, unless a request is under way or the pause after it has not ended.
 func (x *waitExplainer) start(ctx context.Context) {
 	if x.cancel != nil {
 		select {
@@ -60,6 +63,10 @@ func (x *waitExplainer) start(ctx context.Context) {
 		default:
 			return
 		}
+	}
+	started := time.Now()
+	if started.Before(x.pauseEnd) && !x.deadlineIsNear {
+		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, longPollTime)
 	done := make(chan struct{})
@@ -69,6 +76,7 @@ func (x *waitExplainer) start(ctx context.Context) {
 		defer close(done)
 		defer cancel()
 		x.fetchReason(ctx)
+		x.pauseEnd = time.Now().Add(explainPauseFactor * time.Since(started))
 	}()
 }
 
