@@ -14,22 +14,26 @@ SELECT unnest(@ids::uuid[]), unnest(@leases::int8[]), unnest(@firsts::int8[]), u
 ON CONFLICT DO NOTHING;
 
 -- name: TrimLogs :exec
--- What is neither among the first nor among the newest lines of its attempt. Rows of several
--- jobs stay.
-DELETE FROM job_logs l USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@leases::int8[]) AS lease, unnest(@lasts::int8[]) AS last) r
- WHERE l.workflow_id = ANY(ARRAY[r.id]) AND l.node = r.node AND l.lease = r.lease AND l.first > @head::int8 AND l.last <= r.last - @tail::int8
-   AND l.last_node = l.node AND l.workflow_id BETWEEN @first::uuid AND @last::uuid;
+-- What is neither among the first nor among the newest lines of an attempt. Rows of several jobs stay.
+DELETE FROM job_logs l
+ WHERE l.workflow_id = @workflow_id AND l.node = @node AND l.lease = @lease AND l.first > @after_line::int8 AND l.last <= @last_line::int8
+   AND l.last_node = l.node;
 
 -- name: DropAttemptLogs :exec
--- All but the first and the newest attempts of some jobs. Rows of several jobs stay.
-DELETE FROM job_logs l USING (
+-- All but the first and the newest attempts of some jobs. Rows of several jobs stay. Usually there is nothing to
+-- delete, and EXISTS then skips the scan.
+WITH logged AS (
     SELECT a.workflow_id, a.node, a.lease, row_number() OVER (PARTITION BY a.workflow_id, a.node ORDER BY min(a.ord)) AS n,
            count(*) OVER (PARTITION BY a.workflow_id, a.node) AS total
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
       CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.lease, i.ord FROM job_logs i
                            WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) a
-     GROUP BY a.workflow_id, a.node, a.lease) old
- WHERE old.n > 1 AND old.n <= old.total - @newest::int8 AND l.workflow_id = ANY(ARRAY[old.workflow_id]) AND l.node = old.node AND l.lease = old.lease
+     GROUP BY a.workflow_id, a.node, a.lease
+), dropped AS (
+    SELECT g.workflow_id, g.node, g.lease FROM logged g WHERE g.n > 1 AND g.n <= g.total - @newest::int8
+)
+DELETE FROM job_logs l USING dropped d
+ WHERE EXISTS (SELECT FROM dropped) AND l.workflow_id = ANY(ARRAY[d.workflow_id]) AND l.node = d.node AND l.lease = d.lease
    AND l.last_node = l.node AND l.workflow_id BETWEEN @first::uuid AND @last::uuid;
 
 -- name: StoreProgress :exec

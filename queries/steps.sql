@@ -31,11 +31,19 @@ SELECT (r.ord)::int4 AS ord, (j.turn IS NOT NULL)::bool AS running, s.result
 
 -- name: StepTotals :many
 -- What an attempt finds: the life of its job, how much is stored, and what says how many attempts it has.
-SELECT coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts
-  FROM jobs j
+-- See FindHolders for the subqueries.
+SELECT j.workflow_id, j.node, coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts
+  FROM (SELECT unnest((SELECT @ids::uuid[])) AS id, unnest((SELECT @nodes::int4[])) AS node) r
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.life, i.attempt, i.opts FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) j
  CROSS JOIN LATERAL (SELECT count(*)::int4 AS steps, coalesce(sum(octet_length(s.result)), 0)::int8 AS bytes
-                       FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node) t
- WHERE j.workflow_id = @workflow_id AND j.node = @node;
+                       FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node) t;
+
+-- name: StepsOfJobs :many
+-- All results of some jobs. Like ReadSteps, it omits the steps of an earlier life, which have no result.
+SELECT s.workflow_id, s.node, s.name, s.result
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.name, i.result FROM steps i
+                      WHERE i.workflow_id = r.id AND i.node = r.node AND i.result IS NOT NULL ORDER BY i.name) s;
 
 -- name: ReadSteps :many
 -- Results in the order of their names, as many as begin within so many bytes.

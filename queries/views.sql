@@ -35,8 +35,19 @@ SELECT f.args, f.result FROM finished_jobs f WHERE f.workflow_id = @workflow_id 
 SELECT slot, body FROM payloads WHERE workflow_id = @workflow_id AND node = @node;
 
 -- name: JobAttempts :many
-SELECT attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, error_codes, started_at, finished_at, undone_at
-  FROM attempts WHERE workflow_id = @workflow_id AND node = @node ORDER BY turn DESC LIMIT 1000;
+-- The newest attempts of each job, newest first.
+SELECT a.node, a.attempt, a.how, COALESCE(a.worker, '')::text AS worker, COALESCE(a.error, '')::text AS error, a.error_codes, a.started_at, a.finished_at, a.undone_at
+  FROM (SELECT unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT * FROM attempts i WHERE i.workflow_id = @workflow_id AND i.node = r.node ORDER BY i.turn DESC LIMIT 1000) a;
+
+-- name: AttemptTotals :many
+-- How many earlier attempts each job has, and the size of their errors. Jobs with replaced arguments are omitted.
+SELECT r.node::int4 AS node, t.attempts, t.error_bytes
+  FROM (SELECT unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT count(*)::int8 AS attempts, coalesce(sum(octet_length(a.error)), 0)::int8 AS error_bytes
+                       FROM attempts a WHERE a.workflow_id = @workflow_id AND a.node = r.node) t
+ WHERE r.node <> ALL (ARRAY(SELECT c.node FROM audit c WHERE c.workflow_id = @workflow_id AND c.action = 'change arguments'
+                               AND c.node BETWEEN @first_node::int4 AND @last_node::int4));
 
 -- name: NodeJobs :many
 -- Jobs of one workflow by number, up to @until; of batch @batch only, unless
@@ -284,16 +295,53 @@ SELECT up.node::int4 AS node, up.name::text AS name, up.state::int2 AS state, up
        (up.node = 1 AND EXISTS (SELECT FROM workflows w WHERE w.id = @workflow_id AND w.flags & FlagFlow() <> 0))::bool AS single
   FROM up WHERE up.depth > 0 ORDER BY up.depth;
 
--- name: FindBatch :many
-SELECT node FROM batches WHERE workflow_id = @workflow_id AND parent = @parent AND name = @name::text;
+-- name: FindHolders :many
+-- The batch or flow that directly contains each node. The subqueries hide the length of the arrays; otherwise Postgres would
+-- plan the statement anew whenever they are short.
+SELECT r.ord::int4 AS ord, n.holder::int4 AS holder, n.flags::int4 AS flags
+  FROM (SELECT unnest((SELECT @ords::int4[])) AS ord, unnest((SELECT @ids::uuid[])) AS id, unnest((SELECT @nodes::int4[])) AS node) r
+ CROSS JOIN LATERAL (
+           SELECT coalesce(j.batch, 0) AS holder, coalesce(j.flags, 0) AS flags FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node
+           UNION ALL
+           SELECT b.parent, b.flags FROM batches b WHERE b.workflow_id = r.id AND b.node = r.node
+           UNION ALL
+           SELECT coalesce(f.batch, 0), coalesce(f.flags, 0) FROM finished_jobs f
+            WHERE f.workflow_id = r.id AND f.node = r.node AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
+           LIMIT 1) n;
 
--- name: FindJob :many
-SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND j.batch = @batch::int4 AND j.name = @name::text
-   AND NOT heddle_awaits_renaming(j.workflow_id, j.batch, j.node, j.name)
-UNION ALL
-SELECT f.node FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.batch = @batch::int4 AND f.name = @name::text
-   AND NOT heddle_awaits_renaming(f.workflow_id, f.batch, f.node, f.name)
- LIMIT 1;
+-- name: FindMembers :many
+-- Direct members of batches or flows, by name.
+-- The test of cascades is part of heddle_awaits_renaming too; here it saves the call.
+SELECT r.ord::int4 AS ord, m.node::int4 AS node, m.is_batch::bool AS is_batch
+  FROM (SELECT unnest((SELECT @ords::int4[])) AS ord, unnest((SELECT @ids::uuid[])) AS id,
+               unnest((SELECT @holders::int4[])) AS holder, unnest((SELECT @names::text[])) AS name) r
+ CROSS JOIN LATERAL (
+           SELECT n.node, n.is_batch
+             FROM (SELECT b.node, true AS is_batch FROM batches b
+                    WHERE b.workflow_id = r.id AND b.parent = r.holder AND b.name = r.name AND heddle_in_name_index(b.name)
+                   UNION ALL
+                   SELECT j.node, false FROM jobs j WHERE j.workflow_id = r.id AND j.batch = r.holder AND j.name = r.name AND heddle_in_name_index(j.name)
+                   UNION ALL
+                   SELECT f.node, false FROM finished_jobs f
+                    WHERE f.workflow_id = r.id AND f.batch = r.holder AND f.name = r.name AND heddle_in_name_index(f.name)
+                      AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
+                   OFFSET 0) n
+            WHERE n.is_batch OR NOT EXISTS (SELECT FROM cascades c WHERE c.workflow_id = r.id AND c.node = r.holder OFFSET 0)
+               OR NOT heddle_awaits_renaming(r.id, r.holder, n.node, r.name)
+            LIMIT 1) m;
+
+-- name: SucceededResults :many
+-- The results of those jobs that have succeeded, as many as begin within max_bytes.
+SELECT s.ord::int4 AS ord, s.result::bytea AS result
+  FROM (SELECT r.ord, e.result, sum(octet_length(e.result)) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
+          FROM (SELECT unnest((SELECT @ords::int4[])) AS ord, unnest((SELECT @ids::uuid[])) AS id, unnest((SELECT @nodes::int4[])) AS node) r
+         CROSS JOIN LATERAL (
+                   SELECT CASE WHEN coalesce(f.flags, 0) & FlagResultInPayloads() = 0 THEN f.result
+                               ELSE (SELECT p.body FROM payloads p WHERE p.workflow_id = r.id AND p.node = r.node AND p.slot = @payload_slot::int2
+                                        AND p.workflow_id BETWEEN @first::uuid AND @last::uuid) END AS result, f.outcome
+                     FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = r.node AND f.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) e
+         WHERE e.outcome = 1) s
+ WHERE coalesce(s.before, 0) < @max_bytes::int8;
 
 -- name: EndedWorkflows :many
 SELECT id, outcome FROM workflows WHERE id = ANY(@ids::uuid[]) AND state = 2

@@ -118,6 +118,32 @@ func (noSource) results(context.Context, string, string, func(*heddlev1.ResultsR
 
 // readResult reads the result of one job. known is nil unless it is read through a versioned kind or signal.
 func readResult(ctx context.Context, from resultSource, path string, known *attempt.Known, into any) error {
+	raw, err := readRawResult(ctx, from, path)
+	if err != nil {
+		return err
+	}
+	if err := decodeOrDecline(ctx, versionedReader(ctx, known), known, decodeResult, raw, into, inResult(path)); err != nil {
+		setZero(into)
+		return fmt.Errorf("result of %q: %w", path, err)
+	}
+	return nil
+}
+
+// resultInGroup tries to read a handler's result in one request with those of the worker's other handlers.
+func resultInGroup(ctx context.Context, from resultSource, path string) (result []byte, ok bool) {
+	if handler, ok := from.(attemptSource); ok {
+		if reader, ok := handler.a.Backend.(attempt.GroupReader); ok {
+			return reader.ResultInGroup(ctx, path)
+		}
+	}
+	return nil, false
+}
+
+// readRawResult returns the serialized result of the job at a path, or an error that says why it has none.
+func readRawResult(ctx context.Context, from resultSource, path string) ([]byte, error) {
+	if result, ok := resultInGroup(ctx, from, path); ok {
+		return result, nil
+	}
 	var (
 		found *heddlev1.Result
 		batch bool
@@ -142,11 +168,11 @@ func readResult(ctx context.Context, from resultSource, path string, known *atte
 	}
 	switch {
 	case err != nil && !errors.Is(err, errStopReading):
-		return fmt.Errorf("result of %q: %w", path, err)
+		return nil, fmt.Errorf("result of %q: %w", path, err)
 	case batch:
-		return fmt.Errorf("result of %q: %w: it is a batch; use Results to read its jobs' results", path, ErrInvalid)
+		return nil, fmt.Errorf("result of %q: %w: it is a batch; use Results to read its jobs' results", path, ErrInvalid)
 	case found == nil || found.GetOutcome() == heddlev1.Outcome_OUTCOME_UNSPECIFIED:
-		return fmt.Errorf("result of %q: %w: %w", path, ErrNoResult, noresult.ErrNotEnded)
+		return nil, fmt.Errorf("result of %q: %w: %w", path, ErrNoResult, noresult.ErrNotEnded)
 	case found.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED:
 		outcome := Outcome(found.GetOutcome())
 		if path == "" && outcome == Skipped && found.GetError() == "" {
@@ -158,13 +184,9 @@ func readResult(ctx context.Context, from resultSource, path string, known *atte
 			why = ": " + why
 		}
 		err = fmt.Errorf("result of %q: %w: the job ended as %s%s", path, ErrNoResult, outcome, why)
-		return attempt.WithCodes(err, found.GetErrorCodes())
+		return nil, attempt.WithCodes(err, found.GetErrorCodes())
 	}
-	if err := decodeOrDecline(ctx, versionedReader(ctx, known), known, decodeResult, found.GetResult(), into, inResult(path)); err != nil {
-		setZero(into)
-		return fmt.Errorf("result of %q: %w", path, err)
-	}
-	return nil
+	return found.GetResult(), nil
 }
 
 // readMembers streams the members of a batch.

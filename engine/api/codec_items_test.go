@@ -21,6 +21,8 @@ var listsOfOneThing = map[protoreflect.FullName]string{
 	"heddle.v1.OperationServicePlanRequest.commands":  "the plan is that of all commands",
 	"heddle.v1.AppendPartRequest.nodes":               "the jobs of an addition are added together or not at all",
 	"heddle.v1.PeerServiceHintRequest.lanes":          "only engines send it",
+	"heddle.v1.ReadStepsRequest.leases":               "after an error, the worker sends each read separately",
+	"heddle.v1.ReadResultsRequest.reads":              "after an error, the worker sends each read separately",
 }
 
 func TestEveryListSurvivesAnUnreadableItem(t *testing.T) {

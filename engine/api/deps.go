@@ -91,6 +91,10 @@ type Reader interface {
 	Find(ctx context.Context, key string) (run uid.Workflow, holds bool, err error)
 	// Results calls send with each page of the results that q selects, and at least once. send may keep the page.
 	Results(ctx context.Context, q model.ResultsQuery, send func(*heddlev1.ResultsResponse) error) error
+	// SharedResults answers those reads that name a succeeded job, as far as they fit into one response.
+	SharedResults(ctx context.Context, reads []model.ResultRead) ([]*heddlev1.SharedResult, error)
+	// BatchOf returns the batch or flow that directly contains a job.
+	BatchOf(ctx context.Context, job uid.Job) (dag.ID, error)
 	// Resolve finds a node by its path. It searches the batch of the node from, and then the
 	// batches around that. With dag.Root as from, paths begin at the workflow.
 	Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path string) (node dag.ID, isBatch bool, err error)

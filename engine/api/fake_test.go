@@ -153,6 +153,15 @@ func (f *fake) Results(_ context.Context, q model.ResultsQuery, send func(*heddl
 	return nil
 }
 
+func (f *fake) SharedResults(_ context.Context, reads []model.ResultRead) ([]*heddlev1.SharedResult, error) {
+	return nil, f.ask(reads)
+}
+
+func (f *fake) BatchOf(ctx context.Context, id uid.Job) (dag.ID, error) {
+	job, err := f.Job(ctx, id)
+	return dag.ID(job.GetBatch()), err
+}
+
 func (f *fake) Resolve(_ context.Context, _ uid.Workflow, _ dag.ID, path string) (dag.ID, bool, error) {
 	switch path {
 	case "all":

@@ -64,6 +64,7 @@ var methods = map[string]methodInfo{
 	rpc.WorkerServiceHeartbeatProcedure:    {forWorkers, leaderRepeatable, long, noRun, byQueue},
 	rpc.WorkerServiceCloseSessionProcedure: {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 	rpc.WorkerServiceReadStepsProcedure:    {forWorkers, leaderRepeatable, brief, noRun, byQueue},
+	rpc.WorkerServiceReadResultsProcedure:  {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 	rpc.WorkerServiceStoreStepsProcedure:   {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 	rpc.WorkerServiceLastResultProcedure:   {forWorkers, leaderRepeatable, brief, noRun, byQueue},
 	rpc.WorkerServiceReadCallsProcedure:    {forWorkers, leaderRepeatable, brief, noRun, byQueue},

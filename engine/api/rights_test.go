@@ -134,7 +134,7 @@ var (
 		ScheduleService/Preview ScheduleService/Calendar LimitService/List LimitService/Resources KindService/List ApprovalService/List
 		ProgressService/Get ProgressService/Published ProgressService/Logs`)
 	workers = words(`WorkerService/OpenSession WorkerService/Poll WorkerService/Report WorkerService/Heartbeat WorkerService/CloseSession
-		WorkerService/LastResult WorkerService/ReadSteps WorkerService/StoreSteps WorkerService/ReadCalls WorkerService/StoreCalls WorkerService/CancelCalls WorkerService/Tell`)
+		WorkerService/LastResult WorkerService/ReadResults WorkerService/ReadSteps WorkerService/StoreSteps WorkerService/ReadCalls WorkerService/StoreCalls WorkerService/CancelCalls WorkerService/Tell`)
 	peerService = words(`PeerService/Meet PeerService/Join PeerService/Hint PeerService/Describe PeerService/Reach PeerService/Replace PeerService/ReloadKinds`)
 	anybody     = words(`AccessService/WhoAmI AccessService/Login AccessService/Logout ApprovalService/Open ApprovalService/Answer`)
 	// forHandlers are what a worker's handlers may beside: Append under a lease,

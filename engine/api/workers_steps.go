@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched"
 )
 
 // Steps stores the results of steps inside handlers, so that later attempts do not repeat them.
@@ -18,6 +19,8 @@ type Steps interface {
 	// Read returns a page of a job's stored steps, beginning behind the step whose name is after.
 	// The lease must still be valid.
 	Read(ctx context.Context, session uint64, job uid.Job, lease uint64, after string) (model.EarlierSteps, error)
+	// ReadMany returns all stored steps for each lease, or nil if the lease is stale or the steps do not fit.
+	ReadMany(ctx context.Context, session uint64, leases []raftsched.HeldLease) ([]*model.EarlierSteps, error)
 	// Store returns one verdict for each step, in the same order, once the accepted ones are committed.
 	Store(ctx context.Context, session uint64, steps []model.Step) []model.StoredStep
 }
@@ -27,6 +30,9 @@ func (s *workerService) ReadSteps(ctx context.Context, req *connect.Request[hedd
 	m := req.Msg
 	if err := checkSession(m.GetSession()); err != nil {
 		return nil, err
+	}
+	if len(m.GetLeases()) > 0 {
+		return respond(s.readStepsOfMany(ctx, m))
 	}
 	job, err := wire.JobFromBytes(m.GetLease().GetWorkflowId(), m.GetLease().GetNode())
 	if err != nil {
@@ -42,11 +48,46 @@ func (s *workerService) ReadSteps(ctx context.Context, req *connect.Request[hedd
 	if err != nil {
 		return nil, err
 	}
-	res := &heddlev1.ReadStepsResponse{More: earlier.More, Life: earlier.Life, Steps: make([]*heddlev1.StoredStep, len(earlier.Steps))}
-	for i, step := range earlier.Steps {
-		res.Steps[i] = &heddlev1.StoredStep{Name: step.Name, Result: step.Result}
+	return connect.NewResponse(&heddlev1.ReadStepsResponse{More: earlier.More, Life: earlier.Life, Steps: stepMessages(earlier.Steps)}), nil
+}
+
+func (s *workerService) readStepsOfMany(ctx context.Context, m *heddlev1.ReadStepsRequest) (*heddlev1.ReadStepsResponse, error) {
+	if m.GetLease() != nil || m.GetAfter() != "" {
+		return nil, wire.Invalid("leases", "cannot be combined with lease or after; send them in separate requests")
 	}
-	return connect.NewResponse(res), nil
+	if err := checkReadCount("leases", len(m.GetLeases())); err != nil {
+		return nil, err
+	}
+	leases := make([]raftsched.HeldLease, len(m.GetLeases()))
+	for i, lease := range m.GetLeases() {
+		job, err := wire.JobFromBytes(lease.GetWorkflowId(), lease.GetNode())
+		if err != nil {
+			return nil, wire.Within(fmt.Sprintf("leases[%d]", i), err)
+		}
+		leases[i] = raftsched.HeldLease{Job: job, ID: lease.GetLease()}
+	}
+	if s.ownership.isForeignSession(ctx, m.GetSession()) {
+		return nil, ErrStaleLease
+	}
+	found, err := s.steps.ReadMany(ctx, m.GetSession(), leases)
+	if err != nil {
+		return nil, err
+	}
+	res := &heddlev1.ReadStepsResponse{}
+	for i, earlier := range found {
+		if earlier != nil {
+			res.Jobs = append(res.Jobs, &heddlev1.JobSteps{Read: int32(i), Life: earlier.Life, Steps: stepMessages(earlier.Steps)})
+		}
+	}
+	return res, nil
+}
+
+func stepMessages(steps []model.Step) []*heddlev1.StoredStep {
+	messages := make([]*heddlev1.StoredStep, len(steps))
+	for i, step := range steps {
+		messages[i] = &heddlev1.StoredStep{Name: step.Name, Result: step.Result}
+	}
+	return messages
 }
 
 // StoreSteps stores the results of steps, and returns a status for each. An invalid step does not

@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched"
 )
 
 // fakeSteps stores what it is given, but for steps of the name "old", which are there.
@@ -17,6 +18,10 @@ type fakeSteps struct{ stored []model.Step }
 
 func (f *fakeSteps) Read(_ context.Context, _ uint64, job uid.Job, _ uint64, after string) (model.EarlierSteps, error) {
 	return model.EarlierSteps{Steps: []model.Step{{Job: job, Name: after + "1", Result: []byte("7")}}, More: true, Life: 3}, nil
+}
+
+func (f *fakeSteps) ReadMany(_ context.Context, _ uint64, leases []raftsched.HeldLease) ([]*model.EarlierSteps, error) {
+	return make([]*model.EarlierSteps, len(leases)), nil
 }
 
 func (f *fakeSteps) Store(_ context.Context, _ uint64, steps []model.Step) []model.StoredStep {

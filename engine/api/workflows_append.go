@@ -104,8 +104,7 @@ func (s *workflowService) batchToAppendTo(ctx context.Context, id uid.Workflow, 
 	if lease == nil {
 		return dag.Root, nil
 	}
-	job, err := s.reader.Job(ctx, lease.Job)
-	return dag.ID(job.GetBatch()), err
+	return s.reader.BatchOf(ctx, lease.Job)
 }
 
 // convertLeaseRef converts the lease that a handler names, which must be in the workflow id. It

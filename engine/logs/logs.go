@@ -199,10 +199,9 @@ func (j *jobList) add(job uid.Job) {
 func (l *Logs) buildPipe(ctx context.Context, reign model.Reign, pieces []piece) *create.Pipe {
 	var (
 		lines   = logRows{buffer: l.bodyBuffer[:0]}
-		trim    db.TrimLogsParams
 		ended   []jobProgress
-		tooLong jobList // jobs whose attempt has logged so much that its middle is dropped
-		retried jobList // jobs of which a later attempt has begun to log, so that an old attempt may be dropped
+		tooLong []db.TrimLogsParams // attempts that have logged so much that their middle is dropped
+		retried jobList             // jobs of which a later attempt has begun to log, so that an old attempt may be dropped
 	)
 	for _, piece := range pieces {
 		lines.add(piece)
@@ -214,8 +213,9 @@ func (l *Logs) buildPipe(ctx context.Context, reign model.Reign, pieces []piece)
 				retried.add(n.Job)
 			}
 			if last := lastLineNumber(n); last > bounds.LogHead+bounds.LogTail {
-				tooLong.add(n.Job)
-				trim.Leases, trim.Lasts = append(trim.Leases, int64(n.GetLease().GetLease())), append(trim.Lasts, last)
+				tooLong = append(tooLong, db.TrimLogsParams{
+					WorkflowID: n.Job.Workflow, Node: n.Job.Node, Lease: int64(n.GetLease().GetLease()), AfterLine: bounds.LogHead, LastLine: last - bounds.LogTail,
+				})
 			}
 		}
 	}
@@ -229,10 +229,7 @@ func (l *Logs) buildPipe(ctx context.Context, reign model.Reign, pieces []piece)
 		_ = q.OrderLogs(ctx)
 		_ = q.StoreLogs(ctx, lines.StoreLogsParams)
 	}
-	if len(tooLong.ids) > 0 {
-		trim.Ids, trim.Nodes = tooLong.ids, tooLong.nodes
-		trim.First, trim.Last = tooLong.minWorkflow, tooLong.maxWorkflow
-		trim.Head, trim.Tail = bounds.LogHead, bounds.LogTail
+	for _, trim := range tooLong {
 		_ = q.TrimLogs(ctx, trim)
 	}
 	if len(retried.ids) > 0 {

@@ -16,3 +16,10 @@ type ResultsQuery struct {
 	// After omits the members of a batch whose numbers are not above it.
 	After dag.ID
 }
+
+// ResultRead is a running job's request for the result of another job in its workflow.
+type ResultRead struct {
+	Reader uid.Job
+	Path   string // resolved from Reader, as in ResultsQuery
+	Index  int32  // identifies the read in the response
+}

@@ -16,8 +16,12 @@ import (
 	"github.com/heddle-io/heddle/raftsched"
 )
 
-// maxPageBytes is about how many bytes of results one call of Read returns.
-const maxPageBytes = 2 << 20
+const (
+	// maxPageBytes is about how many bytes of results one call of Read or ReadMany returns.
+	maxPageBytes = 2 << 20
+	// stepNameBytes is the room that ReadMany reserves for the name of a step.
+	stepNameBytes = 200
+)
 
 // Read returns a page of the steps that earlier attempts of a job have stored, in the order of their names. The page
 // begins behind the name after. The lease must be valid.
@@ -45,6 +49,58 @@ func (s *Steps) Read(ctx context.Context, session uint64, job uid.Job, lease uin
 	}
 	earlier.More = size >= maxPageBytes
 	return earlier, nil
+}
+
+// ReadMany returns all stored steps for each lease, in the same order. An entry is nil if the lease is not valid, or if
+// the steps do not fit into one page together with those of the other jobs.
+func (s *Steps) ReadMany(ctx context.Context, session uint64, leases []raftsched.HeldLease) ([]*model.EarlierSteps, error) {
+	admissions, _ := s.cfg.Admit(session, leases)
+	valid := make(map[uid.Job]uint64, len(leases))
+	for i, lease := range leases {
+		if admissions[i] == raftsched.Admitted {
+			valid[lease.Job] = lease.ID
+		}
+	}
+	usages, err := s.readUsages(ctx, valid)
+	if err != nil {
+		return nil, fmt.Errorf("count the steps of %d jobs: %w", len(valid), err)
+	}
+	found := make([]*model.EarlierSteps, len(leases))
+	withSteps := map[uid.Job]*model.EarlierSteps{}
+	bytesLeft := int64(maxPageBytes)
+	for i, lease := range leases {
+		used, exists := usages[lease.Job]
+		size := used.bytes + int64(used.steps)*stepNameBytes
+		if !exists || used.leaseID != lease.ID || size > bytesLeft || withSteps[lease.Job] != nil {
+			continue
+		}
+		bytesLeft -= size
+		found[i] = &model.EarlierSteps{Life: used.life}
+		if used.steps > 0 {
+			withSteps[lease.Job] = found[i]
+		}
+	}
+	return found, s.fillSteps(ctx, withSteps)
+}
+
+// fillSteps reads all steps of each job into its EarlierSteps.
+func (s *Steps) fillSteps(ctx context.Context, jobs map[uid.Job]*model.EarlierSteps) error {
+	if len(jobs) == 0 {
+		return nil
+	}
+	var p db.StepsOfJobsParams
+	for job := range jobs {
+		p.Ids, p.Nodes = append(p.Ids, job.Workflow), append(p.Nodes, job.Node)
+	}
+	rows, err := s.handlerQueries.StepsOfJobs(ctx, p)
+	if err != nil {
+		return fmt.Errorf("read the steps of %d jobs: %w", len(jobs), err)
+	}
+	for _, row := range rows {
+		job := uid.Job{Workflow: row.WorkflowID, Node: row.Node}
+		jobs[job].Steps = append(jobs[job].Steps, model.Step{Job: job, Name: row.Name, Result: row.Result})
+	}
+	return nil
 }
 
 // FindDoneInTx returns the results of those jobs that a handler has finished in a database transaction of its own.

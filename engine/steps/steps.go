@@ -83,19 +83,37 @@ func (s *Steps) admit(session uint64, claimed raftsched.HeldLease) (fsm.Lease, e
 
 // readUsage reads how much a job has stored, and caches that for the attempt with this lease.
 func (s *Steps) readUsage(ctx context.Context, job uid.Job, lease uint64) (jobUsage, error) {
-	rows, err := s.handlerQueries.StepTotals(ctx, db.StepTotalsParams{WorkflowID: job.Workflow, Node: job.Node})
-	switch {
-	case err != nil:
+	usages, err := s.readUsages(ctx, map[uid.Job]uint64{job: lease})
+	if err != nil {
 		return jobUsage{}, fmt.Errorf("read the steps of job %s: %w", job, err)
-	case len(rows) == 0:
+	}
+	if len(usages) == 0 {
 		return jobUsage{}, raftsched.ErrStaleLease // the job has ended
 	}
-	used := jobUsage{leaseID: lease, life: rows[0].Life, steps: int(rows[0].Steps), bytes: rows[0].Bytes}
-	if before := int(rows[0].Attempt); before > 0 {
-		used.renewedMaxAttempts = int16(retry.Renewed(retry.Decode(rows[0].Opts).Retry, before))
+	return usages[job], nil
+}
+
+// readUsages is readUsage for several jobs. It omits those that have ended.
+func (s *Steps) readUsages(ctx context.Context, leases map[uid.Job]uint64) (map[uid.Job]jobUsage, error) {
+	var p db.StepTotalsParams
+	for job := range leases {
+		p.Ids, p.Nodes = append(p.Ids, job.Workflow), append(p.Nodes, job.Node)
 	}
-	s.usage.put(job, used)
-	return used, nil
+	rows, err := s.handlerQueries.StepTotals(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	usages := make(map[uid.Job]jobUsage, len(rows))
+	for _, row := range rows {
+		job := uid.Job{Workflow: row.WorkflowID, Node: row.Node}
+		used := jobUsage{leaseID: leases[job], life: row.Life, steps: int(row.Steps), bytes: row.Bytes}
+		if before := int(row.Attempt); before > 0 {
+			used.renewedMaxAttempts = int16(retry.Renewed(retry.Decode(row.Opts).Retry, before))
+		}
+		s.usage.put(job, used)
+		usages[job] = used
+	}
+	return usages, nil
 }
 
 // jobUsage is how much a job has stored.

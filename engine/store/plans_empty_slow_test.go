@@ -30,11 +30,14 @@ func TestPlansBehindAnEmptyTable(t *testing.T) {
 		name       string
 		runs, rows int
 		isEmptied  bool
+		isUnnamed  bool
 	}{
 		{name: "empty tables"},
 		{name: "tiny tables", runs: 1, rows: 3},
 		{name: "only another run", runs: 1, rows: 3000},
+		{name: "only a run without names", runs: 1, rows: 3000, isUnnamed: true},
 		{name: "only runs with one row", runs: 3000, rows: 1},
+		{name: "only single jobs without names", runs: 3000, rows: 1, isUnnamed: true},
 		{name: "emptied tables", runs: 1, rows: 3000, isEmptied: true},
 	} {
 		s := openStore(t)
@@ -44,6 +47,9 @@ func TestPlansBehindAnEmptyTable(t *testing.T) {
 			for table := range lookupKeys {
 				exec(t, s, "DELETE FROM "+table)
 			}
+		}
+		if scene.isUnnamed {
+			exec(t, s, `UPDATE jobs SET name = NULL WHERE node <> 2; UPDATE finished_jobs SET name = NULL WHERE node <> 2; UPDATE batches SET name = NULL WHERE node <> 2`)
 		}
 		exec(t, s, `VACUUM (ANALYZE, TRUNCATE false)`)
 		indexes := indexColumns(t, s)
@@ -65,6 +71,7 @@ func TestPlansBehindAnEmptyTable(t *testing.T) {
 		fillTables(t, s, 1, 3000)
 		fillTables(t, s, 1000, 1)
 		check("flush", s.urgentPool, generic)
+		check("main", s.mainPool, generic)
 		check("main", s.mainPool, custom)
 		check("read", s.server.Read, custom)
 	}

@@ -33,10 +33,10 @@ var lookupKeys = map[string][]string{
 
 // statementsWithoutKeyLookups lists, by reason, the statements whose plans may depend on statistics.
 var statementsWithoutKeyLookups = map[string]string{
-	"retention runs it in the background":                                        "FindLeftovers LastOfSeveralRuns",
-	"it scans only the flows that need a person's attention":                     "TakeEndedLoneJobs TakeEndedLoneJobsAmong TakeEndedWorkflows TakeEndedWorkflowsAmong",
-	"it runs once for a command":                                                 "RejectUnread ReplaceAdditions RetireLeases",
-	"it runs only for jobs that exceed the log limit, or log in a later attempt": "TrimLogs DropAttemptLogs",
+	"retention runs it in the background":                              "FindLeftovers LastOfSeveralRuns",
+	"it scans only the flows that need a person's attention":           "TakeEndedLoneJobs TakeEndedLoneJobsAmong TakeEndedWorkflows TakeEndedWorkflowsAmong",
+	"it runs once for a command":                                       "RejectUnread ReplaceAdditions RetireLeases",
+	"it scans only if a job has logged in more attempts than are kept": "DropAttemptLogs",
 }
 
 type explanation struct{ Plan planNode }

@@ -57,7 +57,26 @@ func look(t *testing.T, s *opened, id uid.Workflow, node int32) *heddlev1.Job {
 			t.Errorf("no event tells of %v", a)
 		}
 	}
+	checkAttemptsOnPage(t, s, id, job)
 	return job
+}
+
+// checkAttemptsOnPage checks that a page of nodes has the same attempts as the job's own view.
+func checkAttemptsOnPage(t *testing.T, s *opened, id uid.Workflow, job *heddlev1.Job) {
+	t.Helper()
+	page, err := s.Nodes(t.Context(), id, dag.NoBatch, &heddlev1.NodesRequest{PageSize: 500, WithAttempts: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	isListed := slices.Contains(page.GetNodesWithAttempts(), job.GetNode())
+	if isListed != (len(job.GetFormerArgs()) == 0) {
+		t.Errorf("job %d has %d former arguments, and the page has the attempts of %v", job.GetNode(), len(job.GetFormerArgs()), page.GetNodesWithAttempts())
+	}
+	for _, onPage := range page.GetJobs() {
+		if isListed && onPage.GetNode() == job.GetNode() && !slices.Equal(attemptsOf(onPage), attemptsOf(job)) {
+			t.Errorf("the page has the attempts %q, want %q", attemptsOf(onPage), attemptsOf(job))
+		}
+	}
 }
 
 // attemptsOf writes attempts in short, the newest first; the length only if it is

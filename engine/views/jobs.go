@@ -10,7 +10,6 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -65,23 +64,8 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	if err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
-	attempts, err := v.readDB.JobAttempts(ctx, db.JobAttemptsParams{WorkflowID: id.Workflow, Node: id.Node})
-	if err != nil {
+	if err := v.showAttempts(ctx, id.Workflow, map[int32]*heddlev1.Job{id.Node: job}); err != nil {
 		return nil, fmt.Errorf("attempts of job %s: %w", id, err)
-	}
-	for _, a := range attempts {
-		job.Attempts = append(job.Attempts, &heddlev1.Attempt{
-			Attempt:    int32(a.Attempt),
-			How:        attemptWords[a.How],
-			Worker:     a.Worker,
-			Error:      a.Error,
-			StartedAt:  tables.ProtoTimeOfColumn(a.StartedAt),
-			FinishedAt: tables.ProtoTimeOfColumn(a.FinishedAt),
-			UndoneAt:   tables.ProtoTimeOfColumn(a.UndoneAt),
-
-			ErrorCodes:         errtext.StoredCodes(a.ErrorCodes, a.Error).List(),
-			ErrorCodesComplete: a.Error != "",
-		})
 	}
 	job.Actions, err = v.readJobActions(ctx, id, job)
 	if err != nil {

@@ -48,6 +48,9 @@ func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *h
 		const wholeArgs = false
 		err = v.showArgs(ctx, resp.GetJobs(), wholeArgs)
 	}
+	if err == nil && req.GetWithAttempts() {
+		err = v.showAttemptsOnPage(ctx, id, resp)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("nodes of workflow %s: %w", id, err)
 	}

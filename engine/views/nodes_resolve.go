@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -26,80 +25,48 @@ func (v *Views) Resolve(ctx context.Context, id uid.Workflow, from dag.ID, path 
 	if err := tables.CheckText("path", path, len(path)); err != nil {
 		return 0, false, err
 	}
-	names := strings.Split(path, "/")
-	scopes, err := v.nameScopes(ctx, id, from)
-	if err != nil {
-		return 0, false, err
+	search := newPathSearch(uid.Job{Workflow: id, Node: int32(from)}, path)
+	if err := v.runSearches(ctx, []*pathSearch{search}); err != nil {
+		return 0, false, fmt.Errorf("find %q in workflow %s: %w", path, id, err)
 	}
-	for _, scope := range scopes {
-		node, isBatch, found, err := v.findMember(ctx, id, scope, names[0])
-		if err != nil {
-			return 0, false, err
-		}
-		if !found {
-			continue
-		}
-		for _, name := range names[1:] {
-			node, isBatch, found, err = v.findMember(ctx, id, node, name)
-			if err != nil {
-				return 0, false, err
-			}
-			if !found {
-				return 0, false, v.pathNotFound(ctx, id, path)
-			}
-		}
-		return node, isBatch, nil
+	if search.stage == searchStarting {
+		return 0, false, notFoundJob(search.at)
 	}
-	return 0, false, v.pathNotFound(ctx, id, path)
+	if search.stage == searchFailed && search.isOutward {
+		if err := v.searchInLoneFlow(ctx, search); err != nil {
+			return 0, false, fmt.Errorf("find %q in workflow %s: %w", path, id, err)
+		}
+	}
+	if search.stage != searchSucceeded {
+		return 0, false, v.pathNotFound(ctx, id, path)
+	}
+	return dag.ID(search.at.Node), search.isBatch, nil
 }
 
-// nameScopes returns the batches and flows around a node, from the innermost to the root. If the node is a flow, it comes first.
-func (v *Views) nameScopes(ctx context.Context, id uid.Workflow, from dag.ID) (scopes []dag.ID, err error) {
-	if from != dag.Root {
-		nodes, err := v.mainDB.Surroundings(ctx, db.SurroundingsParams{ID: id, Node: int32(from)})
-		if err != nil {
-			return nil, fmt.Errorf("find the batches that contain node %d of workflow %s: %w", from, id, err)
-		}
-		if len(nodes) == 0 {
-			return nil, notFoundJob(uid.Job{Workflow: id, Node: int32(from)})
-		}
-		for _, n := range nodes {
-			if dag.ID(n.Node) != from || n.Flags&tables.FlagFlow != 0 {
-				scopes = append(scopes, dag.ID(n.Node))
-			}
-		}
-	}
-	return append(scopes, dag.Root), nil
-}
-
-// findMember finds a direct member of a batch by its name.
-func (v *Views) findMember(ctx context.Context, id uid.Workflow, batch dag.ID, name string) (node dag.ID, isBatch, found bool, err error) {
-	batches, err := v.mainDB.FindBatch(ctx, db.FindBatchParams{WorkflowID: id, Parent: int32(batch), Name: name})
-	if err != nil {
-		return 0, false, false, fmt.Errorf("find %q in workflow %s: %w", name, id, err)
-	}
-	if len(batches) > 0 {
-		return dag.ID(batches[0]), true, true, nil
-	}
-	jobs, err := v.mainDB.FindJob(ctx, db.FindJobParams{WorkflowID: id, Batch: int32(batch), Name: name})
-	if err != nil {
-		return 0, false, false, fmt.Errorf("find %q in workflow %s: %w", name, id, err)
-	}
-	if len(jobs) > 0 {
-		return dag.ID(jobs[0]), false, true, nil
-	}
-	if batch != dag.Root {
-		return 0, false, false, nil
-	}
-	// A flow that was submitted alone has no name, so the paths of its calls begin at the root.
-	w, err := v.mainDB.GetWorkflow(ctx, id)
-	if err == nil && w.Flags&tables.FlagFlow != 0 {
-		return v.findMember(ctx, id, 1, name)
-	}
+// searchInLoneFlow continues a search that has not found its first name in the root. A flow that was submitted
+// alone has no name, so the paths of its calls begin at the root.
+func (v *Views) searchInLoneFlow(ctx context.Context, search *pathSearch) error {
+	w, err := v.mainDB.GetWorkflow(ctx, search.at.Workflow)
 	if errors.Is(err, pgx.ErrNoRows) {
-		err = nil
+		return nil
 	}
-	return 0, false, false, err
+	if err != nil || w.Flags&tables.FlagFlow == 0 {
+		return err
+	}
+	search.at.Node, search.stage, search.isOutward = 1, searchLooking, false
+	return v.runSearches(ctx, []*pathSearch{search})
+}
+
+// BatchOf returns the batch or flow that directly contains a job.
+func (v *Views) BatchOf(ctx context.Context, job uid.Job) (dag.ID, error) {
+	holders, err := v.findHolders(ctx, []uid.Job{job})
+	if err != nil {
+		return 0, fmt.Errorf("find the batch of job %s: %w", job, err)
+	}
+	if len(holders) == 0 {
+		return 0, notFoundJob(job)
+	}
+	return dag.ID(holders[0].Holder), nil
 }
 
 // pathNotFound returns the model.ErrNotFound for a path that names no node. If the workflow has no nodes

@@ -54,6 +54,45 @@ func (v *Views) Results(ctx context.Context, q model.ResultsQuery, send func(*he
 	return sendPage(nil)
 }
 
+// SharedResults reads the results of single jobs for several handlers. It omits the reads that do not name a succeeded
+// job, and those that do not fit into one page.
+func (v *Views) SharedResults(ctx context.Context, reads []model.ResultRead) ([]*heddlev1.SharedResult, error) {
+	searches := make([]*pathSearch, len(reads))
+	for i, read := range reads {
+		searches[i] = newPathSearch(read.Reader, read.Path)
+	}
+	if err := v.runSearches(ctx, searches); err != nil {
+		return nil, fmt.Errorf("resolve the paths of results: %w", err)
+	}
+	var resolved []int
+	for i, search := range searches {
+		if search.stage == searchSucceeded && !search.isBatch {
+			resolved = append(resolved, i)
+		}
+	}
+	jobs, readers := groupInOrder(resolved, func(i int) uid.Job { return searches[i].at })
+	if len(jobs) == 0 {
+		return nil, nil
+	}
+	p := db.SucceededResultsParams{PayloadSlot: tables.SlotResult, MaxBytes: maxResultPageBytes}
+	for i, job := range jobs {
+		p.Ords, p.Ids, p.Nodes = append(p.Ords, int32(i)), append(p.Ids, job.Workflow), append(p.Nodes, job.Node)
+	}
+	p.First, p.Last = tables.DayBoundsOf(p.Ids)
+	rows, err := v.mainDBFor(p.Ids).SucceededResults(ctx, p)
+	if err != nil {
+		return nil, fmt.Errorf("read results: %w", err)
+	}
+	results := make([]*heddlev1.SharedResult, len(rows))
+	for i, row := range rows {
+		results[i] = &heddlev1.SharedResult{Result: row.Result}
+		for _, reader := range readers[row.Ord] {
+			results[i].Reads = append(results[i].Reads, reads[reader].Index)
+		}
+	}
+	return results, nil
+}
+
 // resolveResults returns the node whose results a query asks for.
 func (v *Views) resolveResults(ctx context.Context, q model.ResultsQuery) (node dag.ID, isBatch bool, err error) {
 	if q.Path != pathOfSingleJob {

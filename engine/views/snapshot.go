@@ -27,7 +27,7 @@ func (v *Views) beginSnapshot(ctx context.Context) (_ *Views, done func(), err e
 	}
 	inTx := *v
 	inTx.readPool = nil
-	inTx.mainDB = db.New(tx)
+	inTx.mainDB, inTx.mainConn = db.New(tx), tx
 	inTx.readDB = db.New(tx)
 	inTx.snapshotTx = tx
 	return &inTx, func() { _ = tx.Rollback(ctx) }, nil // the transaction has written nothing

@@ -15,6 +15,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag/layout"
 	"github.com/heddle-io/heddle/engine/pg"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -37,7 +38,8 @@ type Views struct {
 	readPool   *pgxpool.Pool // nil in the views that beginSnapshot returns
 	snapshotTx pgx.Tx        // the transaction of beginSnapshot, and otherwise nil
 	// mainDB uses the engine's main pool. It is for reads that must not wait behind those of people.
-	mainDB *db.Queries
+	mainDB   *db.Queries
+	mainConn db.DBTX // what mainDB runs on
 	// readDB uses readPool.
 	readDB      *db.Queries
 	leaseSource *atomic.Pointer[Leases] // set by ShowLeases
@@ -51,8 +53,25 @@ func New(server *pg.Server, writer Writer) *Views {
 		clock:       server.Clock,
 		readPool:    server.Read,
 		mainDB:      db.New(server.Main),
+		mainConn:    server.Main,
 		readDB:      db.New(server.Read),
 		leaseSource: new(atomic.Pointer[Leases]),
 		cardCache:   new(cardCache),
 	}
+}
+
+// mainDBFor is mainDB for frequent statements about these runs. If possible, they read the partitions of one day, so that
+// Postgres reuses their plans.
+func (v *Views) mainDBFor(ids []uid.Workflow) *db.Queries {
+	return db.New(dayPartitions{v.mainConn, ids})
+}
+
+// dayPartitions applies tables.WithDayPartitions to queries that return rows.
+type dayPartitions struct {
+	db.DBTX
+	ids []uid.Workflow
+}
+
+func (d dayPartitions) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
+	return d.DBTX.Query(ctx, tables.WithDayPartitions(sql, d.ids), args...)
 }

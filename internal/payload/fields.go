@@ -36,6 +36,7 @@ var payloadFields = map[protoreflect.Name][]protoreflect.Name{
 	"Result":                       {"args", "args_json", "result", "result_json"},
 	"Round":                        {"published", "again"},
 	"RunEnd":                       {"result"},
+	"SharedResult":                 {"result"},
 	"SignalRequest":                {"value", "value_json"},
 	"Step":                         {"result", "result_json"},
 	"StoredStep":                   {"result"},

@@ -158,7 +158,8 @@ func TestEveryPayloadOfEveryMessageIsEncodedAndDecoded(t *testing.T) {
 // No interceptor sees the calls of workers. A new way for payloads there needs code in sdk/internal/worker.
 func TestWorkersKnowAllTheirPayloads(t *testing.T) {
 	want := []string{
-		"LastResultResponse.result", "PollResponse.leases", "PollResponse.states", "ReadCallsResponse.others", "ReadCallsResponse.state", "ReadStepsResponse.steps",
+		"LastResultResponse.result", "PollResponse.leases", "PollResponse.states", "ReadCallsResponse.others", "ReadCallsResponse.state",
+		"ReadResultsResponse.results", "ReadStepsResponse.jobs", "ReadStepsResponse.steps",
 		"ReportRequest.reports", "StoreCallsRequest.rounds", "StoreStepsRequest.steps", "StoreStepsResponse.earlier",
 	}
 	var got []string

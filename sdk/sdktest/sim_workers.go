@@ -109,7 +109,8 @@ func (s *simServer) poll(ctx context.Context, req *heddlev1.PollRequest) (*heddl
 		return nil, fmt.Errorf("%w: session %d; open a new worker session", heddle.ErrNotFound, req.GetSession())
 	}
 	res := &heddlev1.PollResponse{
-		Epoch: simEpoch, NowUs: s.e.now.UnixMicro(), MaxBody: attempt.DefaultMaxResultBytes, Revision: ability.Revision(ability.Now),
+		Epoch: simEpoch, NowUs: s.e.now.UnixMicro(), MaxBody: attempt.DefaultMaxResultBytes,
+		Revision: ability.Revision(ability.Batches), // the next revision adds grouped reads, which this server does not offer
 	}
 	res.KeepsNotes, res.Together = ability.Flags(ability.Now)
 	if offered >= 0 && ctx.Err() == nil {

@@ -100,6 +100,8 @@ func TestWorkersAreKeptToTheirWork(t *testing.T) {
 	other.gets(`"reopen":true`, "WorkerService/Heartbeat", `{"session": %q, "pollsClosed": 1}`, h.session)
 	other.gets("STALE", "WorkerService/Report", reportOf, h.session, h.lease)
 	other.gets("STALE", "WorkerService/StoreSteps", `{"session": %q, "steps": [{"lease": {%s}, "step": {"name": "s"}}]}`, h.session, h.lease)
+	other.gets("aborted", "WorkerService/ReadResults", `{"session": %q, "reads": [{"lease": {%s}, "path": "a"}]}`, h.session, h.lease)
+	other.gets("aborted", "WorkerService/ReadSteps", `{"session": %q, "leases": [{%s}]}`, h.session, h.lease)
 	other.gets("aborted", "WorkerService/ReadSteps", `{"session": %q, "lease": {%s}}`, h.session, h.lease)
 	other.gets("aborted", "WorkflowService/Append", `{"workflowId": %q, "key": "a", "lease": {%s, "session": %q}, "graph": {"nodes": [{"job": {"kind": "x"}}]}}`, h.workflow, h.lease, h.session)
 	other.gets("{}", "WorkerService/CloseSession", `{"session": %q}`, h.session)

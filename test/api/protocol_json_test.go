@@ -44,7 +44,7 @@ func (w *jsonWorker) take(kind string, n int) (leases []string) {
 		w.polls++
 		answer := w.call("WorkerService/Poll", `{%s, "poll": %d, "maxJobs": %d, "queues": [{"queue": "default"}], "kinds": [%q], "wait": "60s"}`, w.session, w.polls, n-len(leases), kind)
 		granted, _ := answer["leases"].([]any)
-		if len(granted) == 0 || answer["revision"] != 2.0 {
+		if len(granted) == 0 || answer["revision"] != 3.0 {
 			w.t.Fatalf("poll for %s: %v", kind, answer)
 		}
 		for _, lease := range granted {

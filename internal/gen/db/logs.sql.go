@@ -13,32 +13,37 @@ import (
 )
 
 const dropAttemptLogs = `-- name: DropAttemptLogs :exec
-DELETE FROM job_logs l USING (
+WITH logged AS (
     SELECT a.workflow_id, a.node, a.lease, row_number() OVER (PARTITION BY a.workflow_id, a.node ORDER BY min(a.ord)) AS n,
            count(*) OVER (PARTITION BY a.workflow_id, a.node) AS total
-      FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+      FROM (SELECT unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node) r
       CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.lease, i.ord FROM job_logs i
-                           WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN $3::uuid AND $4::uuid OFFSET 0) a
-     GROUP BY a.workflow_id, a.node, a.lease) old
- WHERE old.n > 1 AND old.n <= old.total - $5::int8 AND l.workflow_id = ANY(ARRAY[old.workflow_id]) AND l.node = old.node AND l.lease = old.lease
-   AND l.last_node = l.node AND l.workflow_id BETWEEN $3::uuid AND $4::uuid
+                           WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN $1::uuid AND $2::uuid OFFSET 0) a
+     GROUP BY a.workflow_id, a.node, a.lease
+), dropped AS (
+    SELECT g.workflow_id, g.node, g.lease FROM logged g WHERE g.n > 1 AND g.n <= g.total - $5::int8
+)
+DELETE FROM job_logs l USING dropped d
+ WHERE EXISTS (SELECT FROM dropped) AND l.workflow_id = ANY(ARRAY[d.workflow_id]) AND l.node = d.node AND l.lease = d.lease
+   AND l.last_node = l.node AND l.workflow_id BETWEEN $1::uuid AND $2::uuid
 `
 
 type DropAttemptLogsParams struct {
-	Ids    []uid.Workflow
-	Nodes  []int32
 	First  uid.Workflow
 	Last   uid.Workflow
+	Ids    []uid.Workflow
+	Nodes  []int32
 	Newest int64
 }
 
-// All but the first and the newest attempts of some jobs. Rows of several jobs stay.
+// All but the first and the newest attempts of some jobs. Rows of several jobs stay. Usually there is nothing to
+// delete, and EXISTS then skips the scan.
 func (q *Queries) DropAttemptLogs(ctx context.Context, arg DropAttemptLogsParams) error {
 	_, err := q.db.Exec(ctx, dropAttemptLogs,
-		arg.Ids,
-		arg.Nodes,
 		arg.First,
 		arg.Last,
+		arg.Ids,
+		arg.Nodes,
 		arg.Newest,
 	)
 	return err
@@ -491,34 +496,27 @@ func (q *Queries) SumProgress(ctx context.Context, arg SumProgressParams) (SumPr
 }
 
 const trimLogs = `-- name: TrimLogs :exec
-DELETE FROM job_logs l USING (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS lease, unnest($4::int8[]) AS last) r
- WHERE l.workflow_id = ANY(ARRAY[r.id]) AND l.node = r.node AND l.lease = r.lease AND l.first > $5::int8 AND l.last <= r.last - $6::int8
-   AND l.last_node = l.node AND l.workflow_id BETWEEN $7::uuid AND $8::uuid
+DELETE FROM job_logs l
+ WHERE l.workflow_id = $1 AND l.node = $2 AND l.lease = $3 AND l.first > $4::int8 AND l.last <= $5::int8
+   AND l.last_node = l.node
 `
 
 type TrimLogsParams struct {
-	Ids    []uid.Workflow
-	Nodes  []int32
-	Leases []int64
-	Lasts  []int64
-	Head   int64
-	Tail   int64
-	First  uid.Workflow
-	Last   uid.Workflow
+	WorkflowID uid.Workflow
+	Node       int32
+	Lease      int64
+	AfterLine  int64
+	LastLine   int64
 }
 
-// What is neither among the first nor among the newest lines of its attempt. Rows of several
-// jobs stay.
+// What is neither among the first nor among the newest lines of an attempt. Rows of several jobs stay.
 func (q *Queries) TrimLogs(ctx context.Context, arg TrimLogsParams) error {
 	_, err := q.db.Exec(ctx, trimLogs,
-		arg.Ids,
-		arg.Nodes,
-		arg.Leases,
-		arg.Lasts,
-		arg.Head,
-		arg.Tail,
-		arg.First,
-		arg.Last,
+		arg.WorkflowID,
+		arg.Node,
+		arg.Lease,
+		arg.AfterLine,
+		arg.LastLine,
 	)
 	return err
 }

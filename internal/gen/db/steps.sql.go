@@ -314,29 +314,32 @@ func (q *Queries) RenewAttempts(ctx context.Context, arg RenewAttemptsParams) er
 }
 
 const stepTotals = `-- name: StepTotals :many
-SELECT coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts
-  FROM jobs j
+SELECT j.workflow_id, j.node, coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts
+  FROM (SELECT unnest((SELECT $1::uuid[])) AS id, unnest((SELECT $2::int4[])) AS node) r
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.life, i.attempt, i.opts FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) j
  CROSS JOIN LATERAL (SELECT count(*)::int4 AS steps, coalesce(sum(octet_length(s.result)), 0)::int8 AS bytes
                        FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node) t
- WHERE j.workflow_id = $1 AND j.node = $2
 `
 
 type StepTotalsParams struct {
-	WorkflowID uid.Workflow
-	Node       int32
+	Ids   []uid.Workflow
+	Nodes []int32
 }
 
 type StepTotalsRow struct {
-	Life    int32
-	Steps   int32
-	Bytes   int64
-	Attempt int16
-	Opts    []byte
+	WorkflowID uid.Workflow
+	Node       int32
+	Life       int32
+	Steps      int32
+	Bytes      int64
+	Attempt    int16
+	Opts       []byte
 }
 
 // What an attempt finds: the life of its job, how much is stored, and what says how many attempts it has.
+// See FindHolders for the subqueries.
 func (q *Queries) StepTotals(ctx context.Context, arg StepTotalsParams) ([]StepTotalsRow, error) {
-	rows, err := q.db.Query(ctx, stepTotals, arg.WorkflowID, arg.Node)
+	rows, err := q.db.Query(ctx, stepTotals, arg.Ids, arg.Nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -345,11 +348,58 @@ func (q *Queries) StepTotals(ctx context.Context, arg StepTotalsParams) ([]StepT
 	for rows.Next() {
 		var i StepTotalsRow
 		if err := rows.Scan(
+			&i.WorkflowID,
+			&i.Node,
 			&i.Life,
 			&i.Steps,
 			&i.Bytes,
 			&i.Attempt,
 			&i.Opts,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const stepsOfJobs = `-- name: StepsOfJobs :many
+SELECT s.workflow_id, s.node, s.name, s.result
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.name, i.result FROM steps i
+                      WHERE i.workflow_id = r.id AND i.node = r.node AND i.result IS NOT NULL ORDER BY i.name) s
+`
+
+type StepsOfJobsParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+type StepsOfJobsRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+	Name       string
+	Result     []byte
+}
+
+// All results of some jobs. Like ReadSteps, it omits the steps of an earlier life, which have no result.
+func (q *Queries) StepsOfJobs(ctx context.Context, arg StepsOfJobsParams) ([]StepsOfJobsRow, error) {
+	rows, err := q.db.Query(ctx, stepsOfJobs, arg.Ids, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []StepsOfJobsRow
+	for rows.Next() {
+		var i StepsOfJobsRow
+		if err := rows.Scan(
+			&i.WorkflowID,
+			&i.Node,
+			&i.Name,
+			&i.Result,
 		); err != nil {
 			return nil, err
 		}

@@ -12,6 +12,54 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const attemptTotals = `-- name: AttemptTotals :many
+SELECT r.node::int4 AS node, t.attempts, t.error_bytes
+  FROM (SELECT unnest($1::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT count(*)::int8 AS attempts, coalesce(sum(octet_length(a.error)), 0)::int8 AS error_bytes
+                       FROM attempts a WHERE a.workflow_id = $2 AND a.node = r.node) t
+ WHERE r.node <> ALL (ARRAY(SELECT c.node FROM audit c WHERE c.workflow_id = $2 AND c.action = 'change arguments'
+                               AND c.node BETWEEN $3::int4 AND $4::int4))
+`
+
+type AttemptTotalsParams struct {
+	Nodes      []int32
+	WorkflowID uid.Workflow
+	FirstNode  int32
+	LastNode   int32
+}
+
+type AttemptTotalsRow struct {
+	Node       int32
+	Attempts   int64
+	ErrorBytes int64
+}
+
+// How many earlier attempts each job has, and the size of their errors. Jobs with replaced arguments are omitted.
+func (q *Queries) AttemptTotals(ctx context.Context, arg AttemptTotalsParams) ([]AttemptTotalsRow, error) {
+	rows, err := q.db.Query(ctx, attemptTotals,
+		arg.Nodes,
+		arg.WorkflowID,
+		arg.FirstNode,
+		arg.LastNode,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []AttemptTotalsRow
+	for rows.Next() {
+		var i AttemptTotalsRow
+		if err := rows.Scan(&i.Node, &i.Attempts, &i.ErrorBytes); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const batchAncestry = `-- name: BatchAncestry :many
 WITH RECURSIVE up AS (
     SELECT 0::int4 AS node, $2::int4 AS parent, ''::text AS name, 0::int2 AS state, 0::int2 AS outcome, 0::int4 AS flags, 0 AS depth
@@ -437,29 +485,54 @@ func (q *Queries) EndedWorkflows(ctx context.Context, arg EndedWorkflowsParams) 
 	return items, nil
 }
 
-const findBatch = `-- name: FindBatch :many
-SELECT node FROM batches WHERE workflow_id = $1 AND parent = $2 AND name = $3::text
+const findHolders = `-- name: FindHolders :many
+SELECT r.ord::int4 AS ord, n.holder::int4 AS holder, n.flags::int4 AS flags
+  FROM (SELECT unnest((SELECT $1::int4[])) AS ord, unnest((SELECT $2::uuid[])) AS id, unnest((SELECT $3::int4[])) AS node) r
+ CROSS JOIN LATERAL (
+           SELECT coalesce(j.batch, 0) AS holder, coalesce(j.flags, 0) AS flags FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node
+           UNION ALL
+           SELECT b.parent, b.flags FROM batches b WHERE b.workflow_id = r.id AND b.node = r.node
+           UNION ALL
+           SELECT coalesce(f.batch, 0), coalesce(f.flags, 0) FROM finished_jobs f
+            WHERE f.workflow_id = r.id AND f.node = r.node AND f.workflow_id BETWEEN $4::uuid AND $5::uuid
+           LIMIT 1) n
 `
 
-type FindBatchParams struct {
-	WorkflowID uid.Workflow
-	Parent     int32
-	Name       string
+type FindHoldersParams struct {
+	Ords  []int32
+	Ids   []uid.Workflow
+	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
 }
 
-func (q *Queries) FindBatch(ctx context.Context, arg FindBatchParams) ([]int32, error) {
-	rows, err := q.db.Query(ctx, findBatch, arg.WorkflowID, arg.Parent, arg.Name)
+type FindHoldersRow struct {
+	Ord    int32
+	Holder int32
+	Flags  int32
+}
+
+// The batch or flow that directly contains each node. The subqueries hide the length of the arrays; otherwise Postgres would
+// plan the statement anew whenever they are short.
+func (q *Queries) FindHolders(ctx context.Context, arg FindHoldersParams) ([]FindHoldersRow, error) {
+	rows, err := q.db.Query(ctx, findHolders,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items []int32
+	var items []FindHoldersRow
 	for rows.Next() {
-		var node int32
-		if err := rows.Scan(&node); err != nil {
+		var i FindHoldersRow
+		if err := rows.Scan(&i.Ord, &i.Holder, &i.Flags); err != nil {
 			return nil, err
 		}
-		items = append(items, node)
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
@@ -467,34 +540,63 @@ func (q *Queries) FindBatch(ctx context.Context, arg FindBatchParams) ([]int32, 
 	return items, nil
 }
 
-const findJob = `-- name: FindJob :many
-SELECT j.node FROM jobs j WHERE j.workflow_id = $1 AND j.batch = $2::int4 AND j.name = $3::text
-   AND NOT heddle_awaits_renaming(j.workflow_id, j.batch, j.node, j.name)
-UNION ALL
-SELECT f.node FROM finished_jobs f WHERE f.workflow_id = $1 AND f.batch = $2::int4 AND f.name = $3::text
-   AND NOT heddle_awaits_renaming(f.workflow_id, f.batch, f.node, f.name)
- LIMIT 1
+const findMembers = `-- name: FindMembers :many
+SELECT r.ord::int4 AS ord, m.node::int4 AS node, m.is_batch::bool AS is_batch
+  FROM (SELECT unnest((SELECT $1::int4[])) AS ord, unnest((SELECT $2::uuid[])) AS id,
+               unnest((SELECT $3::int4[])) AS holder, unnest((SELECT $4::text[])) AS name) r
+ CROSS JOIN LATERAL (
+           SELECT n.node, n.is_batch
+             FROM (SELECT b.node, true AS is_batch FROM batches b
+                    WHERE b.workflow_id = r.id AND b.parent = r.holder AND b.name = r.name AND heddle_in_name_index(b.name)
+                   UNION ALL
+                   SELECT j.node, false FROM jobs j WHERE j.workflow_id = r.id AND j.batch = r.holder AND j.name = r.name AND heddle_in_name_index(j.name)
+                   UNION ALL
+                   SELECT f.node, false FROM finished_jobs f
+                    WHERE f.workflow_id = r.id AND f.batch = r.holder AND f.name = r.name AND heddle_in_name_index(f.name)
+                      AND f.workflow_id BETWEEN $5::uuid AND $6::uuid
+                   OFFSET 0) n
+            WHERE n.is_batch OR NOT EXISTS (SELECT FROM cascades c WHERE c.workflow_id = r.id AND c.node = r.holder OFFSET 0)
+               OR NOT heddle_awaits_renaming(r.id, r.holder, n.node, r.name)
+            LIMIT 1) m
 `
 
-type FindJobParams struct {
-	WorkflowID uid.Workflow
-	Batch      int32
-	Name       string
+type FindMembersParams struct {
+	Ords    []int32
+	Ids     []uid.Workflow
+	Holders []int32
+	Names   []string
+	First   uid.Workflow
+	Last    uid.Workflow
 }
 
-func (q *Queries) FindJob(ctx context.Context, arg FindJobParams) ([]int32, error) {
-	rows, err := q.db.Query(ctx, findJob, arg.WorkflowID, arg.Batch, arg.Name)
+type FindMembersRow struct {
+	Ord     int32
+	Node    int32
+	IsBatch bool
+}
+
+// Direct members of batches or flows, by name.
+// The test of cascades is part of heddle_awaits_renaming too; here it saves the call.
+func (q *Queries) FindMembers(ctx context.Context, arg FindMembersParams) ([]FindMembersRow, error) {
+	rows, err := q.db.Query(ctx, findMembers,
+		arg.Ords,
+		arg.Ids,
+		arg.Holders,
+		arg.Names,
+		arg.First,
+		arg.Last,
+	)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items []int32
+	var items []FindMembersRow
 	for rows.Next() {
-		var node int32
-		if err := rows.Scan(&node); err != nil {
+		var i FindMembersRow
+		if err := rows.Scan(&i.Ord, &i.Node, &i.IsBatch); err != nil {
 			return nil, err
 		}
-		items = append(items, node)
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
@@ -852,16 +954,18 @@ func (q *Queries) HeldParents(ctx context.Context, arg HeldParentsParams) ([]int
 }
 
 const jobAttempts = `-- name: JobAttempts :many
-SELECT attempt, how, COALESCE(worker, '')::text AS worker, COALESCE(error, '')::text AS error, error_codes, started_at, finished_at, undone_at
-  FROM attempts WHERE workflow_id = $1 AND node = $2 ORDER BY turn DESC LIMIT 1000
+SELECT a.node, a.attempt, a.how, COALESCE(a.worker, '')::text AS worker, COALESCE(a.error, '')::text AS error, a.error_codes, a.started_at, a.finished_at, a.undone_at
+  FROM (SELECT unnest($1::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT workflow_id, started_at, finished_at, node, turn, attempt, how, worker, error, undone_at, error_codes FROM attempts i WHERE i.workflow_id = $2 AND i.node = r.node ORDER BY i.turn DESC LIMIT 1000) a
 `
 
 type JobAttemptsParams struct {
+	Nodes      []int32
 	WorkflowID uid.Workflow
-	Node       int32
 }
 
 type JobAttemptsRow struct {
+	Node       int32
 	Attempt    int16
 	How        int16
 	Worker     string
@@ -872,8 +976,9 @@ type JobAttemptsRow struct {
 	UndoneAt   pgtype.Timestamptz
 }
 
+// The newest attempts of each job, newest first.
 func (q *Queries) JobAttempts(ctx context.Context, arg JobAttemptsParams) ([]JobAttemptsRow, error) {
-	rows, err := q.db.Query(ctx, jobAttempts, arg.WorkflowID, arg.Node)
+	rows, err := q.db.Query(ctx, jobAttempts, arg.Nodes, arg.WorkflowID)
 	if err != nil {
 		return nil, err
 	}
@@ -882,6 +987,7 @@ func (q *Queries) JobAttempts(ctx context.Context, arg JobAttemptsParams) ([]Job
 	for rows.Next() {
 		var i JobAttemptsRow
 		if err := rows.Scan(
+			&i.Node,
 			&i.Attempt,
 			&i.How,
 			&i.Worker,
@@ -2336,6 +2442,63 @@ func (q *Queries) SomeOpenJobCounts(ctx context.Context, arg SomeOpenJobCountsPa
 			&i.Batch,
 			&i.Jobs,
 		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const succeededResults = `-- name: SucceededResults :many
+SELECT s.ord::int4 AS ord, s.result::bytea AS result
+  FROM (SELECT r.ord, e.result, sum(octet_length(e.result)) OVER (ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
+          FROM (SELECT unnest((SELECT $1::int4[])) AS ord, unnest((SELECT $2::uuid[])) AS id, unnest((SELECT $3::int4[])) AS node) r
+         CROSS JOIN LATERAL (
+                   SELECT CASE WHEN coalesce(f.flags, 0) & 128 = 0 THEN f.result
+                               ELSE (SELECT p.body FROM payloads p WHERE p.workflow_id = r.id AND p.node = r.node AND p.slot = $4::int2
+                                        AND p.workflow_id BETWEEN $5::uuid AND $6::uuid) END AS result, f.outcome
+                     FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = r.node AND f.workflow_id BETWEEN $5::uuid AND $6::uuid OFFSET 0) e
+         WHERE e.outcome = 1) s
+ WHERE coalesce(s.before, 0) < $7::int8
+`
+
+type SucceededResultsParams struct {
+	Ords        []int32
+	Ids         []uid.Workflow
+	Nodes       []int32
+	PayloadSlot int16
+	First       uid.Workflow
+	Last        uid.Workflow
+	MaxBytes    int64
+}
+
+type SucceededResultsRow struct {
+	Ord    int32
+	Result []byte
+}
+
+// The results of those jobs that have succeeded, as many as begin within max_bytes.
+func (q *Queries) SucceededResults(ctx context.Context, arg SucceededResultsParams) ([]SucceededResultsRow, error) {
+	rows, err := q.db.Query(ctx, succeededResults,
+		arg.Ords,
+		arg.Ids,
+		arg.Nodes,
+		arg.PayloadSlot,
+		arg.First,
+		arg.Last,
+		arg.MaxBytes,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []SucceededResultsRow
+	for rows.Next() {
+		var i SucceededResultsRow
+		if err := rows.Scan(&i.Ord, &i.Result); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

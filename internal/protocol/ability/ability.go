@@ -45,7 +45,7 @@ const (
 	// reruns, resets in steps, and the repairs of the batches of flows.
 	Batches = 11
 	// Order keeps jobs in order after a failure, a cancel or a repair: it starts waiters, skips obsolete nodes,
-	// and carries out owed retries.
+	// and carries out owed retries. It also reads results and steps for several handlers at once.
 	Order = 12
 
 	// Now is the level of this build.
@@ -113,6 +113,8 @@ func OfFlags(m Flagged) Level {
 // Revision returns the revision of the workers' protocol that announces a level. See PollResponse.revision.
 func Revision(level Level) int32 {
 	switch {
+	case level >= Order:
+		return 3
 	case level >= Batches:
 		return 2
 	case level >= Languages:
@@ -124,7 +126,9 @@ func Revision(level Level) int32 {
 // OfPoll returns the highest level that the revision of the workers' protocol in a response vouches for.
 func OfPoll(res *heddlev1.PollResponse) Level {
 	switch revision := res.GetRevision(); {
-	case revision >= 2:
+	case revision >= 3:
+		return Order
+	case revision == 2:
 		return Batches
 	case revision == 1:
 		return Languages

@@ -31,7 +31,8 @@ func TestFormsOfEachLevel(t *testing.T) {
 		{4, 7, flags{true, false}, 0, base + " and takes unique keys", 4, 3},
 		{8, 8, flags{true, true}, 0, base + " and links runs and takes unique keys", 8, 8},
 		{9, 10, flags{true, true}, 1, base + " and links runs and hashes arguments and takes unique keys", 8, 9},
-		{11, Now, flags{true, true}, 2, base + " and links runs and hashes arguments and controls batches and takes unique keys", 8, 11},
+		{11, 11, flags{true, true}, 2, base + " and links runs and hashes arguments and controls batches and takes unique keys", 8, 11},
+		{12, Now, flags{true, true}, 3, base + " and links runs and hashes arguments and controls batches and takes unique keys", 8, 11},
 	} {
 		for level := want.from; level <= want.to; level++ {
 			got := want

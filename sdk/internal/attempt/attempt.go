@@ -43,6 +43,13 @@ type Backend interface {
 	RecordLogLine(at time.Time, level slog.Level, text []byte)
 }
 
+// GroupReader is a Backend that can read results for several handlers in one request.
+type GroupReader interface {
+	// ResultInGroup returns the result of the succeeded job at a path. If ok is false, call Backend.Results, which
+	// returns the result or the reason why there is none.
+	ResultInGroup(ctx context.Context, path string) (result []byte, ok bool)
+}
+
 // Attempt is one run of a handler. The handler's context carries it.
 type Attempt struct {
 	Lease   *heddlev1.Lease

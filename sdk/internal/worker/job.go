@@ -43,6 +43,7 @@ type job struct {
 	engineNowAt time.Time
 	maxBody     int32
 	level       ability.Level
+	groupsReads bool // the engines can read results and steps for several handlers in one request
 	// readAhead is the state that has come with the lease, until the first read. It may be nil.
 	readAhead *heddlev1.LeasedState
 

@@ -197,6 +197,7 @@ func (s *session) acceptLeases(res *heddlev1.PollResponse, now time.Time) {
 		j.maxBody = res.GetMaxBody()
 		j.level = ability.OfFlags(res)
 		j.EngineLacksBatches = ability.OfPoll(res) < ability.Batches
+		j.groupsReads = ability.OfPoll(res) >= ability.Order
 		j.PayloadsHidden = res.GetHidesPayloads()
 		if _, isDuplicate := s.leased[j.key]; isDuplicate {
 			continue

@@ -32,9 +32,7 @@ func (j *job) ReadSteps(ctx context.Context) (attempt.StoredSteps, error) {
 	}
 	req := &heddlev1.ReadStepsRequest{Session: j.session.id, Lease: j.heldLease()}
 	for more := true; more; {
-		res, err := callWithRetries(ctx, j.session.w, "read the steps of earlier attempts", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ReadStepsResponse], error) {
-			return rpc.API(e).Workers.ReadSteps(ctx, connect.NewRequest(req))
-		})
+		res, err := j.readStepPage(ctx, req)
 		if err != nil {
 			return stored, err
 		}
@@ -49,6 +47,18 @@ func (j *job) ReadSteps(ctx context.Context) (attempt.StoredSteps, error) {
 		more = res.GetMore()
 	}
 	return stored, nil
+}
+
+// readStepPage reads a page of steps. For the first page, it tries to share a request with other handlers.
+func (j *job) readStepPage(ctx context.Context, req *heddlev1.ReadStepsRequest) (*heddlev1.ReadStepsResponse, error) {
+	if j.groupsReads && req.GetAfter() == "" {
+		if page, _ := j.session.w.stepReader.submit(ctx, j.session, req.GetLease(), heldLeaseBytes); page != nil {
+			return page, nil
+		}
+	}
+	return callWithRetries(ctx, j.session.w, "read the steps of earlier attempts", func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ReadStepsResponse], error) {
+		return rpc.API(e).Workers.ReadSteps(ctx, connect.NewRequest(req))
+	})
 }
 
 // StoreStep implements attempt.Backend. It first tries to send the step together with those of other handlers.

@@ -76,6 +76,8 @@ type worker struct {
 	residents       round.Residents
 	stepSender      groupSender[*heddlev1.StepResult, *heddlev1.StoreStepsResponse]
 	readSender      groupSender[*heddlev1.FlowRead, *heddlev1.FlowState]
+	resultReader    groupSender[*heddlev1.ResultRead, *heddlev1.SharedResult]
+	stepReader      groupSender[*heddlev1.HeldLease, *heddlev1.ReadStepsResponse]
 	roundSender     groupSender[*heddlev1.LeasedRound, *heddlev1.StoredRound]
 	outbox          *outbox.Outbox
 	outage          rpc.OutageLog
@@ -115,6 +117,8 @@ func Run(ctx context.Context, cfg Config) error {
 	w.reports.init()
 	w.stepSender.send = sendSteps
 	w.readSender.send = sendReads
+	w.resultReader.send = sendResultReads
+	w.stepReader.send = sendStepReads
 	w.roundSender.send = sendRounds
 
 	var loops sync.WaitGroup

@@ -190,12 +190,13 @@ func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error 
 			s.lists[b.GetNode()] = l
 		}
 	}
-	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500}
+	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500, WithAttempts: doubts}
 	for more := true; more; more = req.GetPageToken() != "" {
 		page, err := call(ctx, r, r.Workflows.Nodes, req)
 		if err != nil {
 			return err
 		}
+		s.nodesWithAttempts = page.GetNodesWithAttempts()
 		for _, job := range page.GetJobs() {
 			if s.lists[job.GetBatch()] == nil && r.wasAddedSinceLoad(job) {
 				continue
@@ -247,6 +248,8 @@ type scan struct {
 	leftOut []workfile.Row    // the rest of the last record
 	// replaced has the rows that may have been done before their file was read again.
 	replaced map[string]bool
+	// nodesWithAttempts lists the jobs that came with their attempts, in ascending order.
+	nodesWithAttempts []int32
 }
 
 func (s *scan) take(ctx context.Context, job *heddlev1.Job) error {
@@ -355,7 +358,7 @@ func (s *scan) lookBack(ctx context.Context, line *Line) error {
 	}
 	endedByItsAttempt := line.Status == Succeeded || line.Status == Failed
 	if s.doubts && (job.GetUndone() || job.GetAttempt() > 1 || job.GetAttempt() == 1 && !endedByItsAttempt) {
-		whole, err := s.Job(ctx, job.GetNode())
+		whole, err := s.withHistory(ctx, job)
 		if err != nil {
 			return err
 		}
@@ -383,6 +386,14 @@ func (s *scan) lookBack(ctx context.Context, line *Line) error {
 		line.Doubt = once
 	}
 	return nil
+}
+
+// withHistory returns a job with its earlier attempts and arguments. It reads them unless they came with the job's page.
+func (s *scan) withHistory(ctx context.Context, job *heddlev1.Job) (*heddlev1.Job, error) {
+	if _, isComplete := slices.BinarySearch(s.nodesWithAttempts, job.GetNode()); isComplete {
+		return job, nil
+	}
+	return s.Job(ctx, job.GetNode())
 }
 
 // valuesOf returns the cells in the arguments of a job, or else all of its arguments.

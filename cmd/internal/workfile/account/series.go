@@ -49,12 +49,14 @@ func (r *Run) RunsOfSeries(ctx context.Context, name string) (ids []string, err 
 func (r *Run) SeriesLines(ctx context.Context) (lines []SeriesLine, err error) {
 	var batches []*heddlev1.Batch
 	members := map[int32][]*heddlev1.Job{} // by their batch
-	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500}
+	s := scan{Run: r, doubts: true}
+	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500, WithAttempts: true}
 	for more := true; more; more = req.GetPageToken() != "" {
 		page, err := call(ctx, r, r.Workflows.Nodes, req)
 		if err != nil {
 			return nil, err
 		}
+		s.nodesWithAttempts = append(s.nodesWithAttempts, page.GetNodesWithAttempts()...)
 		batches = append(batches, page.GetBatches()...)
 		for _, job := range page.GetJobs() {
 			members[job.GetBatch()] = append(members[job.GetBatch()], job)
@@ -66,7 +68,7 @@ func (r *Run) SeriesLines(ctx context.Context) (lines []SeriesLine, err error) {
 		if batch.GetParent() != 0 || len(jobs) == 0 || jobs[0].GetKind() != placeholder.RunKind {
 			continue
 		}
-		line, err := r.lineOfEntry(ctx, jobs[0], jobs[1:])
+		line, err := s.lineOfEntry(ctx, jobs[0], jobs[1:])
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +79,7 @@ func (r *Run) SeriesLines(ctx context.Context) (lines []SeriesLine, err error) {
 
 // lineOfEntry returns the line for the job that a reader has added. There are several if a retry with downstream has
 // read the file again.
-func (r *Run) lineOfEntry(ctx context.Context, reader *heddlev1.Job, added []*heddlev1.Job) (Line, error) {
+func (s *scan) lineOfEntry(ctx context.Context, reader *heddlev1.Job, added []*heddlev1.Job) (Line, error) {
 	if err := workfile.CheckDecrypted(reader); err != nil {
 		return Line{}, err
 	}
@@ -99,7 +101,7 @@ func (r *Run) lineOfEntry(ctx context.Context, reader *heddlev1.Job, added []*he
 			continue
 		}
 		line = Line{Job: job, Row: row, Status: statusOf(job), Error: job.GetError()}
-		if err := (&scan{Run: r, doubts: true}).lookBack(ctx, &line); err != nil {
+		if err := s.lookBack(ctx, &line); err != nil {
 			return line, err
 		}
 		if isLeftOut(job) {

@@ -335,8 +335,8 @@ type ClusterServiceStatusResponse struct {
 	Discover bool `protobuf:"varint,23,opt,name=discover,proto3" json:"discover,omitempty"`
 	// The reason, such as a Postgres outage, if no job can start even though `dispatching` is true. Otherwise empty.
 	Stalled string `protobuf:"bytes,24,opt,name=stalled,proto3" json:"stalled,omitempty"`
-	// A notice that the database was copied or restored, with the time at which the leader detected it. Empty if this has
-	// never happened.
+	// A notice that the database was copied or restored, or lost commits in a failover, with the time at which the leader
+	// detected it. Empty if this has never happened.
 	Moved         string `protobuf:"bytes,25,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -51,7 +51,7 @@ const (
 	ProblemType_PROBLEM_TYPE_CIRCLE ProblemType = 11
 	// Within the last day, flows of one kind succeeded without reading the result of a failed call.
 	ProblemType_PROBLEM_TYPE_UNREAD_FAILURE ProblemType = 12
-	// A token that is in use, or the leader's certificate, expires soon or has just expired.
+	// A token that is in use, the leader's certificate or a CA certificate expires soon or has just expired.
 	ProblemType_PROBLEM_TYPE_EXPIRY ProblemType = 13
 	// Within the last day, a Postgres failover lost an acknowledged commit.
 	ProblemType_PROBLEM_TYPE_LOST_COMMITS ProblemType = 14
@@ -709,7 +709,8 @@ type Health struct {
 	// A description of what is wrong. Empty if nothing is.
 	Trouble  string `protobuf:"bytes,7,opt,name=trouble,proto3" json:"trouble,omitempty"`
 	ReadOnly bool   `protobuf:"varint,8,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
-	// A notice that the database was copied or restored within the last day. Otherwise empty.
+	// A notice that the database was copied or restored, or lost commits in a failover, within the last day. Otherwise
+	// empty.
 	Moved         string `protobuf:"bytes,9,opt,name=moved,proto3" json:"moved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1660,7 +1660,9 @@ type ReadStepsRequest struct {
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Lease   *HeldLease             `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
 	// For pagination, the name of the last step on the previous page.
-	After         string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	After string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
+	// Reads the steps of up to 10,000 jobs at once. Set it instead of `lease` and `after`. Needs revision 3.
+	Leases        []*HeldLease `protobuf:"bytes,4,rep,name=leases,proto3" json:"leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1716,6 +1718,13 @@ func (x *ReadStepsRequest) GetAfter() string {
 	return ""
 }
 
+func (x *ReadStepsRequest) GetLeases() []*HeldLease {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
+}
+
 type ReadStepsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The steps, sorted by name.
@@ -1724,7 +1733,10 @@ type ReadStepsResponse struct {
 	More bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	// The number of times that the job has been restarted. It is part of the key that a handler uses to complete the job
 	// in its own transaction.
-	Life          int32 `protobuf:"varint,3,opt,name=life,proto3" json:"life,omitempty"`
+	Life int32 `protobuf:"varint,3,opt,name=life,proto3" json:"life,omitempty"`
+	// The answers to ReadStepsRequest.leases. The engine omits a job if its lease is stale or its steps are too large.
+	// Read each omitted job in a separate request.
+	Jobs          []*JobSteps `protobuf:"bytes,4,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1780,6 +1792,283 @@ func (x *ReadStepsResponse) GetLife() int32 {
 	return 0
 }
 
+func (x *ReadStepsResponse) GetJobs() []*JobSteps {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+// JobSteps holds all stored steps of one job.
+type JobSteps struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index in ReadStepsRequest.leases.
+	Read  int32         `protobuf:"varint,1,opt,name=read,proto3" json:"read,omitempty"`
+	Steps []*StoredStep `protobuf:"bytes,2,rep,name=steps,proto3" json:"steps,omitempty"`
+	// As in ReadStepsResponse.
+	Life          int32 `protobuf:"varint,3,opt,name=life,proto3" json:"life,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobSteps) Reset() {
+	*x = JobSteps{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobSteps) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobSteps) ProtoMessage() {}
+
+func (x *JobSteps) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobSteps.ProtoReflect.Descriptor instead.
+func (*JobSteps) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *JobSteps) GetRead() int32 {
+	if x != nil {
+		return x.Read
+	}
+	return 0
+}
+
+func (x *JobSteps) GetSteps() []*StoredStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *JobSteps) GetLife() int32 {
+	if x != nil {
+		return x.Life
+	}
+	return 0
+}
+
+type ReadResultsRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	// At most 10,000 reads.
+	Reads         []*ResultRead `protobuf:"bytes,2,rep,name=reads,proto3" json:"reads,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadResultsRequest) Reset() {
+	*x = ReadResultsRequest{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadResultsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadResultsRequest) ProtoMessage() {}
+
+func (x *ReadResultsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadResultsRequest.ProtoReflect.Descriptor instead.
+func (*ReadResultsRequest) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ReadResultsRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *ReadResultsRequest) GetReads() []*ResultRead {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
+}
+
+type ResultRead struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lease of the job that reads.
+	Lease *HeldLease `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The path of another job in the same workflow. It is resolved from the reading job, as in ResultsRequest.
+	Path          string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResultRead) Reset() {
+	*x = ResultRead{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResultRead) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResultRead) ProtoMessage() {}
+
+func (x *ResultRead) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResultRead.ProtoReflect.Descriptor instead.
+func (*ResultRead) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ResultRead) GetLease() *HeldLease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *ResultRead) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+type ReadResultsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The engine omits a read if its lease is stale, its path does not name a succeeded job, or the response is full.
+	// For each omitted read, WorkflowService.Results returns the result, or the reason why there is none.
+	Results       []*SharedResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadResultsResponse) Reset() {
+	*x = ReadResultsResponse{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadResultsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadResultsResponse) ProtoMessage() {}
+
+func (x *ReadResultsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadResultsResponse.ProtoReflect.Descriptor instead.
+func (*ReadResultsResponse) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ReadResultsResponse) GetResults() []*SharedResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+// SharedResult is the result of one job. It is sent once, however many reads name that job.
+type SharedResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The indexes in ReadResultsRequest.reads.
+	Reads         []int32 `protobuf:"varint,1,rep,packed,name=reads,proto3" json:"reads,omitempty"`
+	Result        []byte  `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedResult) Reset() {
+	*x = SharedResult{}
+	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedResult) ProtoMessage() {}
+
+func (x *SharedResult) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedResult.ProtoReflect.Descriptor instead.
+func (*SharedResult) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *SharedResult) GetReads() []int32 {
+	if x != nil {
+		return x.Reads
+	}
+	return nil
+}
+
+func (x *SharedResult) GetResult() []byte {
+	if x != nil {
+		return x.Result
+	}
+	return nil
+}
+
 type StoredStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The step name, 1 to 200 bytes and unique within the job. The prefix U+0015 marks a step that failed permanently. A
@@ -1792,7 +2081,7 @@ type StoredStep struct {
 
 func (x *StoredStep) Reset() {
 	*x = StoredStep{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[18]
+	mi := &file_heddle_v1_worker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +2093,7 @@ func (x *StoredStep) String() string {
 func (*StoredStep) ProtoMessage() {}
 
 func (x *StoredStep) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[18]
+	mi := &file_heddle_v1_worker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +2106,7 @@ func (x *StoredStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredStep.ProtoReflect.Descriptor instead.
 func (*StoredStep) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StoredStep) GetName() string {
@@ -1845,7 +2134,7 @@ type StoreStepsRequest struct {
 
 func (x *StoreStepsRequest) Reset() {
 	*x = StoreStepsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[19]
+	mi := &file_heddle_v1_worker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1857,7 +2146,7 @@ func (x *StoreStepsRequest) String() string {
 func (*StoreStepsRequest) ProtoMessage() {}
 
 func (x *StoreStepsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[19]
+	mi := &file_heddle_v1_worker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,7 +2159,7 @@ func (x *StoreStepsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStepsRequest.ProtoReflect.Descriptor instead.
 func (*StoreStepsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StoreStepsRequest) GetSession() uint64 {
@@ -1901,7 +2190,7 @@ type StepResult struct {
 
 func (x *StepResult) Reset() {
 	*x = StepResult{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[20]
+	mi := &file_heddle_v1_worker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1913,7 +2202,7 @@ func (x *StepResult) String() string {
 func (*StepResult) ProtoMessage() {}
 
 func (x *StepResult) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[20]
+	mi := &file_heddle_v1_worker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1926,7 +2215,7 @@ func (x *StepResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepResult.ProtoReflect.Descriptor instead.
 func (*StepResult) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StepResult) GetLease() *HeldLease {
@@ -1972,7 +2261,7 @@ type StoreStepsResponse struct {
 
 func (x *StoreStepsResponse) Reset() {
 	*x = StoreStepsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[21]
+	mi := &file_heddle_v1_worker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1984,7 +2273,7 @@ func (x *StoreStepsResponse) String() string {
 func (*StoreStepsResponse) ProtoMessage() {}
 
 func (x *StoreStepsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[21]
+	mi := &file_heddle_v1_worker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1997,7 +2286,7 @@ func (x *StoreStepsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreStepsResponse.ProtoReflect.Descriptor instead.
 func (*StoreStepsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StoreStepsResponse) GetStatuses() []ReportStatus {
@@ -2032,7 +2321,7 @@ type EarlierStep struct {
 
 func (x *EarlierStep) Reset() {
 	*x = EarlierStep{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	mi := &file_heddle_v1_worker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2044,7 +2333,7 @@ func (x *EarlierStep) String() string {
 func (*EarlierStep) ProtoMessage() {}
 
 func (x *EarlierStep) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[22]
+	mi := &file_heddle_v1_worker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2057,7 +2346,7 @@ func (x *EarlierStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierStep.ProtoReflect.Descriptor instead.
 func (*EarlierStep) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *EarlierStep) GetStep() int32 {
@@ -2100,7 +2389,7 @@ type ReadCallsRequest struct {
 
 func (x *ReadCallsRequest) Reset() {
 	*x = ReadCallsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	mi := &file_heddle_v1_worker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2401,7 @@ func (x *ReadCallsRequest) String() string {
 func (*ReadCallsRequest) ProtoMessage() {}
 
 func (x *ReadCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[23]
+	mi := &file_heddle_v1_worker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2414,7 @@ func (x *ReadCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCallsRequest.ProtoReflect.Descriptor instead.
 func (*ReadCallsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadCallsRequest) GetSession() uint64 {
@@ -2196,7 +2485,7 @@ type FlowRead struct {
 
 func (x *FlowRead) Reset() {
 	*x = FlowRead{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	mi := &file_heddle_v1_worker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2497,7 @@ func (x *FlowRead) String() string {
 func (*FlowRead) ProtoMessage() {}
 
 func (x *FlowRead) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[24]
+	mi := &file_heddle_v1_worker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2510,7 @@ func (x *FlowRead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlowRead.ProtoReflect.Descriptor instead.
 func (*FlowRead) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{24}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FlowRead) GetLease() *HeldLease {
@@ -2256,7 +2545,7 @@ type OtherFlowState struct {
 
 func (x *OtherFlowState) Reset() {
 	*x = OtherFlowState{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	mi := &file_heddle_v1_worker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2557,7 @@ func (x *OtherFlowState) String() string {
 func (*OtherFlowState) ProtoMessage() {}
 
 func (x *OtherFlowState) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[25]
+	mi := &file_heddle_v1_worker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2570,7 @@ func (x *OtherFlowState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OtherFlowState.ProtoReflect.Descriptor instead.
 func (*OtherFlowState) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{25}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OtherFlowState) GetRead() int32 {
@@ -2312,7 +2601,7 @@ type ReadCallsResponse struct {
 
 func (x *ReadCallsResponse) Reset() {
 	*x = ReadCallsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	mi := &file_heddle_v1_worker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2324,7 +2613,7 @@ func (x *ReadCallsResponse) String() string {
 func (*ReadCallsResponse) ProtoMessage() {}
 
 func (x *ReadCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[26]
+	mi := &file_heddle_v1_worker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2337,7 +2626,7 @@ func (x *ReadCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCallsResponse.ProtoReflect.Descriptor instead.
 func (*ReadCallsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{26}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadCallsResponse) GetState() *FlowState {
@@ -2371,7 +2660,7 @@ type StoreCallsRequest struct {
 
 func (x *StoreCallsRequest) Reset() {
 	*x = StoreCallsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	mi := &file_heddle_v1_worker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2672,7 @@ func (x *StoreCallsRequest) String() string {
 func (*StoreCallsRequest) ProtoMessage() {}
 
 func (x *StoreCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[27]
+	mi := &file_heddle_v1_worker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2685,7 @@ func (x *StoreCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCallsRequest.ProtoReflect.Descriptor instead.
 func (*StoreCallsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{27}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StoreCallsRequest) GetSession() uint64 {
@@ -2423,7 +2712,7 @@ type LeasedRound struct {
 
 func (x *LeasedRound) Reset() {
 	*x = LeasedRound{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	mi := &file_heddle_v1_worker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2435,7 +2724,7 @@ func (x *LeasedRound) String() string {
 func (*LeasedRound) ProtoMessage() {}
 
 func (x *LeasedRound) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[28]
+	mi := &file_heddle_v1_worker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2448,7 +2737,7 @@ func (x *LeasedRound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeasedRound.ProtoReflect.Descriptor instead.
 func (*LeasedRound) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{28}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LeasedRound) GetLease() *HeldLease {
@@ -2475,7 +2764,7 @@ type StoreCallsResponse struct {
 
 func (x *StoreCallsResponse) Reset() {
 	*x = StoreCallsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[29]
+	mi := &file_heddle_v1_worker_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2776,7 @@ func (x *StoreCallsResponse) String() string {
 func (*StoreCallsResponse) ProtoMessage() {}
 
 func (x *StoreCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[29]
+	mi := &file_heddle_v1_worker_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2789,7 @@ func (x *StoreCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCallsResponse.ProtoReflect.Descriptor instead.
 func (*StoreCallsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{29}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StoreCallsResponse) GetRounds() []*StoredRound {
@@ -2529,7 +2818,7 @@ type StoredRound struct {
 
 func (x *StoredRound) Reset() {
 	*x = StoredRound{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[30]
+	mi := &file_heddle_v1_worker_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2541,7 +2830,7 @@ func (x *StoredRound) String() string {
 func (*StoredRound) ProtoMessage() {}
 
 func (x *StoredRound) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[30]
+	mi := &file_heddle_v1_worker_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2554,7 +2843,7 @@ func (x *StoredRound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredRound.ProtoReflect.Descriptor instead.
 func (*StoredRound) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{30}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StoredRound) GetStatus() ReportStatus {
@@ -2610,7 +2899,7 @@ type CancelCallsRequest struct {
 
 func (x *CancelCallsRequest) Reset() {
 	*x = CancelCallsRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[31]
+	mi := &file_heddle_v1_worker_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2911,7 @@ func (x *CancelCallsRequest) String() string {
 func (*CancelCallsRequest) ProtoMessage() {}
 
 func (x *CancelCallsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[31]
+	mi := &file_heddle_v1_worker_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2924,7 @@ func (x *CancelCallsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelCallsRequest.ProtoReflect.Descriptor instead.
 func (*CancelCallsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{31}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CancelCallsRequest) GetSession() uint64 {
@@ -2667,7 +2956,7 @@ type CancelCallsResponse struct {
 
 func (x *CancelCallsResponse) Reset() {
 	*x = CancelCallsResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[32]
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2968,7 @@ func (x *CancelCallsResponse) String() string {
 func (*CancelCallsResponse) ProtoMessage() {}
 
 func (x *CancelCallsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[32]
+	mi := &file_heddle_v1_worker_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2981,7 @@ func (x *CancelCallsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelCallsResponse.ProtoReflect.Descriptor instead.
 func (*CancelCallsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{32}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{37}
 }
 
 type TellRequest struct {
@@ -2704,7 +2993,7 @@ type TellRequest struct {
 
 func (x *TellRequest) Reset() {
 	*x = TellRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[33]
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +3005,7 @@ func (x *TellRequest) String() string {
 func (*TellRequest) ProtoMessage() {}
 
 func (x *TellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[33]
+	mi := &file_heddle_v1_worker_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +3018,7 @@ func (x *TellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellRequest.ProtoReflect.Descriptor instead.
 func (*TellRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{33}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TellRequest) GetNews() []*JobNews {
@@ -2752,7 +3041,7 @@ type TellResponse struct {
 
 func (x *TellResponse) Reset() {
 	*x = TellResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[34]
+	mi := &file_heddle_v1_worker_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +3053,7 @@ func (x *TellResponse) String() string {
 func (*TellResponse) ProtoMessage() {}
 
 func (x *TellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[34]
+	mi := &file_heddle_v1_worker_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +3066,7 @@ func (x *TellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellResponse.ProtoReflect.Descriptor instead.
 func (*TellResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{34}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TellResponse) GetFollowed() [][]byte {
@@ -2814,7 +3103,7 @@ type JobNews struct {
 
 func (x *JobNews) Reset() {
 	*x = JobNews{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[35]
+	mi := &file_heddle_v1_worker_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +3115,7 @@ func (x *JobNews) String() string {
 func (*JobNews) ProtoMessage() {}
 
 func (x *JobNews) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[35]
+	mi := &file_heddle_v1_worker_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +3128,7 @@ func (x *JobNews) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobNews.ProtoReflect.Descriptor instead.
 func (*JobNews) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{35}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *JobNews) GetLease() *HeldLease {
@@ -2903,7 +3192,7 @@ type JobProgress struct {
 
 func (x *JobProgress) Reset() {
 	*x = JobProgress{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[36]
+	mi := &file_heddle_v1_worker_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2915,7 +3204,7 @@ func (x *JobProgress) String() string {
 func (*JobProgress) ProtoMessage() {}
 
 func (x *JobProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[36]
+	mi := &file_heddle_v1_worker_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2928,7 +3217,7 @@ func (x *JobProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobProgress.ProtoReflect.Descriptor instead.
 func (*JobProgress) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{36}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *JobProgress) GetDone() int64 {
@@ -2970,7 +3259,7 @@ type LogChunk struct {
 
 func (x *LogChunk) Reset() {
 	*x = LogChunk{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	mi := &file_heddle_v1_worker_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3271,7 @@ func (x *LogChunk) String() string {
 func (*LogChunk) ProtoMessage() {}
 
 func (x *LogChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[37]
+	mi := &file_heddle_v1_worker_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3284,7 @@ func (x *LogChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogChunk.ProtoReflect.Descriptor instead.
 func (*LogChunk) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{37}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LogChunk) GetFirst() int64 {
@@ -3041,7 +3330,7 @@ type LogEntry struct {
 
 func (x *LogEntry) Reset() {
 	*x = LogEntry{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	mi := &file_heddle_v1_worker_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3053,7 +3342,7 @@ func (x *LogEntry) String() string {
 func (*LogEntry) ProtoMessage() {}
 
 func (x *LogEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[38]
+	mi := &file_heddle_v1_worker_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3066,7 +3355,7 @@ func (x *LogEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEntry.ProtoReflect.Descriptor instead.
 func (*LogEntry) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{38}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LogEntry) GetText() string {
@@ -3099,7 +3388,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[39]
+	mi := &file_heddle_v1_worker_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3111,7 +3400,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[39]
+	mi := &file_heddle_v1_worker_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3124,7 +3413,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LogLines) GetLines() []*StoredLine {
@@ -3148,7 +3437,7 @@ type StoredLine struct {
 
 func (x *StoredLine) Reset() {
 	*x = StoredLine{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[40]
+	mi := &file_heddle_v1_worker_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3449,7 @@ func (x *StoredLine) String() string {
 func (*StoredLine) ProtoMessage() {}
 
 func (x *StoredLine) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[40]
+	mi := &file_heddle_v1_worker_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3462,7 @@ func (x *StoredLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredLine.ProtoReflect.Descriptor instead.
 func (*StoredLine) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StoredLine) GetNumber() int64 {
@@ -3218,7 +3507,7 @@ type LastResultRequest struct {
 
 func (x *LastResultRequest) Reset() {
 	*x = LastResultRequest{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[41]
+	mi := &file_heddle_v1_worker_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3230,7 +3519,7 @@ func (x *LastResultRequest) String() string {
 func (*LastResultRequest) ProtoMessage() {}
 
 func (x *LastResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[41]
+	mi := &file_heddle_v1_worker_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3243,7 +3532,7 @@ func (x *LastResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastResultRequest.ProtoReflect.Descriptor instead.
 func (*LastResultRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *LastResultRequest) GetSession() uint64 {
@@ -3289,7 +3578,7 @@ type LastResultResponse struct {
 
 func (x *LastResultResponse) Reset() {
 	*x = LastResultResponse{}
-	mi := &file_heddle_v1_worker_proto_msgTypes[42]
+	mi := &file_heddle_v1_worker_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3590,7 @@ func (x *LastResultResponse) String() string {
 func (*LastResultResponse) ProtoMessage() {}
 
 func (x *LastResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_worker_proto_msgTypes[42]
+	mi := &file_heddle_v1_worker_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3603,7 @@ func (x *LastResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastResultResponse.ProtoReflect.Descriptor instead.
 func (*LastResultResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_worker_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *LastResultResponse) GetScheduled() bool {
@@ -3476,15 +3765,33 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12!\n" +
 	"\fpolls_closed\x18\x02 \x01(\x04R\vpollsClosed\"\x16\n" +
-	"\x14CloseSessionResponse\"n\n" +
+	"\x14CloseSessionResponse\"\x9c\x01\n" +
 	"\x10ReadStepsRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x05lease\x18\x02 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\tR\x05after\"h\n" +
+	"\x05after\x18\x03 \x01(\tR\x05after\x12,\n" +
+	"\x06leases\x18\x04 \x03(\v2\x14.heddle.v1.HeldLeaseR\x06leases\"\x91\x01\n" +
 	"\x11ReadStepsResponse\x12+\n" +
 	"\x05steps\x18\x01 \x03(\v2\x15.heddle.v1.StoredStepR\x05steps\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x12\n" +
-	"\x04life\x18\x03 \x01(\x05R\x04life\"8\n" +
+	"\x04life\x18\x03 \x01(\x05R\x04life\x12'\n" +
+	"\x04jobs\x18\x04 \x03(\v2\x13.heddle.v1.JobStepsR\x04jobs\"_\n" +
+	"\bJobSteps\x12\x12\n" +
+	"\x04read\x18\x01 \x01(\x05R\x04read\x12+\n" +
+	"\x05steps\x18\x02 \x03(\v2\x15.heddle.v1.StoredStepR\x05steps\x12\x12\n" +
+	"\x04life\x18\x03 \x01(\x05R\x04life\"[\n" +
+	"\x12ReadResultsRequest\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
+	"\x05reads\x18\x02 \x03(\v2\x15.heddle.v1.ResultReadR\x05reads\"L\n" +
+	"\n" +
+	"ResultRead\x12*\n" +
+	"\x05lease\x18\x01 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\"H\n" +
+	"\x13ReadResultsResponse\x121\n" +
+	"\aresults\x18\x01 \x03(\v2\x17.heddle.v1.SharedResultR\aresults\"<\n" +
+	"\fSharedResult\x12\x14\n" +
+	"\x05reads\x18\x01 \x03(\x05R\x05reads\x12\x16\n" +
+	"\x06result\x18\x02 \x01(\fR\x06result\"8\n" +
 	"\n" +
 	"StoredStep\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -3616,14 +3923,15 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\x12REPORT_STATUS_DONE\x10\x01\x12\x17\n" +
 	"\x13REPORT_STATUS_STALE\x10\x02\x12\x17\n" +
 	"\x13REPORT_STATUS_RETRY\x10\x03\x12\x19\n" +
-	"\x15REPORT_STATUS_INVALID\x10\x042\xe6\x06\n" +
+	"\x15REPORT_STATUS_INVALID\x10\x042\xb4\a\n" +
 	"\rWorkerService\x12L\n" +
 	"\vOpenSession\x12\x1d.heddle.v1.OpenSessionRequest\x1a\x1e.heddle.v1.OpenSessionResponse\x127\n" +
 	"\x04Poll\x12\x16.heddle.v1.PollRequest\x1a\x17.heddle.v1.PollResponse\x12=\n" +
 	"\x06Report\x12\x18.heddle.v1.ReportRequest\x1a\x19.heddle.v1.ReportResponse\x12F\n" +
 	"\tHeartbeat\x12\x1b.heddle.v1.HeartbeatRequest\x1a\x1c.heddle.v1.HeartbeatResponse\x12O\n" +
 	"\fCloseSession\x12\x1e.heddle.v1.CloseSessionRequest\x1a\x1f.heddle.v1.CloseSessionResponse\x12F\n" +
-	"\tReadSteps\x12\x1b.heddle.v1.ReadStepsRequest\x1a\x1c.heddle.v1.ReadStepsResponse\x12I\n" +
+	"\tReadSteps\x12\x1b.heddle.v1.ReadStepsRequest\x1a\x1c.heddle.v1.ReadStepsResponse\x12L\n" +
+	"\vReadResults\x12\x1d.heddle.v1.ReadResultsRequest\x1a\x1e.heddle.v1.ReadResultsResponse\x12I\n" +
 	"\n" +
 	"LastResult\x12\x1c.heddle.v1.LastResultRequest\x1a\x1d.heddle.v1.LastResultResponse\x12I\n" +
 	"\n" +
@@ -3647,7 +3955,7 @@ func file_heddle_v1_worker_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_worker_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_heddle_v1_worker_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_heddle_v1_worker_proto_goTypes = []any{
 	(PollFor)(0),                 // 0: heddle.v1.PollFor
 	(Ending)(0),                  // 1: heddle.v1.Ending
@@ -3670,125 +3978,138 @@ var file_heddle_v1_worker_proto_goTypes = []any{
 	(*CloseSessionResponse)(nil), // 18: heddle.v1.CloseSessionResponse
 	(*ReadStepsRequest)(nil),     // 19: heddle.v1.ReadStepsRequest
 	(*ReadStepsResponse)(nil),    // 20: heddle.v1.ReadStepsResponse
-	(*StoredStep)(nil),           // 21: heddle.v1.StoredStep
-	(*StoreStepsRequest)(nil),    // 22: heddle.v1.StoreStepsRequest
-	(*StepResult)(nil),           // 23: heddle.v1.StepResult
-	(*StoreStepsResponse)(nil),   // 24: heddle.v1.StoreStepsResponse
-	(*EarlierStep)(nil),          // 25: heddle.v1.EarlierStep
-	(*ReadCallsRequest)(nil),     // 26: heddle.v1.ReadCallsRequest
-	(*FlowRead)(nil),             // 27: heddle.v1.FlowRead
-	(*OtherFlowState)(nil),       // 28: heddle.v1.OtherFlowState
-	(*ReadCallsResponse)(nil),    // 29: heddle.v1.ReadCallsResponse
-	(*StoreCallsRequest)(nil),    // 30: heddle.v1.StoreCallsRequest
-	(*LeasedRound)(nil),          // 31: heddle.v1.LeasedRound
-	(*StoreCallsResponse)(nil),   // 32: heddle.v1.StoreCallsResponse
-	(*StoredRound)(nil),          // 33: heddle.v1.StoredRound
-	(*CancelCallsRequest)(nil),   // 34: heddle.v1.CancelCallsRequest
-	(*CancelCallsResponse)(nil),  // 35: heddle.v1.CancelCallsResponse
-	(*TellRequest)(nil),          // 36: heddle.v1.TellRequest
-	(*TellResponse)(nil),         // 37: heddle.v1.TellResponse
-	(*JobNews)(nil),              // 38: heddle.v1.JobNews
-	(*JobProgress)(nil),          // 39: heddle.v1.JobProgress
-	(*LogChunk)(nil),             // 40: heddle.v1.LogChunk
-	(*LogEntry)(nil),             // 41: heddle.v1.LogEntry
-	(*LogLines)(nil),             // 42: heddle.v1.LogLines
-	(*StoredLine)(nil),           // 43: heddle.v1.StoredLine
-	(*LastResultRequest)(nil),    // 44: heddle.v1.LastResultRequest
-	(*LastResultResponse)(nil),   // 45: heddle.v1.LastResultResponse
-	nil,                          // 46: heddle.v1.StoredRound.NodesEntry
-	(*durationpb.Duration)(nil),  // 47: google.protobuf.Duration
-	(*FlowState)(nil),            // 48: heddle.v1.FlowState
-	(*JobOptions)(nil),           // 49: heddle.v1.JobOptions
-	(*Graph)(nil),                // 50: heddle.v1.Graph
-	(*Round)(nil),                // 51: heddle.v1.Round
-	(*Places)(nil),               // 52: heddle.v1.Places
+	(*JobSteps)(nil),             // 21: heddle.v1.JobSteps
+	(*ReadResultsRequest)(nil),   // 22: heddle.v1.ReadResultsRequest
+	(*ResultRead)(nil),           // 23: heddle.v1.ResultRead
+	(*ReadResultsResponse)(nil),  // 24: heddle.v1.ReadResultsResponse
+	(*SharedResult)(nil),         // 25: heddle.v1.SharedResult
+	(*StoredStep)(nil),           // 26: heddle.v1.StoredStep
+	(*StoreStepsRequest)(nil),    // 27: heddle.v1.StoreStepsRequest
+	(*StepResult)(nil),           // 28: heddle.v1.StepResult
+	(*StoreStepsResponse)(nil),   // 29: heddle.v1.StoreStepsResponse
+	(*EarlierStep)(nil),          // 30: heddle.v1.EarlierStep
+	(*ReadCallsRequest)(nil),     // 31: heddle.v1.ReadCallsRequest
+	(*FlowRead)(nil),             // 32: heddle.v1.FlowRead
+	(*OtherFlowState)(nil),       // 33: heddle.v1.OtherFlowState
+	(*ReadCallsResponse)(nil),    // 34: heddle.v1.ReadCallsResponse
+	(*StoreCallsRequest)(nil),    // 35: heddle.v1.StoreCallsRequest
+	(*LeasedRound)(nil),          // 36: heddle.v1.LeasedRound
+	(*StoreCallsResponse)(nil),   // 37: heddle.v1.StoreCallsResponse
+	(*StoredRound)(nil),          // 38: heddle.v1.StoredRound
+	(*CancelCallsRequest)(nil),   // 39: heddle.v1.CancelCallsRequest
+	(*CancelCallsResponse)(nil),  // 40: heddle.v1.CancelCallsResponse
+	(*TellRequest)(nil),          // 41: heddle.v1.TellRequest
+	(*TellResponse)(nil),         // 42: heddle.v1.TellResponse
+	(*JobNews)(nil),              // 43: heddle.v1.JobNews
+	(*JobProgress)(nil),          // 44: heddle.v1.JobProgress
+	(*LogChunk)(nil),             // 45: heddle.v1.LogChunk
+	(*LogEntry)(nil),             // 46: heddle.v1.LogEntry
+	(*LogLines)(nil),             // 47: heddle.v1.LogLines
+	(*StoredLine)(nil),           // 48: heddle.v1.StoredLine
+	(*LastResultRequest)(nil),    // 49: heddle.v1.LastResultRequest
+	(*LastResultResponse)(nil),   // 50: heddle.v1.LastResultResponse
+	nil,                          // 51: heddle.v1.StoredRound.NodesEntry
+	(*durationpb.Duration)(nil),  // 52: google.protobuf.Duration
+	(*FlowState)(nil),            // 53: heddle.v1.FlowState
+	(*JobOptions)(nil),           // 54: heddle.v1.JobOptions
+	(*Graph)(nil),                // 55: heddle.v1.Graph
+	(*Round)(nil),                // 56: heddle.v1.Round
+	(*Places)(nil),               // 57: heddle.v1.Places
 }
 var file_heddle_v1_worker_proto_depIdxs = []int32{
-	47, // 0: heddle.v1.OpenSessionRequest.ttl:type_name -> google.protobuf.Duration
-	47, // 1: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
+	52, // 0: heddle.v1.OpenSessionRequest.ttl:type_name -> google.protobuf.Duration
+	52, // 1: heddle.v1.OpenSessionResponse.ttl:type_name -> google.protobuf.Duration
 	5,  // 2: heddle.v1.PollRequest.queues:type_name -> heddle.v1.QueueWeight
-	47, // 3: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
+	52, // 3: heddle.v1.PollRequest.wait:type_name -> google.protobuf.Duration
 	0,  // 4: heddle.v1.PollRequest.only:type_name -> heddle.v1.PollFor
 	9,  // 5: heddle.v1.PollResponse.leases:type_name -> heddle.v1.Lease
 	8,  // 6: heddle.v1.PollResponse.states:type_name -> heddle.v1.LeasedState
-	27, // 7: heddle.v1.LeasedState.read:type_name -> heddle.v1.FlowRead
-	48, // 8: heddle.v1.LeasedState.state:type_name -> heddle.v1.FlowState
-	49, // 9: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
-	47, // 10: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
+	32, // 7: heddle.v1.LeasedState.read:type_name -> heddle.v1.FlowRead
+	53, // 8: heddle.v1.LeasedState.state:type_name -> heddle.v1.FlowState
+	54, // 9: heddle.v1.Lease.options:type_name -> heddle.v1.JobOptions
+	52, // 10: heddle.v1.Lease.deadline_in:type_name -> google.protobuf.Duration
 	1,  // 11: heddle.v1.AttemptReport.ending:type_name -> heddle.v1.Ending
-	47, // 12: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
-	50, // 13: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
-	51, // 14: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
-	27, // 15: heddle.v1.AttemptReport.next_read:type_name -> heddle.v1.FlowRead
+	52, // 12: heddle.v1.AttemptReport.after:type_name -> google.protobuf.Duration
+	55, // 13: heddle.v1.AttemptReport.then:type_name -> heddle.v1.Graph
+	56, // 14: heddle.v1.AttemptReport.round:type_name -> heddle.v1.Round
+	32, // 15: heddle.v1.AttemptReport.next_read:type_name -> heddle.v1.FlowRead
 	10, // 16: heddle.v1.ReportRequest.reports:type_name -> heddle.v1.AttemptReport
 	2,  // 17: heddle.v1.ReportResponse.statuses:type_name -> heddle.v1.ReportStatus
 	13, // 18: heddle.v1.ReportResponse.reasons:type_name -> heddle.v1.ReportReason
 	14, // 19: heddle.v1.HeartbeatRequest.held:type_name -> heddle.v1.HeldLease
-	47, // 20: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
+	52, // 20: heddle.v1.HeartbeatRequest.wait:type_name -> google.protobuf.Duration
 	14, // 21: heddle.v1.HeartbeatResponse.cancel:type_name -> heddle.v1.HeldLease
 	14, // 22: heddle.v1.HeartbeatResponse.lost:type_name -> heddle.v1.HeldLease
-	47, // 23: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
+	52, // 23: heddle.v1.HeartbeatResponse.ttl:type_name -> google.protobuf.Duration
 	13, // 24: heddle.v1.HeartbeatResponse.reasons:type_name -> heddle.v1.ReportReason
 	14, // 25: heddle.v1.ReadStepsRequest.lease:type_name -> heddle.v1.HeldLease
-	21, // 26: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
-	23, // 27: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
-	14, // 28: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
-	21, // 29: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
-	2,  // 30: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
-	13, // 31: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
-	25, // 32: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
-	14, // 33: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	52, // 34: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
-	27, // 35: heddle.v1.ReadCallsRequest.others:type_name -> heddle.v1.FlowRead
-	14, // 36: heddle.v1.FlowRead.lease:type_name -> heddle.v1.HeldLease
-	52, // 37: heddle.v1.FlowRead.earlier:type_name -> heddle.v1.Places
-	48, // 38: heddle.v1.OtherFlowState.state:type_name -> heddle.v1.FlowState
-	48, // 39: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
-	28, // 40: heddle.v1.ReadCallsResponse.others:type_name -> heddle.v1.OtherFlowState
-	31, // 41: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
-	14, // 42: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
-	51, // 43: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
-	33, // 44: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
-	2,  // 45: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
-	46, // 46: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
-	14, // 47: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
-	38, // 48: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
-	13, // 49: heddle.v1.TellResponse.reasons:type_name -> heddle.v1.ReportReason
-	14, // 50: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
-	39, // 51: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
-	40, // 52: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
-	41, // 53: heddle.v1.LogChunk.entries:type_name -> heddle.v1.LogEntry
-	43, // 54: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
-	14, // 55: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
-	3,  // 56: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
-	6,  // 57: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
-	11, // 58: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
-	15, // 59: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
-	17, // 60: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
-	19, // 61: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
-	44, // 62: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
-	22, // 63: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
-	26, // 64: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
-	30, // 65: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
-	34, // 66: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
-	36, // 67: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
-	4,  // 68: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
-	7,  // 69: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
-	12, // 70: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
-	16, // 71: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
-	18, // 72: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
-	20, // 73: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
-	45, // 74: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
-	24, // 75: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
-	29, // 76: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
-	32, // 77: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
-	35, // 78: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
-	37, // 79: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
-	68, // [68:80] is the sub-list for method output_type
-	56, // [56:68] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	14, // 26: heddle.v1.ReadStepsRequest.leases:type_name -> heddle.v1.HeldLease
+	26, // 27: heddle.v1.ReadStepsResponse.steps:type_name -> heddle.v1.StoredStep
+	21, // 28: heddle.v1.ReadStepsResponse.jobs:type_name -> heddle.v1.JobSteps
+	26, // 29: heddle.v1.JobSteps.steps:type_name -> heddle.v1.StoredStep
+	23, // 30: heddle.v1.ReadResultsRequest.reads:type_name -> heddle.v1.ResultRead
+	14, // 31: heddle.v1.ResultRead.lease:type_name -> heddle.v1.HeldLease
+	25, // 32: heddle.v1.ReadResultsResponse.results:type_name -> heddle.v1.SharedResult
+	28, // 33: heddle.v1.StoreStepsRequest.steps:type_name -> heddle.v1.StepResult
+	14, // 34: heddle.v1.StepResult.lease:type_name -> heddle.v1.HeldLease
+	26, // 35: heddle.v1.StepResult.step:type_name -> heddle.v1.StoredStep
+	2,  // 36: heddle.v1.StoreStepsResponse.statuses:type_name -> heddle.v1.ReportStatus
+	13, // 37: heddle.v1.StoreStepsResponse.reasons:type_name -> heddle.v1.ReportReason
+	30, // 38: heddle.v1.StoreStepsResponse.earlier:type_name -> heddle.v1.EarlierStep
+	14, // 39: heddle.v1.ReadCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	57, // 40: heddle.v1.ReadCallsRequest.earlier:type_name -> heddle.v1.Places
+	32, // 41: heddle.v1.ReadCallsRequest.others:type_name -> heddle.v1.FlowRead
+	14, // 42: heddle.v1.FlowRead.lease:type_name -> heddle.v1.HeldLease
+	57, // 43: heddle.v1.FlowRead.earlier:type_name -> heddle.v1.Places
+	53, // 44: heddle.v1.OtherFlowState.state:type_name -> heddle.v1.FlowState
+	53, // 45: heddle.v1.ReadCallsResponse.state:type_name -> heddle.v1.FlowState
+	33, // 46: heddle.v1.ReadCallsResponse.others:type_name -> heddle.v1.OtherFlowState
+	36, // 47: heddle.v1.StoreCallsRequest.rounds:type_name -> heddle.v1.LeasedRound
+	14, // 48: heddle.v1.LeasedRound.lease:type_name -> heddle.v1.HeldLease
+	56, // 49: heddle.v1.LeasedRound.round:type_name -> heddle.v1.Round
+	38, // 50: heddle.v1.StoreCallsResponse.rounds:type_name -> heddle.v1.StoredRound
+	2,  // 51: heddle.v1.StoredRound.status:type_name -> heddle.v1.ReportStatus
+	51, // 52: heddle.v1.StoredRound.nodes:type_name -> heddle.v1.StoredRound.NodesEntry
+	14, // 53: heddle.v1.CancelCallsRequest.lease:type_name -> heddle.v1.HeldLease
+	43, // 54: heddle.v1.TellRequest.news:type_name -> heddle.v1.JobNews
+	13, // 55: heddle.v1.TellResponse.reasons:type_name -> heddle.v1.ReportReason
+	14, // 56: heddle.v1.JobNews.lease:type_name -> heddle.v1.HeldLease
+	44, // 57: heddle.v1.JobNews.progress:type_name -> heddle.v1.JobProgress
+	45, // 58: heddle.v1.JobNews.chunks:type_name -> heddle.v1.LogChunk
+	46, // 59: heddle.v1.LogChunk.entries:type_name -> heddle.v1.LogEntry
+	48, // 60: heddle.v1.LogLines.lines:type_name -> heddle.v1.StoredLine
+	14, // 61: heddle.v1.LastResultRequest.lease:type_name -> heddle.v1.HeldLease
+	3,  // 62: heddle.v1.WorkerService.OpenSession:input_type -> heddle.v1.OpenSessionRequest
+	6,  // 63: heddle.v1.WorkerService.Poll:input_type -> heddle.v1.PollRequest
+	11, // 64: heddle.v1.WorkerService.Report:input_type -> heddle.v1.ReportRequest
+	15, // 65: heddle.v1.WorkerService.Heartbeat:input_type -> heddle.v1.HeartbeatRequest
+	17, // 66: heddle.v1.WorkerService.CloseSession:input_type -> heddle.v1.CloseSessionRequest
+	19, // 67: heddle.v1.WorkerService.ReadSteps:input_type -> heddle.v1.ReadStepsRequest
+	22, // 68: heddle.v1.WorkerService.ReadResults:input_type -> heddle.v1.ReadResultsRequest
+	49, // 69: heddle.v1.WorkerService.LastResult:input_type -> heddle.v1.LastResultRequest
+	27, // 70: heddle.v1.WorkerService.StoreSteps:input_type -> heddle.v1.StoreStepsRequest
+	31, // 71: heddle.v1.WorkerService.ReadCalls:input_type -> heddle.v1.ReadCallsRequest
+	35, // 72: heddle.v1.WorkerService.StoreCalls:input_type -> heddle.v1.StoreCallsRequest
+	39, // 73: heddle.v1.WorkerService.CancelCalls:input_type -> heddle.v1.CancelCallsRequest
+	41, // 74: heddle.v1.WorkerService.Tell:input_type -> heddle.v1.TellRequest
+	4,  // 75: heddle.v1.WorkerService.OpenSession:output_type -> heddle.v1.OpenSessionResponse
+	7,  // 76: heddle.v1.WorkerService.Poll:output_type -> heddle.v1.PollResponse
+	12, // 77: heddle.v1.WorkerService.Report:output_type -> heddle.v1.ReportResponse
+	16, // 78: heddle.v1.WorkerService.Heartbeat:output_type -> heddle.v1.HeartbeatResponse
+	18, // 79: heddle.v1.WorkerService.CloseSession:output_type -> heddle.v1.CloseSessionResponse
+	20, // 80: heddle.v1.WorkerService.ReadSteps:output_type -> heddle.v1.ReadStepsResponse
+	24, // 81: heddle.v1.WorkerService.ReadResults:output_type -> heddle.v1.ReadResultsResponse
+	50, // 82: heddle.v1.WorkerService.LastResult:output_type -> heddle.v1.LastResultResponse
+	29, // 83: heddle.v1.WorkerService.StoreSteps:output_type -> heddle.v1.StoreStepsResponse
+	34, // 84: heddle.v1.WorkerService.ReadCalls:output_type -> heddle.v1.ReadCallsResponse
+	37, // 85: heddle.v1.WorkerService.StoreCalls:output_type -> heddle.v1.StoreCallsResponse
+	40, // 86: heddle.v1.WorkerService.CancelCalls:output_type -> heddle.v1.CancelCallsResponse
+	42, // 87: heddle.v1.WorkerService.Tell:output_type -> heddle.v1.TellResponse
+	75, // [75:88] is the sub-list for method output_type
+	62, // [62:75] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_worker_proto_init() }
@@ -3799,14 +4120,14 @@ func file_heddle_v1_worker_proto_init() {
 	file_heddle_v1_common_proto_init()
 	file_heddle_v1_flow_proto_init()
 	file_heddle_v1_worker_proto_msgTypes[7].OneofWrappers = []any{}
-	file_heddle_v1_worker_proto_msgTypes[26].OneofWrappers = []any{}
+	file_heddle_v1_worker_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_worker_proto_rawDesc), len(file_heddle_v1_worker_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   44,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2633,10 +2633,13 @@ type NodesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
 	// If set, only the direct members of this batch are listed. If empty, all nodes are listed.
-	Batch         string  `protobuf:"bytes,2,opt,name=batch,proto3" json:"batch,omitempty"`
-	States        []State `protobuf:"varint,3,rep,packed,name=states,proto3,enum=heddle.v1.State" json:"states,omitempty"`
-	PageSize      int32   `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken     string  `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	Batch     string  `protobuf:"bytes,2,opt,name=batch,proto3" json:"batch,omitempty"`
+	States    []State `protobuf:"varint,3,rep,packed,name=states,proto3,enum=heddle.v1.State" json:"states,omitempty"`
+	PageSize  int32   `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken string  `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Also return the earlier attempts of the jobs. Older engines reject this field in JSON, and ignore it in binary
+	// protobuf.
+	WithAttempts  bool `protobuf:"varint,6,opt,name=with_attempts,json=withAttempts,proto3" json:"with_attempts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2706,6 +2709,13 @@ func (x *NodesRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *NodesRequest) GetWithAttempts() bool {
+	if x != nil {
+		return x.WithAttempts
+	}
+	return false
+}
+
 type NodesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Jobs and batches are returned separately. To get a single list, merge them by node number.
@@ -2713,8 +2723,11 @@ type NodesResponse struct {
 	Batches       []*Batch `protobuf:"bytes,2,rep,name=batches,proto3" json:"batches,omitempty"`
 	Edges         []*Edge  `protobuf:"bytes,3,rep,name=edges,proto3" json:"edges,omitempty"`
 	NextPageToken string   `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// If the request has `with_attempts`, the node numbers of the jobs whose `attempts` are set, in ascending order. The
+	// other jobs have a long history or replaced arguments; read them with JobService.Get.
+	NodesWithAttempts []int32 `protobuf:"varint,5,rep,packed,name=nodes_with_attempts,json=nodesWithAttempts,proto3" json:"nodes_with_attempts,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *NodesResponse) Reset() {
@@ -2773,6 +2786,13 @@ func (x *NodesResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *NodesResponse) GetNodesWithAttempts() []int32 {
+	if x != nil {
+		return x.NodesWithAttempts
+	}
+	return nil
 }
 
 type WatchRequest struct {
@@ -6084,7 +6104,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\fListResponse\x121\n" +
 	"\tworkflows\x18\x01 \x03(\v2\x13.heddle.v1.WorkflowR\tworkflows\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12D\n" +
-	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\"\xab\x01\n" +
+	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\"\xd0\x01\n" +
 	"\fNodesRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x14\n" +
@@ -6092,12 +6112,14 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x06states\x18\x03 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x1b\n" +
 	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x05 \x01(\tR\tpageToken\"\xae\x01\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\x12#\n" +
+	"\rwith_attempts\x18\x06 \x01(\bR\fwithAttempts\"\xde\x01\n" +
 	"\rNodesResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.heddle.v1.JobR\x04jobs\x12*\n" +
 	"\abatches\x18\x02 \x03(\v2\x10.heddle.v1.BatchR\abatches\x12%\n" +
 	"\x05edges\x18\x03 \x03(\v2\x0f.heddle.v1.EdgeR\x05edges\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"/\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\x12.\n" +
+	"\x13nodes_with_attempts\x18\x05 \x03(\x05R\x11nodesWithAttempts\"/\n" +
 	"\fWatchRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\"@\n" +

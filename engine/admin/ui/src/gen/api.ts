@@ -1834,6 +1834,11 @@ export interface NodesRequest {
   states?: State[];
   pageSize?: number;
   pageToken?: string;
+  /**
+   * Also return the earlier attempts of the jobs. Older engines reject this field in JSON, and ignore it in binary
+   * protobuf.
+   */
+  withAttempts?: boolean;
 }
 
 export interface NodesResponse {
@@ -1842,6 +1847,11 @@ export interface NodesResponse {
   batches?: Batch[];
   edges?: Edge[];
   nextPageToken?: string;
+  /**
+   * If the request has `with_attempts`, the node numbers of the jobs whose `attempts` are set, in ascending order. The
+   * other jobs have a long history or replaced arguments; read them with JobService.Get.
+   */
+  nodesWithAttempts?: number[];
 }
 
 export interface WatchRequest {
@@ -2453,7 +2463,10 @@ export interface Health {
   /** A description of what is wrong. Empty if nothing is. */
   trouble?: string;
   readOnly?: boolean;
-  /** A notice that the database was copied or restored within the last day. Otherwise empty. */
+  /**
+   * A notice that the database was copied or restored, or lost commits in a failover, within the last day. Otherwise
+   * empty.
+   */
   moved?: string;
 }
 
@@ -2799,8 +2812,8 @@ export interface ClusterServiceStatusResponse {
   /** The reason, such as a Postgres outage, if no job can start even though `dispatching` is true. Otherwise empty. */
   stalled?: string;
   /**
-   * A notice that the database was copied or restored, with the time at which the leader detected it. Empty if this has
-   * never happened.
+   * A notice that the database was copied or restored, or lost commits in a failover, with the time at which the leader
+   * detected it. Empty if this has never happened.
    */
   moved?: string;
 }
@@ -3655,6 +3668,8 @@ export interface ReadStepsRequest {
   lease?: HeldLease;
   /** For pagination, the name of the last step on the previous page. */
   after?: string;
+  /** Reads the steps of up to 10,000 jobs at once. Set it instead of `lease` and `after`. Needs revision 3. */
+  leases?: HeldLease[];
 }
 
 export interface ReadStepsResponse {
@@ -3667,6 +3682,48 @@ export interface ReadStepsResponse {
    * in its own transaction.
    */
   life?: number;
+  /**
+   * The answers to ReadStepsRequest.leases. The engine omits a job if its lease is stale or its steps are too large.
+   * Read each omitted job in a separate request.
+   */
+  jobs?: JobSteps[];
+}
+
+/** JobSteps holds all stored steps of one job. */
+export interface JobSteps {
+  /** The index in ReadStepsRequest.leases. */
+  read?: number;
+  steps?: StoredStep[];
+  /** As in ReadStepsResponse. */
+  life?: number;
+}
+
+export interface ReadResultsRequest {
+  session?: Int64;
+  /** At most 10,000 reads. */
+  reads?: ResultRead[];
+}
+
+export interface ResultRead {
+  /** The lease of the job that reads. */
+  lease?: HeldLease;
+  /** The path of another job in the same workflow. It is resolved from the reading job, as in ResultsRequest. */
+  path?: string;
+}
+
+export interface ReadResultsResponse {
+  /**
+   * The engine omits a read if its lease is stale, its path does not name a succeeded job, or the response is full.
+   * For each omitted read, WorkflowService.Results returns the result, or the reason why there is none.
+   */
+  results?: SharedResult[];
+}
+
+/** SharedResult is the result of one job. It is sent once, however many reads name that job. */
+export interface SharedResult {
+  /** The indexes in ReadResultsRequest.reads. */
+  reads?: number[];
+  result?: Bytes;
 }
 
 export interface StoredStep {
@@ -5339,6 +5396,7 @@ export interface Methods {
   "WorkerService/Heartbeat": { request: HeartbeatRequest; response: HeartbeatResponse; stream: false };
   "WorkerService/CloseSession": { request: CloseSessionRequest; response: CloseSessionResponse; stream: false };
   "WorkerService/ReadSteps": { request: ReadStepsRequest; response: ReadStepsResponse; stream: false };
+  "WorkerService/ReadResults": { request: ReadResultsRequest; response: ReadResultsResponse; stream: false };
   "WorkerService/LastResult": { request: LastResultRequest; response: LastResultResponse; stream: false };
   "WorkerService/StoreSteps": { request: StoreStepsRequest; response: StoreStepsResponse; stream: false };
   "WorkerService/ReadCalls": { request: ReadCallsRequest; response: ReadCallsResponse; stream: false };

@@ -47,6 +47,9 @@ const (
 	WorkerServiceCloseSessionProcedure = "/heddle.v1.WorkerService/CloseSession"
 	// WorkerServiceReadStepsProcedure is the fully-qualified name of the WorkerService's ReadSteps RPC.
 	WorkerServiceReadStepsProcedure = "/heddle.v1.WorkerService/ReadSteps"
+	// WorkerServiceReadResultsProcedure is the fully-qualified name of the WorkerService's ReadResults
+	// RPC.
+	WorkerServiceReadResultsProcedure = "/heddle.v1.WorkerService/ReadResults"
 	// WorkerServiceLastResultProcedure is the fully-qualified name of the WorkerService's LastResult
 	// RPC.
 	WorkerServiceLastResultProcedure = "/heddle.v1.WorkerService/LastResult"
@@ -84,6 +87,8 @@ type WorkerServiceClient interface {
 	CloseSession(context.Context, *connect.Request[v1.CloseSessionRequest]) (*connect.Response[v1.CloseSessionResponse], error)
 	// ReadSteps returns the steps that a job's earlier attempts stored. Call it before running a handler's first step.
 	ReadSteps(context.Context, *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error)
+	// Reads the results of succeeded jobs for several handlers at once. Needs revision 3.
+	ReadResults(context.Context, *connect.Request[v1.ReadResultsRequest]) (*connect.Response[v1.ReadResultsResponse], error)
 	// LastResult lets a job in a scheduled run read a result from the same schedule's last successful run.
 	LastResult(context.Context, *connect.Request[v1.LastResultRequest]) (*connect.Response[v1.LastResultResponse], error)
 	// StoreSteps stores step results for later attempts. It returns once they are durable. Resending a step is safe.
@@ -147,6 +152,12 @@ func NewWorkerServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(workerServiceMethods.ByName("ReadSteps")),
 			connect.WithClientOptions(opts...),
 		),
+		readResults: connect.NewClient[v1.ReadResultsRequest, v1.ReadResultsResponse](
+			httpClient,
+			baseURL+WorkerServiceReadResultsProcedure,
+			connect.WithSchema(workerServiceMethods.ByName("ReadResults")),
+			connect.WithClientOptions(opts...),
+		),
 		lastResult: connect.NewClient[v1.LastResultRequest, v1.LastResultResponse](
 			httpClient,
 			baseURL+WorkerServiceLastResultProcedure,
@@ -194,6 +205,7 @@ type workerServiceClient struct {
 	heartbeat    *connect.Client[v1.HeartbeatRequest, v1.HeartbeatResponse]
 	closeSession *connect.Client[v1.CloseSessionRequest, v1.CloseSessionResponse]
 	readSteps    *connect.Client[v1.ReadStepsRequest, v1.ReadStepsResponse]
+	readResults  *connect.Client[v1.ReadResultsRequest, v1.ReadResultsResponse]
 	lastResult   *connect.Client[v1.LastResultRequest, v1.LastResultResponse]
 	storeSteps   *connect.Client[v1.StoreStepsRequest, v1.StoreStepsResponse]
 	readCalls    *connect.Client[v1.ReadCallsRequest, v1.ReadCallsResponse]
@@ -230,6 +242,11 @@ func (c *workerServiceClient) CloseSession(ctx context.Context, req *connect.Req
 // ReadSteps calls heddle.v1.WorkerService.ReadSteps.
 func (c *workerServiceClient) ReadSteps(ctx context.Context, req *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error) {
 	return c.readSteps.CallUnary(ctx, req)
+}
+
+// ReadResults calls heddle.v1.WorkerService.ReadResults.
+func (c *workerServiceClient) ReadResults(ctx context.Context, req *connect.Request[v1.ReadResultsRequest]) (*connect.Response[v1.ReadResultsResponse], error) {
+	return c.readResults.CallUnary(ctx, req)
 }
 
 // LastResult calls heddle.v1.WorkerService.LastResult.
@@ -281,6 +298,8 @@ type WorkerServiceHandler interface {
 	CloseSession(context.Context, *connect.Request[v1.CloseSessionRequest]) (*connect.Response[v1.CloseSessionResponse], error)
 	// ReadSteps returns the steps that a job's earlier attempts stored. Call it before running a handler's first step.
 	ReadSteps(context.Context, *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error)
+	// Reads the results of succeeded jobs for several handlers at once. Needs revision 3.
+	ReadResults(context.Context, *connect.Request[v1.ReadResultsRequest]) (*connect.Response[v1.ReadResultsResponse], error)
 	// LastResult lets a job in a scheduled run read a result from the same schedule's last successful run.
 	LastResult(context.Context, *connect.Request[v1.LastResultRequest]) (*connect.Response[v1.LastResultResponse], error)
 	// StoreSteps stores step results for later attempts. It returns once they are durable. Resending a step is safe.
@@ -340,6 +359,12 @@ func NewWorkerServiceHandler(svc WorkerServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(workerServiceMethods.ByName("ReadSteps")),
 		connect.WithHandlerOptions(opts...),
 	)
+	workerServiceReadResultsHandler := connect.NewUnaryHandler(
+		WorkerServiceReadResultsProcedure,
+		svc.ReadResults,
+		connect.WithSchema(workerServiceMethods.ByName("ReadResults")),
+		connect.WithHandlerOptions(opts...),
+	)
 	workerServiceLastResultHandler := connect.NewUnaryHandler(
 		WorkerServiceLastResultProcedure,
 		svc.LastResult,
@@ -390,6 +415,8 @@ func NewWorkerServiceHandler(svc WorkerServiceHandler, opts ...connect.HandlerOp
 			workerServiceCloseSessionHandler.ServeHTTP(w, r)
 		case WorkerServiceReadStepsProcedure:
 			workerServiceReadStepsHandler.ServeHTTP(w, r)
+		case WorkerServiceReadResultsProcedure:
+			workerServiceReadResultsHandler.ServeHTTP(w, r)
 		case WorkerServiceLastResultProcedure:
 			workerServiceLastResultHandler.ServeHTTP(w, r)
 		case WorkerServiceStoreStepsProcedure:
@@ -433,6 +460,10 @@ func (UnimplementedWorkerServiceHandler) CloseSession(context.Context, *connect.
 
 func (UnimplementedWorkerServiceHandler) ReadSteps(context.Context, *connect.Request[v1.ReadStepsRequest]) (*connect.Response[v1.ReadStepsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkerService.ReadSteps is not implemented"))
+}
+
+func (UnimplementedWorkerServiceHandler) ReadResults(context.Context, *connect.Request[v1.ReadResultsRequest]) (*connect.Response[v1.ReadResultsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("heddle.v1.WorkerService.ReadResults is not implemented"))
 }
 
 func (UnimplementedWorkerServiceHandler) LastResult(context.Context, *connect.Request[v1.LastResultRequest]) (*connect.Response[v1.LastResultResponse], error) {
