@@ -91,7 +91,7 @@ func (r Result) figure() (value float64, lessIsBetter bool) {
 func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for pipeline: heddle, heddle-three, river, dbos, restate; for short workflows: heddle, heddle-three, heddle-discover, heddle-embedded, heddle-resident, heddle-embedded-resident, dbos, restate; for long flows: the same variants of Heddle except heddle-three, temporal, temporal-disk, temporal-default; in Node.js: heddle, graphile-worker, pg-boss, dbos")
-	work := fs.String("w", "noop", "workloads, comma separated: pipeline, noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow4-plain, flow10, graph4, row4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open; in Node.js: node-noop, node-flow0, node-flow4, node-flow10, node-children4")
+	work := fs.String("w", "noop", "workloads, comma separated: pipeline, pipeline-bulk, noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow4-plain, flow10, graph4, row4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open; in Node.js: node-noop, node-flow0, node-flow4, node-flow10, node-children4")
 	var o options
 	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop, node-noop and submit; if given, also the items of pipeline, which otherwise has 10000")
 	fs.IntVar(&o.runs, "runs", 3, "runs of each workload on each peer")
@@ -174,7 +174,7 @@ func checkPeerServer(peer string, o options) (err error) {
 
 // peersOf returns the peers that run a workload, or nil if there is no such workload.
 func peersOf(workload string) []string {
-	if workload == "pipeline" {
+	if isPipeline(workload) {
 		return slices.Sorted(maps.Keys(pipelinePeers))
 	}
 	if _, isShort := shapes[workload]; isShort {
@@ -259,7 +259,7 @@ func compare(ctx context.Context, o options, round func(context.Context, string,
 func once(ctx context.Context, pg *postgres, peer, workload string, o options) Result {
 	r := Result{Peer: peer, Workload: workload}
 	timeout := 3*time.Minute + time.Duration(o.seconds)*time.Second
-	if workload == "pipeline" {
+	if isPipeline(workload) {
 		timeout += time.Duration(o.items) * 10 * time.Millisecond
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -285,7 +285,7 @@ func once(ctx context.Context, pg *postgres, peer, workload string, o options) R
 		}
 		defer stop()
 	}
-	if workload == "pipeline" {
+	if isPipeline(workload) {
 		if err := measurePipeline(ctx, pg, dsn, o, &r); err != nil {
 			return fail(err)
 		}

@@ -14,9 +14,26 @@ const (
 	pipelineItems = 10_000
 	// warmUpItems is the size of the unmeasured pipeline that opens connections and prepares statements.
 	warmUpItems = 100
-	// chunkItems is how many items share a child workflow in DBOS and Restate. A child for each item costs them two to four times the CPU time.
-	chunkItems = 50
+	// bulkChunkItems is how many items share a child workflow in the bulk pipelines of DBOS and Restate.
+	bulkChunkItems = 50
 )
+
+// pipelineSpec describes one pipeline.
+type pipelineSpec struct {
+	Items int
+	// IsBulk lets a peer regroup the work by stage or in chunks, so that an item may wait for other items.
+	IsBulk bool
+}
+
+func isPipeline(workload string) bool { return workload == "pipeline" || workload == "pipeline-bulk" }
+
+// chunkItems returns how many items share a child workflow in DBOS and Restate.
+func (s pipelineSpec) chunkItems() int {
+	if s.IsBulk {
+		return bulkChunkItems
+	}
+	return 1
+}
 
 // pipelinePeer is a peer that runs the pipeline workload, with the handlers in this process.
 type pipelinePeer interface {
@@ -25,7 +42,7 @@ type pipelinePeer interface {
 	enginePids() []int
 	// pipeline runs listItems, then extract and transform for each item, and returns the stored sum of the results.
 	// The result of extract is committed before transform starts, so that each stage can be retried separately.
-	pipeline(ctx context.Context, items int) (int, error)
+	pipeline(ctx context.Context, spec pipelineSpec) (int, error)
 }
 
 var pipelinePeers = map[string]func() pipelinePeer{
@@ -58,27 +75,28 @@ func measurePipeline(ctx context.Context, pg *postgres, dsn string, o options, r
 	if err := peer.open(ctx, dsn, o); err != nil {
 		return err
 	}
-	if err := checkPipeline(ctx, peer, warmUpItems); err != nil {
+	isBulk := r.Workload == "pipeline-bulk"
+	if err := checkPipeline(ctx, peer, pipelineSpec{warmUpItems, isBulk}); err != nil {
 		return fmt.Errorf("warm up: %w", err)
 	}
 	var profiling sync.WaitGroup
 	defer profiling.Wait()
 	if o.profile != "" && r.Peer == "heddle" {
-		profiling.Go(func() { profile(filepath.Join(o.profile, "engine-pipeline.pprof"), o.seconds) })
+		profiling.Go(func() { profile(filepath.Join(o.profile, "engine-"+r.Workload+".pprof"), o.seconds) })
 	}
 	all := processes{postgres: o.postgres, engines: peer.enginePids(), worker: os.Getpid()}
 	m := &meter{pg: pg, processes: all, options: o, result: r}
 	jobs := 2*o.items + 2 // with the producer and the sum
-	return m.measure(ctx, jobs, func() error { return checkPipeline(ctx, peer, o.items) })
+	return m.measure(ctx, jobs, func() error { return checkPipeline(ctx, peer, pipelineSpec{o.items, isBulk}) })
 }
 
 // checkPipeline runs a pipeline, and returns an error if its sum is wrong.
-func checkPipeline(ctx context.Context, peer pipelinePeer, items int) error {
+func checkPipeline(ctx context.Context, peer pipelinePeer, spec pipelineSpec) error {
 	want := 0
-	for _, item := range listItems(items) {
+	for _, item := range listItems(spec.Items) {
 		want += transform(item, extract(item))
 	}
-	got, err := peer.pipeline(ctx, items)
+	got, err := peer.pipeline(ctx, spec)
 	return checkResult(got, want, err)
 }
 
@@ -87,7 +105,7 @@ type pendingSum func() (int, error)
 
 // sumChunks starts a child for each chunk of items, at most limit at a time, and adds up their results.
 // It is deterministic, so that a workflow may call it.
-func sumChunks(items []int, limit int, start func(chunk []int) (pendingSum, error)) (total int, _ error) {
+func sumChunks(items []int, chunkItems, limit int, start func(chunk []int) (pendingSum, error)) (total int, _ error) {
 	chunks := slices.Collect(slices.Chunk(items, chunkItems))
 	var started []pendingSum
 	for finished := range chunks {

@@ -7,12 +7,12 @@ import (
 )
 
 // dbosPipeline starts a child workflow for each chunk of items, without a queue.
-func dbosPipeline(ctx dbos.Context, count int) (int, error) {
-	items, err := dbos.RunAsStep(ctx, func(context.Context) ([]int, error) { return listItems(count), nil })
+func dbosPipeline(ctx dbos.Context, spec pipelineSpec) (int, error) {
+	items, err := dbos.RunAsStep(ctx, func(context.Context) ([]int, error) { return listItems(spec.Items), nil })
 	if err != nil {
 		return 0, err
 	}
-	return sumChunks(items, slots, func(chunk []int) (pendingSum, error) {
+	return sumChunks(items, spec.chunkItems(), slots, func(chunk []int) (pendingSum, error) {
 		child, err := dbos.RunWorkflow(ctx, dbosChunk, chunk)
 		return func() (int, error) { return child.GetResult() }, err
 	})
@@ -35,8 +35,8 @@ func dbosChunk(ctx dbos.Context, items []int) (total int, _ error) {
 	return total, nil
 }
 
-func (d *dbosCaller) pipeline(_ context.Context, items int) (int, error) {
-	run, err := dbos.RunWorkflow(d.ctx, dbosPipeline, items)
+func (d *dbosCaller) pipeline(_ context.Context, spec pipelineSpec) (int, error) {
+	run, err := dbos.RunWorkflow(d.ctx, dbosPipeline, spec)
 	if err != nil {
 		return 0, err
 	}

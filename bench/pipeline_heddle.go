@@ -13,6 +13,11 @@ var (
 	extractKind   = heddle.NewKind[int, int]("extract")
 	transformKind = heddle.NewKind[int, int]("transform")
 	sumKind       = heddle.NewKind[heddle.None, int]("sum")
+
+	bulkListKind      = heddle.NewKind[int, heddle.None]("bulk-list")
+	bulkAdvanceKind   = heddle.NewKind[heddle.None, heddle.None]("bulk-advance")
+	bulkTransformKind = heddle.NewKind[[2]int, int]("bulk-transform") // the item and its first result
+	bulkSumKind       = heddle.NewKind[heddle.None, int]("bulk-sum")
 )
 
 // registerPipeline follows docs/workflows.md: a producer adds a nested batch for each item.
@@ -26,15 +31,42 @@ func registerPipeline(w *heddle.Worker) {
 		}
 		return transform(item, extracted), nil
 	})
-	sumKind.Handle(w, func(ctx context.Context, _ heddle.None) (total int, _ error) {
-		for member, err := range transformKind.AllResults(ctx, "items") {
-			if err != nil {
-				return 0, err
-			}
-			total += member.Value
+	sumKind.Handle(w, func(ctx context.Context, _ heddle.None) (int, error) { return sumResults(ctx, transformKind) })
+}
+
+// registerBulkPipeline adds the handlers for a batch per stage. The second producer reads all results of the first stage.
+func registerBulkPipeline(w *heddle.Worker) {
+	bulkListKind.Do(w, func(ctx context.Context, count int) error {
+		for _, item := range listItems(count) {
+			heddle.Then(ctx).Add(extractKind.Job(item))
 		}
-		return total, nil
+		return nil
 	})
+	bulkAdvanceKind.Do(w, func(ctx context.Context, _ heddle.None) error {
+		for member, err := range extractKind.AllResults(ctx, "extracts") {
+			if err != nil {
+				return err
+			}
+			item, err := extractKind.ArgsOf(member)
+			if err != nil {
+				return err
+			}
+			heddle.Then(ctx).Add(bulkTransformKind.Job([2]int{item, member.Value}))
+		}
+		return nil
+	})
+	bulkTransformKind.Handle(w, func(_ context.Context, args [2]int) (int, error) { return transform(args[0], args[1]), nil })
+	bulkSumKind.Handle(w, func(ctx context.Context, _ heddle.None) (int, error) { return sumResults(ctx, bulkTransformKind) })
+}
+
+func sumResults[A any](ctx context.Context, kind heddle.Kind[A, int]) (total int, _ error) {
+	for member, err := range kind.AllResults(ctx, "items") {
+		if err != nil {
+			return 0, err
+		}
+		total += member.Value
+	}
+	return total, nil
 }
 
 // produceItems adds the items with Then. Nested batches must fit in one API message, so it splits a longer list across
@@ -61,11 +93,19 @@ func addItems(g *heddle.Group, items []int) {
 	}
 }
 
-func (h *heddleCaller) pipeline(ctx context.Context, items int) (int, error) {
+func (h *heddleCaller) pipeline(ctx context.Context, spec pipelineSpec) (int, error) {
 	wf := heddle.NewWorkflow("pipeline")
-	batch := wf.Batch("items")
-	batch.AddFrom(listKind.Job(items))
-	wf.Add(sumKind.Job(heddle.None{}, heddle.JobOptions{Name: "sum"})).After(batch)
+	batch, sum := wf.Batch("items"), sumKind
+	if spec.IsBulk {
+		extracts := wf.Batch("extracts")
+		extracts.AddFrom(bulkListKind.Job(spec.Items))
+		batch.After(extracts)
+		batch.AddFrom(bulkAdvanceKind.Job(heddle.None{}))
+		sum = bulkSumKind
+	} else {
+		batch.AddFrom(listKind.Job(spec.Items))
+	}
+	wf.Add(sum.Job(heddle.None{}, heddle.JobOptions{Name: "sum"})).After(batch)
 	run, err := h.client.Submit(ctx, wf)
 	if err != nil {
 		return 0, err
@@ -77,5 +117,5 @@ func (h *heddleCaller) pipeline(ctx context.Context, items int) (int, error) {
 	if outcome != heddle.Succeeded {
 		return 0, fmt.Errorf("the pipeline's outcome is %v", outcome)
 	}
-	return sumKind.ResultOf(ctx, run, "sum")
+	return sum.ResultOf(ctx, run, "sum")
 }

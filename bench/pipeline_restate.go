@@ -11,14 +11,14 @@ import (
 	restate "github.com/restatedev/sdk-go"
 )
 
-// restatePipeline calls a service for each chunk of items, which keeps the journals short.
+// restatePipeline calls a service for each chunk of items.
 // See https://docs.restate.dev/guides/parallelizing-work.
-func restatePipeline(ctx restate.WorkflowContext, count int) (int, error) {
-	items, err := restate.Run(ctx, func(restate.RunContext) ([]int, error) { return listItems(count), nil })
+func restatePipeline(ctx restate.WorkflowContext, spec pipelineSpec) (int, error) {
+	items, err := restate.Run(ctx, func(restate.RunContext) ([]int, error) { return listItems(spec.Items), nil })
 	if err != nil {
 		return 0, err
 	}
-	return sumChunks(items, slots/chunkItems, func(chunk []int) (pendingSum, error) {
+	return sumChunks(items, spec.chunkItems(), slots/spec.chunkItems(), func(chunk []int) (pendingSum, error) {
 		child := restate.Service[int](ctx, "chunk", "process").RequestFuture(chunk)
 		return func() (int, error) { return child.Response() }, nil
 	})
@@ -58,8 +58,8 @@ func restateStage(ctx restate.Context, count int, step func(i int) int) ([]int, 
 	return results, nil
 }
 
-func (r *restateCaller) pipeline(ctx context.Context, items int) (total int, err error) {
-	body, err := r.post(ctx, fmt.Sprintf("%s/pipeline/%d/run", r.ingressURL, r.lastRun.Add(1)), items)
+func (r *restateCaller) pipeline(ctx context.Context, spec pipelineSpec) (total int, err error) {
+	body, err := r.post(ctx, fmt.Sprintf("%s/pipeline/%d/run", r.ingressURL, r.lastRun.Add(1)), spec)
 	if err != nil {
 		return 0, err
 	}

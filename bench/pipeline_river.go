@@ -10,9 +10,11 @@ import (
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 )
 
-// riverPipeline runs the pipeline one stage at a time, because job dependencies need River Pro. A coordinating job waits
-// for a stage, reads its recorded outputs in one query, and inserts the next stage with COPY. The items' jobs then
-// need no transactions of their own, so River completes them in batches.
+// riverPipeline runs the pipeline without job dependencies, which need River Pro. An item's first job inserts its second
+// one as a unique job, which costs half as much as inserting it in a completion transaction.
+//
+// In the bulk pipeline, a coordinating job waits for the first stage, reads its recorded outputs in one query, and
+// inserts the second stage with COPY.
 type riverPipeline struct {
 	riverSystem
 	worker *river.Client[pgx.Tx]
@@ -21,10 +23,11 @@ type riverPipeline struct {
 
 // These are the arguments of the pipeline's jobs. Run is the id of the producer job.
 type (
-	riverList    struct{ Count int }
+	riverList    pipelineSpec
 	riverExtract struct {
-		Run  int64
-		Item int
+		Run    int64
+		Item   int
+		IsBulk bool
 	}
 	riverAdvance   struct{ Run int64 }
 	riverTransform struct {
@@ -47,9 +50,7 @@ func (p *riverPipeline) open(ctx context.Context, dsn string, o options) (err er
 	p.sums = make(chan int, 1)
 	handlers := river.NewWorkers()
 	river.AddWorker(handlers, river.WorkFunc(p.list))
-	river.AddWorker(handlers, river.WorkFunc(func(ctx context.Context, job *river.Job[riverExtract]) error {
-		return river.RecordOutput(ctx, extract(job.Args.Item))
-	}))
+	river.AddWorker(handlers, river.WorkFunc(p.extract))
 	river.AddWorker(handlers, river.WorkFunc(p.advance))
 	river.AddWorker(handlers, river.WorkFunc(func(ctx context.Context, job *river.Job[riverTransform]) error {
 		return river.RecordOutput(ctx, transform(job.Args.Item, job.Args.Extracted))
@@ -68,8 +69,8 @@ func (p *riverPipeline) close() {
 	p.riverSystem.close()
 }
 
-func (p *riverPipeline) pipeline(ctx context.Context, items int) (int, error) {
-	if _, err := p.client.Insert(ctx, riverList{Count: items}, nil); err != nil {
+func (p *riverPipeline) pipeline(ctx context.Context, spec pipelineSpec) (int, error) {
+	if _, err := p.client.Insert(ctx, riverList(spec), nil); err != nil {
 		return 0, err
 	}
 	select {
@@ -82,15 +83,29 @@ func (p *riverPipeline) pipeline(ctx context.Context, items int) (int, error) {
 
 func (p *riverPipeline) list(ctx context.Context, job *river.Job[riverList]) error {
 	var stage []river.InsertManyParams
-	for _, item := range listItems(job.Args.Count) {
-		stage = append(stage, river.InsertManyParams{Args: riverExtract{Run: job.ID, Item: item}})
+	for _, item := range listItems(job.Args.Items) {
+		stage = append(stage, river.InsertManyParams{Args: riverExtract{Run: job.ID, Item: item, IsBulk: job.Args.IsBulk}})
 	}
-	return completeAndInsert(ctx, p, job, append(stage, fetchedLast(riverAdvance{Run: job.ID})))
+	last := fetchedLast(riverSum{Run: job.ID})
+	if job.Args.IsBulk {
+		last = fetchedLast(riverAdvance{Run: job.ID})
+	}
+	return completeAndInsert(ctx, p, job, append(stage, last))
+}
+
+func (p *riverPipeline) extract(ctx context.Context, job *river.Job[riverExtract]) error {
+	extracted := extract(job.Args.Item)
+	if job.Args.IsBulk {
+		return river.RecordOutput(ctx, extracted)
+	}
+	next := riverTransform{Run: job.Args.Run, Item: job.Args.Item, Extracted: extracted}
+	_, err := p.worker.Insert(ctx, next, &river.InsertOpts{UniqueOpts: river.UniqueOpts{ByArgs: true}})
+	return err
 }
 
 func (p *riverPipeline) advance(ctx context.Context, job *river.Job[riverAdvance]) error {
 	run := job.Args.Run
-	if err := p.awaitStage(ctx, "extract", run); err != nil {
+	if err := p.awaitItems(ctx, run); err != nil {
 		return err
 	}
 	rows, _ := p.pool.Query(ctx, `select (args->'Item')::int8, (metadata->'output')::int8 from river_job
@@ -107,7 +122,7 @@ func (p *riverPipeline) advance(ctx context.Context, job *river.Job[riverAdvance
 }
 
 func (p *riverPipeline) sum(ctx context.Context, job *river.Job[riverSum]) error {
-	if err := p.awaitStage(ctx, "transform", job.Args.Run); err != nil {
+	if err := p.awaitItems(ctx, job.Args.Run); err != nil {
 		return err
 	}
 	var total int
@@ -126,13 +141,13 @@ func (p *riverPipeline) sum(ctx context.Context, job *river.Job[riverSum]) error
 	return nil
 }
 
-// awaitStage polls until a run has no unfinished job of a kind. JobSnooze would wait for River's next batch of completions.
-func (p *riverPipeline) awaitStage(ctx context.Context, kind string, run int64) error {
+// awaitItems polls until no item of a run has an unfinished job. JobSnooze would wait for River's next batch of completions.
+func (p *riverPipeline) awaitItems(ctx context.Context, run int64) error {
 	for {
 		var unfinished bool
 		err := p.pool.QueryRow(ctx, `select exists (select from river_job
-			where state in ('available', 'running', 'retryable', 'scheduled') and kind = $1 and (args->'Run')::int8 = $2)`,
-			kind, run).Scan(&unfinished)
+			where state in ('available', 'running', 'retryable', 'scheduled') and kind in ('extract', 'transform') and (args->'Run')::int8 = $1)`,
+			run).Scan(&unfinished)
 		if err != nil || !unfinished {
 			return err
 		}

@@ -45,6 +45,7 @@ func (h *heddleCaller) open(ctx context.Context, dsn string, o options) (err err
 	h.register(w)
 	h.registerLongFlows(w)
 	registerPipeline(w)
+	registerBulkPipeline(w)
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() { done <- w.Run(running) }()
