@@ -281,13 +281,23 @@ func (all *exceptions) judge(row tableRow) (verdict exceptVerdict, err error) {
 	if verdict.why != "" {
 		return verdict, nil
 	}
-	verdict.doubt = all.mention(id)
+	verdict.doubt = all.doubt(id, id)
 	for _, column := range all.recipients {
 		if address := Identity(row.Get(column)); address != id && IsAddress(address) {
-			verdict.doubt = cmp.Or(verdict.doubt, all.mention(address))
+			verdict.doubt = cmp.Or(verdict.doubt, all.doubt(address, id))
 		}
 	}
 	return verdict, nil
+}
+
+// doubt says where a file has an Identity that may be meant to exclude the row with that id, or returns an empty text.
+func (all *exceptions) doubt(identity, id string) string {
+	for _, f := range all.files {
+		if place := f.mentions.findUnclear(cmp.Or(plainNumber(identity), identity), id); place != "" {
+			return f.path + ": " + place
+		}
+	}
+	return ""
 }
 
 // mention says where a file has an Identity, or returns an empty text.

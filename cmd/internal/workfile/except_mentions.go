@@ -1,7 +1,9 @@
 package workfile
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -10,6 +12,9 @@ import (
 type mentions struct {
 	// lines has the line of each address or ID that stands on its own, by Identity.
 	lines map[digest]int
+	// besideID has the line of each address in a row with its own ID, such as another invoice of the same customer.
+	// besideWord has those whose ID contains no digit.
+	besideID, besideWord map[digest]int
 	// fragments has the words that may contain an address joined to other text, by each possible fragmentKey.
 	fragments map[string][]fragment
 	// isIndexed has the words that need no further entry in fragments.
@@ -25,13 +30,33 @@ type fragment struct {
 const maxLocalPartBytes = 64
 
 func newMentions() mentions {
-	return mentions{lines: map[digest]int{}, fragments: map[string][]fragment{}, isIndexed: map[digest]bool{}}
+	return mentions{
+		lines: map[digest]int{}, besideID: map[digest]int{}, besideWord: map[digest]int{},
+		fragments: map[string][]fragment{}, isIndexed: map[digest]bool{},
+	}
 }
 
 func (m mentions) addIdentity(identity string, line int) {
 	if key := digestOf(identity); m.lines[key] == 0 {
 		m.lines[key] = line
 	}
+}
+
+func (m mentions) addBesideID(address, id string, line int) {
+	key := digestOf(Identity(address))
+	m.besideID[key] = line
+	if formOf(Identity(id)) == wordForm {
+		m.besideWord[key] = line
+	}
+}
+
+// plainColumn matches the names of columns in which nobody writes an address on purpose.
+var plainColumn = regexp.MustCompile(`(?i)name|date|status|reason|source`)
+
+// mayBeJoined reports whether an address in a column may begin with the cell's proper value, such as a name or a date.
+// Elsewhere, as in a note, it is taken to be complete.
+func mayBeJoined(column, address string) bool {
+	return plainColumn.MatchString(column) || strings.IndexAny(address, "0123456789") == 0
 }
 
 // addAddressField indexes a line or cell where one address is expected. If it has just one, that address is taken to be
@@ -85,7 +110,21 @@ func fragmentKey(address string) string {
 
 // find says where an Identity occurs, or returns an empty text.
 func (m mentions) find(identity string) string {
-	if line := m.lines[digestOf(identity)]; line > 0 {
+	return m.describe(identity, m.besideID[digestOf(identity)])
+}
+
+// findUnclear is like find, but ignores the rows that clearly have another ID than id. Among numeric IDs, a word is not
+// an ID, but probably a name in the wrong column.
+func (m mentions) findUnclear(identity, id string) string {
+	if line := m.besideWord[digestOf(identity)]; line > 0 && formOf(id) == numberForm {
+		return m.describe(identity, line)
+	}
+	return m.describe(identity, 0)
+}
+
+// describe looks up an Identity in lines and fragments. otherLine is a further line that has it, or 0.
+func (m mentions) describe(identity string, otherLine int) string {
+	if line := cmp.Or(m.lines[digestOf(identity)], otherLine); line > 0 {
 		return fmt.Sprintf("line %d has %s", line, identity)
 	}
 	for _, f := range m.fragments[fragmentKey(identity)] {

@@ -236,10 +236,27 @@ func (r *exceptReader) noteMentions(row tableRow, entry string) {
 			if mayBeSwapped && formOf(cell) != wordForm {
 				r.mentions.addIdentity(SeriesID(cell), row.Number)
 			}
-		case cell == entry, strings.Contains(fold(name), "mail"), columnAt(r.addressColumns, name) >= 0:
+		case cell == entry:
 			r.mentions.addAddressField(cell, row.Number)
 		default:
-			r.mentions.addText(cell, row.Number)
+			r.noteOtherCell(name, cell, entry, row.Number)
+		}
+	}
+}
+
+// noteOtherCell indexes the addresses in a cell that is not compared with the recipient list.
+func (r *exceptReader) noteOtherCell(column, cell, entry string, line int) {
+	isForAddresses := strings.Contains(fold(column), "mail") || columnAt(r.addressColumns, column) >= 0
+	entryIsAddress := IsAddress(Identity(entry))
+	isWellFormed := entry != "" && entryIsAddress == (r.column != "" || columnAt(r.addressColumns, r.each.ID) >= 0)
+	for _, address := range addressInLine.FindAllString(cell, -1) {
+		switch {
+		case strings.Count(address, "@") > 1, !isForAddresses && mayBeJoined(column, address):
+			r.mentions.addText(address, line)
+		case isWellFormed && (isForAddresses || !entryIsAddress && address == cell):
+			r.mentions.addBesideID(address, entry, line)
+		default:
+			r.mentions.addAddressField(address, line)
 		}
 	}
 }

@@ -144,7 +144,12 @@ func TestWhichRowsRecheckHolds(t *testing.T) {
 		{"email", "email\n# cat@example.com\nzed@example.com.au\n", "sent sent sent"},
 		{"no", "no,name\n41,Zed\nCat,042\n", "excluded held sent"},
 		{"no", "no,orders\n41,42\n", "excluded sent sent"},
-		{"no", "no,email\n7,cat@example.com\n8,joann@example.com\n", "sent held sent"},
+		{"no", "no,email\n7,cat@example.com\n8,joann@example.com\n", "sent sent sent"},
+		{"no", "no,customer\n41,cat@example.com\n", "excluded sent sent"},
+		{"no", "no,email\n41,zed@example.com\nCat,cat@example.com\n", "excluded held sent"},
+		{"email", "email,notes\nzed@example.com,joann@example.com\n", "excluded sent sent"},
+		{"email", "email,notes\nzed@example.com,asked by joann@example.com and cat@example.com\n", "excluded held sent"},
+		{"email", "email,reason\nzed@example.com,bouncedcat@example.com\n", "excluded held sent"},
 		{"no", encoded(t, utf16, "no\r\n41\r\n") + "42\n", "refused refused refused"},
 	} {
 		if got := newTwoJudges(t, c.id).judge(c.except); got != c.want {
@@ -161,5 +166,18 @@ func TestRecheckWarnsOnceOfALineThatExcludesNobody(t *testing.T) {
 		if verdict, err := j.rechecker.Check(t.Context(), j.rows[2], nil); err != nil || len(verdict.Warnings) != want {
 			t.Errorf("%+v, %v, want %d warnings", verdict, err, want)
 		}
+	}
+}
+
+func TestAnAddressUnderAnotherIDOnlyWarns(t *testing.T) {
+	t.Parallel()
+	j := newTwoJudges(t, "no")
+	j.write("left.csv", "no,email\n7,cat@example.com\n")
+	e, _, err := j.read("no")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(e.Rows.Warnings, "\n"); !strings.Contains(got, "1 row will still be emailed") {
+		t.Errorf("warnings: %s", got)
 	}
 }
