@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/heddle-io/heddle/internal/campaign/email"
 	"github.com/heddle-io/heddle/internal/program/workerhook"
@@ -26,6 +27,7 @@ type handover struct {
 	known   sending
 	breaker *breaker
 
+	runCreated        time.Time
 	usesDefaultSender bool
 
 	outcome
@@ -112,7 +114,7 @@ func (d *handover) transaction(ctx context.Context, c *connection, body []byte) 
 			now.accepted = append(now.accepted, to)
 		case len(now.accepted) > 0 && (code(s) == 452 || code(s) == 552): // too many, RFC 5321, 4.5.3.1.10
 			rest = append(rest, to)
-		case c.broken, c.mails > 1 && s.stale(), s.blames(d.known) == theAccount, s.mayNeedLogin(d.known):
+		case c.broken, c.mails > 1 && s.stale(), s.blames(d.known) == theAccount, s.postponesAll(d.known):
 			return s
 		case code(s) >= 500:
 			now.refused[to] = s.Error()

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/emersion/go-smtp"
@@ -79,6 +80,27 @@ func TestManyRecipients(t *testing.T) {
 		out, err := m.Send(t.Context(), Message{Bcc: c.to, Text: "t"})
 		if err != nil || !slices.Equal(out.Accepted, to) || !slices.Equal(box.Rcpts, to) || len(box.Mails) != c.mails || len(out.Later) > 0 {
 			t.Errorf("%s: %d mails to %q; %+v, %v", c.name, len(box.Mails), box.Rcpts, out, err)
+		}
+	}
+}
+
+func TestAQuotaAtTheSecondRecipientPostponesTheEmail(t *testing.T) {
+	for _, words := range []string{"Policy rejection, quota exceeded", "only 10 messages per hour"} {
+		for renews, want := range map[bool]int{true: 2, false: 1} {
+			var lifted atomic.Bool
+			reply := documentedReply{text: "554 5.7.1 <TO>: Recipient address rejected: " + words}
+			s, m := serveScript(t, reply.script("RCPT", func(now mailtest.Turn) bool { return strings.Contains(now.Line, "cat@") && !lifted.Load() }))
+			msg := Message{To: []string{"ben@b.c", "cat@b.c"}, Text: "t"}
+			if _, err := m.Send(t.Context(), msg); verdict(err) != "held" || s.Mails() != 0 {
+				t.Fatalf("%s: %d emails, %v", words, s.Mails(), err)
+			}
+			lifted.Store(renews)
+			if _, err := m.Send(t.Context(), hello); err != nil { // if the reply recurs after this, the quota is Cat's own
+				t.Fatal(err)
+			}
+			if out, err := m.Send(t.Context(), msg); err != nil || out.Recipients != want || len(out.Refused) != 2-want {
+				t.Errorf("%s, renews %v: %+v, %v", words, renews, out, err)
+			}
 		}
 	}
 }

@@ -34,6 +34,9 @@ type rejection struct {
 	first time.Time // of those times
 }
 
+// period is a time in which the server has accepted a sender's emails, with no gap longer than holdLongest.
+type period struct{ first, last time.Time }
+
 // history remembers enough of the server's replies to tell whether it has singled out an email. It is safe for
 // concurrent use.
 type history struct {
@@ -42,6 +45,7 @@ type history struct {
 	streaks    map[string]streak    // of jobs, by reply
 	limitUntil map[string]time.Time // by reply
 	liftedAt   map[string]time.Time // by reply
+	accepting  map[string]period    // the latest, by sender
 
 	// These describe the latest accepted email.
 	acceptedBegan, acceptedAt time.Time
@@ -50,18 +54,24 @@ type history struct {
 
 func newHistory() *history {
 	return &history{
-		postponed: map[string]rejection{}, streaks: map[string]streak{}, limitUntil: map[string]time.Time{}, liftedAt: map[string]time.Time{},
+		postponed: map[string]rejection{}, streaks: map[string]streak{}, accepting: map[string]period{},
+		limitUntil: map[string]time.Time{}, liftedAt: map[string]time.Time{},
 	}
 }
 
 // accepted records an accepted email. A reply that had postponed it, or had held its campaign, was a limit.
-func (h *history) accepted(job, recipient, heldBy string, began time.Time) {
+func (h *history) accepted(job, sender, recipient, heldBy string, began time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.acceptedAt, h.acceptedRecipient = time.Now(), recipient
 	if began.After(h.acceptedBegan) {
 		h.acceptedBegan = began
 	}
+	p := h.accepting[sender]
+	if time.Since(p.last) > holdLongest {
+		p.first = began
+	}
+	keep(h.accepting, sender, period{p.first, time.Now()})
 	clear(h.streaks)
 	if reply := cmp.Or(h.postponed[job].reply, heldBy); reply != "" {
 		keep(h.limitUntil, reply, time.Now().Add(limitKeptFor))
@@ -98,6 +108,14 @@ func (h *history) singledOut(r rejection) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return r.at.After(h.limitUntil[r.reply]) && !h.acceptedBegan.Before(r.at)
+}
+
+// acceptedThroughout reports whether the server has steadily accepted a sender's emails from that time until now.
+func (h *history) acceptedThroughout(sender string, since time.Time) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p := h.accepting[sender]
+	return p.first.Before(since) && time.Since(p.last) <= holdLongest
 }
 
 func (h *history) isLimit(reply string) bool {

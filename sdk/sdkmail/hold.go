@@ -36,7 +36,7 @@ type hold struct {
 	login   bool // more tries may lock the account
 	// unclearReply is the reply for which a breaker holds its campaign. Such a hold never closes the shared resource.
 	unclearReply string
-	// unbounded exempts a rejected email from the engine's limit of a day: see history.renews.
+	// unbounded exempts a rejected email from the engine's limit of a day: see Mailer.postpone.
 	unbounded bool
 }
 

@@ -77,6 +77,8 @@ var (
 		`(sending|your account|sender account) (is |has been |was )?(temporarily )?(suspended|paused|disabled|blocked|locked)|` +
 		`max (emails|defers and failures) per hour|limit of \d+ rcpts per (\d+ )?(hour|day)|outgoing mail from .*suspended|` +
 		`auth(entication)? (is )?required|not authenticated|client host rejected|unusual sending activity`)
+	// quotaWords do not say whether the quota is the account's or the recipient's.
+	quotaWords = regexp.MustCompile(`policy rejection\W+quota exceeded|only \d+ messages per (hour|day)`)
 
 	// countdownWords say when a refusal will end, so it is not for good.
 	countdownWords = regexp.MustCompile(`\bin \d+ seconds`)
@@ -138,11 +140,13 @@ func (s *setback) blames(known sending) blame {
 	return unclear
 }
 
-// mayNeedLogin reports whether the server may refuse to relay at all. It would still accept its own domain, so other
-// recipients prove nothing.
-func (s *setback) mayNeedLogin(known sending) bool {
+// postponesAll reports whether an unclear reply to one recipient postpones the whole email, although others are accepted.
+// A server that needs a login to relay still accepts its own domain, and a quota may run out between two recipients.
+func (s *setback) postponesAll(known sending) bool {
 	words := s.words()
-	return relayWords.MatchString(words) && (!known.proven || senderWords.MatchString(words)) && s.essence(known.sender) != known.disproved
+	mayNeedLogin := relayWords.MatchString(words) && (!known.proven || senderWords.MatchString(words))
+	mayBeQuota := known.toSeveral && quotaWords.MatchString(words) && s.blames(known) == unclear
+	return (mayNeedLogin || mayBeQuota) && s.essence(known.sender) != known.disproved
 }
 
 // words returns the reply in lower case, without the addresses that it repeats.
@@ -169,7 +173,7 @@ func (s *setback) crowded() bool { return code(s.err)/100 == 4 && crowdWords.Mat
 func (s *setback) aboutSender() bool {
 	words := s.words()
 	isOtherwiseExplained := slices.Contains(accountCodes, code(s.err)) || accountStatus.MatchString(status(s.err)) ||
-		accountWords.MatchString(words) || strings.Contains(words, "quota")
+		accountWords.MatchString(words) || strings.Contains(words, "quota") || quotaWords.MatchString(words)
 	return code(s.err) >= 500 && !isOtherwiseExplained && (s.step == atSender || senderWords.MatchString(words))
 }
 

@@ -24,12 +24,6 @@ var ErrInDoubt = heddle.NewError(errcode.MayHaveBeenDelivered)
 // resourceKind begins the names by which jobs name their mail provider in JobOptions.Uses.
 const resourceKind = "smtp"
 
-// queueWait is how long an email may wait inside the mailer. Its job then returns to the engine, where a pause, a
-// correction or a new check of consent can reach it.
-const queueWait = 5 * time.Second
-
-var errQueuedTooLong = errors.New("the server accepts emails more slowly than their jobs start")
-
 // Send sends one email to the mail server. It succeeds if the server accepts at least one address in To or, if To is
 // empty, any recipient. If the server accepts no address in To, the email is not sent to Cc or Bcc either.
 //
@@ -42,9 +36,11 @@ var errQueuedTooLong = errors.New("the server accepts emails more slowly than th
 //   - If a rejection is unclear, the job waits in the same way. The rejection counts against the email once it recurs
 //     while other emails are accepted. If three recipients in a row get one, their campaign is held for up to 24 hours,
 //     and other email continues.
-//   - If no connection becomes free within five seconds, the error is a [heddle.Snooze]. The handler then runs again
-//     from its start, so send each email in its own job or step.
+//   - If no connection becomes free within five seconds, the error is a [heddle.Snooze]. A handler that has called Send
+//     more than once keeps waiting instead.
 //   - If the server does not reply after the email was fully transmitted, the error wraps [ErrInDoubt].
+//
+// A job that is postponed or retried runs again from its start, so send each email in its own job or step.
 //
 // If a worker dies after the server accepts the email but before it reports the job as done, the email is sent again.
 // Both copies have the same Message-ID, so many mailboxes show only one, unless the provider replaces it, as Amazon SES
@@ -61,15 +57,10 @@ func (m *Mailer) sendFor(ctx context.Context, job heddle.Info, msg Message) (Rec
 	if err != nil {
 		return Receipt{}, heddle.NoRetry(err)
 	}
-	queueCtx := ctx
-	if job.WorkflowID != "" && !d.trial { // nobody would try the others again
-		var cancel context.CancelFunc
-		queueCtx, cancel = context.WithTimeoutCause(ctx, queueWait, errQueuedTooLong)
-		defer cancel()
-	}
-	err = errTryAgain
-	for errors.Is(err, errTryAgain) {
-		err = m.hand(ctx, queueCtx, d)
+	if job.WorkflowID == "" || d.trial { // nobody would try these again
+		err = m.hand(ctx, ctx, d)
+	} else {
+		err = m.handOrSnooze(ctx, d)
 	}
 	switch {
 	case len(d.unknown) > 0 && !msg.RepeatIfUnknown:
@@ -115,6 +106,7 @@ func (m *Mailer) prepare(ctx context.Context, job heddle.Info, public Message) (
 	d.known = sending{sender: e.From.Address, recipient: e.Rcpts[0], toSeveral: len(e.Rcpts) > 1}
 	d.usesDefaultSender = msg.From == "" && msg.BounceTo == ""
 	d.breaker = m.breakers.of(job, e.From.Address)
+	d.runCreated = job.CreatedAt
 	d.applicant = applicant{
 		job:   job.ID() + " " + e.Rcpts[0], // the steps of a flow share its id
 		named: resource.OfKind(job.Uses, resourceKind) != "",
@@ -136,6 +128,14 @@ func (d *handover) doubt(err error) error {
 
 // hand waits for a connection until queueCtx ends, and hands the email over.
 func (m *Mailer) hand(ctx, queueCtx context.Context, d *handover) error {
+	err := errTryAgain
+	for errors.Is(err, errTryAgain) {
+		err = m.handOnce(ctx, queueCtx, d)
+	}
+	return err
+}
+
+func (m *Mailer) handOnce(ctx, queueCtx context.Context, d *handover) error {
 	var s *seat
 	isProbe, err := d.breaker.admit(queueCtx, d.trial)
 	if err == nil {
@@ -157,7 +157,7 @@ func (m *Mailer) hand(ctx, queueCtx context.Context, d *handover) error {
 	err = m.use(ctx, s, d)
 	if len(d.accepted) > 0 {
 		heldBy := d.breaker.accepted(s.began)
-		m.history.accepted(d.job, d.accepted[0], heldBy, s.began)
+		m.history.accepted(d.job, d.known.sender, d.accepted[0], heldBy, s.began)
 		m.pool.accepted(s)
 	}
 	if err != nil {

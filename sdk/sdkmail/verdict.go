@@ -52,17 +52,25 @@ func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) err
 	r.times, r.first = before.times+1, before.first
 	if blamed == unclear && m.acceptsOtherRecipient(ctx, s, d, back) {
 		if code(back) >= 500 && m.history.isLimit(r.reply) { // it may have ended just before the check
-			return m.postpone(d, back, holdRefused)
+			return m.postpone(d, back, r, holdRefused)
 		}
 		return m.charge(ctx, d, err)
 	}
-	// The engine applies the same limit to a throttled job, but not to a step of a flow.
-	isOverdue := r.times >= retry.ThrottledTimes && r.at.Sub(r.first) >= giveUpAfter
-	if blamed == unclear && !m.history.renews(r.reply) && (d.breaker.giveUp() || isOverdue) {
-		return heddle.NoRetry(fmt.Errorf("%w; the server has rejected this email or its campaign for 24 hours", m.charge(ctx, d, err)))
+	if blamed == unclear && !m.history.renews(r.reply) {
+		// No quota explains a reply that lasts for an hour in which the same sender's other emails are accepted.
+		isNoQuota := m.history.acceptedThroughout(d.known.sender, r.at.Add(-limitKeptFor))
+		if d.isOverdue(r, isNoQuota) {
+			return heddle.NoRetry(fmt.Errorf("%w; the server keeps rejecting this email or its campaign", m.charge(ctx, d, err)))
+		}
+		if isNoQuota && r.at.Sub(r.first) >= limitKeptFor {
+			return m.charge(ctx, d, err)
+		}
 	}
-	if blamed == unclear && r.times == 1 && code(back) >= 500 && !d.trial && !m.history.isLimit(r.reply) {
-		before.at = firstRefused(ctx, r.reply)
+	if blamed == unclear && r.times == 1 && code(back) >= 500 && !d.trial && !m.history.isLimit(r.reply) && !back.postponesAll(d.known) {
+		// Unless this worker was already sending at about that time, a quota may have renewed without its knowledge.
+		if at := firstRefused(ctx, r.reply); m.history.acceptedThroughout(d.known.sender, at.Add(doubtWait)) {
+			before.at = at
+		}
 	}
 	switch {
 	case m.history.singledOut(before):
@@ -71,6 +79,16 @@ func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) err
 		return m.limitAccount(ctx, s, d, back, r)
 	}
 	return m.limitCampaign(ctx, s, d, back, r)
+}
+
+// isOverdue reports whether an email or its campaign has been rejected for too long. A restart resets both clocks, so the
+// run's age counts too, unless the reply may be a quota that had renewed before the restart.
+func (d *handover) isOverdue(r rejection, isNoQuota bool) bool {
+	patience := giveUpAfter
+	if isNoQuota && time.Since(d.runCreated) >= giveUpAfter {
+		patience = limitKeptFor
+	}
+	return d.breaker.giveUp(patience) || r.times >= retry.ThrottledTimes && r.at.Sub(r.first) >= giveUpAfter
 }
 
 // limitAccount handles a reply about the account. Here and in limitCampaign, only an email's first rejection can begin a
@@ -88,7 +106,7 @@ func (m *Mailer) limitAccount(ctx context.Context, s *seat, d *handover, back *s
 	case holds:
 		return m.holdBack(ctx, s, d, back)
 	}
-	return m.postpone(d, back, r.backoff())
+	return m.postpone(d, back, r, r.backoff())
 }
 
 // limitCampaign handles an unclear reply. It affects no email outside the campaign.
@@ -100,14 +118,14 @@ func (m *Mailer) limitCampaign(ctx context.Context, s *seat, d *handover, back *
 		holds = d.breaker.slowDown(s.began) && holds
 	}
 	if !holds || d.trial {
-		return m.postpone(d, back, r.backoff())
+		return m.postpone(d, back, r, r.backoff())
 	}
 	why := m.describe(d, back) + "; this holds only the campaign that got this reply"
 	h, begun := d.breaker.holdBack(&hold{why: why, summary: back.Summary(), length: holdBrief, unclearReply: r.reply})
 	if begun {
 		heddle.Logger(ctx).Warn("campaign held back", "for", h.left(), "error", loggable(ctx, why, back))
 	}
-	return m.postpone(d, back, h.left())
+	return m.postpone(d, back, r, h.left())
 }
 
 func (r rejection) backoff() time.Duration {
@@ -118,9 +136,12 @@ func (r rejection) backoff() time.Duration {
 }
 
 // postpone returns the error for an email that waits alone, without using up an attempt.
-func (m *Mailer) postpone(d *handover, back *setback, wait time.Duration) error {
+func (m *Mailer) postpone(d *handover, back *setback, r rejection, wait time.Duration) error {
 	alone := &hold{why: m.describe(d, back), summary: back.Summary(), at: time.Now(), length: wait}
-	alone.unbounded = back.blames(d.known) == unclear && m.history.renews(back.essence(d.known.sender))
+	// The engine fails a job that is throttled for a day, even if a quota has renewed meanwhile. So it is told of an unclear
+	// reply only after the other waiting emails have had time to return, and have not got that reply.
+	mayBeQuota := r.at.Sub(r.first) < holdLongest || m.history.isLimit(r.reply) || m.history.renews(r.reply)
+	alone.unbounded = back.blames(d.known) == unclear && mayBeQuota
 	return alone.putOffAlone(d.trial)
 }
 
@@ -144,7 +165,7 @@ func (m *Mailer) charge(ctx context.Context, d *handover, err error) error {
 func (m *Mailer) acceptsOtherRecipient(ctx context.Context, s *seat, d *handover, back *setback) bool {
 	good, _ := m.history.lastAccepted()
 	good = cmp.Or(good, d.From.Address)
-	if back.step != atRecipient || s.conn.broken || back.mayNeedLogin(d.known) || !email.ASCII(d.Bounce+good) {
+	if back.step != atRecipient || s.conn.broken || back.postponesAll(d.known) || !email.ASCII(d.Bounce+good) {
 		return false
 	}
 	other := s.conn.rehearse(ctx, d.Bounce, good)

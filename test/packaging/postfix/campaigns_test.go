@@ -79,8 +79,7 @@ func (s *shop) campaign(name string, size int) *heddle.Run {
 }
 
 // sendResets sends password resets one after the other, and then waits for the campaigns to succeed.
-func (s *shop) sendResets(count int, campaigns ...*heddle.Run) {
-	var slowest time.Duration
+func (s *shop) sendResets(count int, campaigns ...*heddle.Run) (slowest time.Duration) {
 	for n := range count {
 		began := time.Now()
 		if _, err := reset.Call(s.ctx, s.client, message("reset", n)); err != nil {
@@ -94,6 +93,7 @@ func (s *shop) sendResets(count int, campaigns ...*heddle.Run) {
 			s.t.Fatal(outcome, err)
 		}
 	}
+	return slowest
 }
 
 func (s *shop) awaitHeldCampaign() {
@@ -115,7 +115,9 @@ func TestARejectedCampaignHoldsNoOtherEmail(t *testing.T) {
 	good := s.campaign("spring", 300)
 	s.awaitHeldCampaign()
 	t.Logf("the problem appeared after %v", time.Since(began))
-	s.sendResets(100, good)
+	if slowest := s.sendResets(100, good); slowest > 4*time.Second { // the shortest hold lasts five seconds
+		t.Errorf("a reset took %v", slowest)
+	}
 	s.wantDelivered(t, 400)
 	s.awaitHeldCampaign()
 }

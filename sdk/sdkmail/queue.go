@@ -1,0 +1,64 @@
+package sdkmail
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+	"weak"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// queueWait is how long an email may wait inside the mailer. Its job then returns to the engine, where a pause, a
+// correction or a new check of consent can reach it.
+const queueWait = 5 * time.Second
+
+var errQueuedTooLong = errors.New("the server accepts emails more slowly than their jobs start")
+
+// sendScope identifies the code that a snooze repeats: an attempt of a job, or one step of a flow.
+type sendScope struct {
+	attempt weak.Pointer[attempt.Attempt]
+	step    string
+}
+
+// sendCounts maps each sendScope to its number of emails, through any mailer. The number is negative after a snooze.
+var sendCounts sync.Map
+
+func sendCount(ctx context.Context) *atomic.Int64 {
+	a := attempt.From(ctx)
+	if a == nil {
+		return new(atomic.Int64)
+	}
+	scope := sendScope{attempt: weak.Make(a)}
+	if a.Lease.GetFlow() {
+		scope.step = attempt.StepKey(ctx)
+	}
+	count, isKnown := sendCounts.LoadOrStore(scope, new(atomic.Int64))
+	if !isKnown {
+		runtime.AddCleanup(a, sendCounts.Delete, any(scope))
+	}
+	return count.(*atomic.Int64)
+}
+
+// handOrSnooze hands over the email of a job. It snoozes the job after queueWait, unless that could repeat another email.
+func (m *Mailer) handOrSnooze(ctx context.Context, d *handover) error {
+	count := sendCount(ctx)
+	switch n := count.Add(1); {
+	case n < 0: // the handler has continued after the snooze, and will run again
+		return fmt.Errorf("%w: %w", heddle.Snooze(0), errQueuedTooLong)
+	case n == 1:
+		queueCtx, cancel := context.WithTimeoutCause(ctx, queueWait, errQueuedTooLong)
+		defer cancel()
+		err := m.hand(ctx, queueCtx, d)
+		if !errors.Is(err, errQueuedTooLong) || count.CompareAndSwap(1, math.MinInt64) {
+			return err
+		}
+	}
+	return m.hand(ctx, ctx, d)
+}
