@@ -30,6 +30,8 @@ type handover struct {
 	runCreated        time.Time
 	usesDefaultSender bool
 
+	hadSeat bool // the email may have been offered to the server
+
 	outcome
 	todo    []string // recipients without an outcome
 	unknown []string // those of todo who may have got the mail

@@ -11,6 +11,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -57,6 +58,10 @@ func (m *Mailer) handOrSnooze(ctx context.Context, d *handover) error {
 		defer cancel()
 		err := m.hand(ctx, queueCtx, d)
 		if !errors.Is(err, errQueuedTooLong) || count.CompareAndSwap(1, math.MinInt64) {
+			// The engine refunds the job's start to its rate limits. In a flow, an earlier step may have sent an email.
+			if a := attempt.From(ctx); a != nil && !a.Lease.GetFlow() && !d.hadSeat && count.Load() <= 1 {
+				return errcode.Attach(errcode.NotSent, err)
+			}
 			return err
 		}
 	}

@@ -154,6 +154,7 @@ func (m *Mailer) handOnce(ctx, queueCtx context.Context, d *handover) error {
 		return fmt.Errorf("%w: no connection to the mail server %s was free: %w", heddle.Snooze(0), m.cfg.Addr, context.Cause(queueCtx))
 	}
 	defer m.pool.leave(s)
+	d.hadSeat = true
 	err = m.use(ctx, s, d)
 	if len(d.accepted) > 0 {
 		heldBy := d.breaker.accepted(s.began)

@@ -145,7 +145,7 @@ func (f *filler) conclude(job heddle.Info, verdict workfile.Verdict, unknown err
 	}
 	f.unreadableSince(job).Store(0)
 	if verdict.Why != "" {
-		return skippedRow{heddle.Skip(verdict.Why)}
+		return skippedRow{errcode.Attach(errcode.NotSent, heddle.Skip(verdict.Why))}
 	}
 	return nil
 }
@@ -162,7 +162,8 @@ func (f *filler) waitForFiles(job heddle.Info, summary string, cause error) erro
 	since.CompareAndSwap(0, now.UnixNano())
 	wait := min(max(now.Sub(time.Unix(0, since.Load()))/10, shortestFileWait), longestFileWait).Round(time.Second)
 	hold := errtext.HoldUntil(now.Add(wait)) + summary
-	return workerhook.WithSummary(fmt.Errorf("%w: %s: %w", errcode.Attach(errcode.Held, heddle.Snooze(wait)), hold, cause), hold)
+	snooze := errcode.Attach(errcode.Held, errcode.Attach(errcode.NotSent, heddle.Snooze(wait)))
+	return workerhook.WithSummary(fmt.Errorf("%w: %s: %w", snooze, hold, cause), hold)
 }
 
 // unreadableSince returns the time, in Unix nanoseconds, since which the files of a job's run or series cannot be read. It

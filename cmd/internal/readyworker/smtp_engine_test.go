@@ -132,3 +132,27 @@ func TestScatteredRefusalsWithSeveralWorkers(t *testing.T) {
 		t.Errorf("%s, %d mails", state, s.Mails())
 	}
 }
+
+func TestHeldEmailsDoNotUseUpARateLimit(t *testing.T) {
+	c := startEngine(t)
+	s := mailtest.ServeScript(t, func(now mailtest.Turn) string {
+		if now.Verb == "." && strings.Contains(now.To, "<bad") {
+			return "554 5.7.1 looks like spam"
+		}
+		return ""
+	})
+	c.call(new(struct{}), "LimitService/Put", `{"limit": {"match": "smtp/x", "rate": 60, "per": "86400s"}}`)
+	job := func(to string) string {
+		return fmt.Sprintf(`{"job": {"kind": "smtp", "uses": ["smtp/x"], "argsJson": "{\"to\": \"%s@b.c\", \"text\": \"t\"}"}}`, to)
+	}
+	var nodes []string
+	for i := range 200 {
+		nodes = append(nodes, job(fmt.Sprint("bad", i)))
+	}
+	c.submit(`{"graph": {"nodes": [` + strings.Join(nodes, ",") + `]}}`)
+	reset := c.submit(job("ann"))
+	defer startWorker(t, c, smtpFlags(s.Addr, "--smtp-connections", "2")...).end()
+	if state := c.wait(reset); state != "STATE_SUCCEEDED" || s.Mails() != 1 {
+		t.Errorf("%s, %d emails", state, s.Mails())
+	}
+}
