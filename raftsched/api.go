@@ -101,6 +101,8 @@ type Done struct {
 	// Ended are the leases whose outcomes are now in Postgres. The next entry releases them. From now on, the
 	// scheduler ignores rows of their jobs whose turn is not above that of the lease.
 	Ended []fsm.Lease
+	// NotSent are the leases among Ended whose attempts did not use their mail servers. Their starts are refunded.
+	NotSent []fsm.Lease
 	// Ready are the ready jobs that the transaction has written. They are treated like the result of a read
 	// that began at Mark.
 	Ready []dispatch.Row

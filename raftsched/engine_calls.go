@@ -53,6 +53,11 @@ func (n *Node) Done(d Done) {
 		return
 	}
 	r.post(func(l *loop) {
+		for _, lease := range d.NotSent {
+			if a := l.running.Find(lease.Job); a != nil && a.leaseID == lease.ID {
+				l.dispatcher.RefundEmail(lease.Job)
+			}
+		}
 		ended := make([]fsm.Lease, 0, len(d.Ended))
 		for _, lease := range d.Ended {
 			// The lease may have been given back meanwhile, and the job granted again. The dispatcher must

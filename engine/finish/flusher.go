@@ -219,6 +219,7 @@ func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []
 	c := f.c
 	ended := make([]fsm.Lease, 0, len(group))
 	gone := effects.Gone
+	var notSent []fsm.Lease
 	for i := range group {
 		switch {
 		case flushed[i].Err != nil:
@@ -227,11 +228,14 @@ func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []
 			c.leased.resetLosses(group[i].lease) // the round goes on under its lease
 		case group[i].lease.ID != 0:
 			ended = append(ended, group[i].lease)
+			if group[i].end.ErrorCodes.Has(errcode.NotSent) {
+				notSent = append(notSent, group[i].lease)
+			}
 		case !flushed[i].Stale:
 			gone = append(gone, dispatch.JobTurn{Job: group[i].lease.Job, Turn: group[i].lease.Turn})
 		}
 	}
-	c.sched.Done(raftsched.Done{Ended: ended, Ready: tables.MarkNew(effects.Ready), Mark: mark, Gone: gone})
+	c.sched.Done(raftsched.Done{Ended: ended, NotSent: notSent, Ready: tables.MarkNew(effects.Ready), Mark: mark, Gone: gone})
 	c.leased.remove(ended)
 	c.finished.Add(int64(len(ended) + len(gone)))
 	c.cfg.OnFlushed(finishes, flushed)

@@ -2,12 +2,17 @@ package dispatch
 
 import (
 	"container/heap"
+	"strings"
 
+	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // smoothBurst is how many microseconds ahead of an even pace jobs may start, since grants come in groups.
 const smoothBurst = 100_000
+
+// mailServerPrefix begins the names of the resources that stand for mail servers.
+const mailServerPrefix = "smtp/"
 
 // rateLimit lets at most rate jobs start in any span of per microseconds of tick time.
 //
@@ -17,6 +22,7 @@ type rateLimit struct {
 	rate, per     int64      // a rate of 0 means any number
 	smooth        bool       // the starts are spread evenly
 	starts        fsm.Window // the recent starts
+	firstStart    int64      // the first start that this dispatcher has counted, or 0; earlier jobs may not be in starts
 	spareStarts   int64      // how many more may start without counting the recent ones again
 	nextEvenStart int64      // when the next job would start at an even pace
 	pendingNumber int        // its last record in Dispatcher.pendingStarts, counted from 1; may be stale
@@ -50,6 +56,9 @@ func (d *Dispatcher) setRate(lim *limiter, limit Limit) {
 	lim.per = limit.Per
 	lim.smooth = limit.Smooth
 	lim.spareStarts = 0
+	if getsFirstRate {
+		lim.firstStart = 0
+	}
 	if !getsFirstRate || d.loggedStarts == nil {
 		return
 	}
@@ -69,6 +78,9 @@ func (d *Dispatcher) countStartInRate(lim *limiter) {
 	alreadyCounted := lim.starts.Last() == at || lim.starts.Counts(d.tickTime)
 	lim.starts.Add(at, 1, lim.per)
 	lim.spareStarts--
+	if lim.firstStart == 0 {
+		lim.firstStart = at
+	}
 	if lim.smooth {
 		lim.nextEvenStart = max(lim.nextEvenStart, d.tickTime) + lim.per/lim.rate
 	}
@@ -96,6 +108,26 @@ func (d *Dispatcher) refundStart(j *job) {
 	for _, lim := range j.lane.limiters {
 		if lim.rate > 0 && lim.starts.Back(j.startedAt) {
 			d.pendingStarts = append(d.pendingStarts, fsm.Starts{Resource: lim.name, Per: lim.per, At: j.startedAt, N: -1})
+		}
+	}
+}
+
+// RefundEmail takes the start of a leased job out of the rates of its mail servers, because it has sent nothing. Otherwise
+// a held campaign would use up a quota that other email needs. Call it once, right before the job ends.
+func (d *Dispatcher) RefundEmail(id uid.Job) {
+	entry, _ := d.jobIndex.Get(id)
+	j := entry.job
+	if j == nil || j.lane == nil {
+		return
+	}
+	for _, lim := range j.lane.limiters {
+		isCounted := lim.rate > 0 && lim.firstStart > 0 && j.startedAt >= lim.firstStart && j.startedAt+lim.per > d.tickTime
+		if !isCounted || !strings.HasPrefix(lim.name, mailServerPrefix) {
+			continue
+		}
+		if at, found := lim.starts.RunOf(j.startedAt); found && lim.starts.Back(at) {
+			d.pendingStarts = append(d.pendingStarts, fsm.Starts{Resource: lim.name, Per: lim.per, At: at, N: -1})
+			d.noteUnsaved(lim)
 		}
 	}
 }

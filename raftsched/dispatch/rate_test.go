@@ -98,3 +98,54 @@ func TestStartsForTheLog(t *testing.T) {
 		}
 	}
 }
+
+// A job that has sent nothing gives its start back to its mail server, also if other jobs have started since.
+func TestRefundOfAnEmail(t *testing.T) {
+	const day = 24 * 3600 * second
+	for _, c := range []struct {
+		name, resource   string
+		isBeforeLimit    bool
+		wantStartedAfter int
+	}{
+		{name: "a mail server", resource: "smtp/shop", wantStartedAfter: 1},
+		{name: "another resource", resource: "crm"},
+		{name: "a start that was never counted", resource: "smtp/shop", isBeforeLimit: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newRig(t, Config{})
+			limit := Limit{Match: c.resource, Rate: 3, Per: day}
+			rows := r.rows(1, 9)
+			for i := range rows {
+				rows[i] = uses(rows[i], c.resource)
+			}
+			if !c.isBeforeLimit {
+				r.limited(limit)
+			}
+			r.ready(rows...)
+			r.wait(1, 1)
+			r.wantRows(r.take(1), rows[:1])
+			r.now += second
+			r.limited(limit)
+			r.wait(1, 9)
+			r.take(9)
+
+			r.d.RefundEmail(rows[0].Job)
+			r.finished(rows[0])
+			r.wait(1, 9)
+			if started := r.take(9); len(started) != c.wantStartedAfter {
+				t.Errorf("%d more jobs started, want %d", len(started), c.wantStartedAfter)
+			}
+			var logged fsm.Window
+			for _, s := range r.d.TakeStarts() {
+				if s.N > 0 {
+					logged.Add(s.At, int64(s.N), s.Per)
+				} else {
+					logged.Back(s.At)
+				}
+			}
+			if n := logged.Count(r.now, day); n != 3 {
+				t.Errorf("the next leader would count %d starts, want 3", n)
+			}
+		})
+	}
+}

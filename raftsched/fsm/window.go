@@ -108,6 +108,16 @@ func (w *Window) Back(at int64) bool {
 	return false
 }
 
+// RunOf returns the instant by which Back finds the run that has counted a start.
+func (w *Window) RunOf(at int64) (last int64, found bool) {
+	for _, r := range w.runs {
+		if r.last >= at {
+			return r.last, true
+		}
+	}
+	return 0, false
+}
+
 // Next is when one more may start: now, if there is room.
 func (w *Window) Next(now, rate, per int64) int64 {
 	n := w.Count(now, per)

@@ -27,6 +27,8 @@ const (
 	Declined = ReservedPrefix + "declined"
 	// Held means that the worker postponed the job for a cause that affects all similar jobs, such as a rejected login.
 	Held = ReservedPrefix + "held"
+	// NotSent means that the attempt offered no email to the mail server, so it does not count against that server's rate limits.
+	NotSent = ReservedPrefix + "not_sent"
 	// Codec means that a payload could not be encoded or decoded.
 	Codec = ReservedPrefix + "codec"
 	// Lost means that the engine could not learn or record how the attempt finished.
@@ -107,7 +109,7 @@ func ofApplication(codes []string) []string {
 }
 
 // builtIn are the codes that Heddle sets itself.
-var builtIn = []string{Timeout, Declined, Held, Codec, Lost, NoResponse, Denied, UndosChanged, CallNotReached, SinceMissing}
+var builtIn = []string{Timeout, Declined, Held, NotSent, Codec, Lost, NoResponse, Denied, UndosChanged, CallNotReached, SinceMissing}
 
 func isBuiltIn(code string) bool { return slices.Contains(builtIn, code) }
 
