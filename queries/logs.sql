@@ -14,7 +14,7 @@ SELECT unnest(@ids::uuid[]), unnest(@leases::int8[]), unnest(@firsts::int8[]), u
 ON CONFLICT DO NOTHING;
 
 -- name: TrimLogs :exec
--- What is neither among the first nor among the newest lines of an attempt. Rows of several jobs stay.
+-- Deletes the middle of an attempt's log. Rows of several jobs stay.
 DELETE FROM job_logs l
  WHERE l.workflow_id = @workflow_id AND l.node = @node AND l.lease = @lease AND l.first > @after_line::int8 AND l.last <= @last_line::int8
    AND l.last_node = l.node;

@@ -111,11 +111,13 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 	return c.withLimitReasons(ctx, w, path, slices.Concat(ofBatch, all, explainFailedFast(w, path)))
 }
 
-// isExplainedByJobs reports whether a workflow has due or running jobs, and none that a batch could have stopped. Its
-// batches then add no reason. Wait asks for reasons regularly, and there may be a batch for each item.
+// isExplainedByJobs reports whether a workflow has released jobs, and no batch can have failed fast. Its batches then
+// add no reason. Wait asks for reasons regularly, and there may be a batch for each item.
 func isExplainedByJobs(w *heddlev1.Workflow) bool {
 	jobs := w.GetJobs()
-	return jobs.GetAvailable()+jobs.GetRunning() > 0 && jobs.GetCancelled()+jobs.GetSkipped() == 0
+	released := jobs.GetAvailable() + jobs.GetRunning() + jobs.GetRetryable() + jobs.GetScheduled()
+	mayHaveFailedFast := jobs.GetCancelled() > 0 || jobs.GetFailed() > 0 && jobs.GetSkipped() > 0
+	return released > 0 && !mayHaveFailedFast
 }
 
 func reasonFromMessage(m *heddlev1.Reason) Reason {

@@ -27,7 +27,11 @@ func (c *auditedCall) recordRead(request, response proto.Message) {
 	}
 	var search payloadSearch
 	ends, isWaitMany := response.(*heddlev1.WaitManyResponse)
+	shared, isReadResults := response.(*heddlev1.ReadResultsResponse)
 	switch {
+	case isReadResults:
+		asked, _ := request.(*heddlev1.ReadResultsRequest)
+		search.visitSharedResults(asked.GetReads(), shared.GetResults())
 	case isWaitMany:
 		awaited, _ := request.(*heddlev1.WaitManyRequest)
 		search.visitEnds(awaited.GetRuns(), ends.GetEnds())
@@ -104,5 +108,14 @@ func (s *payloadSearch) visitEnds(awaited []*heddlev1.AwaitedRun, ends []*heddle
 			s.found = true
 			s.runs = append(s.runs, run)
 		}
+	}
+}
+
+func (s *payloadSearch) visitSharedResults(reads []*heddlev1.ResultRead, results []*heddlev1.SharedResult) {
+	for _, result := range results {
+		var run uid.Workflow
+		copy(run[:], reads[result.GetReads()[0]].GetLease().GetWorkflowId()) // all readers of a result are in its run
+		s.found = true
+		s.runs = append(s.runs, run)
 	}
 }

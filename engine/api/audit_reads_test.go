@@ -37,6 +37,8 @@ func filledWithRun(t *testing.T, descriptor protoreflect.MessageDescriptor, run 
 			value = protoreflect.ValueOfString(run.String())
 		case field.Kind() == protoreflect.BytesKind:
 			value = protoreflect.ValueOfBytes(run[:])
+		case field.Kind() == protoreflect.Int32Kind && field.IsList():
+			value = protoreflect.ValueOfInt32(0) // an index into a list of the request
 		case field.Message() != nil && !field.IsMap() && depth > 0:
 			value = protoreflect.ValueOfMessage(filledWithRun(t, field.Message(), run, depth-1).ProtoReflect())
 		default:
@@ -73,7 +75,7 @@ func TestEveryResponseWithPayloadsIsAudited(t *testing.T) {
 		if hasPayloads := mayHoldPayload(method.Output(), nil); hasPayloads != (len(reads) == 1) {
 			t.Errorf("%s has payloads: %v; its entries are %v", path, hasPayloads, reads)
 		}
-		if len(reads) == 1 && IsAboutRuns(path) && !slices.Equal(reads[0].Runs, []uid.Workflow{run}) {
+		if len(reads) == 1 && (IsAboutRuns(path) || method.Name() == "ReadResults") && !slices.Equal(reads[0].Runs, []uid.Workflow{run}) {
 			t.Errorf("%s names the runs %v", path, reads[0].Runs)
 		}
 		if masked := readsOf(maskedCopy(response)); len(masked) > 0 && methods[path].permission.role != access.Worker {

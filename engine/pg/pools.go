@@ -27,7 +27,7 @@ func (s *Server) Pools() []PoolStat {
 	return all
 }
 
-// mainSettings prevent sequential scans, because Postgres may cache the plan for a small table, and keep it while the table grows.
+// mainSettings discourage sequential scans, because Postgres may cache the plan for a small table, and keep it while the table grows.
 func mainSettings() map[string]string { return map[string]string{"enable_seqscan": "off"} }
 
 // flushSettings keep the hot statements on index scans: an early custom plan

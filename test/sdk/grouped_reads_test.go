@@ -15,6 +15,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/protocol/batchlist"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -191,5 +192,29 @@ func TestGroupedReadsOfSteps(t *testing.T) {
 				t.Errorf("%d reads were answered in groups", n)
 			}
 		})
+	}
+}
+
+// Wait calls Explain regularly, so its cost must not grow with the number of batches.
+func TestExplainDoesNotListEveryBatch(t *testing.T) {
+	t.Parallel()
+	p := open(t)
+	wf := heddle.NewWorkflow("items")
+	for i := range batchlist.MaxShown + 1 {
+		wf.Batch(strconv.Itoa(i)).Add(double.Job(i))
+	}
+	watch := connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			if _, listsBatches := req.Any().(*heddlev1.BatchServiceListRequest); listsBatches {
+				t.Error("Explain lists the batches")
+			}
+			return next(ctx, req)
+		}
+	})
+	client := must(heddle.NewClient(heddle.ClientConfig{Addrs: []string{p.addr}, Interceptors: []connect.Interceptor{watch}}))
+	defer client.Close()
+	reasons := must(client.Run(p.submit(wf).ID()).Explain(p.ctx, ""))
+	if len(reasons) == 0 || !strings.HasPrefix(reasons[0].Code, "no worker") {
+		t.Errorf("got %q, want a missing worker", reasons)
 	}
 }

@@ -509,7 +509,7 @@ type TrimLogsParams struct {
 	LastLine   int64
 }
 
-// What is neither among the first nor among the newest lines of an attempt. Rows of several jobs stay.
+// Deletes the middle of an attempt's log. Rows of several jobs stay.
 func (q *Queries) TrimLogs(ctx context.Context, arg TrimLogsParams) error {
 	_, err := q.db.Exec(ctx, trimLogs,
 		arg.WorkflowID,

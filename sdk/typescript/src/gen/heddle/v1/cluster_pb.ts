@@ -302,8 +302,8 @@ export type ClusterServiceStatusResponse = Message<"heddle.v1.ClusterServiceStat
   stalled: string;
 
   /**
-   * A notice that the database was copied or restored, with the time at which the leader detected it. Empty if this has
-   * never happened.
+   * A notice that the database was copied or restored, or lost commits in a failover, with the time at which the leader
+   * detected it. Empty if this has never happened.
    *
    * @generated from field: string moved = 25;
    */

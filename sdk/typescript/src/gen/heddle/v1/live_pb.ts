@@ -369,7 +369,8 @@ export type Health = Message<"heddle.v1.Health"> & {
   readOnly: boolean;
 
   /**
-   * A notice that the database was copied or restored within the last day. Otherwise empty.
+   * A notice that the database was copied or restored, or lost commits in a failover, within the last day. Otherwise
+   * empty.
    *
    * @generated from field: string moved = 9;
    */
@@ -952,7 +953,7 @@ export enum ProblemType {
   UNREAD_FAILURE = 12,
 
   /**
-   * A token that is in use, or the leader's certificate, expires soon or has just expired.
+   * A token that is in use, the leader's certificate or a CA certificate expires soon or has just expired.
    *
    * @generated from enum value: PROBLEM_TYPE_EXPIRY = 13;
    */

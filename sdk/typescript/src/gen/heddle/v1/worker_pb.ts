@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file heddle/v1/worker.proto.
  */
 export const file_heddle_v1_worker: GenFile = /*@__PURE__*/
-  fileDesc("ChZoZWRkbGUvdjEvd29ya2VyLnByb3RvEgloZWRkbGUudjEifQoST3BlblNlc3Npb25SZXF1ZXN0Eg4KBndvcmtlchgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEg0KBXNsb3RzGAMgASgFEg8KB3Byb2Nlc3MYBCABKAkSJgoDdHRsGEsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIm0KE09wZW5TZXNzaW9uUmVzcG9uc2USDwoHc2Vzc2lvbhgBIAEoBBImCgN0dGwYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDQoFZXBvY2gYAyABKAQSDgoGbGVhZGVyGAQgASgJIiwKC1F1ZXVlV2VpZ2h0Eg0KBXF1ZXVlGAEgASgJEg4KBndlaWdodBgCIAEoBSLAAQoLUG9sbFJlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIMCgRwb2xsGAIgASgEEhAKCG1heF9qb2JzGAMgASgFEiYKBnF1ZXVlcxgEIAMoCzIWLmhlZGRsZS52MS5RdWV1ZVdlaWdodBINCgVraW5kcxgFIAMoCRInCgR3YWl0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiAKBG9ubHkYByABKA4yEi5oZWRkbGUudjEuUG9sbEZvciLaAQoMUG9sbFJlc3BvbnNlEg0KBWVwb2NoGAEgASgEEiAKBmxlYXNlcxgCIAMoCzIQLmhlZGRsZS52MS5MZWFzZRIOCgZub3dfdXMYAyABKAMSEAoIbWF4X2JvZHkYBCABKAUSEwoLa2VlcHNfbm90ZXMYBSABKAgSEAoIdG9nZXRoZXIYByABKAgSFgoOaGlkZXNfcGF5bG9hZHMYBiABKAgSEAoIcmV2aXNpb24YSyABKAUSJgoGc3RhdGVzGAggAygLMhYuaGVkZGxlLnYxLkxlYXNlZFN0YXRlImQKC0xlYXNlZFN0YXRlEg0KBWxlYXNlGAEgASgFEiEKBHJlYWQYAiABKAsyEy5oZWRkbGUudjEuRmxvd1JlYWQSIwoFc3RhdGUYAyABKAsyFC5oZWRkbGUudjEuRmxvd1N0YXRlIv4CCgVMZWFzZRITCgt3b3JrZmxvd19pZBgBIAEoDBIMCgRub2RlGAIgASgFEg0KBWxlYXNlGAMgASgEEgwKBGtpbmQYBCABKAkSDQoFcXVldWUYBSABKAkSDAoEbmFtZRgGIAEoCRIPCgdhdHRlbXB0GAcgASgFEhQKDG1heF9hdHRlbXB0cxgIIAEoBRIMCgRhcmdzGAkgASgMEiYKB29wdGlvbnMYCiABKAsyFS5oZWRkbGUudjEuSm9iT3B0aW9ucxINCgViYXRjaBgLIAEoBRISCgpjcmVhdGVkX3VzGBEgASgDEgwKBGxvbmUYDSABKAgSEAoIcHJpb3JpdHkYDiABKAUSLgoLZGVhZGxpbmVfaW4YDyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJcnVuX2F0X3VzGBIgASgDEgwKBHVzZXMYEyADKAkSDAoEZmxvdxgUIAEoCBINCgVmaXJzdBgVIAEoCEoECAwQDUoECBAQESLEBAoNQXR0ZW1wdFJlcG9ydBITCgt3b3JrZmxvd19pZBgBIAEoDBIMCgRub2RlGAIgASgFEg0KBWxlYXNlGAMgASgEEiEKBmVuZGluZxgEIAEoDjIRLmhlZGRsZS52MS5FbmRpbmcSDgoGcmVzdWx0GAUgASgMEg0KBWVycm9yGAYgASgJEhMKC2Vycm9yX2NvZGVzGDcgAygJEigKBWFmdGVyGAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBnJhbl91cxgIIAEoAxIUCgxlbmRlZF91c19hZ28YCSABKAMSHgoEdGhlbhgKIAEoCzIQLmhlZGRsZS52MS5HcmFwaBIRCgl0aHJvdHRsZWQYCyABKAkSDQoFc3RlcHMYDCABKAgSDAoEZG9uZRgNIAEoCBIfCgVyb3VuZBgOIAEoCzIQLmhlZGRsZS52MS5Sb3VuZBIPCgdjdXRfb2ZmGA8gASgIEhIKBXVuZG9zGBAgASgFSACIAQESEwoLcmVzdWx0X2pzb24YSyABKAkSHAoUcmVwbGFjZV9sYXJnZV9yZXN1bHQYTCABKAgSEQoJbm9fcmVzdWx0GE0gASgJEhIKCnN0ZXBfdHJpZXMYTiABKAUSJgoJbmV4dF9yZWFkGE8gASgLMhMuaGVkZGxlLnYxLkZsb3dSZWFkEhoKEmhhc191bnJlYWRfZmFpbHVyZRhQIAEoCBIcChRlcnJvcl9jb2Rlc19jb21wbGV0ZRhRIAEoCEIICgZfdW5kb3MiSwoNUmVwb3J0UmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEEikKB3JlcG9ydHMYAiADKAsyGC5oZWRkbGUudjEuQXR0ZW1wdFJlcG9ydCJ6Cg5SZXBvcnRSZXNwb25zZRIpCghzdGF0dXNlcxgDIAMoDjIXLmhlZGRsZS52MS5SZXBvcnRTdGF0dXMSDQoFZXBvY2gYAiABKAQSKAoHcmVhc29ucxgEIAMoCzIXLmhlZGRsZS52MS5SZXBvcnRSZWFzb25KBAgBEAIiLAoMUmVwb3J0UmVhc29uEg4KBnJlcG9ydBgBIAEoBRIMCgR0ZXh0GAIgASgJIj0KCUhlbGRMZWFzZRITCgt3b3JrZmxvd19pZBgBIAEoDBIMCgRub2RlGAIgASgFEg0KBWxlYXNlGAMgASgEIp0BChBIZWFydGJlYXRSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSFAoMcG9sbHNfY2xvc2VkGAIgASgEEiIKBGhlbGQYAyADKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEicKBHdhaXQYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNY29tbWFuZHNfc2VlbhgFIAEoBCLvAQoRSGVhcnRiZWF0UmVzcG9uc2USDQoFZXBvY2gYASABKAQSJAoGY2FuY2VsGAIgAygLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRIiCgRsb3N0GAMgAygLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgVkcmFpbhgEIAEoCBIOCgZyZW9wZW4YBSABKAgSEAoIY29tbWFuZHMYBiABKAQSJgoDdHRsGAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEigKB3JlYXNvbnMYSyADKAsyFy5oZWRkbGUudjEuUmVwb3J0UmVhc29uIjwKE0Nsb3NlU2Vzc2lvblJlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIUCgxwb2xsc19jbG9zZWQYAiABKAQiFgoUQ2xvc2VTZXNzaW9uUmVzcG9uc2UiVwoQUmVhZFN0ZXBzUmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEEiMKBWxlYXNlGAIgASgLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgVhZnRlchgDIAEoCSJVChFSZWFkU3RlcHNSZXNwb25zZRIkCgVzdGVwcxgBIAMoCzIVLmhlZGRsZS52MS5TdG9yZWRTdGVwEgwKBG1vcmUYAiABKAgSDAoEbGlmZRgDIAEoBSIqCgpTdG9yZWRTdGVwEgwKBG5hbWUYASABKAkSDgoGcmVzdWx0GAIgASgMIkoKEVN0b3JlU3RlcHNSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSJAoFc3RlcHMYAiADKAsyFS5oZWRkbGUudjEuU3RlcFJlc3VsdCKEAQoKU3RlcFJlc3VsdBIjCgVsZWFzZRgBIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USIwoEc3RlcBgCIAEoCzIVLmhlZGRsZS52MS5TdG9yZWRTdGVwEg4KBnJhbl91cxgDIAEoAxIcChRyZXBsYWNlX2xhcmdlX3Jlc3VsdBhLIAEoCCKSAQoSU3RvcmVTdGVwc1Jlc3BvbnNlEikKCHN0YXR1c2VzGAEgAygOMhcuaGVkZGxlLnYxLlJlcG9ydFN0YXR1cxIoCgdyZWFzb25zGAIgAygLMhcuaGVkZGxlLnYxLlJlcG9ydFJlYXNvbhInCgdlYXJsaWVyGAMgAygLMhYuaGVkZGxlLnYxLkVhcmxpZXJTdGVwIisKC0VhcmxpZXJTdGVwEgwKBHN0ZXAYASABKAUSDgoGcmVzdWx0GAIgASgMIt0BChBSZWFkQ2FsbHNSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSIwoFbGVhc2UYAiABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEgwKBGZyb20YAyABKAUSDAoEcGF0aBgEIAEoCBITCgtrbm93c19zaW5jZRgFIAEoCBIZChFrbm93c19lcnJvcl9jb2Rlcxg3IAEoCBIiCgdlYXJsaWVyGEYgASgLMhEuaGVkZGxlLnYxLlBsYWNlcxIjCgZvdGhlcnMYSyADKAsyEy5oZWRkbGUudjEuRmxvd1JlYWQiYQoIRmxvd1JlYWQSIwoFbGVhc2UYASABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEgwKBGZyb20YAiABKAUSIgoHZWFybGllchgDIAEoCzIRLmhlZGRsZS52MS5QbGFjZXMiQwoOT3RoZXJGbG93U3RhdGUSDAoEcmVhZBgBIAEoBRIjCgVzdGF0ZRgCIAEoCzIULmhlZGRsZS52MS5GbG93U3RhdGUifwoRUmVhZENhbGxzUmVzcG9uc2USIwoFc3RhdGUYASABKAsyFC5oZWRkbGUudjEuRmxvd1N0YXRlEhEKBHBhdGgYAiABKAlIAIgBARIpCgZvdGhlcnMYSyADKAsyGS5oZWRkbGUudjEuT3RoZXJGbG93U3RhdGVCBwoFX3BhdGgiTAoRU3RvcmVDYWxsc1JlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBImCgZyb3VuZHMYAiADKAsyFi5oZWRkbGUudjEuTGVhc2VkUm91bmQiUwoLTGVhc2VkUm91bmQSIwoFbGVhc2UYASABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEh8KBXJvdW5kGAIgASgLMhAuaGVkZGxlLnYxLlJvdW5kIjwKElN0b3JlQ2FsbHNSZXNwb25zZRImCgZyb3VuZHMYASADKAsyFi5oZWRkbGUudjEuU3RvcmVkUm91bmQi2gEKC1N0b3JlZFJvdW5kEicKBnN0YXR1cxgBIAEoDjIXLmhlZGRsZS52MS5SZXBvcnRTdGF0dXMSDgoGcmVhc29uGAIgASgJEhAKCG91dGRhdGVkGAMgASgIEjAKBW5vZGVzGAQgAygLMiEuaGVkZGxlLnYxLlN0b3JlZFJvdW5kLk5vZGVzRW50cnkSEAoIc3RvcHBpbmcYBSABKAgSDgoGcGF1c2VkGAYgASgIGiwKCk5vZGVzRW50cnkSCwoDa2V5GAEgASgFEg0KBXZhbHVlGAIgASgFOgI4ASJZChJDYW5jZWxDYWxsc1JlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIjCgVsZWFzZRgCIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USDQoFbm9kZXMYAyADKAUiFQoTQ2FuY2VsQ2FsbHNSZXNwb25zZSIvCgtUZWxsUmVxdWVzdBIgCgRuZXdzGAEgAygLMhIuaGVkZGxlLnYxLkpvYk5ld3MiSgoMVGVsbFJlc3BvbnNlEhAKCGZvbGxvd2VkGAEgAygMEigKB3JlYXNvbnMYSyADKAsyFy5oZWRkbGUudjEuUmVwb3J0UmVhc29uIrsBCgdKb2JOZXdzEiMKBWxlYXNlGAEgASgLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgViYXRjaBgCIAEoBRIPCgdhdHRlbXB0GAMgASgFEigKCHByb2dyZXNzGAQgASgLMhYuaGVkZGxlLnYxLkpvYlByb2dyZXNzEg0KBWVuZGVkGAUgASgIEiMKBmNodW5rcxgGIAMoCzITLmhlZGRsZS52MS5Mb2dDaHVuaxINCgVhZ2FpbhgHIAEoCCI4CgtKb2JQcm9ncmVzcxIMCgRkb25lGAEgASgDEg0KBXRvdGFsGAIgASgDEgwKBG5vdGUYAyABKAkiXAoITG9nQ2h1bmsSDQoFZmlyc3QYASABKAMSDAoEbGFzdBgCIAEoAxINCgVsaW5lcxgDIAEoDBIkCgdlbnRyaWVzGEsgAygLMhMuaGVkZGxlLnYxLkxvZ0VudHJ5IjYKCExvZ0VudHJ5EgwKBHRleHQYASABKAkSDQoFbGV2ZWwYAiABKAUSDQoFYXRfdXMYAyABKAMiMAoITG9nTGluZXMSJAoFbGluZXMYASADKAsyFS5oZWRkbGUudjEuU3RvcmVkTGluZSJICgpTdG9yZWRMaW5lEg4KBm51bWJlchgBIAEoAxINCgVhdF91cxgCIAEoAxINCgVsZXZlbBgDIAEoBRIMCgR0ZXh0GAQgASgMImUKEUxhc3RSZXN1bHRSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSIwoFbGVhc2UYAiABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEgwKBGtpbmQYAyABKAkSDAoEbmFtZRgEIAEoCSJfChJMYXN0UmVzdWx0UmVzcG9uc2USEQoJc2NoZWR1bGVkGAEgASgIEhMKC3dvcmtmbG93X2lkGAIgASgJEg4KBnJlc3VsdBgDIAEoDBIRCglhbWJpZ3VvdXMYBCABKAgqSwoHUG9sbEZvchIYChRQT0xMX0ZPUl9VTlNQRUNJRklFRBAAEhEKDVBPTExfRk9SX0pPQlMQARITCg9QT0xMX0ZPUl9ST1VORFMQAirfAQoGRW5kaW5nEhYKEkVORElOR19VTlNQRUNJRklFRBAAEhQKEEVORElOR19TVUNDRUVERUQQARIRCg1FTkRJTkdfRkFJTEVEEAISGgoWRU5ESU5HX0ZBSUxFRF9OT19SRVRSWRADEhIKDkVORElOR19TTk9PWkVEEAQSFAoQRU5ESU5HX0NBTkNFTExFRBAFEhMKD0VORElOR19SRUxFQVNFRBAGEhIKDkVORElOR19USU1FT1VUEAcSEQoNRU5ESU5HX1BBUktFRBAIEhIKDkVORElOR19TS0lQUEVEEAkqkgEKDFJlcG9ydFN0YXR1cxIdChlSRVBPUlRfU1RBVFVTX1VOU1BFQ0lGSUVEEAASFgoSUkVQT1JUX1NUQVRVU19ET05FEAESFwoTUkVQT1JUX1NUQVRVU19TVEFMRRACEhcKE1JFUE9SVF9TVEFUVVNfUkVUUlkQAxIZChVSRVBPUlRfU1RBVFVTX0lOVkFMSUQQBDLmBgoNV29ya2VyU2VydmljZRJMCgtPcGVuU2Vzc2lvbhIdLmhlZGRsZS52MS5PcGVuU2Vzc2lvblJlcXVlc3QaHi5oZWRkbGUudjEuT3BlblNlc3Npb25SZXNwb25zZRI3CgRQb2xsEhYuaGVkZGxlLnYxLlBvbGxSZXF1ZXN0GhcuaGVkZGxlLnYxLlBvbGxSZXNwb25zZRI9CgZSZXBvcnQSGC5oZWRkbGUudjEuUmVwb3J0UmVxdWVzdBoZLmhlZGRsZS52MS5SZXBvcnRSZXNwb25zZRJGCglIZWFydGJlYXQSGy5oZWRkbGUudjEuSGVhcnRiZWF0UmVxdWVzdBocLmhlZGRsZS52MS5IZWFydGJlYXRSZXNwb25zZRJPCgxDbG9zZVNlc3Npb24SHi5oZWRkbGUudjEuQ2xvc2VTZXNzaW9uUmVxdWVzdBofLmhlZGRsZS52MS5DbG9zZVNlc3Npb25SZXNwb25zZRJGCglSZWFkU3RlcHMSGy5oZWRkbGUudjEuUmVhZFN0ZXBzUmVxdWVzdBocLmhlZGRsZS52MS5SZWFkU3RlcHNSZXNwb25zZRJJCgpMYXN0UmVzdWx0EhwuaGVkZGxlLnYxLkxhc3RSZXN1bHRSZXF1ZXN0Gh0uaGVkZGxlLnYxLkxhc3RSZXN1bHRSZXNwb25zZRJJCgpTdG9yZVN0ZXBzEhwuaGVkZGxlLnYxLlN0b3JlU3RlcHNSZXF1ZXN0Gh0uaGVkZGxlLnYxLlN0b3JlU3RlcHNSZXNwb25zZRJGCglSZWFkQ2FsbHMSGy5oZWRkbGUudjEuUmVhZENhbGxzUmVxdWVzdBocLmhlZGRsZS52MS5SZWFkQ2FsbHNSZXNwb25zZRJJCgpTdG9yZUNhbGxzEhwuaGVkZGxlLnYxLlN0b3JlQ2FsbHNSZXF1ZXN0Gh0uaGVkZGxlLnYxLlN0b3JlQ2FsbHNSZXNwb25zZRJMCgtDYW5jZWxDYWxscxIdLmhlZGRsZS52MS5DYW5jZWxDYWxsc1JlcXVlc3QaHi5oZWRkbGUudjEuQ2FuY2VsQ2FsbHNSZXNwb25zZRI3CgRUZWxsEhYuaGVkZGxlLnYxLlRlbGxSZXF1ZXN0GhcuaGVkZGxlLnYxLlRlbGxSZXNwb25zZUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_duration, file_heddle_v1_common, file_heddle_v1_flow]);
+  fileDesc("ChZoZWRkbGUvdjEvd29ya2VyLnByb3RvEgloZWRkbGUudjEifQoST3BlblNlc3Npb25SZXF1ZXN0Eg4KBndvcmtlchgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEg0KBXNsb3RzGAMgASgFEg8KB3Byb2Nlc3MYBCABKAkSJgoDdHRsGEsgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uIm0KE09wZW5TZXNzaW9uUmVzcG9uc2USDwoHc2Vzc2lvbhgBIAEoBBImCgN0dGwYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SDQoFZXBvY2gYAyABKAQSDgoGbGVhZGVyGAQgASgJIiwKC1F1ZXVlV2VpZ2h0Eg0KBXF1ZXVlGAEgASgJEg4KBndlaWdodBgCIAEoBSLAAQoLUG9sbFJlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIMCgRwb2xsGAIgASgEEhAKCG1heF9qb2JzGAMgASgFEiYKBnF1ZXVlcxgEIAMoCzIWLmhlZGRsZS52MS5RdWV1ZVdlaWdodBINCgVraW5kcxgFIAMoCRInCgR3YWl0GAYgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEiAKBG9ubHkYByABKA4yEi5oZWRkbGUudjEuUG9sbEZvciLaAQoMUG9sbFJlc3BvbnNlEg0KBWVwb2NoGAEgASgEEiAKBmxlYXNlcxgCIAMoCzIQLmhlZGRsZS52MS5MZWFzZRIOCgZub3dfdXMYAyABKAMSEAoIbWF4X2JvZHkYBCABKAUSEwoLa2VlcHNfbm90ZXMYBSABKAgSEAoIdG9nZXRoZXIYByABKAgSFgoOaGlkZXNfcGF5bG9hZHMYBiABKAgSEAoIcmV2aXNpb24YSyABKAUSJgoGc3RhdGVzGAggAygLMhYuaGVkZGxlLnYxLkxlYXNlZFN0YXRlImQKC0xlYXNlZFN0YXRlEg0KBWxlYXNlGAEgASgFEiEKBHJlYWQYAiABKAsyEy5oZWRkbGUudjEuRmxvd1JlYWQSIwoFc3RhdGUYAyABKAsyFC5oZWRkbGUudjEuRmxvd1N0YXRlIv4CCgVMZWFzZRITCgt3b3JrZmxvd19pZBgBIAEoDBIMCgRub2RlGAIgASgFEg0KBWxlYXNlGAMgASgEEgwKBGtpbmQYBCABKAkSDQoFcXVldWUYBSABKAkSDAoEbmFtZRgGIAEoCRIPCgdhdHRlbXB0GAcgASgFEhQKDG1heF9hdHRlbXB0cxgIIAEoBRIMCgRhcmdzGAkgASgMEiYKB29wdGlvbnMYCiABKAsyFS5oZWRkbGUudjEuSm9iT3B0aW9ucxINCgViYXRjaBgLIAEoBRISCgpjcmVhdGVkX3VzGBEgASgDEgwKBGxvbmUYDSABKAgSEAoIcHJpb3JpdHkYDiABKAUSLgoLZGVhZGxpbmVfaW4YDyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJcnVuX2F0X3VzGBIgASgDEgwKBHVzZXMYEyADKAkSDAoEZmxvdxgUIAEoCBINCgVmaXJzdBgVIAEoCEoECAwQDUoECBAQESLEBAoNQXR0ZW1wdFJlcG9ydBITCgt3b3JrZmxvd19pZBgBIAEoDBIMCgRub2RlGAIgASgFEg0KBWxlYXNlGAMgASgEEiEKBmVuZGluZxgEIAEoDjIRLmhlZGRsZS52MS5FbmRpbmcSDgoGcmVzdWx0GAUgASgMEg0KBWVycm9yGAYgASgJEhMKC2Vycm9yX2NvZGVzGDcgAygJEigKBWFmdGVyGAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEg4KBnJhbl91cxgIIAEoAxIUCgxlbmRlZF91c19hZ28YCSABKAMSHgoEdGhlbhgKIAEoCzIQLmhlZGRsZS52MS5HcmFwaBIRCgl0aHJvdHRsZWQYCyABKAkSDQoFc3RlcHMYDCABKAgSDAoEZG9uZRgNIAEoCBIfCgVyb3VuZBgOIAEoCzIQLmhlZGRsZS52MS5Sb3VuZBIPCgdjdXRfb2ZmGA8gASgIEhIKBXVuZG9zGBAgASgFSACIAQESEwoLcmVzdWx0X2pzb24YSyABKAkSHAoUcmVwbGFjZV9sYXJnZV9yZXN1bHQYTCABKAgSEQoJbm9fcmVzdWx0GE0gASgJEhIKCnN0ZXBfdHJpZXMYTiABKAUSJgoJbmV4dF9yZWFkGE8gASgLMhMuaGVkZGxlLnYxLkZsb3dSZWFkEhoKEmhhc191bnJlYWRfZmFpbHVyZRhQIAEoCBIcChRlcnJvcl9jb2Rlc19jb21wbGV0ZRhRIAEoCEIICgZfdW5kb3MiSwoNUmVwb3J0UmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEEikKB3JlcG9ydHMYAiADKAsyGC5oZWRkbGUudjEuQXR0ZW1wdFJlcG9ydCJ6Cg5SZXBvcnRSZXNwb25zZRIpCghzdGF0dXNlcxgDIAMoDjIXLmhlZGRsZS52MS5SZXBvcnRTdGF0dXMSDQoFZXBvY2gYAiABKAQSKAoHcmVhc29ucxgEIAMoCzIXLmhlZGRsZS52MS5SZXBvcnRSZWFzb25KBAgBEAIiLAoMUmVwb3J0UmVhc29uEg4KBnJlcG9ydBgBIAEoBRIMCgR0ZXh0GAIgASgJIj0KCUhlbGRMZWFzZRITCgt3b3JrZmxvd19pZBgBIAEoDBIMCgRub2RlGAIgASgFEg0KBWxlYXNlGAMgASgEIp0BChBIZWFydGJlYXRSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSFAoMcG9sbHNfY2xvc2VkGAIgASgEEiIKBGhlbGQYAyADKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEicKBHdhaXQYBCABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNY29tbWFuZHNfc2VlbhgFIAEoBCLvAQoRSGVhcnRiZWF0UmVzcG9uc2USDQoFZXBvY2gYASABKAQSJAoGY2FuY2VsGAIgAygLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRIiCgRsb3N0GAMgAygLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgVkcmFpbhgEIAEoCBIOCgZyZW9wZW4YBSABKAgSEAoIY29tbWFuZHMYBiABKAQSJgoDdHRsGAcgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEigKB3JlYXNvbnMYSyADKAsyFy5oZWRkbGUudjEuUmVwb3J0UmVhc29uIjwKE0Nsb3NlU2Vzc2lvblJlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIUCgxwb2xsc19jbG9zZWQYAiABKAQiFgoUQ2xvc2VTZXNzaW9uUmVzcG9uc2UifQoQUmVhZFN0ZXBzUmVxdWVzdBIPCgdzZXNzaW9uGAEgASgEEiMKBWxlYXNlGAIgASgLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgVhZnRlchgDIAEoCRIkCgZsZWFzZXMYBCADKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlIngKEVJlYWRTdGVwc1Jlc3BvbnNlEiQKBXN0ZXBzGAEgAygLMhUuaGVkZGxlLnYxLlN0b3JlZFN0ZXASDAoEbW9yZRgCIAEoCBIMCgRsaWZlGAMgASgFEiEKBGpvYnMYBCADKAsyEy5oZWRkbGUudjEuSm9iU3RlcHMiTAoISm9iU3RlcHMSDAoEcmVhZBgBIAEoBRIkCgVzdGVwcxgCIAMoCzIVLmhlZGRsZS52MS5TdG9yZWRTdGVwEgwKBGxpZmUYAyABKAUiSwoSUmVhZFJlc3VsdHNSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSJAoFcmVhZHMYAiADKAsyFS5oZWRkbGUudjEuUmVzdWx0UmVhZCI/CgpSZXN1bHRSZWFkEiMKBWxlYXNlGAEgASgLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRIMCgRwYXRoGAIgASgJIj8KE1JlYWRSZXN1bHRzUmVzcG9uc2USKAoHcmVzdWx0cxgBIAMoCzIXLmhlZGRsZS52MS5TaGFyZWRSZXN1bHQiLQoMU2hhcmVkUmVzdWx0Eg0KBXJlYWRzGAEgAygFEg4KBnJlc3VsdBgCIAEoDCIqCgpTdG9yZWRTdGVwEgwKBG5hbWUYASABKAkSDgoGcmVzdWx0GAIgASgMIkoKEVN0b3JlU3RlcHNSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSJAoFc3RlcHMYAiADKAsyFS5oZWRkbGUudjEuU3RlcFJlc3VsdCKEAQoKU3RlcFJlc3VsdBIjCgVsZWFzZRgBIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USIwoEc3RlcBgCIAEoCzIVLmhlZGRsZS52MS5TdG9yZWRTdGVwEg4KBnJhbl91cxgDIAEoAxIcChRyZXBsYWNlX2xhcmdlX3Jlc3VsdBhLIAEoCCKSAQoSU3RvcmVTdGVwc1Jlc3BvbnNlEikKCHN0YXR1c2VzGAEgAygOMhcuaGVkZGxlLnYxLlJlcG9ydFN0YXR1cxIoCgdyZWFzb25zGAIgAygLMhcuaGVkZGxlLnYxLlJlcG9ydFJlYXNvbhInCgdlYXJsaWVyGAMgAygLMhYuaGVkZGxlLnYxLkVhcmxpZXJTdGVwIisKC0VhcmxpZXJTdGVwEgwKBHN0ZXAYASABKAUSDgoGcmVzdWx0GAIgASgMIt0BChBSZWFkQ2FsbHNSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSIwoFbGVhc2UYAiABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEgwKBGZyb20YAyABKAUSDAoEcGF0aBgEIAEoCBITCgtrbm93c19zaW5jZRgFIAEoCBIZChFrbm93c19lcnJvcl9jb2Rlcxg3IAEoCBIiCgdlYXJsaWVyGEYgASgLMhEuaGVkZGxlLnYxLlBsYWNlcxIjCgZvdGhlcnMYSyADKAsyEy5oZWRkbGUudjEuRmxvd1JlYWQiYQoIRmxvd1JlYWQSIwoFbGVhc2UYASABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEgwKBGZyb20YAiABKAUSIgoHZWFybGllchgDIAEoCzIRLmhlZGRsZS52MS5QbGFjZXMiQwoOT3RoZXJGbG93U3RhdGUSDAoEcmVhZBgBIAEoBRIjCgVzdGF0ZRgCIAEoCzIULmhlZGRsZS52MS5GbG93U3RhdGUifwoRUmVhZENhbGxzUmVzcG9uc2USIwoFc3RhdGUYASABKAsyFC5oZWRkbGUudjEuRmxvd1N0YXRlEhEKBHBhdGgYAiABKAlIAIgBARIpCgZvdGhlcnMYSyADKAsyGS5oZWRkbGUudjEuT3RoZXJGbG93U3RhdGVCBwoFX3BhdGgiTAoRU3RvcmVDYWxsc1JlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBImCgZyb3VuZHMYAiADKAsyFi5oZWRkbGUudjEuTGVhc2VkUm91bmQiUwoLTGVhc2VkUm91bmQSIwoFbGVhc2UYASABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEh8KBXJvdW5kGAIgASgLMhAuaGVkZGxlLnYxLlJvdW5kIjwKElN0b3JlQ2FsbHNSZXNwb25zZRImCgZyb3VuZHMYASADKAsyFi5oZWRkbGUudjEuU3RvcmVkUm91bmQi2gEKC1N0b3JlZFJvdW5kEicKBnN0YXR1cxgBIAEoDjIXLmhlZGRsZS52MS5SZXBvcnRTdGF0dXMSDgoGcmVhc29uGAIgASgJEhAKCG91dGRhdGVkGAMgASgIEjAKBW5vZGVzGAQgAygLMiEuaGVkZGxlLnYxLlN0b3JlZFJvdW5kLk5vZGVzRW50cnkSEAoIc3RvcHBpbmcYBSABKAgSDgoGcGF1c2VkGAYgASgIGiwKCk5vZGVzRW50cnkSCwoDa2V5GAEgASgFEg0KBXZhbHVlGAIgASgFOgI4ASJZChJDYW5jZWxDYWxsc1JlcXVlc3QSDwoHc2Vzc2lvbhgBIAEoBBIjCgVsZWFzZRgCIAEoCzIULmhlZGRsZS52MS5IZWxkTGVhc2USDQoFbm9kZXMYAyADKAUiFQoTQ2FuY2VsQ2FsbHNSZXNwb25zZSIvCgtUZWxsUmVxdWVzdBIgCgRuZXdzGAEgAygLMhIuaGVkZGxlLnYxLkpvYk5ld3MiSgoMVGVsbFJlc3BvbnNlEhAKCGZvbGxvd2VkGAEgAygMEigKB3JlYXNvbnMYSyADKAsyFy5oZWRkbGUudjEuUmVwb3J0UmVhc29uIrsBCgdKb2JOZXdzEiMKBWxlYXNlGAEgASgLMhQuaGVkZGxlLnYxLkhlbGRMZWFzZRINCgViYXRjaBgCIAEoBRIPCgdhdHRlbXB0GAMgASgFEigKCHByb2dyZXNzGAQgASgLMhYuaGVkZGxlLnYxLkpvYlByb2dyZXNzEg0KBWVuZGVkGAUgASgIEiMKBmNodW5rcxgGIAMoCzITLmhlZGRsZS52MS5Mb2dDaHVuaxINCgVhZ2FpbhgHIAEoCCI4CgtKb2JQcm9ncmVzcxIMCgRkb25lGAEgASgDEg0KBXRvdGFsGAIgASgDEgwKBG5vdGUYAyABKAkiXAoITG9nQ2h1bmsSDQoFZmlyc3QYASABKAMSDAoEbGFzdBgCIAEoAxINCgVsaW5lcxgDIAEoDBIkCgdlbnRyaWVzGEsgAygLMhMuaGVkZGxlLnYxLkxvZ0VudHJ5IjYKCExvZ0VudHJ5EgwKBHRleHQYASABKAkSDQoFbGV2ZWwYAiABKAUSDQoFYXRfdXMYAyABKAMiMAoITG9nTGluZXMSJAoFbGluZXMYASADKAsyFS5oZWRkbGUudjEuU3RvcmVkTGluZSJICgpTdG9yZWRMaW5lEg4KBm51bWJlchgBIAEoAxINCgVhdF91cxgCIAEoAxINCgVsZXZlbBgDIAEoBRIMCgR0ZXh0GAQgASgMImUKEUxhc3RSZXN1bHRSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAQSIwoFbGVhc2UYAiABKAsyFC5oZWRkbGUudjEuSGVsZExlYXNlEgwKBGtpbmQYAyABKAkSDAoEbmFtZRgEIAEoCSJfChJMYXN0UmVzdWx0UmVzcG9uc2USEQoJc2NoZWR1bGVkGAEgASgIEhMKC3dvcmtmbG93X2lkGAIgASgJEg4KBnJlc3VsdBgDIAEoDBIRCglhbWJpZ3VvdXMYBCABKAgqSwoHUG9sbEZvchIYChRQT0xMX0ZPUl9VTlNQRUNJRklFRBAAEhEKDVBPTExfRk9SX0pPQlMQARITCg9QT0xMX0ZPUl9ST1VORFMQAirfAQoGRW5kaW5nEhYKEkVORElOR19VTlNQRUNJRklFRBAAEhQKEEVORElOR19TVUNDRUVERUQQARIRCg1FTkRJTkdfRkFJTEVEEAISGgoWRU5ESU5HX0ZBSUxFRF9OT19SRVRSWRADEhIKDkVORElOR19TTk9PWkVEEAQSFAoQRU5ESU5HX0NBTkNFTExFRBAFEhMKD0VORElOR19SRUxFQVNFRBAGEhIKDkVORElOR19USU1FT1VUEAcSEQoNRU5ESU5HX1BBUktFRBAIEhIKDkVORElOR19TS0lQUEVEEAkqkgEKDFJlcG9ydFN0YXR1cxIdChlSRVBPUlRfU1RBVFVTX1VOU1BFQ0lGSUVEEAASFgoSUkVQT1JUX1NUQVRVU19ET05FEAESFwoTUkVQT1JUX1NUQVRVU19TVEFMRRACEhcKE1JFUE9SVF9TVEFUVVNfUkVUUlkQAxIZChVSRVBPUlRfU1RBVFVTX0lOVkFMSUQQBDK0BwoNV29ya2VyU2VydmljZRJMCgtPcGVuU2Vzc2lvbhIdLmhlZGRsZS52MS5PcGVuU2Vzc2lvblJlcXVlc3QaHi5oZWRkbGUudjEuT3BlblNlc3Npb25SZXNwb25zZRI3CgRQb2xsEhYuaGVkZGxlLnYxLlBvbGxSZXF1ZXN0GhcuaGVkZGxlLnYxLlBvbGxSZXNwb25zZRI9CgZSZXBvcnQSGC5oZWRkbGUudjEuUmVwb3J0UmVxdWVzdBoZLmhlZGRsZS52MS5SZXBvcnRSZXNwb25zZRJGCglIZWFydGJlYXQSGy5oZWRkbGUudjEuSGVhcnRiZWF0UmVxdWVzdBocLmhlZGRsZS52MS5IZWFydGJlYXRSZXNwb25zZRJPCgxDbG9zZVNlc3Npb24SHi5oZWRkbGUudjEuQ2xvc2VTZXNzaW9uUmVxdWVzdBofLmhlZGRsZS52MS5DbG9zZVNlc3Npb25SZXNwb25zZRJGCglSZWFkU3RlcHMSGy5oZWRkbGUudjEuUmVhZFN0ZXBzUmVxdWVzdBocLmhlZGRsZS52MS5SZWFkU3RlcHNSZXNwb25zZRJMCgtSZWFkUmVzdWx0cxIdLmhlZGRsZS52MS5SZWFkUmVzdWx0c1JlcXVlc3QaHi5oZWRkbGUudjEuUmVhZFJlc3VsdHNSZXNwb25zZRJJCgpMYXN0UmVzdWx0EhwuaGVkZGxlLnYxLkxhc3RSZXN1bHRSZXF1ZXN0Gh0uaGVkZGxlLnYxLkxhc3RSZXN1bHRSZXNwb25zZRJJCgpTdG9yZVN0ZXBzEhwuaGVkZGxlLnYxLlN0b3JlU3RlcHNSZXF1ZXN0Gh0uaGVkZGxlLnYxLlN0b3JlU3RlcHNSZXNwb25zZRJGCglSZWFkQ2FsbHMSGy5oZWRkbGUudjEuUmVhZENhbGxzUmVxdWVzdBocLmhlZGRsZS52MS5SZWFkQ2FsbHNSZXNwb25zZRJJCgpTdG9yZUNhbGxzEhwuaGVkZGxlLnYxLlN0b3JlQ2FsbHNSZXF1ZXN0Gh0uaGVkZGxlLnYxLlN0b3JlQ2FsbHNSZXNwb25zZRJMCgtDYW5jZWxDYWxscxIdLmhlZGRsZS52MS5DYW5jZWxDYWxsc1JlcXVlc3QaHi5oZWRkbGUudjEuQ2FuY2VsQ2FsbHNSZXNwb25zZRI3CgRUZWxsEhYuaGVkZGxlLnYxLlRlbGxSZXF1ZXN0GhcuaGVkZGxlLnYxLlRlbGxSZXNwb25zZUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_duration, file_heddle_v1_common, file_heddle_v1_flow]);
 
 /**
  * @generated from message heddle.v1.OpenSessionRequest
@@ -859,6 +859,13 @@ export type ReadStepsRequest = Message<"heddle.v1.ReadStepsRequest"> & {
    * @generated from field: string after = 3;
    */
   after: string;
+
+  /**
+   * Reads the steps of up to 10,000 jobs at once. Set it instead of `lease` and `after`. Needs revision 3.
+   *
+   * @generated from field: repeated heddle.v1.HeldLease leases = 4;
+   */
+  leases: HeldLease[];
 };
 
 /**
@@ -893,6 +900,14 @@ export type ReadStepsResponse = Message<"heddle.v1.ReadStepsResponse"> & {
    * @generated from field: int32 life = 3;
    */
   life: number;
+
+  /**
+   * The answers to ReadStepsRequest.leases. The engine omits a job if its lease is stale or its steps are too large.
+   * Read each omitted job in a separate request.
+   *
+   * @generated from field: repeated heddle.v1.JobSteps jobs = 4;
+   */
+  jobs: JobSteps[];
 };
 
 /**
@@ -901,6 +916,135 @@ export type ReadStepsResponse = Message<"heddle.v1.ReadStepsResponse"> & {
  */
 export const ReadStepsResponseSchema: GenMessage<ReadStepsResponse> = /*@__PURE__*/
   messageDesc(file_heddle_v1_worker, 17);
+
+/**
+ * JobSteps holds all stored steps of one job.
+ *
+ * @generated from message heddle.v1.JobSteps
+ */
+export type JobSteps = Message<"heddle.v1.JobSteps"> & {
+  /**
+   * The index in ReadStepsRequest.leases.
+   *
+   * @generated from field: int32 read = 1;
+   */
+  read: number;
+
+  /**
+   * @generated from field: repeated heddle.v1.StoredStep steps = 2;
+   */
+  steps: StoredStep[];
+
+  /**
+   * As in ReadStepsResponse.
+   *
+   * @generated from field: int32 life = 3;
+   */
+  life: number;
+};
+
+/**
+ * Describes the message heddle.v1.JobSteps.
+ * Use `create(JobStepsSchema)` to create a new message.
+ */
+export const JobStepsSchema: GenMessage<JobSteps> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_worker, 18);
+
+/**
+ * @generated from message heddle.v1.ReadResultsRequest
+ */
+export type ReadResultsRequest = Message<"heddle.v1.ReadResultsRequest"> & {
+  /**
+   * @generated from field: uint64 session = 1;
+   */
+  session: bigint;
+
+  /**
+   * At most 10,000 reads.
+   *
+   * @generated from field: repeated heddle.v1.ResultRead reads = 2;
+   */
+  reads: ResultRead[];
+};
+
+/**
+ * Describes the message heddle.v1.ReadResultsRequest.
+ * Use `create(ReadResultsRequestSchema)` to create a new message.
+ */
+export const ReadResultsRequestSchema: GenMessage<ReadResultsRequest> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_worker, 19);
+
+/**
+ * @generated from message heddle.v1.ResultRead
+ */
+export type ResultRead = Message<"heddle.v1.ResultRead"> & {
+  /**
+   * The lease of the job that reads.
+   *
+   * @generated from field: heddle.v1.HeldLease lease = 1;
+   */
+  lease?: HeldLease | undefined;
+
+  /**
+   * The path of another job in the same workflow. It is resolved from the reading job, as in ResultsRequest.
+   *
+   * @generated from field: string path = 2;
+   */
+  path: string;
+};
+
+/**
+ * Describes the message heddle.v1.ResultRead.
+ * Use `create(ResultReadSchema)` to create a new message.
+ */
+export const ResultReadSchema: GenMessage<ResultRead> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_worker, 20);
+
+/**
+ * @generated from message heddle.v1.ReadResultsResponse
+ */
+export type ReadResultsResponse = Message<"heddle.v1.ReadResultsResponse"> & {
+  /**
+   * The engine omits a read if its lease is stale, its path does not name a succeeded job, or the response is full.
+   * For each omitted read, WorkflowService.Results returns the result, or the reason why there is none.
+   *
+   * @generated from field: repeated heddle.v1.SharedResult results = 1;
+   */
+  results: SharedResult[];
+};
+
+/**
+ * Describes the message heddle.v1.ReadResultsResponse.
+ * Use `create(ReadResultsResponseSchema)` to create a new message.
+ */
+export const ReadResultsResponseSchema: GenMessage<ReadResultsResponse> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_worker, 21);
+
+/**
+ * SharedResult is the result of one job. It is sent once, however many reads name that job.
+ *
+ * @generated from message heddle.v1.SharedResult
+ */
+export type SharedResult = Message<"heddle.v1.SharedResult"> & {
+  /**
+   * The indexes in ReadResultsRequest.reads.
+   *
+   * @generated from field: repeated int32 reads = 1;
+   */
+  reads: number[];
+
+  /**
+   * @generated from field: bytes result = 2;
+   */
+  result: Uint8Array;
+};
+
+/**
+ * Describes the message heddle.v1.SharedResult.
+ * Use `create(SharedResultSchema)` to create a new message.
+ */
+export const SharedResultSchema: GenMessage<SharedResult> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_worker, 22);
 
 /**
  * @generated from message heddle.v1.StoredStep
@@ -925,7 +1069,7 @@ export type StoredStep = Message<"heddle.v1.StoredStep"> & {
  * Use `create(StoredStepSchema)` to create a new message.
  */
 export const StoredStepSchema: GenMessage<StoredStep> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 18);
+  messageDesc(file_heddle_v1_worker, 23);
 
 /**
  * @generated from message heddle.v1.StoreStepsRequest
@@ -949,7 +1093,7 @@ export type StoreStepsRequest = Message<"heddle.v1.StoreStepsRequest"> & {
  * Use `create(StoreStepsRequestSchema)` to create a new message.
  */
 export const StoreStepsRequestSchema: GenMessage<StoreStepsRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 19);
+  messageDesc(file_heddle_v1_worker, 24);
 
 /**
  * @generated from message heddle.v1.StepResult
@@ -985,7 +1129,7 @@ export type StepResult = Message<"heddle.v1.StepResult"> & {
  * Use `create(StepResultSchema)` to create a new message.
  */
 export const StepResultSchema: GenMessage<StepResult> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 20);
+  messageDesc(file_heddle_v1_worker, 25);
 
 /**
  * @generated from message heddle.v1.StoreStepsResponse
@@ -1019,7 +1163,7 @@ export type StoreStepsResponse = Message<"heddle.v1.StoreStepsResponse"> & {
  * Use `create(StoreStepsResponseSchema)` to create a new message.
  */
 export const StoreStepsResponseSchema: GenMessage<StoreStepsResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 21);
+  messageDesc(file_heddle_v1_worker, 26);
 
 /**
  * @generated from message heddle.v1.EarlierStep
@@ -1043,7 +1187,7 @@ export type EarlierStep = Message<"heddle.v1.EarlierStep"> & {
  * Use `create(EarlierStepSchema)` to create a new message.
  */
 export const EarlierStepSchema: GenMessage<EarlierStep> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 22);
+  messageDesc(file_heddle_v1_worker, 27);
 
 /**
  * @generated from message heddle.v1.ReadCallsRequest
@@ -1111,7 +1255,7 @@ export type ReadCallsRequest = Message<"heddle.v1.ReadCallsRequest"> & {
  * Use `create(ReadCallsRequestSchema)` to create a new message.
  */
 export const ReadCallsRequestSchema: GenMessage<ReadCallsRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 23);
+  messageDesc(file_heddle_v1_worker, 28);
 
 /**
  * The fields mean the same as in ReadCallsRequest.
@@ -1140,7 +1284,7 @@ export type FlowRead = Message<"heddle.v1.FlowRead"> & {
  * Use `create(FlowReadSchema)` to create a new message.
  */
 export const FlowReadSchema: GenMessage<FlowRead> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 24);
+  messageDesc(file_heddle_v1_worker, 29);
 
 /**
  * @generated from message heddle.v1.OtherFlowState
@@ -1164,7 +1308,7 @@ export type OtherFlowState = Message<"heddle.v1.OtherFlowState"> & {
  * Use `create(OtherFlowStateSchema)` to create a new message.
  */
 export const OtherFlowStateSchema: GenMessage<OtherFlowState> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 25);
+  messageDesc(file_heddle_v1_worker, 30);
 
 /**
  * @generated from message heddle.v1.ReadCallsResponse
@@ -1196,7 +1340,7 @@ export type ReadCallsResponse = Message<"heddle.v1.ReadCallsResponse"> & {
  * Use `create(ReadCallsResponseSchema)` to create a new message.
  */
 export const ReadCallsResponseSchema: GenMessage<ReadCallsResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 26);
+  messageDesc(file_heddle_v1_worker, 31);
 
 /**
  * @generated from message heddle.v1.StoreCallsRequest
@@ -1218,7 +1362,7 @@ export type StoreCallsRequest = Message<"heddle.v1.StoreCallsRequest"> & {
  * Use `create(StoreCallsRequestSchema)` to create a new message.
  */
 export const StoreCallsRequestSchema: GenMessage<StoreCallsRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 27);
+  messageDesc(file_heddle_v1_worker, 32);
 
 /**
  * @generated from message heddle.v1.LeasedRound
@@ -1240,7 +1384,7 @@ export type LeasedRound = Message<"heddle.v1.LeasedRound"> & {
  * Use `create(LeasedRoundSchema)` to create a new message.
  */
 export const LeasedRoundSchema: GenMessage<LeasedRound> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 28);
+  messageDesc(file_heddle_v1_worker, 33);
 
 /**
  * @generated from message heddle.v1.StoreCallsResponse
@@ -1259,7 +1403,7 @@ export type StoreCallsResponse = Message<"heddle.v1.StoreCallsResponse"> & {
  * Use `create(StoreCallsResponseSchema)` to create a new message.
  */
 export const StoreCallsResponseSchema: GenMessage<StoreCallsResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 29);
+  messageDesc(file_heddle_v1_worker, 34);
 
 /**
  * @generated from message heddle.v1.StoredRound
@@ -1309,7 +1453,7 @@ export type StoredRound = Message<"heddle.v1.StoredRound"> & {
  * Use `create(StoredRoundSchema)` to create a new message.
  */
 export const StoredRoundSchema: GenMessage<StoredRound> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 30);
+  messageDesc(file_heddle_v1_worker, 35);
 
 /**
  * @generated from message heddle.v1.CancelCallsRequest
@@ -1336,7 +1480,7 @@ export type CancelCallsRequest = Message<"heddle.v1.CancelCallsRequest"> & {
  * Use `create(CancelCallsRequestSchema)` to create a new message.
  */
 export const CancelCallsRequestSchema: GenMessage<CancelCallsRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 31);
+  messageDesc(file_heddle_v1_worker, 36);
 
 /**
  * @generated from message heddle.v1.CancelCallsResponse
@@ -1349,7 +1493,7 @@ export type CancelCallsResponse = Message<"heddle.v1.CancelCallsResponse"> & {
  * Use `create(CancelCallsResponseSchema)` to create a new message.
  */
 export const CancelCallsResponseSchema: GenMessage<CancelCallsResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 32);
+  messageDesc(file_heddle_v1_worker, 37);
 
 /**
  * @generated from message heddle.v1.TellRequest
@@ -1366,7 +1510,7 @@ export type TellRequest = Message<"heddle.v1.TellRequest"> & {
  * Use `create(TellRequestSchema)` to create a new message.
  */
 export const TellRequestSchema: GenMessage<TellRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 33);
+  messageDesc(file_heddle_v1_worker, 38);
 
 /**
  * @generated from message heddle.v1.TellResponse
@@ -1393,7 +1537,7 @@ export type TellResponse = Message<"heddle.v1.TellResponse"> & {
  * Use `create(TellResponseSchema)` to create a new message.
  */
 export const TellResponseSchema: GenMessage<TellResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 34);
+  messageDesc(file_heddle_v1_worker, 39);
 
 /**
  * JobNews holds an attempt's progress and log lines since its previous update.
@@ -1450,7 +1594,7 @@ export type JobNews = Message<"heddle.v1.JobNews"> & {
  * Use `create(JobNewsSchema)` to create a new message.
  */
 export const JobNewsSchema: GenMessage<JobNews> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 35);
+  messageDesc(file_heddle_v1_worker, 40);
 
 /**
  * JobProgress reports a handler's progress as `done` out of `total`. `total` is 0 if unknown.
@@ -1481,7 +1625,7 @@ export type JobProgress = Message<"heddle.v1.JobProgress"> & {
  * Use `create(JobProgressSchema)` to create a new message.
  */
 export const JobProgressSchema: GenMessage<JobProgress> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 36);
+  messageDesc(file_heddle_v1_worker, 41);
 
 /**
  * LogChunk holds consecutive log lines from one attempt. The engine keeps the first 100 and the last 900 lines of each
@@ -1523,7 +1667,7 @@ export type LogChunk = Message<"heddle.v1.LogChunk"> & {
  * Use `create(LogChunkSchema)` to create a new message.
  */
 export const LogChunkSchema: GenMessage<LogChunk> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 37);
+  messageDesc(file_heddle_v1_worker, 42);
 
 /**
  * LogEntry is a line of a LogChunk.
@@ -1558,7 +1702,7 @@ export type LogEntry = Message<"heddle.v1.LogEntry"> & {
  * Use `create(LogEntrySchema)` to create a new message.
  */
 export const LogEntrySchema: GenMessage<LogEntry> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 38);
+  messageDesc(file_heddle_v1_worker, 43);
 
 /**
  * @generated from message heddle.v1.LogLines
@@ -1575,7 +1719,7 @@ export type LogLines = Message<"heddle.v1.LogLines"> & {
  * Use `create(LogLinesSchema)` to create a new message.
  */
 export const LogLinesSchema: GenMessage<LogLines> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 39);
+  messageDesc(file_heddle_v1_worker, 44);
 
 /**
  * @generated from message heddle.v1.StoredLine
@@ -1613,7 +1757,7 @@ export type StoredLine = Message<"heddle.v1.StoredLine"> & {
  * Use `create(StoredLineSchema)` to create a new message.
  */
 export const StoredLineSchema: GenMessage<StoredLine> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 40);
+  messageDesc(file_heddle_v1_worker, 45);
 
 /**
  * @generated from message heddle.v1.LastResultRequest
@@ -1649,7 +1793,7 @@ export type LastResultRequest = Message<"heddle.v1.LastResultRequest"> & {
  * Use `create(LastResultRequestSchema)` to create a new message.
  */
 export const LastResultRequestSchema: GenMessage<LastResultRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 41);
+  messageDesc(file_heddle_v1_worker, 46);
 
 /**
  * @generated from message heddle.v1.LastResultResponse
@@ -1687,7 +1831,7 @@ export type LastResultResponse = Message<"heddle.v1.LastResultResponse"> & {
  * Use `create(LastResultResponseSchema)` to create a new message.
  */
 export const LastResultResponseSchema: GenMessage<LastResultResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_worker, 42);
+  messageDesc(file_heddle_v1_worker, 47);
 
 /**
  * @generated from enum heddle.v1.PollFor
@@ -1914,6 +2058,16 @@ export const WorkerService: GenService<{
     methodKind: "unary";
     input: typeof ReadStepsRequestSchema;
     output: typeof ReadStepsResponseSchema;
+  },
+  /**
+   * Reads the results of succeeded jobs for several handlers at once. Needs revision 3.
+   *
+   * @generated from rpc heddle.v1.WorkerService.ReadResults
+   */
+  readResults: {
+    methodKind: "unary";
+    input: typeof ReadResultsRequestSchema;
+    output: typeof ReadResultsResponseSchema;
   },
   /**
    * LastResult lets a job in a scheduled run read a result from the same schedule's last successful run.
