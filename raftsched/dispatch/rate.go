@@ -125,6 +125,9 @@ func (d *Dispatcher) RefundEmail(id uid.Job) {
 		if !isCounted || !strings.HasPrefix(lim.name, mailServerPrefix) {
 			continue
 		}
+		if lim.smooth && lim.starts.Last() == j.startedAt {
+			lim.nextEvenStart -= lim.per / lim.rate
+		}
 		if at, found := lim.starts.RunOf(j.startedAt); found && lim.starts.Back(at) {
 			d.pendingStarts = append(d.pendingStarts, fsm.Starts{Resource: lim.name, Per: lim.per, At: at, N: -1})
 			d.noteUnsaved(lim)

@@ -149,3 +149,19 @@ func TestRefundOfAnEmail(t *testing.T) {
 		})
 	}
 }
+
+func TestRefundOfAnEmailUnderASmoothRate(t *testing.T) {
+	r := newRig(t, Config{})
+	r.limited(Limit{Match: "smtp/shop", Rate: 3, Per: 3600 * second, Smooth: true})
+	rows := r.rows(1, 3)
+	for i := range rows {
+		rows[i] = uses(rows[i], "smtp/shop")
+	}
+	r.ready(rows...)
+	r.wait(1, 9)
+	r.wantRows(r.take(9), rows[:1])
+	r.d.RefundEmail(rows[0].Job)
+	r.finished(rows[0])
+	r.wait(1, 9)
+	r.wantRows(r.take(9), rows[1:2])
+}

@@ -36,8 +36,8 @@ const resourceKind = "smtp"
 //   - If a rejection is unclear, the job waits in the same way. The rejection counts against the email once it recurs
 //     while other emails are accepted. If three recipients in a row get one, their campaign is held for up to 24 hours,
 //     and other email continues.
-//   - If no connection becomes free within five seconds, the error is a [heddle.Snooze]. A handler that has called Send
-//     more than once keeps waiting instead.
+//   - If no connection becomes free within five seconds, the error is a [heddle.Snooze]. Return it, because later
+//     calls in the same attempt fail too. If the handler has already sent an email, Send keeps waiting instead.
 //   - If the server does not reply after the email was fully transmitted, the error wraps [ErrInDoubt].
 //
 // A job that is postponed or retried runs again from its start, so send each email in its own job or step.

@@ -59,7 +59,7 @@ func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) err
 	if blamed == unclear && !m.history.renews(r.reply) {
 		// No quota explains a reply that lasts for an hour in which the same sender's other emails are accepted.
 		isNoQuota := m.history.acceptedThroughout(d.known.sender, r.at.Add(-limitKeptFor))
-		if d.isOverdue(r, isNoQuota) {
+		if d.isOverdue(r, isNoQuota && code(back) >= 500) {
 			return heddle.NoRetry(fmt.Errorf("%w; the server keeps rejecting this email or its campaign", m.charge(ctx, d, err)))
 		}
 		if isNoQuota && r.at.Sub(r.first) >= limitKeptFor {

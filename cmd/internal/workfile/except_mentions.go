@@ -113,10 +113,10 @@ func (m mentions) find(identity string) string {
 	return m.describe(identity, m.besideID[digestOf(identity)])
 }
 
-// findUnclear is like find, but ignores the rows that clearly have another ID than id. Among numeric IDs, a word is not
+// findUnclear is like find, but ignores the rows that clearly have another ID than id. Among IDs with digits, a word is not
 // an ID, but probably a name in the wrong column.
 func (m mentions) findUnclear(identity, id string) string {
-	if line := m.besideWord[digestOf(identity)]; line > 0 && formOf(id) == numberForm {
+	if line := m.besideWord[digestOf(identity)]; line > 0 && formOf(id)&(numberForm|codeForm) != 0 {
 		return m.describe(identity, line)
 	}
 	return m.describe(identity, 0)

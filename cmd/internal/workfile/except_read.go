@@ -253,7 +253,7 @@ func (r *exceptReader) noteOtherCell(column, cell, entry string, line int) {
 		switch {
 		case strings.Count(address, "@") > 1, !isForAddresses && mayBeJoined(column, address):
 			r.mentions.addText(address, line)
-		case isWellFormed && (isForAddresses || !entryIsAddress && address == cell):
+		case isWellFormed && !entryIsAddress && (isForAddresses || address == cell):
 			r.mentions.addBesideID(address, entry, line)
 		default:
 			r.mentions.addAddressField(address, line)

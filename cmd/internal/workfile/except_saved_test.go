@@ -147,6 +147,7 @@ func TestWhichRowsRecheckHolds(t *testing.T) {
 		{"no", "no,email\n7,cat@example.com\n8,joann@example.com\n", "sent sent sent"},
 		{"no", "no,customer\n41,cat@example.com\n", "excluded sent sent"},
 		{"no", "no,email\n41,zed@example.com\nCat,cat@example.com\n", "excluded held sent"},
+		{"email", "email,alt_email\nzed@example.com,cat@example.com\n", "excluded held sent"},
 		{"email", "email,notes\nzed@example.com,joann@example.com\n", "excluded sent sent"},
 		{"email", "email,notes\nzed@example.com,asked by joann@example.com and cat@example.com\n", "excluded held sent"},
 		{"email", "email,reason\nzed@example.com,bouncedcat@example.com\n", "excluded held sent"},
