@@ -166,13 +166,11 @@ LONG = row100,replies100,wide1000,agent200
 
 bench: ## Heddle beside River, Restate, DBOS and Temporal (needs the commands restate-server and temporal)
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS),river -w pipeline,pipeline-bulk -runs 3 -json
-	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain,fan -seconds 3 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain -seconds 3 -runs 3 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,children4 -seconds 3 -runs 3 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w row4,messages -callers 64 -seconds 3 -runs 3 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,row4,messages -callers 1 -seconds 1 -runs 3 -json
 	cd bench && $(GO) run . -peer heddle,dbos -w flow4,row4,messages -callers 1 -away 2ms -seconds 1 -runs 3 -json
-	cd bench && $(GO) run . -peer heddle -w flow4,flow4-plain -seconds 3 -runs 7 -json
-	cd bench && $(GO) run . -peer heddle,heddle-resident -w call100,call9000,call100-open,call9000-open -runs 3 -json
 	cd bench && $(GO) run -tags temporal . -peer heddle,heddle-resident,temporal -w $(LONG) -runs 3 -json
 
 bench-node: node-modules ## the TypeScript SDK beside Graphile Worker, pg-boss and DBOS (needs Node 22.18)

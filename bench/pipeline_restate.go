@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	restate "github.com/restatedev/sdk-go"
 )
@@ -41,19 +40,26 @@ func restateChunk(ctx restate.Context, items []int) (total int, _ error) {
 // restateStage runs count durable steps in parallel, and returns their stored results. It waits for all of them
 // together, which costs less than waiting for each in turn.
 func restateStage(ctx restate.Context, count int, step func(i int) int) ([]int, error) {
+	if count == 1 {
+		result, err := restate.Run(ctx, func(restate.RunContext) (int, error) { return step(0), nil })
+		return []int{result}, err
+	}
 	futures := make([]restate.Future, count)
 	for i := range futures {
 		futures[i] = restate.RunAsync(ctx, func(restate.RunContext) (int, error) { return step(i), nil })
 	}
+	for _, err := range restate.Wait(ctx, futures...) {
+		if err != nil {
+			return nil, err
+		}
+	}
 	results := make([]int, count)
-	for future, err := range restate.Wait(ctx, futures...) {
+	for i, future := range futures {
+		result, err := future.(restate.RunAsyncFuture[int]).Result()
 		if err != nil {
 			return nil, err
 		}
-		results[slices.Index(futures, future)], err = future.(restate.RunAsyncFuture[int]).Result()
-		if err != nil {
-			return nil, err
-		}
+		results[i] = result
 	}
 	return results, nil
 }
