@@ -197,7 +197,6 @@ func TestGroupedReadsOfSteps(t *testing.T) {
 
 // Wait calls Explain regularly, so its cost must not grow with the number of batches.
 func TestExplainDoesNotListEveryBatch(t *testing.T) {
-	t.Parallel()
 	p := open(t)
 	wf := heddle.NewWorkflow("items")
 	for i := range batchlist.MaxShown + 1 {
