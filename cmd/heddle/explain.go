@@ -72,7 +72,7 @@ func (p *program) adviceWhileClosed(reasons []*heddlev1.Reason) string {
 	var closed string
 	for _, r := range reasons {
 		switch r.GetCode() {
-		case "paused":
+		case "workflow paused":
 			return ""
 		case "limit":
 			closed = cmp.Or(closed, r.GetClosedResource(), errtext.ClosedResource(r.GetText()))

@@ -44,7 +44,7 @@ var mistakes = map[string]mistake{
 		caughtBy: "an error has a code", complaint: "codes: got",
 	},
 	"stored-steps-are-ignored": {
-		edit:     editing(func(m *heddlev1.ReadStepsResponse) { m.Steps = nil }),
+		edit:     editing(func(m *heddlev1.ReadStepsResponse) { m.Steps, m.Jobs = nil, nil }),
 		caughtBy: "a step is not repeated", complaint: "effects: got",
 	},
 	"keys-ignore-a-retry": {
