@@ -130,18 +130,22 @@ func readResult(ctx context.Context, from resultSource, path string, known *atte
 }
 
 // resultInGroup tries to read a handler's result in one request with those of the worker's other handlers.
-func resultInGroup(ctx context.Context, from resultSource, path string) (result []byte, ok bool) {
+func resultInGroup(ctx context.Context, from resultSource, path string) (result []byte, ok bool, err error) {
 	if handler, ok := from.(attemptSource); ok {
 		if reader, ok := handler.a.Backend.(attempt.GroupReader); ok {
 			return reader.ResultInGroup(ctx, path)
 		}
 	}
-	return nil, false
+	return nil, false, nil
 }
 
 // readRawResult returns the serialized result of the job at a path, or an error that says why it has none.
 func readRawResult(ctx context.Context, from resultSource, path string) ([]byte, error) {
-	if result, ok := resultInGroup(ctx, from, path); ok {
+	result, ok, err := resultInGroup(ctx, from, path)
+	if err != nil {
+		return nil, fmt.Errorf("result of %q: %w", path, err)
+	}
+	if ok {
 		return result, nil
 	}
 	var (
@@ -159,7 +163,7 @@ func readRawResult(ctx context.Context, from resultSource, path string) ([]byte,
 		}
 		return nil
 	}
-	err := from.results(ctx, path, "", first)
+	err = from.results(ctx, path, "", first)
 	if batch && path == "" { // a job that was submitted alone becomes a workflow when nodes are added to it
 		err = from.results(ctx, attempt.LoneJobPath, "", first)
 		if errors.Is(err, ErrNotFound) {

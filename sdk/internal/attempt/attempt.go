@@ -46,8 +46,8 @@ type Backend interface {
 // GroupReader is a Backend that can read results for several handlers in one request.
 type GroupReader interface {
 	// ResultInGroup returns the result of the succeeded job at a path. If ok is false, call Backend.Results, which
-	// returns the result or the reason why there is none.
-	ResultInGroup(ctx context.Context, path string) (result []byte, ok bool)
+	// returns the result or the reason why there is none. err is that of a codec.
+	ResultInGroup(ctx context.Context, path string) (result []byte, ok bool, err error)
 }
 
 // Attempt is one run of a handler. The handler's context carries it.

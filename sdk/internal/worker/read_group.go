@@ -17,20 +17,20 @@ const heldLeaseBytes = 50
 var _ attempt.GroupReader = (*job)(nil)
 
 // ResultInGroup implements attempt.GroupReader.
-func (j *job) ResultInGroup(ctx context.Context, path string) (result []byte, ok bool) {
+func (j *job) ResultInGroup(ctx context.Context, path string) (result []byte, ok bool, err error) {
 	if !j.groupsReads || ctx.Err() != nil {
-		return nil, false
+		return nil, false, nil
 	}
 	shared, _ := j.session.w.resultReader.submit(ctx, j.session, &heddlev1.ResultRead{Lease: j.heldLease(), Path: path}, heldLeaseBytes+len(path))
 	if shared == nil {
-		return nil, false
+		return nil, false, nil
 	}
 	result = shared.GetResult()
 	if len(shared.GetReads()) > 1 {
 		result = bytes.Clone(result) // a codec or a handler may change its bytes
 	}
-	result, err := j.Codecs.Decode(ctx, result)
-	return result, err == nil
+	result, err = j.Codecs.Decode(ctx, result)
+	return result, true, err
 }
 
 // sendResultReads reads results in one request. The response is nil for each read that the engine has omitted.
