@@ -173,7 +173,7 @@ func (m *Mailer) acceptsOtherRecipient(ctx context.Context, s *seat, d *handover
 }
 
 // firstRefused returns when an earlier attempt of the job got a reply, or zero. The time is stored as a step, since
-// the job may return to a worker that knows nothing of it. There, bad mails that return in a row would trip the breaker.
+// the job may return to a worker that knows nothing of it. There, several retried emails in a row would trip the breaker.
 func firstRefused(ctx context.Context, reply string) time.Time {
 	isFirst, sum := false, sha256.Sum256([]byte(reply))
 	at, err := heddle.Step(ctx, fmt.Sprintf("refusal %x", sum[:4]), func(context.Context) (time.Time, error) {
