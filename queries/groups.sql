@@ -26,14 +26,17 @@ SELECT * FROM group_ranges WHERE workflow_id = @workflow_id;
 -- name: GroupCounts :many
 -- Jobs of a workflow up to a number, by range of numbers (1: from los[1] on) and by state: 1 to
 -- 5 as in heddle.v1.State for open ones, of which those in @leased run;
--- 10 + outcome for ended ones. The times are those of the ended jobs that have run.
+-- 10 + outcome for ended ones. The times are those of the ended jobs that have run. Those are also
+-- grouped by how many of the sorted repair_times precede their start.
 SELECT width_bucket(j.node, @los::int4[]) AS range,
        (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY(@leased::int4[]) THEN 4 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
+       (coalesce(j.flags, 0) & FlagProducer() <> 0)::bool AS is_producer, 0::int4 AS repairs_before,
        count(*) AS jobs, NULL::timestamptz AS first_start, NULL::timestamptz AS last_end
-  FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node <= @last_node::int4 GROUP BY 1, 2
+  FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node <= @last_node::int4 GROUP BY 1, 2, 3
 UNION ALL
-SELECT width_bucket(f.node, @los::int4[]), (10 + f.outcome)::int4, count(*), min(f.started_at), max(f.finished_at) FILTER (WHERE f.started_at IS NOT NULL)
-  FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node <= @last_node::int4 GROUP BY 1, 2;
+SELECT width_bucket(f.node, @los::int4[]), (10 + f.outcome)::int4, coalesce(f.flags, 0) & FlagProducer() <> 0,
+       coalesce(width_bucket(f.started_at, @repair_times::timestamptz[]), 0), count(*), min(f.started_at), max(f.finished_at) FILTER (WHERE f.started_at IS NOT NULL)
+  FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node <= @last_node::int4 GROUP BY 1, 2, 3, 4;
 
 -- name: GroupBatchCounts :many
 -- Batches of a workflow by range of numbers, state and outcome.

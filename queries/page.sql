@@ -122,7 +122,7 @@ SELECT f.node, f.finished_at, f.outcome, (CASE WHEN f.started_at IS NOT NULL OR 
 -- name: AttemptEvents :many
 SELECT a.node, a.turn, a.finished_at, a.attempt, a.how, COALESCE(a.worker, '')::text AS worker, left(COALESCE(a.error, ''), 2000)::text AS error
   FROM attempts a
- WHERE a.workflow_id = @workflow_id AND (@one_node::int4 = -1 OR a.node = @one_node::int4) AND (a.finished_at, a.node, a.turn) < (@at::timestamptz, @node::int4, @turn::int4)
+ WHERE a.workflow_id = @workflow_id AND a.node > 0 AND (@one_node::int4 = -1 OR a.node = @one_node::int4) AND (a.finished_at, a.node, a.turn) < (@at::timestamptz, @node::int4, @turn::int4)
  ORDER BY a.finished_at DESC, a.node DESC, a.turn DESC LIMIT @max_rows;
 
 -- name: BatchEvents :many

@@ -87,7 +87,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 		connect.WithCodec(strictJSONCodec{"json"}),
 		connect.WithCodec(strictJSONCodec{"json; charset=utf-8"}),
 	)
-	compressed := connect.WithHandlerOptions(common, connect.WithCompressMinBytes(minCompressedBytes))
+	compressed := connect.WithHandlerOptions(common, connect.WithCompressMinBytes(minCompressedBytes), connect.WithInterceptors(commandNotifier(deps.Live)))
 	// Workers and other engines are nearby and get many responses, so compression would cost more time than it saves.
 	uncompressed := connect.WithHandlerOptions(common, connect.WithCompressMinBytes(math.MaxInt))
 
@@ -157,7 +157,7 @@ func registerServices(mux *http.ServeMux, config Config, deps Deps) {
 	mux.Handle(rpc.NewLiveServiceHandler(&liveService{deps.Live, deps.Cluster}, compressed))
 	mux.Handle(rpc.NewOperationServiceHandler(&operationService{deps.Operations, workflows, jobs}, compressed))
 	mux.Handle(rpc.NewQueueServiceHandler(&queueService{deps.Reader, deps.Scheduler, deps.Commander}, compressed))
-	mux.Handle(rpc.NewScheduleServiceHandler(&scheduleService{deps.Schedules, config.Limits, reach}, compressed))
+	mux.Handle(rpc.NewScheduleServiceHandler(&scheduleService{deps.Schedules, config.Limits, reach, deps.Views}, compressed))
 	mux.Handle(rpc.NewSessionServiceHandler(&sessionService{deps.Sessions, deps.Commander}, compressed))
 	mux.Handle(rpc.NewStatsServiceHandler(&statsService{deps.Views}, compressed))
 	if deps.Cluster != nil {

@@ -73,17 +73,22 @@ func (s *batchService) Forecast(ctx context.Context, req *connect.Request[heddle
 	estimate := forecast.Of(backlog, resources, due)
 	causes := readClosingCauses(ctx, s.backlogs, anyClosed(resources))
 	res := forecastMessage(estimate, causes, time.Now())
-	res.Waiting, err = s.explainWaiting(ctx, id, backlog.Waiting)
+	res.Waiting, err = s.explainWaiting(ctx, id, backlog)
 	return respond(res, err)
 }
 
 // explainWaiting explains an example of the groups that wait for a person, and then of the largest groups.
-func (s *batchService) explainWaiting(ctx context.Context, id uid.Workflow, groups []forecast.Waiting) (explained []*heddlev1.WaitingJobs, err error) {
+func (s *batchService) explainWaiting(ctx context.Context, id uid.Workflow, backlog *forecast.Backlog) (explained []*heddlev1.WaitingJobs, err error) {
+	for _, held := range backlog.Held {
+		reason := &heddlev1.Reason{Code: "held", Text: held.Text, Nodes: []int32{held.Node}}
+		explained = append(explained, &heddlev1.WaitingJobs{Kind: held.Kind, Jobs: 1, Node: held.Node, State: heddlev1.State_STATE_FAILED, Reasons: []*heddlev1.Reason{reason}})
+	}
+	groups := backlog.Waiting
 	urgency := map[string]int{builtin.ApprovalKind: 2, builtin.SignalKind: 1}
 	slices.SortStableFunc(groups, func(a, b forecast.Waiting) int {
 		return cmp.Or(cmp.Compare(urgency[b.Kind], urgency[a.Kind]), cmp.Compare(b.Jobs, a.Jobs))
 	})
-	for _, group := range groups[:min(len(groups), maxWaitingExplained)] {
+	for _, group := range groups[:min(len(groups), maxWaitingExplained-len(explained))] {
 		const callsExplained = 0 // the calls of flows are groups of their own
 		res, err := s.jobs.explain(ctx, uid.Job{Workflow: id, Node: group.Example}, new(callsExplained))
 		if errors.Is(err, model.ErrNotFound) {

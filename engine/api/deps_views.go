@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -19,6 +20,10 @@ type Views interface {
 	CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1.CriticalPathRequest) (*heddlev1.CriticalPathResponse, error)
 	TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.TimelineRequest) (*heddlev1.TimelineResponse, error)
 	Events(ctx context.Context, id uid.Workflow, req *heddlev1.EventsRequest) (*heddlev1.EventsResponse, error)
+	// PlannedCards counts the jobs of a planned repair by card.
+	PlannedCards(ctx context.Context, preview *model.Preview, maxCards int32) ([]*heddlev1.PlannedCard, error)
+	// ErrorsOfRuns returns Workflow.error of failed runs.
+	ErrorsOfRuns(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]string, error)
 	// Waiters returns open waits for a run and its nodes, and whether there are more.
 	Waiters(ctx context.Context, id uid.Workflow) (waiters []*heddlev1.Waiter, more bool, err error)
 

@@ -19,6 +19,21 @@ type Live interface {
 	Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight, error)
 	// Watch sends the values of a view at once and after each change, until ctx ends or send fails.
 	Watch(ctx context.Context, view *heddlev1.View, send func(*heddlev1.Sight) error) error
+	// NoteCommand says that an operator may have changed something, so that idle streams read again.
+	NoteCommand()
+}
+
+// commandNotifier returns an interceptor that calls Live.NoteCommand after each method that only operators may call.
+func commandNotifier(live Live) connect.UnaryInterceptorFunc {
+	return func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			res, err := next(ctx, req)
+			if err == nil && methods[req.Spec().Procedure].permission == forOperators {
+				live.NoteCommand()
+			}
+			return res, err
+		}
+	}
 }
 
 // liveService implements the LiveService.

@@ -23,10 +23,17 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 	if len(commands) < 1 || len(commands) > maxPlannedCommands {
 		return nil, wire.Invalid("commands", "has %d commands; give 1 to %d", len(commands), maxPlannedCommands)
 	}
+	if err := wire.Between("max_cards", req.Msg.GetMaxCards(), 0, maxCards); err != nil {
+		return nil, err
+	}
 	res := &heddlev1.OperationServicePlanResponse{}
 	for i, command := range commands {
 		plan := &model.Plan{}
 		err := s.runCommand(model.WithPlan(ctx, plan), command)
+		var cards []*heddlev1.PlannedCard
+		if err == nil && plan.Preview != nil && req.Msg.GetMaxCards() > 0 {
+			cards, err = s.workflows.views.PlannedCards(ctx, plan.Preview, req.Msg.GetMaxCards())
+		}
 		switch {
 		case isCommandRefusal(err):
 			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: model.Reason(err), Omitted: plan.Retry.Omitted.Total(), Results: plan.Retry.Results})
@@ -38,7 +45,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 			res.Plans = append(res.Plans, &heddlev1.Plan{
 				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack, Notes: plan.Notes(),
 				RetryWarning: plan.Retry.Warning(), InDoubt: plan.Retry.InDoubt, Omitted: plan.Retry.Omitted.Total(), Results: plan.Retry.Results,
-				StartedRuns: plan.StartedRuns, Resolved: plan.Resolved,
+				StartedRuns: plan.StartedRuns, Resolved: plan.Resolved, Cards: cards, RepeatsNote: plan.RepeatsNote(),
 			})
 		}
 	}

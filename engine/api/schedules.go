@@ -43,6 +43,7 @@ type scheduleService struct {
 	schedules Schedules
 	limits    wire.Limits
 	reach     reachGuard
+	views     Views
 }
 
 var _ heddlev1connect.ScheduleServiceHandler = (*scheduleService)(nil)
@@ -116,7 +117,37 @@ func (s *scheduleService) Runs(ctx context.Context, req *connect.Request[heddlev
 	if err != nil {
 		return nil, err
 	}
-	return respond(res, s.hideForeignRuns(ctx, res.GetFires()))
+	if err := s.hideForeignRuns(ctx, res.GetFires()); err != nil {
+		return nil, err
+	}
+	return respond(res, s.showErrors(ctx, res.GetFires()))
+}
+
+// showErrors sets the errors of the failed runs that the caller may read.
+func (s *scheduleService) showErrors(ctx context.Context, fires []*heddlev1.Fire) error {
+	var failed []*heddlev1.Fire
+	var runs []uid.Workflow
+	for _, fire := range fires {
+		if run, err := wire.WorkflowID("workflow_id", fire.GetWorkflowId()); err == nil && fire.GetState() == heddlev1.State_STATE_FAILED {
+			failed, runs = append(failed, fire), append(runs, run)
+		}
+	}
+	const maxRuns = 50 // see Fire.error
+	runs = runs[:min(len(runs), maxRuns)]
+	if len(runs) == 0 {
+		return nil
+	}
+	refusals, err := s.reach.refusalsOfRuns(ctx, forViewers, runs)
+	if err != nil {
+		return err
+	}
+	errorOf, err := s.views.ErrorsOfRuns(ctx, runs)
+	for i, run := range runs {
+		if refusals[i] == nil {
+			failed[i].Error = errorOf[run]
+		}
+	}
+	return err
 }
 
 // hideForeignRuns removes the runs that times have joined by a unique key, if they are out of the caller's reach.

@@ -17,6 +17,16 @@ import (
 // fakePages notes what it is asked for.
 type fakePages struct{ f *fake }
 
+func (fakePages) NoteCommand() {}
+
+func (fakePages) PlannedCards(context.Context, *model.Preview, int32) ([]*heddlev1.PlannedCard, error) {
+	return nil, nil
+}
+
+func (fakePages) ErrorsOfRuns(context.Context, []uid.Workflow) (map[uid.Workflow]string, error) {
+	return nil, nil
+}
+
 func (p fakePages) Approvals(_ context.Context, req *heddlev1.ApprovalServiceListRequest) (*heddlev1.ApprovalServiceListResponse, error) {
 	return &heddlev1.ApprovalServiceListResponse{NextPageToken: req.GetPageToken()}, nil
 }

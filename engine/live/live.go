@@ -10,6 +10,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -102,6 +103,8 @@ type Pages struct {
 	due      *pace.Reading[*forecast.Due]
 
 	outOfDate *pace.Reading[[]string]
+
+	commands atomic.Uint64 // how often NoteCommand was called
 
 	mu          sync.Mutex
 	byScope     map[access.Scope]*Pages
@@ -216,7 +219,7 @@ func (p *Pages) readSlowest(ctx context.Context) ([]*heddlev1.Queue, error) {
 }
 
 func (p *Pages) overview(ctx context.Context) (*heddlev1.Overview, error) {
-	o := &heddlev1.Overview{Rates: p.node.Rates()}
+	o := &heddlev1.Overview{}
 	var err error
 	o.Minutes, err = p.minutes.Recent(ctx)
 	if err != nil {
@@ -229,6 +232,7 @@ func (p *Pages) overview(ctx context.Context) (*heddlev1.Overview, error) {
 	o.Failures = problems.Failures[:min(len(problems.Failures), overviewFailures)]
 	o.Problems = shownProblems(problems.All)
 	o.MoreProblems = int32(len(problems.All) - len(o.Problems))
+	o.FailedRuns, o.MoreFailedRuns = problems.FailedRuns, problems.MoreFailedRuns
 	o.Slowest, err = p.slowest.Recent(ctx)
 	if err != nil {
 		return nil, err
@@ -245,7 +249,7 @@ func (p *Pages) overview(ctx context.Context) (*heddlev1.Overview, error) {
 
 // Look implements api.Live.
 func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight, error) {
-	sight, err := p.readSight(ctx, view, time.Now().Add(-refreshInterval))
+	sight, err := p.readSight(ctx, view, time.Now().Add(-refreshInterval), &idleTracker{})
 	if err != nil || !view.GetOverview() {
 		return sight, err
 	}
@@ -255,20 +259,29 @@ func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight,
 
 // readSight returns the data that view asks for. If it names a workflow, that comes from a read which began at since
 // or later.
-func (p *Pages) readSight(ctx context.Context, view *heddlev1.View, since time.Time) (*heddlev1.Sight, error) {
+func (p *Pages) readSight(ctx context.Context, view *heddlev1.View, since time.Time, idle *idleTracker) (*heddlev1.Sight, error) {
 	own := p.pagesFor(ctx)
 	sight := &heddlev1.Sight{Health: own.node.Health()}
 	sight.Health.Trouble = cmp.Or(sight.GetHealth().GetTrouble(), own.node.RedundancyWarning())
-	var err error
-	sight.Totals, err = own.totals.Recent(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if view.GetOverview() {
-		sight.Overview, err = own.overview(ctx)
+	idle.begin(p.commands.Load())
+	if idle.isDue(idleTotalsInterval) {
+		totals, err := own.totals.Recent(ctx)
 		if err != nil {
 			return nil, err
 		}
+		idle.setTotals(totals)
+	}
+	sight.Totals = idle.totals
+	if view.GetOverview() {
+		if idle.isDue(idleOverviewInterval) {
+			overview, err := own.overview(ctx)
+			if err != nil {
+				return nil, err
+			}
+			idle.overview = overview
+		}
+		sight.Overview = proto.CloneOf(idle.overview)
+		sight.Overview.Rates = own.node.Rates()
 	}
 	if view.GetWorkflowId() != "" {
 		id, err := wire.WorkflowID("view.workflow_id", view.GetWorkflowId())
@@ -303,10 +316,11 @@ func (p *Pages) Watch(ctx context.Context, view *heddlev1.View, send func(*heddl
 	defer pause.Stop()
 	var last *heddlev1.Sight
 	var sentAt time.Time
+	var idle idleTracker
 	since := time.Now().Add(-refreshInterval)
 	for {
 		began := time.Now()
-		sight, err := p.readSight(ctx, view, since)
+		sight, err := p.readSight(ctx, view, since, &idle)
 		if err != nil {
 			return err
 		}

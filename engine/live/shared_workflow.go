@@ -30,7 +30,7 @@ type sharedWorkflow struct {
 // gets only the cards that have changed since its cursor.
 type workflowState struct {
 	workflow    *heddlev1.Workflow
-	version     int32 // changes when the graph grows, but not with the calls of flows
+	version     int32 // changes when nodes are added or replaced, but not with the calls of flows
 	cards       []*heddlev1.CardCounts
 	changedAt   []uint64 // for each card, the cursor of its last change
 	firstCursor uint64   // the cursor of the first read of this sharedWorkflow
@@ -69,14 +69,14 @@ func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int) *sharedWorkflow 
 // nextState returns the state after a read, and raises the cursor if anything has changed. previous is nil for the
 // first read.
 func nextState(previous *workflowState, workflow *heddlev1.Workflow, graph *heddlev1.GraphResponse, firstCursor uint64) *workflowState {
-	next := &workflowState{workflow: workflow, version: cmp.Or(graph.GetLastNode(), workflow.GetNodes()), firstCursor: firstCursor, cursor: firstCursor, changedAt: make([]uint64, len(graph.GetCards()))}
+	next := &workflowState{workflow: workflow, version: cmp.Or(graph.GetVersion(), workflow.GetNodes()), firstCursor: firstCursor, cursor: firstCursor, changedAt: make([]uint64, len(graph.GetCards()))}
 	changed := previous == nil
 	if previous != nil {
 		next.cursor = previous.cursor + 1
 		changed = !proto.Equal(previous.workflow, workflow) || len(previous.cards) != len(graph.GetCards())
 	}
 	for i, c := range graph.GetCards() {
-		card := &heddlev1.CardCounts{Group: c.GetGroup(), Counts: c.GetCounts(), State: c.GetState(), StartedAt: c.GetStartedAt(), FinishedAt: c.GetFinishedAt()}
+		card := &heddlev1.CardCounts{Group: c.GetGroup(), Counts: c.GetCounts(), State: c.GetState(), StartedAt: c.GetStartedAt(), FinishedAt: c.GetFinishedAt(), Current: c.GetCurrent()}
 		next.cards = append(next.cards, card)
 		next.changedAt[i] = next.cursor
 		// In another version of the graph, a card may stand for other nodes, so all cards count as changed.

@@ -32,6 +32,8 @@ type Plan struct {
 	SkippedAfterSuccess int64
 	// WhyNoEffect says why the command would change nothing, although it is not refused.
 	WhyNoEffect string
+	// Preview is nil unless the command is a retry or rerun that could be planned.
+	Preview *Preview
 
 	// RepeatedJobs, RepeatedSteps and RepeatedCalls count work that has succeeded and would be done again.
 	// The steps are those of handlers; a step of a flow is a call.
@@ -157,6 +159,18 @@ func (p *Plan) repeatedKindsText() string {
 	return names.String()
 }
 
+// RepeatsNote returns the note that counts the succeeded jobs that would run again, or "" if there are none.
+func (p *Plan) RepeatsNote() string {
+	if p.RepeatedJobs == 0 {
+		return ""
+	}
+	note := countOf(p.RepeatedJobs, "job") + " that had succeeded would run again"
+	if len(p.repeatedKinds) > 0 {
+		note += ": " + p.repeatedKindsText()
+	}
+	return note + "."
+}
+
 // AddTurn notes a run that would be retried when no other run of its schedule is open.
 func (p *Plan) AddTurn(schedule int64, run uid.Workflow) {
 	if p.turns == nil {
@@ -224,10 +238,8 @@ func (p *Plan) Notes() []string {
 		notes = append(notes, "More flow calls may be executed again; there are too many to count.")
 	}
 	noteCount(p.ForgottenUndos, "flow", `%s would discard the record of work that has an undo function, and would never undo it. An unfinished flow then gets the compensation status "undo skipped".`)
-	if len(p.repeatedKinds) > 0 {
-		noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again: "+p.repeatedKindsText()+".")
-	} else {
-		noteCount(p.RepeatedJobs, "job", "%s that had succeeded would run again.")
+	if p.RepeatedJobs > 0 {
+		notes = append(notes, p.RepeatsNote())
 	}
 	switch getsNewKeys := p.RepeatedCalls > 0 || p.HasUncountedRepeats || p.AddsJobsAgain; {
 	case p.KeepsKeys && getsNewKeys:

@@ -59,6 +59,9 @@ type Problems struct {
 	All []*heddlev1.Problem
 	// Failures are all groups of failures, the most frequent first.
 	Failures []*heddlev1.FailureGroup
+	// FailedRuns and MoreFailedRuns are as in heddle.v1.Overview.
+	FailedRuns     []*heddlev1.FailedRuns
+	MoreFailedRuns int32
 	// Partial means that there were too many recent failures, stuck flows or open marks to read them all.
 	Partial bool
 }

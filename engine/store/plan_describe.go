@@ -38,7 +38,7 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 			plan.WhyNoEffect = "it was already cancelled, and will finish when its running jobs, cleanup jobs and undo functions have finished"
 		}
 	case nameRetry, nameRerun:
-		plan.Jobs = int64(cmd.writer.revivedJobs)
+		plan.Jobs, plan.Preview = int64(cmd.writer.revivedJobs), cmd.graph.preview()
 		if plan.UndoneFlows > 0 && plan.UndoneFlows == plan.Jobs {
 			*plan = model.Plan{WhyNoEffect: reasonAlreadyUndone}
 		}

@@ -12,7 +12,7 @@ import (
 // This file finds the jobs that a repair would repeat although they have succeeded, and the work that it would not repeat.
 
 // readRepeatedJobs counts the jobs that have succeeded and would run again. Besides those that the decisions reset, these are the
-// members of large batches, those of the batches that flows would forget, and for a rerun the jobs that would be added again.
+// members of large batches, those of the batches that flows would forget, and the jobs that would be added again.
 func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
 	batchesOf := map[uid.Workflow][]dag.Node{}
 	if forget := &d.writer.flows.forgottenCalls; len(forget.Ids) > 0 {
@@ -32,11 +32,12 @@ func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
 		plan.AddsJobsAgain = plan.AddsJobsAgain || len(g.replaced.ranges) > 0
 		plan.RestartsFlowBatches = plan.RestartsFlowBatches || len(batchesOf[g.id]) > 0
 		batches = append(batches, batchesOf[g.id]...)
-		if len(batches) == 0 && !g.isRerun() {
+		countsAdditions := len(g.replaced.ranges) > 0 && plan.Reached == nil // the pages of an operation would each count them
+		if len(batches) == 0 && !g.isRerun() && !countsAdditions {
 			plan.RepeatedJobs += ranges.size()
 			continue
 		}
-		if g.isRerun() {
+		if countsAdditions {
 			ranges = append(ranges, g.replaced.ranges...)
 		}
 		ranges.merge()

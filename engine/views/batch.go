@@ -169,6 +169,9 @@ func (v *Views) showBatchProgress(ctx context.Context, row *db.Batch, resp *hedd
 	for _, n := range batches {
 		tables.AddToCounts(c, tables.BatchState(n.State, 0), n.Batches)
 	}
+	if err := v.countItems(ctx, []db.Batch{*row}, []*heddlev1.Batch{resp.Batch.Batch}, now); err != nil {
+		return err
+	}
 	ended, err := v.readDB.EndedSince(ctx, db.EndedSinceParams{
 		WorkflowID: row.WorkflowID,
 		Lo:         row.Lo,

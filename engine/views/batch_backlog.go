@@ -20,6 +20,8 @@ const (
 	// maxBacklogLanes and maxBacklogKeys bound the lanes and keys of a backlog. It has the largest ones.
 	maxBacklogLanes = 5000
 	maxBacklogKeys  = 100
+	// maxHoldingNodes bounds the failures on hold that a backlog names.
+	maxHoldingNodes = 3
 	// pacePeriod is the period over which the speed of a batch is measured.
 	pacePeriod = 5 * time.Minute
 	// maxStreamsCounted bounds the streams that Due and the search for problems read.
@@ -68,6 +70,9 @@ func (v *Views) readBacklog(ctx context.Context, id uid.Workflow, node int32) (*
 		b.Unknown = "the batch has not started yet"
 	case open || row.Flags&tables.FlagOpen != 0:
 		b.Unknown = "more jobs may be added until it is sealed (closed to new jobs)"
+	}
+	if err := v.addHoldsToBacklog(ctx, b, row); err != nil {
+		return nil, err
 	}
 	rows, err := v.readDB.BacklogOf(ctx, db.BacklogOfParams{
 		WorkflowID: id,
@@ -119,6 +124,28 @@ func (v *Views) readBacklog(ctx context.Context, id uid.Workflow, node int32) (*
 		}
 	}
 	return b, err
+}
+
+// addHoldsToBacklog adds the nodes that have failed with HoldOnFailure, and whose continuations are waiting for a decision.
+func (v *Views) addHoldsToBacklog(ctx context.Context, b *forecast.Backlog, batch *db.Batch) error {
+	nodes, err := v.readDB.HoldingNodes(ctx, db.HoldingNodesParams{ID: batch.WorkflowID, Lo: batch.Lo, Hi: batch.Hi, MaxRows: maxHoldingNodes})
+	for _, n := range nodes {
+		path, err := v.readDB.NodePath(ctx, db.NodePathParams{WorkflowID: batch.WorkflowID, Node: n.Node})
+		if err != nil {
+			return err
+		}
+		held := forecast.HeldFailure{Node: n.Node, Text: nodeName(path, n.Node) + " has failed, and holds the jobs after it until it is retried or given up"}
+		if n.Route != 0 {
+			route, err := v.writer.Route(ctx, n.Route)
+			if err != nil {
+				return err
+			}
+			held.Kind = route.Kind
+		}
+		b.Held = append(b.Held, held)
+		b.Unknown = cmp.Or(b.Unknown, held.Text)
+	}
+	return err
 }
 
 // addWaitingToBacklog adds the waiting jobs that the row of a route counts.

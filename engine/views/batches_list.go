@@ -145,10 +145,19 @@ func (v *Views) batchesFromRows(ctx context.Context, rows []db.Batch) ([]*heddle
 	if err != nil {
 		return nil, err
 	}
+	batches := make([]*heddlev1.Batch, len(rows))
 	for i, path := range paths {
-		out[i].Batch.Path = path
+		batches[i] = out[i].Batch
+		batches[i].Path = path
 	}
-	return out, v.countOpenMembers(ctx, rows, ids, out)
+	now, err := v.clock.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := v.countOpenMembers(ctx, rows, ids, out, now); err != nil {
+		return nil, err
+	}
+	return out, v.countItems(ctx, rows, batches, now)
 }
 
 // readBatchPaths returns the paths of batches. A path is empty unless the batch and all batches and flows around it have names.
@@ -197,11 +206,7 @@ func (v *Views) readBatchPaths(ctx context.Context, rows []db.Batch) ([]string, 
 
 // countOpenMembers adds the open members to the counts of a list of batches. It counts them all if
 // a batch has not started or is small. Of a large batch, it counts only those that are running.
-func (v *Views) countOpenMembers(ctx context.Context, rows []db.Batch, ids []uid.Workflow, out []*heddlev1.BatchOf) error {
-	now, err := v.clock.Now(ctx)
-	if err != nil {
-		return err
-	}
+func (v *Views) countOpenMembers(ctx context.Context, rows []db.Batch, ids []uid.Workflow, out []*heddlev1.BatchOf, now time.Time) error {
 	smallBatches := db.MemberCountsParams{Now: tables.TimeParam(now)}
 	byKey := make(map[paging.Key]*heddlev1.Counts, len(rows))
 	for i := range rows {

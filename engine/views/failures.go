@@ -95,6 +95,8 @@ type failure struct {
 	isOnHold    bool       // it, or a batch around it, holds back the rest of an open workflow
 	isTolerated bool       // a batch or the workflow around it has succeeded
 	isUndone    bool       // it is a flow that has undone its work
+
+	isInFailedRun bool // the overview lists its run
 }
 
 // failures is the result of one search for failures.
@@ -213,14 +215,15 @@ const causeGap = time.Hour
 // cause is a group of failures with the same kind and, apart from details such as ids, the same error.
 type cause struct {
 	*heddlev1.FailureGroup
-	began          time.Time // the first failure after the last long pause
-	earliest       *failure  // the first job since then that has failed for good
-	repeated       bool      // a job has failed for good, or more than once
-	waitsForPerson bool      // one of the failures has left a flow with an open mark, or is on hold
-	onHold         *failure  // the newest one that is on hold
-	firstEnd       time.Time // when the first of the jobs failed permanently; zero if none has
-	lastEnd        time.Time // when the last of them did
-	undone         int64     // how many of the jobs are flows that have undone their work
+	began          time.Time             // the first failure after the last long pause
+	earliest       *failure              // the first job since then that has failed for good
+	repeated       bool                  // a job has failed for good, or more than once
+	waitsForPerson bool                  // one of the failures has left a flow with an open mark, or is on hold
+	heldRuns       map[uid.Workflow]bool // the runs that its failures hold
+	inFailedRuns   int64                 // how many of the jobs are in runs that the overview lists
+	firstEnd       time.Time             // when the first of the jobs failed permanently; zero if none has
+	lastEnd        time.Time             // when the last of them did
+	undone         int64                 // how many of the jobs are flows that have undone their work
 }
 
 // groupByCause groups failures by kind and error. The cause with the latest failure comes first.
@@ -241,7 +244,7 @@ func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, er
 		uses := resource.Unpack(f.key).Uses
 		c := byKey[key]
 		if c == nil {
-			c = &cause{began: f.first, FailureGroup: &heddlev1.FailureGroup{
+			c = &cause{began: f.first, heldRuns: map[uid.Workflow]bool{}, FailureGroup: &heddlev1.FailureGroup{
 				Kind:    key.kind,
 				Error:   key.error,
 				Jobs:    &heddlev1.Count{},
@@ -291,8 +294,11 @@ func (c *cause) add(f *failure, uses []string) {
 		c.firstEnd, c.lastEnd = f.last, laterOf(c.lastEnd, f.last)
 	}
 	c.waitsForPerson = c.waitsForPerson || f.hasOpenMark || f.isOnHold
-	if f.isOnHold && c.onHold == nil {
-		c.onHold = f
+	if f.isOnHold {
+		c.heldRuns[f.job.Workflow] = true
+	}
+	if f.isInFailedRun {
+		c.inFailedRuns++
 	}
 	c.repeated = c.repeated || f.attempts != 1
 	c.Uses = slices.DeleteFunc(c.Uses, func(name string) bool { return !slices.Contains(uses, name) }) // what all jobs use

@@ -57,17 +57,19 @@ func (v *Views) WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int
 	if err != nil {
 		return nil, nil, err
 	}
-	cs, now := shown.cardSet, shown.now // nodes that were appended since appear in the next response
-	resp := cs.response()
-	if err := v.countJobsOnCards(ctx, id, resp, cs, now); err != nil {
+	resp := shown.cardSet.response() // nodes that were appended since appear in the next response
+	figures, err := v.newCardFigures(ctx, shown, w, resp.GetCards())
+	if err != nil {
 		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
 	}
-	if err := v.showFlowStartsOnCards(ctx, id, resp, cs); err != nil {
-		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
+	for _, add := range []func(context.Context, *cardFigures) error{
+		v.countJobsOnCards, v.showFlowStartsOnCards, v.showBatchesOnCards, v.addWaitsToCards, v.countResolvedOnCards,
+	} {
+		if err := add(ctx, figures); err != nil {
+			return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
+		}
 	}
-	if err := v.showBatchesOnCards(ctx, id, resp, cs, w); err != nil {
-		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
-	}
+	figures.finish()
 	if err := v.showTargetsOnCards(ctx, id, resp.GetCards()); err != nil {
 		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
 	}
@@ -144,13 +146,15 @@ func cardFromLayout(group int32, c *layout.Card) *heddlev1.Card {
 
 // countJobsOnCards counts the jobs on each card by state, and sets the period in which they ran.
 // A card with a single job also gets that job's state.
-func (v *Views) countJobsOnCards(ctx context.Context, id uid.Workflow, resp *heddlev1.GraphResponse, cs *cardSet, now time.Time) error {
+func (v *Views) countJobsOnCards(ctx context.Context, f *cardFigures) error {
+	id, cs := f.id, f.cardSet
 	counts, err := v.readDB.GroupCounts(ctx, db.GroupCountsParams{
-		WorkflowID: id,
-		Los:        cs.rangeStarts,
-		LastNode:   cs.lastNode,
-		Now:        tables.TimeParam(now),
-		Leased:     v.leasedNodes(id),
+		WorkflowID:  id,
+		Los:         cs.rangeStarts,
+		LastNode:    cs.lastNode,
+		Now:         tables.TimeParam(f.now),
+		RepairTimes: f.repairs,
+		Leased:      v.leasedNodes(id),
 	})
 	if err != nil {
 		return err
@@ -163,7 +167,7 @@ func (v *Views) countJobsOnCards(ctx context.Context, id uid.Workflow, resp *hed
 		if at < 0 {
 			continue
 		}
-		card := resp.Cards[at]
+		card := f.cards[at]
 		state := heddlev1.State(c.State)
 		if c.State > endedStateOffset {
 			state = tables.OutcomeState(int16(c.State - endedStateOffset))
@@ -174,10 +178,15 @@ func (v *Views) countJobsOnCards(ctx context.Context, id uid.Workflow, resp *hed
 			card.State = state
 		}
 		widenCardPeriod(card, c.FirstStart, c.LastEnd)
+		f.addJobs(at, state, c.Jobs, c.IsProducer)
+		if c.FirstStart.Valid {
+			f.addActivity(at, c.FirstStart.Time, c.LastEnd)
+		}
 	}
 	for _, lease := range v.leases().Leased(id) {
-		if at := cs.cardOf(lease.Job.Node); at >= 0 && resp.Cards[at].GetCounts().GetRunning() > 0 {
-			widenCardPeriod(resp.Cards[at], tables.TimeParam(time.UnixMicro(lease.GrantedAt)), pgtype.Timestamptz{})
+		if at := cs.cardOf(lease.Job.Node); at >= 0 && f.cards[at].GetCounts().GetRunning() > 0 {
+			widenCardPeriod(f.cards[at], tables.TimeParam(time.UnixMicro(lease.GrantedAt)), pgtype.Timestamptz{})
+			f.addActivity(at, time.UnixMicro(lease.GrantedAt), pgtype.Timestamptz{})
 		}
 	}
 	return nil
@@ -185,7 +194,8 @@ func (v *Views) countJobsOnCards(ctx context.Context, id uid.Workflow, resp *hed
 
 // showFlowStartsOnCards lets the period of a card with flows begin at their first call, since the row of a flow has
 // only the times of its last round. It reads no more flows than there can be cards.
-func (v *Views) showFlowStartsOnCards(ctx context.Context, id uid.Workflow, resp *heddlev1.GraphResponse, cs *cardSet) error {
+func (v *Views) showFlowStartsOnCards(ctx context.Context, f *cardFigures) error {
+	id, cs := f.id, f.cardSet
 	if !cs.hasCalls {
 		return nil
 	}
@@ -193,7 +203,8 @@ func (v *Views) showFlowStartsOnCards(ctx context.Context, id uid.Workflow, resp
 	for _, r := range rows {
 		began, ok := readCallTime(r.Head)
 		if at := cs.cardOf(r.Node); ok && at >= 0 {
-			widenCardPeriod(resp.Cards[at], tables.TimeParam(began), r.FinishedAt)
+			widenCardPeriod(f.cards[at], tables.TimeParam(began), r.FinishedAt)
+			f.addActivity(at, began, r.FinishedAt)
 		}
 	}
 	return err
@@ -211,13 +222,14 @@ func widenCardPeriod(card *heddlev1.Card, first, last pgtype.Timestamptz) {
 
 // showBatchesOnCards gives each card with a single batch the state of that batch and the counts of its
 // members. On a card with several nodes, it adds the batches to the counts.
-func (v *Views) showBatchesOnCards(ctx context.Context, id uid.Workflow, resp *heddlev1.GraphResponse, cs *cardSet, w *heddlev1.Workflow) error {
-	byNode := make(map[int32]*heddlev1.Batch, len(w.Batches))
-	for _, b := range w.Batches {
+func (v *Views) showBatchesOnCards(ctx context.Context, f *cardFigures) error {
+	id, cs := f.id, f.cardSet
+	byNode := make(map[int32]*heddlev1.Batch, len(f.run.Batches))
+	for _, b := range f.run.Batches {
 		byNode[b.Node] = b
 	}
-	var nodes []int32 // the batches that w lacks, since it has only the first ones
-	for _, c := range resp.Cards {
+	var nodes []int32 // the batches that the run lacks, since it has only the first ones
+	for _, c := range f.cards {
 		if c.Node != 0 && c.Counts.Total == 0 && byNode[c.Node] == nil {
 			nodes = append(nodes, c.Node)
 		}
@@ -231,13 +243,16 @@ func (v *Views) showBatchesOnCards(ctx context.Context, id uid.Workflow, resp *h
 			byNode[batches[i].Node] = batchFromRow(&batches[i])
 		}
 	}
-	for _, c := range resp.Cards {
+	for _, c := range f.cards {
 		if b := byNode[c.Node]; b != nil {
 			c.State = b.State
 			c.Counts = b.Members
 			c.StartedAt = b.StartedAt
 			c.FinishedAt = b.FinishedAt
 			c.IsBatch = true
+			if b.StartedAt != nil {
+				f.addActivity(c.Group, b.StartedAt.AsTime(), pgtype.Timestamptz{Time: b.FinishedAt.AsTime(), Valid: b.FinishedAt != nil})
+			}
 		}
 	}
 	if cs.merged == "" && cs.lastNode <= cs.lastLaidOut {
@@ -252,11 +267,11 @@ func (v *Views) showBatchesOnCards(ctx context.Context, id uid.Workflow, resp *h
 			continue
 		}
 		at := cs.cardAt(int(n.Range) - 1)
-		if at < 0 || resp.Cards[at].Node != 0 {
+		if at < 0 || f.cards[at].Node != 0 {
 			continue
 		}
-		tables.AddToCounts(resp.Cards[at].Counts, tables.BatchState(n.State, n.Outcome), n.Batches)
-		resp.Cards[at].Counts.Total += n.Batches
+		tables.AddToCounts(f.cards[at].Counts, tables.BatchState(n.State, n.Outcome), n.Batches)
+		f.cards[at].Counts.Total += n.Batches
 	}
 	return nil
 }

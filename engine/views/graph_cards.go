@@ -32,7 +32,12 @@ type cardSet struct {
 	isLoneJob   bool // the workflow is a lone job
 	// hasCalls is set if flows in the workflow have made calls. Their ranges have noCard.
 	hasCalls bool
+	// repairedVersion is 0 unless replaced nodes were removed. Their ranges have noCard too.
+	repairedVersion int32
 }
+
+// version increases whenever nodes other than calls are added, or nodes are replaced.
+func (cs *cardSet) version() int32 { return max(cs.lastNode, cs.repairedVersion) }
 
 // noCard is the index of the card of a node that is on none.
 const noCard = -1
@@ -219,6 +224,14 @@ func (cs *cardSet) cardAt(i int) int32 {
 	return cs.rangeCards[i]
 }
 
+// rangeEnd returns the last node of the i-th range.
+func (cs *cardSet) rangeEnd(i int) int32 {
+	if i+1 < len(cs.rangeStarts) {
+		return cs.rangeStarts[i+1] - 1
+	}
+	return cs.lastNode
+}
+
 // card returns a card by its index, which the API calls its group.
 func (cs *cardSet) card(group int32) (*layout.Card, error) {
 	if group < 0 || int(group) >= len(cs.cards) {
@@ -237,11 +250,7 @@ func (cs *cardSet) spansOfCard(group, from int32) []cardSpan {
 		if cs.cardAt(i) != group {
 			continue
 		}
-		hi := cs.lastNode
-		if i+1 < len(cs.rangeStarts) {
-			hi = cs.rangeStarts[i+1] - 1
-		}
-		if hi >= from {
+		if hi := cs.rangeEnd(i); hi >= from {
 			out = append(out, cardSpan{max(cs.rangeStarts[i], from), hi})
 		}
 	}
@@ -250,7 +259,7 @@ func (cs *cardSet) spansOfCard(group, from int32) []cardSpan {
 
 // response converts the cards to a response, whose counts are still empty.
 func (cs *cardSet) response() *heddlev1.GraphResponse {
-	resp := &heddlev1.GraphResponse{Groups: cs.groups, Merged: cs.merged}
+	resp := &heddlev1.GraphResponse{Groups: cs.groups, Merged: cs.merged, Version: cs.version()}
 	if cs.hasCalls {
 		resp.LastNode = cs.lastNode
 	}
@@ -286,6 +295,9 @@ func (v *Views) loadCards(ctx context.Context, id uid.Workflow, maxCards int32) 
 		return nil, err
 	}
 	cs, err := v.loadCardSet(ctx, id, limit, nodes)
+	if err == nil {
+		cs, err = v.withoutReplacedNodes(ctx, id, limit, cs)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("cards of workflow %s: %w", id, err)
 	}

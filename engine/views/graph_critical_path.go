@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -51,6 +53,9 @@ func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1
 			StartedAt:  tables.ProtoTimeOfColumn(summary.StartedAt),
 			FinishedAt: tables.ProtoTimeOfColumn(summary.FinishedAt),
 		})
+	}
+	if err := walk.showLostTime(ctx, resp.GetSteps()); err != nil {
+		return nil, fmt.Errorf("compute the critical path of workflow %s: %w", id, err)
 	}
 	return resp, nil
 }
@@ -212,4 +217,36 @@ func (p *pathWalk) releasedAt(summary *nodeSummary) *timestamppb.Timestamp {
 		return tables.ProtoTime(laterOf(uid.Time(p.workflow.id), time.Unix(0, 0)))
 	}
 	return tables.ProtoTimeOfColumn(at)
+}
+
+// showLostTime sets the time that each job on the path spent in earlier attempts, and waiting for a repair.
+func (p *pathWalk) showLostTime(ctx context.Context, steps []*heddlev1.PathStep) error {
+	run, err := p.v.readWorkflow(ctx, p.workflow.id)
+	if err != nil {
+		return err
+	}
+	attempts, err := p.v.readDB.AttemptsOf(ctx, db.AttemptsOfParams{WorkflowID: p.workflow.id, Nodes: p.path, MaxRows: maxTimelineAttempts})
+	idle := idlePeriodsOf(run)
+	earlier := map[int32]time.Duration{}
+	for _, a := range attempts {
+		if a.How == takenBackEndOffset+int16(dag.Succeeded) {
+			earlier[a.Node] = 0
+		} else if a.StartedAt.Valid {
+			earlier[a.Node] += a.FinishedAt.Time.Sub(a.StartedAt.Time) - idle.overlap(period{a.StartedAt.Time, a.FinishedAt.Time})
+		}
+	}
+	previousEnd := run.GetCreatedAt().AsTime()
+	for _, step := range steps {
+		if step.GetIsBatch() {
+			continue
+		}
+		end := p.workflow.now
+		if step.GetFinishedAt() != nil {
+			end = step.GetFinishedAt().AsTime()
+		}
+		step.EarlierAttempts = durationpb.New(max(earlier[step.GetNode()], 0))
+		step.Idle = durationpb.New(idle.overlap(period{previousEnd, end}))
+		previousEnd = laterOf(previousEnd, end)
+	}
+	return err
 }

@@ -67,7 +67,7 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 		to = w.FinishedAt.AsTime()
 	}
 	to = laterOf(to, from.Add(minTimelinePeriod))
-	resp := &heddlev1.TimelineResponse{From: tables.ProtoTime(from), To: tables.ProtoTime(to)}
+	resp := &heddlev1.TimelineResponse{From: tables.ProtoTime(from), To: tables.ProtoTime(to), Current: w.GetCurrent(), LastRepair: w.GetLastRepair()}
 	if req.Group != nil {
 		nodes, next, err := v.readCardMembers(ctx, shown, req.GetGroup(), tables.NewStateSet(nil), after.Node, int(size))
 		if err != nil {

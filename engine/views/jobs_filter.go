@@ -64,7 +64,8 @@ type jobFilter struct {
 	order heddlev1.JobOrder
 	ranks map[int32]int64
 	// hidden is nil unless the list leaves out the jobs that Heddle makes for itself.
-	hidden internalRoutes
+	hidden        internalRoutes
+	hidesReplaced bool
 	// matchesNothing is set if no job can match, such as when no route has the queue and kind.
 	matchesNothing bool
 }
@@ -112,6 +113,7 @@ func (v *Views) newJobFilter(ctx context.Context, req *heddlev1.JobServiceListRe
 		endedTo:           timeOrNil(asked.GetEndedTo()),
 		openAt:            timeOrNil(asked.GetOpenAt()),
 		cutOff:            asked.GetCutOff(),
+		hidesReplaced:     req.GetHideReplaced(),
 	}
 	if asked != nil {
 		f.resolved = asked.Resolved
@@ -429,6 +431,7 @@ func (f *jobFilter) matches(v *Views, r *jobRow) bool {
 	switch {
 	case !f.states.Has(state),
 		f.hidden.hides(r, state),
+		f.hidesReplaced && r.Flags&tables.FlagReplaced != 0,
 		key.Compare(f.top) >= 0 || key.Compare(f.floor) < 0,
 		!f.matchesEndTime(r),
 		!f.matchesOpenAt(r),

@@ -30,26 +30,31 @@ const (
 type argsFilter struct {
 	args     string // in lower case
 	argsHint string // a part of it that no writer of JSON escapes, by which Postgres leaves out most rows
-	// argsField is nil unless the text has the form "name: value", in which lists show a field. It finds that field in JSON.
-	argsField *regexp.Regexp
+	// argsFields is nil unless the text has the form "name: value, name: value", in which lists show fields. They find
+	// those fields in JSON.
+	argsFields []*regexp.Regexp
 }
 
 var (
 	neverEscaped = regexp.MustCompile(`[\w .@-]+`)
-	shownField   = regexp.MustCompile(`^([\w-]+): +(\S.*)$`)
+	shownField   = regexp.MustCompile(`(?:^|, +)([\w-]+): +`)
 	plainNumber  = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
 	jsonEscapes  = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4}|\\["\\/bfnrt])+`)
 )
 
 func newArgsFilter(text string) argsFilter {
 	f := argsFilter{args: strings.ToLower(text)}
-	if field := shownField.FindStringSubmatch(text); field != nil {
-		name, value := field[1], field[2]
-		pattern := `(?i)"` + name + `"\s*:\s*"?` + regexp.QuoteMeta(value)
-		if plainNumber.MatchString(value) { // 33 must not find 330
-			pattern += `[\s",}]`
+	if starts := shownField.FindAllStringSubmatchIndex(text, -1); len(starts) > 0 && starts[0][0] == 0 {
+		values := shownField.Split(text, -1)[1:]
+		for i, value := range values {
+			name := text[starts[i][2]:starts[i][3]]
+			pattern := `(?i)"` + name + `"\s*:\s*"?` + regexp.QuoteMeta(value)
+			if plainNumber.MatchString(value) { // 33 must not find 330
+				pattern += `[\s",}]`
+			}
+			f.argsFields = append(f.argsFields, regexp.MustCompile(pattern))
 		}
-		f.argsField, text = regexp.MustCompile(pattern), value
+		text = strings.Join(values, ",")
 	}
 	for _, part := range neverEscaped.FindAllString(text, -1) {
 		if len(part) > len(f.argsHint) {
@@ -62,7 +67,8 @@ func newArgsFilter(text string) argsFilter {
 // matchesArgs reports whether arguments contain the filter's text or field, literally or with JSON escapes.
 func (f *argsFilter) matchesArgs(args []byte) bool {
 	contains := func(b []byte) bool {
-		return bytes.Contains(bytes.ToLower(b), []byte(f.args)) || f.argsField != nil && f.argsField.Match(b)
+		isMissing := func(field *regexp.Regexp) bool { return !field.Match(b) }
+		return bytes.Contains(bytes.ToLower(b), []byte(f.args)) || f.argsFields != nil && !slices.ContainsFunc(f.argsFields, isMissing)
 	}
 	if contains(args) {
 		return true

@@ -26,7 +26,7 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 	if by != "kind" && by != "queue" && by != "error" && by != "state" && by != "call" {
 		return nil, tables.Invalid("by is %q, must be kind, queue, error, state or call", by)
 	}
-	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: req.GetFilter()})
+	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{Filter: req.GetFilter(), HideReplaced: req.GetHideReplaced()})
 	if err != nil {
 		return nil, err
 	}

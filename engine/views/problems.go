@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -96,6 +97,9 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 	if err := failed.dropWaitsForListed(ctx, v.readDB); err != nil {
 		return err
 	}
+	if err := v.addFailedRuns(ctx, failed, found); err != nil {
+		return err
+	}
 	found.Partial = !failed.retryingSearchedTo.IsZero() || found.At.Sub(failed.failedSearchedTo) < ongoingAfterFailure
 	causes, err := v.groupByCause(ctx, failed)
 	if err != nil {
@@ -126,9 +130,13 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 			Ongoing:  c.Retrying > 0 || c.waitsForPerson || since < ongoingAfterFailure,
 			Path:     failuresPath(c.FailureGroup),
 			Failures: c.FailureGroup,
+
+			InFailedRuns: c.inFailedRuns == c.Jobs.N,
 		}
-		if c.onHold != nil {
-			p.Title += fmt.Sprintf(", and blocks run %s", c.onHold.job.Workflow)
+		if held := slices.Collect(maps.Keys(c.heldRuns)); len(held) == 1 {
+			p.Title += fmt.Sprintf(", and blocks run %s", held[0])
+		} else if len(held) > 1 {
+			p.Title += fmt.Sprintf(", and blocks %d runs", len(held))
 		}
 		found.All = append(found.All, p)
 		if !p.Ongoing && since < ongoingWithoutSuccess {

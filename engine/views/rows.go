@@ -109,13 +109,15 @@ func textOrEmpty(s *string) string {
 func batchFromRow(b *db.Batch) *heddlev1.Batch {
 	details := decodeDetails(b.Details)
 	details.Total, details.Tolerance = b.Total, dag.Tolerance{Count: b.ToleranceCount, Percent: b.TolerancePercent}
+	members := outcomeCounts(b.Total, b.Succeeded, b.Failed, b.Cancelled, b.Skipped)
 	return &heddlev1.Batch{
 		AllowedFailures:  details.AllowedFailures(),
 		Node:             b.Node,
 		Parent:           b.Parent,
 		Name:             textOrEmpty(b.Name),
 		State:            tables.BatchState(b.State, b.Outcome),
-		Members:          outcomeCounts(b.Total, b.Succeeded, b.Failed, b.Cancelled, b.Skipped),
+		Members:          members,
+		Items:            itemsAmong(members, &details),
 		Open:             b.Flags&tables.FlagOpen != 0,
 		Hold:             b.Flags&tables.FlagHold != 0,
 		TolerancePercent: b.TolerancePercent,

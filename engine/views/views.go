@@ -44,6 +44,8 @@ type Views struct {
 	readDB      *db.Queries
 	leaseSource *atomic.Pointer[Leases] // set by ShowLeases
 	cardCache   *cardCache
+	// repairedCardCache has the cards without replaced nodes.
+	repairedCardCache *cardCache
 }
 
 // New returns the views of a database.
@@ -57,6 +59,8 @@ func New(server *pg.Server, writer Writer) *Views {
 		readDB:      db.New(server.Read),
 		leaseSource: new(atomic.Pointer[Leases]),
 		cardCache:   new(cardCache),
+
+		repairedCardCache: new(cardCache),
 	}
 }
 

@@ -98,6 +98,9 @@ func (v *Views) readWorkflow(ctx context.Context, id uid.Workflow) (*heddlev1.Wo
 	if err := errors.Join(v.countOpenNodes(ctx, id, now, hasAllBatches, own[id], w.Jobs, members), keys.fill(ctx, v.readDB), v.showIncomplete(ctx, &row, w)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
+	if err := errors.Join(v.countItems(ctx, batches, w.Batches, now), v.showExecutions(ctx, []uid.Workflow{id}, own, []*heddlev1.Workflow{w})); err != nil {
+		return nil, fmt.Errorf("workflow %s: %w", id, err)
+	}
 	return w, nil
 }
 
@@ -208,5 +211,5 @@ func (v *Views) loneWorkflow(ctx context.Context, id uid.Workflow, now time.Time
 	}
 	keys := uniqueKeyFields{}
 	keys.add(id, rows[0].Flags, &w.Unique)
-	return w, keys.fill(ctx, v.readDB)
+	return w, errors.Join(keys.fill(ctx, v.readDB), v.showExecutions(ctx, []uid.Workflow{id}, nil, []*heddlev1.Workflow{w}))
 }

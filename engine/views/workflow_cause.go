@@ -3,6 +3,7 @@ package views
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/heddle-io/heddle/engine/tables"
@@ -57,6 +58,29 @@ func (v *Views) showCauses(ctx context.Context, ids []uid.Workflow, workflows []
 		}
 	}
 	return nil
+}
+
+// ErrorsOfRuns returns the errors that caused some runs to fail.
+func (v *Views) ErrorsOfRuns(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]string, error) {
+	ids = slices.Compact(slices.SortedFunc(slices.Values(ids), uid.Compare))
+	graphs, err := v.readDB.UnsuccessfulGraphsAmong(ctx, ids)
+	if err != nil {
+		return nil, fmt.Errorf("causes of failures: %w", err)
+	}
+	runs := make([]*heddlev1.Workflow, len(ids))
+	for i := range runs {
+		runs[i] = &heddlev1.Workflow{State: heddlev1.State_STATE_FAILED, Nodes: 1} // a standalone job or flow
+	}
+	for i := range graphs {
+		runs[slices.Index(ids, graphs[i].ID)] = workflowFromRow(&graphs[i], db.BatchSumsRow{})
+	}
+	const onlyFlows = false
+	err = v.showCauses(ctx, ids, runs, onlyFlows)
+	errorOf := make(map[uid.Workflow]string, len(ids))
+	for i, run := range runs {
+		errorOf[ids[i]] = run.GetError()
+	}
+	return errorOf, err
 }
 
 // failedNodes are the failed jobs and batches of one run, by the batch or flow that holds them, in the order of their ends.

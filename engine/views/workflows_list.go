@@ -83,6 +83,7 @@ func (v *Views) workflowsFromRows(ctx context.Context, rows []db.Workflow) ([]*h
 	const onlyFlows = true
 	return shown, errors.Join(
 		v.countOpenJobsOfList(ctx, rows, own, shown),
+		v.showExecutions(ctx, ids, own, shown),
 		keys.fill(ctx, v.readDB),
 		v.showWorkflowTroubles(ctx, ids, shown),
 		v.showChains(ctx, ids, shown),

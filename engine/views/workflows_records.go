@@ -24,19 +24,20 @@ func (v *Views) uncountRecords(ctx context.Context, rows []db.Workflow, shown []
 	if err != nil || len(params.Routes) == 0 {
 		return err
 	}
-	countsOf := map[uid.Workflow]*heddlev1.Counts{}
+	countsOf := map[uid.Workflow][]*heddlev1.Counts{}
 	for i := range rows {
 		params.Ids = append(params.Ids, rows[i].ID)
-		countsOf[rows[i].ID] = shown[i].GetJobs()
+		countsOf[rows[i].ID] = []*heddlev1.Counts{shown[i].GetJobs(), shown[i].GetCurrent().GetJobs()}
 	}
 	params.First, params.Last = tables.BoundsOf(params.Ids)
 	records, err := v.readDB.RecordCounts(ctx, params)
 	for _, r := range records {
-		counts := countsOf[r.WorkflowID]
-		byOutcome := map[dag.Outcome]*int64{0: &counts.Blocked, dag.Succeeded: &counts.Succeeded, dag.Cancelled: &counts.Cancelled, dag.Skipped: &counts.Skipped}
-		if count := byOutcome[dag.Outcome(r.Outcome)]; count != nil {
-			*count = max(*count-r.Jobs, 0) // The open jobs of a large workflow are only in its total.
-			counts.Total -= r.Jobs
+		for _, counts := range countsOf[r.WorkflowID] {
+			byOutcome := map[dag.Outcome]*int64{0: &counts.Blocked, dag.Succeeded: &counts.Succeeded, dag.Cancelled: &counts.Cancelled, dag.Skipped: &counts.Skipped}
+			if count := byOutcome[dag.Outcome(r.Outcome)]; count != nil {
+				*count = max(*count-r.Jobs, 0) // The open jobs of a large workflow are only in its total.
+				counts.Total -= r.Jobs
+			}
 		}
 	}
 	return err

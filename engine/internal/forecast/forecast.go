@@ -35,6 +35,8 @@ type Backlog struct {
 	Unknown string
 	// Waiting has the jobs that could be explained: they are not running, and do not wait for other jobs.
 	Waiting []Waiting
+	// Held are a few of the failures that wait for a decision.
+	Held []HeldFailure
 }
 
 // Waiting counts jobs of one queue and kind that are all due, all not due, or all parked flows.
@@ -42,6 +44,13 @@ type Waiting struct {
 	Kind    string
 	Jobs    int64
 	Example int32 // the node of one of them
+}
+
+// HeldFailure is a node that has failed with HoldOnFailure.
+type HeldFailure struct {
+	Node int32
+	Kind string // empty for a batch
+	Text string
 }
 
 // Jobs counts open jobs. Those that are neither due, blocked nor running wait for their time.

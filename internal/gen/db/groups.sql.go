@@ -123,32 +123,38 @@ func (q *Queries) GroupBatchCounts(ctx context.Context, arg GroupBatchCountsPara
 const groupCounts = `-- name: GroupCounts :many
 SELECT width_bucket(j.node, $1::int4[]) AS range,
        (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY($2::int4[]) THEN 4 WHEN j.run_at <= $3::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
+       (coalesce(j.flags, 0) & 65536 <> 0)::bool AS is_producer, 0::int4 AS repairs_before,
        count(*) AS jobs, NULL::timestamptz AS first_start, NULL::timestamptz AS last_end
-  FROM jobs j WHERE j.workflow_id = $4 AND j.node <= $5::int4 GROUP BY 1, 2
+  FROM jobs j WHERE j.workflow_id = $4 AND j.node <= $5::int4 GROUP BY 1, 2, 3
 UNION ALL
-SELECT width_bucket(f.node, $1::int4[]), (10 + f.outcome)::int4, count(*), min(f.started_at), max(f.finished_at) FILTER (WHERE f.started_at IS NOT NULL)
-  FROM finished_jobs f WHERE f.workflow_id = $4 AND f.node <= $5::int4 GROUP BY 1, 2
+SELECT width_bucket(f.node, $1::int4[]), (10 + f.outcome)::int4, coalesce(f.flags, 0) & 65536 <> 0,
+       coalesce(width_bucket(f.started_at, $6::timestamptz[]), 0), count(*), min(f.started_at), max(f.finished_at) FILTER (WHERE f.started_at IS NOT NULL)
+  FROM finished_jobs f WHERE f.workflow_id = $4 AND f.node <= $5::int4 GROUP BY 1, 2, 3, 4
 `
 
 type GroupCountsParams struct {
-	Los        []int32
-	Leased     []int32
-	Now        pgtype.Timestamptz
-	WorkflowID uid.Workflow
-	LastNode   int32
+	Los         []int32
+	Leased      []int32
+	Now         pgtype.Timestamptz
+	WorkflowID  uid.Workflow
+	LastNode    int32
+	RepairTimes []pgtype.Timestamptz
 }
 
 type GroupCountsRow struct {
-	Range      int32
-	State      int32
-	Jobs       int64
-	FirstStart pgtype.Timestamptz
-	LastEnd    pgtype.Timestamptz
+	Range         int32
+	State         int32
+	IsProducer    bool
+	RepairsBefore int32
+	Jobs          int64
+	FirstStart    pgtype.Timestamptz
+	LastEnd       pgtype.Timestamptz
 }
 
 // Jobs of a workflow up to a number, by range of numbers (1: from los[1] on) and by state: 1 to
 // 5 as in heddle.v1.State for open ones, of which those in @leased run;
-// 10 + outcome for ended ones. The times are those of the ended jobs that have run.
+// 10 + outcome for ended ones. The times are those of the ended jobs that have run. Those are also
+// grouped by how many of the sorted repair_times precede their start.
 func (q *Queries) GroupCounts(ctx context.Context, arg GroupCountsParams) ([]GroupCountsRow, error) {
 	rows, err := q.db.Query(ctx, groupCounts,
 		arg.Los,
@@ -156,6 +162,7 @@ func (q *Queries) GroupCounts(ctx context.Context, arg GroupCountsParams) ([]Gro
 		arg.Now,
 		arg.WorkflowID,
 		arg.LastNode,
+		arg.RepairTimes,
 	)
 	if err != nil {
 		return nil, err
@@ -167,6 +174,8 @@ func (q *Queries) GroupCounts(ctx context.Context, arg GroupCountsParams) ([]Gro
 		if err := rows.Scan(
 			&i.Range,
 			&i.State,
+			&i.IsProducer,
+			&i.RepairsBefore,
 			&i.Jobs,
 			&i.FirstStart,
 			&i.LastEnd,

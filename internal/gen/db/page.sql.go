@@ -15,7 +15,7 @@ import (
 const attemptEvents = `-- name: AttemptEvents :many
 SELECT a.node, a.turn, a.finished_at, a.attempt, a.how, COALESCE(a.worker, '')::text AS worker, left(COALESCE(a.error, ''), 2000)::text AS error
   FROM attempts a
- WHERE a.workflow_id = $1 AND ($2::int4 = -1 OR a.node = $2::int4) AND (a.finished_at, a.node, a.turn) < ($3::timestamptz, $4::int4, $5::int4)
+ WHERE a.workflow_id = $1 AND a.node > 0 AND ($2::int4 = -1 OR a.node = $2::int4) AND (a.finished_at, a.node, a.turn) < ($3::timestamptz, $4::int4, $5::int4)
  ORDER BY a.finished_at DESC, a.node DESC, a.turn DESC LIMIT $6
 `
 

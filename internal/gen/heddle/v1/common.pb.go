@@ -1825,6 +1825,169 @@ func (x *Counts) GetSkipped() int64 {
 	return 0
 }
 
+// Execution holds the figures of the current execution of a run, or of a card in its graph. It omits the jobs that a
+// repair has replaced, and the time spent waiting for a repair. Engines up to 0.7.0 do not set it.
+type Execution struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The jobs by state. For a batch's card, these are the jobs inside it at any depth, without producers.
+	Jobs *Counts `protobuf:"bytes,1,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// When the execution started. Unset if it has not.
+	StartedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	// The time since `started_at` that does not count. An unfinished execution has so far taken the time since
+	// `started_at`, minus `idle`.
+	Idle *durationpb.Duration `protobuf:"bytes,3,opt,name=idle,proto3" json:"idle,omitempty"`
+	// How long the execution took. Unset until it has finished.
+	Duration *durationpb.Duration `protobuf:"bytes,4,opt,name=duration,proto3" json:"duration,omitempty"`
+	// The periods that make up `idle`, oldest first. Set only for a run.
+	IdlePeriods []*Period `protobuf:"bytes,5,rep,name=idle_periods,json=idlePeriods,proto3" json:"idle_periods,omitempty"`
+	// The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs whose batch or run
+	// has succeeded. Set only for a card.
+	Resolved  int64 `protobuf:"varint,6,opt,name=resolved,proto3" json:"resolved,omitempty"`
+	Tolerated int64 `protobuf:"varint,7,opt,name=tolerated,proto3" json:"tolerated,omitempty"`
+	// The number of nodes on or inside the card that are in Workflow.out_of_date. Set only for a card.
+	OutOfDate     int64 `protobuf:"varint,8,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Execution) Reset() {
+	*x = Execution{}
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Execution) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Execution) ProtoMessage() {}
+
+func (x *Execution) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Execution.ProtoReflect.Descriptor instead.
+func (*Execution) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Execution) GetJobs() *Counts {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *Execution) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *Execution) GetIdle() *durationpb.Duration {
+	if x != nil {
+		return x.Idle
+	}
+	return nil
+}
+
+func (x *Execution) GetDuration() *durationpb.Duration {
+	if x != nil {
+		return x.Duration
+	}
+	return nil
+}
+
+func (x *Execution) GetIdlePeriods() []*Period {
+	if x != nil {
+		return x.IdlePeriods
+	}
+	return nil
+}
+
+func (x *Execution) GetResolved() int64 {
+	if x != nil {
+		return x.Resolved
+	}
+	return 0
+}
+
+func (x *Execution) GetTolerated() int64 {
+	if x != nil {
+		return x.Tolerated
+	}
+	return 0
+}
+
+func (x *Execution) GetOutOfDate() int64 {
+	if x != nil {
+		return x.OutOfDate
+	}
+	return 0
+}
+
+type Period struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Period) Reset() {
+	*x = Period{}
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Period) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Period) ProtoMessage() {}
+
+func (x *Period) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Period.ProtoReflect.Descriptor instead.
+func (*Period) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Period) GetFrom() *timestamppb.Timestamp {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Period) GetTo() *timestamppb.Timestamp {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
 // Job describes a stored job and its current state.
 type Job struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1936,7 +2099,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1948,7 +2111,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[15]
+	mi := &file_heddle_v1_common_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1961,7 +2124,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Job) GetId() string {
@@ -2381,7 +2544,7 @@ type Standing struct {
 
 func (x *Standing) Reset() {
 	*x = Standing{}
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2393,7 +2556,7 @@ func (x *Standing) String() string {
 func (*Standing) ProtoMessage() {}
 
 func (x *Standing) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[16]
+	mi := &file_heddle_v1_common_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2406,7 +2569,7 @@ func (x *Standing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Standing.ProtoReflect.Descriptor instead.
 func (*Standing) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Standing) GetCall() string {
@@ -2471,7 +2634,7 @@ type RunName struct {
 
 func (x *RunName) Reset() {
 	*x = RunName{}
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2646,7 @@ func (x *RunName) String() string {
 func (*RunName) ProtoMessage() {}
 
 func (x *RunName) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[17]
+	mi := &file_heddle_v1_common_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2659,7 @@ func (x *RunName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunName.ProtoReflect.Descriptor instead.
 func (*RunName) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunName) GetId() string {
@@ -2542,7 +2705,7 @@ type Stuck struct {
 
 func (x *Stuck) Reset() {
 	*x = Stuck{}
-	mi := &file_heddle_v1_common_proto_msgTypes[18]
+	mi := &file_heddle_v1_common_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2554,7 +2717,7 @@ func (x *Stuck) String() string {
 func (*Stuck) ProtoMessage() {}
 
 func (x *Stuck) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[18]
+	mi := &file_heddle_v1_common_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2567,7 +2730,7 @@ func (x *Stuck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stuck.ProtoReflect.Descriptor instead.
 func (*Stuck) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Stuck) GetSince() *timestamppb.Timestamp {
@@ -2660,7 +2823,7 @@ type Step struct {
 
 func (x *Step) Reset() {
 	*x = Step{}
-	mi := &file_heddle_v1_common_proto_msgTypes[19]
+	mi := &file_heddle_v1_common_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2835,7 @@ func (x *Step) String() string {
 func (*Step) ProtoMessage() {}
 
 func (x *Step) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[19]
+	mi := &file_heddle_v1_common_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2848,7 @@ func (x *Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Step.ProtoReflect.Descriptor instead.
 func (*Step) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Step) GetName() string {
@@ -2762,7 +2925,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_heddle_v1_common_proto_msgTypes[20]
+	mi := &file_heddle_v1_common_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +2937,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[20]
+	mi := &file_heddle_v1_common_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +2950,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Attempt) GetAttempt() int32 {
@@ -2882,7 +3045,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_heddle_v1_common_proto_msgTypes[21]
+	mi := &file_heddle_v1_common_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +3057,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[21]
+	mi := &file_heddle_v1_common_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +3070,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Event) GetAt() *timestamppb.Timestamp {
@@ -3009,7 +3172,7 @@ type FormerArgs struct {
 
 func (x *FormerArgs) Reset() {
 	*x = FormerArgs{}
-	mi := &file_heddle_v1_common_proto_msgTypes[22]
+	mi := &file_heddle_v1_common_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3184,7 @@ func (x *FormerArgs) String() string {
 func (*FormerArgs) ProtoMessage() {}
 
 func (x *FormerArgs) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_common_proto_msgTypes[22]
+	mi := &file_heddle_v1_common_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3197,7 @@ func (x *FormerArgs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerArgs.ProtoReflect.Descriptor instead.
 func (*FormerArgs) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_common_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_common_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FormerArgs) GetChangedAt() *timestamppb.Timestamp {
@@ -3194,7 +3357,20 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06failed\x18\b \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\t \x01(\x03R\tcancelled\x12\x18\n" +
 	"\askipped\x18\n" +
-	" \x01(\x03R\askipped\"\xc4\x0e\n" +
+	" \x01(\x03R\askipped\"\xe3\x02\n" +
+	"\tExecution\x12%\n" +
+	"\x04jobs\x18\x01 \x01(\v2\x11.heddle.v1.CountsR\x04jobs\x129\n" +
+	"\n" +
+	"started_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12-\n" +
+	"\x04idle\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x04idle\x125\n" +
+	"\bduration\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bduration\x124\n" +
+	"\fidle_periods\x18\x05 \x03(\v2\x11.heddle.v1.PeriodR\vidlePeriods\x12\x1a\n" +
+	"\bresolved\x18\x06 \x01(\x03R\bresolved\x12\x1c\n" +
+	"\ttolerated\x18\a \x01(\x03R\ttolerated\x12\x1e\n" +
+	"\vout_of_date\x18\b \x01(\x03R\toutOfDate\"d\n" +
+	"\x06Period\x12.\n" +
+	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
+	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\"\xc4\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -3396,7 +3572,7 @@ func file_heddle_v1_common_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_common_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_heddle_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_heddle_v1_common_proto_goTypes = []any{
 	(Outcome)(0),                  // 0: heddle.v1.Outcome
 	(State)(0),                    // 1: heddle.v1.State
@@ -3419,34 +3595,36 @@ var file_heddle_v1_common_proto_goTypes = []any{
 	(*Graph)(nil),                 // 18: heddle.v1.Graph
 	(*GraphParts)(nil),            // 19: heddle.v1.GraphParts
 	(*Counts)(nil),                // 20: heddle.v1.Counts
-	(*Job)(nil),                   // 21: heddle.v1.Job
-	(*Standing)(nil),              // 22: heddle.v1.Standing
-	(*RunName)(nil),               // 23: heddle.v1.RunName
-	(*Stuck)(nil),                 // 24: heddle.v1.Stuck
-	(*Step)(nil),                  // 25: heddle.v1.Step
-	(*Attempt)(nil),               // 26: heddle.v1.Attempt
-	(*Event)(nil),                 // 27: heddle.v1.Event
-	(*FormerArgs)(nil),            // 28: heddle.v1.FormerArgs
-	nil,                           // 29: heddle.v1.JobOptions.HeadersEntry
-	(*durationpb.Duration)(nil),   // 30: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
+	(*Execution)(nil),             // 21: heddle.v1.Execution
+	(*Period)(nil),                // 22: heddle.v1.Period
+	(*Job)(nil),                   // 23: heddle.v1.Job
+	(*Standing)(nil),              // 24: heddle.v1.Standing
+	(*RunName)(nil),               // 25: heddle.v1.RunName
+	(*Stuck)(nil),                 // 26: heddle.v1.Stuck
+	(*Step)(nil),                  // 27: heddle.v1.Step
+	(*Attempt)(nil),               // 28: heddle.v1.Attempt
+	(*Event)(nil),                 // 29: heddle.v1.Event
+	(*FormerArgs)(nil),            // 30: heddle.v1.FormerArgs
+	nil,                           // 31: heddle.v1.JobOptions.HeadersEntry
+	(*durationpb.Duration)(nil),   // 32: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 33: google.protobuf.Timestamp
 }
 var file_heddle_v1_common_proto_depIdxs = []int32{
 	2,  // 0: heddle.v1.RetryPolicy.backoff:type_name -> heddle.v1.Backoff
-	30, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
-	30, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
-	30, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
+	32, // 1: heddle.v1.RetryPolicy.initial:type_name -> google.protobuf.Duration
+	32, // 2: heddle.v1.RetryPolicy.max:type_name -> google.protobuf.Duration
+	32, // 3: heddle.v1.RetryPolicy.delays:type_name -> google.protobuf.Duration
 	6,  // 4: heddle.v1.JobOptions.retry:type_name -> heddle.v1.RetryPolicy
-	30, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
-	30, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
-	30, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
-	30, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
-	29, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
-	30, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
-	31, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
+	32, // 5: heddle.v1.JobOptions.timeout:type_name -> google.protobuf.Duration
+	32, // 6: heddle.v1.JobOptions.heartbeat_timeout:type_name -> google.protobuf.Duration
+	32, // 7: heddle.v1.JobOptions.wait_timeout:type_name -> google.protobuf.Duration
+	32, // 8: heddle.v1.JobOptions.deadline:type_name -> google.protobuf.Duration
+	31, // 9: heddle.v1.JobOptions.headers:type_name -> heddle.v1.JobOptions.HeadersEntry
+	32, // 10: heddle.v1.JobOptions.delay:type_name -> google.protobuf.Duration
+	33, // 11: heddle.v1.JobSpec.run_at:type_name -> google.protobuf.Timestamp
 	7,  // 12: heddle.v1.JobSpec.options:type_name -> heddle.v1.JobOptions
-	30, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
-	31, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
+	32, // 13: heddle.v1.WaitSpec.for:type_name -> google.protobuf.Duration
+	33, // 14: heddle.v1.WaitSpec.until:type_name -> google.protobuf.Timestamp
 	13, // 15: heddle.v1.WaitSpec.question:type_name -> heddle.v1.Question
 	11, // 16: heddle.v1.WaitSpec.ended:type_name -> heddle.v1.Target
 	12, // 17: heddle.v1.Target.reach:type_name -> heddle.v1.TargetReach
@@ -3461,36 +3639,43 @@ var file_heddle_v1_common_proto_depIdxs = []int32{
 	16, // 26: heddle.v1.Graph.nodes:type_name -> heddle.v1.NodeSpec
 	17, // 27: heddle.v1.Graph.edges:type_name -> heddle.v1.Edge
 	19, // 28: heddle.v1.Graph.parts:type_name -> heddle.v1.GraphParts
-	1,  // 29: heddle.v1.Job.state:type_name -> heddle.v1.State
-	31, // 30: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
-	31, // 31: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
-	31, // 32: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	31, // 33: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
-	7,  // 34: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
-	26, // 35: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
-	27, // 36: heddle.v1.Job.actions:type_name -> heddle.v1.Event
-	25, // 37: heddle.v1.Job.steps:type_name -> heddle.v1.Step
-	28, // 38: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
-	5,  // 39: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
-	24, // 40: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
-	22, // 41: heddle.v1.Job.standing:type_name -> heddle.v1.Standing
-	11, // 42: heddle.v1.Job.target:type_name -> heddle.v1.Target
-	4,  // 43: heddle.v1.Standing.waiting_for:type_name -> heddle.v1.WaitingFor
-	31, // 44: heddle.v1.Standing.since:type_name -> google.protobuf.Timestamp
-	31, // 45: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
-	31, // 46: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
-	30, // 47: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
-	31, // 48: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
-	31, // 49: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
-	31, // 50: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
-	31, // 51: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
-	1,  // 52: heddle.v1.Event.state:type_name -> heddle.v1.State
-	31, // 53: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	20, // 29: heddle.v1.Execution.jobs:type_name -> heddle.v1.Counts
+	33, // 30: heddle.v1.Execution.started_at:type_name -> google.protobuf.Timestamp
+	32, // 31: heddle.v1.Execution.idle:type_name -> google.protobuf.Duration
+	32, // 32: heddle.v1.Execution.duration:type_name -> google.protobuf.Duration
+	22, // 33: heddle.v1.Execution.idle_periods:type_name -> heddle.v1.Period
+	33, // 34: heddle.v1.Period.from:type_name -> google.protobuf.Timestamp
+	33, // 35: heddle.v1.Period.to:type_name -> google.protobuf.Timestamp
+	1,  // 36: heddle.v1.Job.state:type_name -> heddle.v1.State
+	33, // 37: heddle.v1.Job.created_at:type_name -> google.protobuf.Timestamp
+	33, // 38: heddle.v1.Job.run_at:type_name -> google.protobuf.Timestamp
+	33, // 39: heddle.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	33, // 40: heddle.v1.Job.finished_at:type_name -> google.protobuf.Timestamp
+	7,  // 41: heddle.v1.Job.options:type_name -> heddle.v1.JobOptions
+	28, // 42: heddle.v1.Job.attempts:type_name -> heddle.v1.Attempt
+	29, // 43: heddle.v1.Job.actions:type_name -> heddle.v1.Event
+	27, // 44: heddle.v1.Job.steps:type_name -> heddle.v1.Step
+	30, // 45: heddle.v1.Job.former_args:type_name -> heddle.v1.FormerArgs
+	5,  // 46: heddle.v1.Job.mark:type_name -> heddle.v1.Mark
+	26, // 47: heddle.v1.Job.stuck:type_name -> heddle.v1.Stuck
+	24, // 48: heddle.v1.Job.standing:type_name -> heddle.v1.Standing
+	11, // 49: heddle.v1.Job.target:type_name -> heddle.v1.Target
+	4,  // 50: heddle.v1.Standing.waiting_for:type_name -> heddle.v1.WaitingFor
+	33, // 51: heddle.v1.Standing.since:type_name -> google.protobuf.Timestamp
+	33, // 52: heddle.v1.Stuck.since:type_name -> google.protobuf.Timestamp
+	33, // 53: heddle.v1.Step.stored_at:type_name -> google.protobuf.Timestamp
+	32, // 54: heddle.v1.Step.ran:type_name -> google.protobuf.Duration
+	33, // 55: heddle.v1.Attempt.started_at:type_name -> google.protobuf.Timestamp
+	33, // 56: heddle.v1.Attempt.finished_at:type_name -> google.protobuf.Timestamp
+	33, // 57: heddle.v1.Attempt.undone_at:type_name -> google.protobuf.Timestamp
+	33, // 58: heddle.v1.Event.at:type_name -> google.protobuf.Timestamp
+	1,  // 59: heddle.v1.Event.state:type_name -> heddle.v1.State
+	33, // 60: heddle.v1.FormerArgs.changed_at:type_name -> google.protobuf.Timestamp
+	61, // [61:61] is the sub-list for method output_type
+	61, // [61:61] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_common_proto_init() }
@@ -3505,14 +3690,14 @@ func file_heddle_v1_common_proto_init() {
 		(*NodeSpec_Wait)(nil),
 		(*NodeSpec_Flow)(nil),
 	}
-	file_heddle_v1_common_proto_msgTypes[18].OneofWrappers = []any{}
+	file_heddle_v1_common_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_common_proto_rawDesc), len(file_heddle_v1_common_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   24,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -829,8 +829,13 @@ type Overview struct {
 	// The IDs of the runs with out-of-date results, among the 20 most recently repaired workflows of the last day. Set
 	// only by Look.
 	OutOfDateRuns []string `protobuf:"bytes,9,rep,name=out_of_date_runs,json=outOfDateRuns,proto3" json:"out_of_date_runs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The workflows that have failed or are held by a failure, unless all their failures were resolved. There is one
+	// entry for each name, at most 10, with the latest failure first. Standalone jobs and flows appear only in `problems`.
+	FailedRuns []*FailedRuns `protobuf:"bytes,10,rep,name=failed_runs,json=failedRuns,proto3" json:"failed_runs,omitempty"`
+	// The number of additional names that were omitted.
+	MoreFailedRuns int32 `protobuf:"varint,11,opt,name=more_failed_runs,json=moreFailedRuns,proto3" json:"more_failed_runs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Overview) Reset() {
@@ -926,6 +931,85 @@ func (x *Overview) GetOutOfDateRuns() []string {
 	return nil
 }
 
+func (x *Overview) GetFailedRuns() []*FailedRuns {
+	if x != nil {
+		return x.FailedRuns
+	}
+	return nil
+}
+
+func (x *Overview) GetMoreFailedRuns() int32 {
+	if x != nil {
+		return x.MoreFailedRuns
+	}
+	return 0
+}
+
+// FailedRuns describes the failed workflows that share a name.
+type FailedRuns struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The run with the latest failure. Only its ID, name, state, unique key, schedule, times and error are set. Its state
+	// is running if a failure holds it; see NodeSpec.hold.
+	Latest *Workflow `protobuf:"bytes,1,opt,name=latest,proto3" json:"latest,omitempty"`
+	// The number of runs, including `latest`.
+	Runs int32 `protobuf:"varint,2,opt,name=runs,proto3" json:"runs,omitempty"`
+	// The number of failed jobs in `latest` that are neither tolerated nor resolved.
+	FailedJobs    *Count `protobuf:"bytes,3,opt,name=failed_jobs,json=failedJobs,proto3" json:"failed_jobs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailedRuns) Reset() {
+	*x = FailedRuns{}
+	mi := &file_heddle_v1_live_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailedRuns) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailedRuns) ProtoMessage() {}
+
+func (x *FailedRuns) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_live_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailedRuns.ProtoReflect.Descriptor instead.
+func (*FailedRuns) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_live_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *FailedRuns) GetLatest() *Workflow {
+	if x != nil {
+		return x.Latest
+	}
+	return nil
+}
+
+func (x *FailedRuns) GetRuns() int32 {
+	if x != nil {
+		return x.Runs
+	}
+	return 0
+}
+
+func (x *FailedRuns) GetFailedJobs() *Count {
+	if x != nil {
+		return x.FailedJobs
+	}
+	return nil
+}
+
 // Problem is an entry in the overview's problem list.
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -953,14 +1037,16 @@ type Problem struct {
 	// When a closed resource reopens.
 	Until *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`
 	// The compensation status. Set only for PROBLEM_TYPE_MARKED.
-	Mark          Mark `protobuf:"varint,12,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
+	Mark Mark `protobuf:"varint,12,opt,name=mark,proto3,enum=heddle.v1.Mark" json:"mark,omitempty"`
+	// True if all of the problem's jobs belong to the runs that Overview.failed_runs counts.
+	InFailedRuns  bool `protobuf:"varint,13,opt,name=in_failed_runs,json=inFailedRuns,proto3" json:"in_failed_runs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_heddle_v1_live_proto_msgTypes[10]
+	mi := &file_heddle_v1_live_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1058,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_live_proto_msgTypes[10]
+	mi := &file_heddle_v1_live_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1071,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_live_proto_rawDescGZIP(), []int{10}
+	return file_heddle_v1_live_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Problem) GetType() ProblemType {
@@ -1072,6 +1158,13 @@ func (x *Problem) GetMark() Mark {
 	return Mark_MARK_UNSPECIFIED
 }
 
+func (x *Problem) GetInFailedRuns() bool {
+	if x != nil {
+		return x.InFailedRuns
+	}
+	return false
+}
+
 type Rate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Second        int64                  `protobuf:"varint,1,opt,name=second,proto3" json:"second,omitempty"` // Unix time
@@ -1086,7 +1179,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_heddle_v1_live_proto_msgTypes[11]
+	mi := &file_heddle_v1_live_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1098,7 +1191,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_live_proto_msgTypes[11]
+	mi := &file_heddle_v1_live_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1111,7 +1204,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_live_proto_rawDescGZIP(), []int{11}
+	return file_heddle_v1_live_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Rate) GetSecond() int64 {
@@ -1172,7 +1265,7 @@ type Minute struct {
 
 func (x *Minute) Reset() {
 	*x = Minute{}
-	mi := &file_heddle_v1_live_proto_msgTypes[12]
+	mi := &file_heddle_v1_live_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1277,7 @@ func (x *Minute) String() string {
 func (*Minute) ProtoMessage() {}
 
 func (x *Minute) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_live_proto_msgTypes[12]
+	mi := &file_heddle_v1_live_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1290,7 @@ func (x *Minute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Minute.ProtoReflect.Descriptor instead.
 func (*Minute) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_live_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_live_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Minute) GetAt() *timestamppb.Timestamp {
@@ -1263,7 +1356,7 @@ type OpenSample struct {
 
 func (x *OpenSample) Reset() {
 	*x = OpenSample{}
-	mi := &file_heddle_v1_live_proto_msgTypes[13]
+	mi := &file_heddle_v1_live_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1368,7 @@ func (x *OpenSample) String() string {
 func (*OpenSample) ProtoMessage() {}
 
 func (x *OpenSample) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_live_proto_msgTypes[13]
+	mi := &file_heddle_v1_live_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1381,7 @@ func (x *OpenSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSample.ProtoReflect.Descriptor instead.
 func (*OpenSample) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_live_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_live_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *OpenSample) GetAt() *timestamppb.Timestamp {
@@ -1365,7 +1458,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_heddle_v1_live_proto_msgTypes[14]
+	mi := &file_heddle_v1_live_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1470,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_live_proto_msgTypes[14]
+	mi := &file_heddle_v1_live_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1483,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_live_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_live_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FailureGroup) GetKind() string {
@@ -1482,7 +1575,7 @@ type WorkflowSight struct {
 	Workflow *Workflow              `protobuf:"bytes,1,opt,name=workflow,proto3" json:"workflow,omitempty"`
 	// Counts and states of the cards that changed since the view's cursor.
 	Cards []*CardCounts `protobuf:"bytes,2,rep,name=cards,proto3" json:"cards,omitempty"`
-	// Changes when nodes are added to the graph. Fetch the graph again when it does.
+	// As GraphResponse.version. Fetch the graph again when it changes.
 	GraphVersion  int32 `protobuf:"varint,3,opt,name=graph_version,json=graphVersion,proto3" json:"graph_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1490,7 +1583,7 @@ type WorkflowSight struct {
 
 func (x *WorkflowSight) Reset() {
 	*x = WorkflowSight{}
-	mi := &file_heddle_v1_live_proto_msgTypes[15]
+	mi := &file_heddle_v1_live_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1595,7 @@ func (x *WorkflowSight) String() string {
 func (*WorkflowSight) ProtoMessage() {}
 
 func (x *WorkflowSight) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_live_proto_msgTypes[15]
+	mi := &file_heddle_v1_live_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1608,7 @@ func (x *WorkflowSight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkflowSight.ProtoReflect.Descriptor instead.
 func (*WorkflowSight) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_live_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_live_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WorkflowSight) GetWorkflow() *Workflow {
@@ -1547,13 +1640,14 @@ type CardCounts struct {
 	// As in Card.
 	StartedAt     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	FinishedAt    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	Current       *Execution             `protobuf:"bytes,6,opt,name=current,proto3" json:"current,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CardCounts) Reset() {
 	*x = CardCounts{}
-	mi := &file_heddle_v1_live_proto_msgTypes[16]
+	mi := &file_heddle_v1_live_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1565,7 +1659,7 @@ func (x *CardCounts) String() string {
 func (*CardCounts) ProtoMessage() {}
 
 func (x *CardCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_live_proto_msgTypes[16]
+	mi := &file_heddle_v1_live_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1578,7 +1672,7 @@ func (x *CardCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CardCounts.ProtoReflect.Descriptor instead.
 func (*CardCounts) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_live_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_live_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CardCounts) GetGroup() int32 {
@@ -1612,6 +1706,13 @@ func (x *CardCounts) GetStartedAt() *timestamppb.Timestamp {
 func (x *CardCounts) GetFinishedAt() *timestamppb.Timestamp {
 	if x != nil {
 		return x.FinishedAt
+	}
+	return nil
+}
+
+func (x *CardCounts) GetCurrent() *Execution {
+	if x != nil {
+		return x.Current
 	}
 	return nil
 }
@@ -1676,7 +1777,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\treachable\x18\x06 \x01(\x05R\treachable\x12\x18\n" +
 	"\atrouble\x18\a \x01(\tR\atrouble\x12\x1b\n" +
 	"\tread_only\x18\b \x01(\bR\breadOnly\x12\x14\n" +
-	"\x05moved\x18\t \x01(\tR\x05moved\"\x97\x03\n" +
+	"\x05moved\x18\t \x01(\tR\x05moved\"\xf9\x03\n" +
 	"\bOverview\x12%\n" +
 	"\x05rates\x18\x01 \x03(\v2\x0f.heddle.v1.RateR\x05rates\x12+\n" +
 	"\aminutes\x18\x02 \x03(\v2\x11.heddle.v1.MinuteR\aminutes\x123\n" +
@@ -1686,7 +1787,17 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\x04open\x18\x06 \x03(\v2\x15.heddle.v1.OpenSampleR\x04open\x12.\n" +
 	"\bproblems\x18\a \x03(\v2\x12.heddle.v1.ProblemR\bproblems\x12#\n" +
 	"\rmore_problems\x18\b \x01(\x05R\fmoreProblems\x12'\n" +
-	"\x10out_of_date_runs\x18\t \x03(\tR\routOfDateRuns\"\xbf\x03\n" +
+	"\x10out_of_date_runs\x18\t \x03(\tR\routOfDateRuns\x126\n" +
+	"\vfailed_runs\x18\n" +
+	" \x03(\v2\x15.heddle.v1.FailedRunsR\n" +
+	"failedRuns\x12(\n" +
+	"\x10more_failed_runs\x18\v \x01(\x05R\x0emoreFailedRuns\"\x80\x01\n" +
+	"\n" +
+	"FailedRuns\x12+\n" +
+	"\x06latest\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\x06latest\x12\x12\n" +
+	"\x04runs\x18\x02 \x01(\x05R\x04runs\x121\n" +
+	"\vfailed_jobs\x18\x03 \x01(\v2\x10.heddle.v1.CountR\n" +
+	"failedJobs\"\xe5\x03\n" +
 	"\aProblem\x12*\n" +
 	"\x04type\x18\x01 \x01(\x0e2\x16.heddle.v1.ProblemTypeR\x04type\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
@@ -1700,7 +1811,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\bfailures\x18\n" +
 	" \x01(\v2\x17.heddle.v1.FailureGroupR\bfailures\x120\n" +
 	"\x05until\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12#\n" +
-	"\x04mark\x18\f \x01(\x0e2\x0f.heddle.v1.MarkR\x04mark\"\xa6\x01\n" +
+	"\x04mark\x18\f \x01(\x0e2\x0f.heddle.v1.MarkR\x04mark\x12$\n" +
+	"\x0ein_failed_runs\x18\r \x01(\bR\finFailedRuns\"\xa6\x01\n" +
 	"\x04Rate\x12\x16\n" +
 	"\x06second\x18\x01 \x01(\x03R\x06second\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\x05R\tsucceeded\x12\x16\n" +
@@ -1741,7 +1853,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\rWorkflowSight\x12/\n" +
 	"\bworkflow\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\bworkflow\x12+\n" +
 	"\x05cards\x18\x02 \x03(\v2\x15.heddle.v1.CardCountsR\x05cards\x12#\n" +
-	"\rgraph_version\x18\x03 \x01(\x05R\fgraphVersion\"\xed\x01\n" +
+	"\rgraph_version\x18\x03 \x01(\x05R\fgraphVersion\"\x9d\x02\n" +
 	"\n" +
 	"CardCounts\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12)\n" +
@@ -1750,7 +1862,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\n" +
 	"started_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12;\n" +
 	"\vfinished_at\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"finishedAt*\xcb\x03\n" +
+	"finishedAt\x12.\n" +
+	"\acurrent\x18\x06 \x01(\v2\x14.heddle.v1.ExecutionR\acurrent*\xcb\x03\n" +
 	"\vProblemType\x12\x1c\n" +
 	"\x18PROBLEM_TYPE_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15PROBLEM_TYPE_FAILURES\x10\x01\x12\x17\n" +
@@ -1786,7 +1899,7 @@ func file_heddle_v1_live_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_live_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_live_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_heddle_v1_live_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_heddle_v1_live_proto_goTypes = []any{
 	(ProblemType)(0),                 // 0: heddle.v1.ProblemType
 	(*View)(nil),                     // 1: heddle.v1.View
@@ -1799,31 +1912,33 @@ var file_heddle_v1_live_proto_goTypes = []any{
 	(*Totals)(nil),                   // 8: heddle.v1.Totals
 	(*Health)(nil),                   // 9: heddle.v1.Health
 	(*Overview)(nil),                 // 10: heddle.v1.Overview
-	(*Problem)(nil),                  // 11: heddle.v1.Problem
-	(*Rate)(nil),                     // 12: heddle.v1.Rate
-	(*Minute)(nil),                   // 13: heddle.v1.Minute
-	(*OpenSample)(nil),               // 14: heddle.v1.OpenSample
-	(*FailureGroup)(nil),             // 15: heddle.v1.FailureGroup
-	(*WorkflowSight)(nil),            // 16: heddle.v1.WorkflowSight
-	(*CardCounts)(nil),               // 17: heddle.v1.CardCounts
-	(*timestamppb.Timestamp)(nil),    // 18: google.protobuf.Timestamp
-	(*Queue)(nil),                    // 19: heddle.v1.Queue
-	(*Workflow)(nil),                 // 20: heddle.v1.Workflow
-	(Mark)(0),                        // 21: heddle.v1.Mark
-	(*JobFilter)(nil),                // 22: heddle.v1.JobFilter
-	(*Counts)(nil),                   // 23: heddle.v1.Counts
-	(State)(0),                       // 24: heddle.v1.State
+	(*FailedRuns)(nil),               // 11: heddle.v1.FailedRuns
+	(*Problem)(nil),                  // 12: heddle.v1.Problem
+	(*Rate)(nil),                     // 13: heddle.v1.Rate
+	(*Minute)(nil),                   // 14: heddle.v1.Minute
+	(*OpenSample)(nil),               // 15: heddle.v1.OpenSample
+	(*FailureGroup)(nil),             // 16: heddle.v1.FailureGroup
+	(*WorkflowSight)(nil),            // 17: heddle.v1.WorkflowSight
+	(*CardCounts)(nil),               // 18: heddle.v1.CardCounts
+	(*timestamppb.Timestamp)(nil),    // 19: google.protobuf.Timestamp
+	(*Queue)(nil),                    // 20: heddle.v1.Queue
+	(*Workflow)(nil),                 // 21: heddle.v1.Workflow
+	(Mark)(0),                        // 22: heddle.v1.Mark
+	(*JobFilter)(nil),                // 23: heddle.v1.JobFilter
+	(*Counts)(nil),                   // 24: heddle.v1.Counts
+	(State)(0),                       // 25: heddle.v1.State
+	(*Execution)(nil),                // 26: heddle.v1.Execution
 }
 var file_heddle_v1_live_proto_depIdxs = []int32{
 	1,  // 0: heddle.v1.LiveServiceWatchRequest.view:type_name -> heddle.v1.View
 	6,  // 1: heddle.v1.LiveServiceWatchResponse.sight:type_name -> heddle.v1.Sight
 	1,  // 2: heddle.v1.LiveServiceLookRequest.view:type_name -> heddle.v1.View
 	6,  // 3: heddle.v1.LiveServiceLookResponse.sight:type_name -> heddle.v1.Sight
-	18, // 4: heddle.v1.Sight.at:type_name -> google.protobuf.Timestamp
+	19, // 4: heddle.v1.Sight.at:type_name -> google.protobuf.Timestamp
 	8,  // 5: heddle.v1.Sight.totals:type_name -> heddle.v1.Totals
 	9,  // 6: heddle.v1.Sight.health:type_name -> heddle.v1.Health
 	10, // 7: heddle.v1.Sight.overview:type_name -> heddle.v1.Overview
-	16, // 8: heddle.v1.Sight.workflow:type_name -> heddle.v1.WorkflowSight
+	17, // 8: heddle.v1.Sight.workflow:type_name -> heddle.v1.WorkflowSight
 	7,  // 9: heddle.v1.Totals.blocked:type_name -> heddle.v1.Count
 	7,  // 10: heddle.v1.Totals.scheduled:type_name -> heddle.v1.Count
 	7,  // 11: heddle.v1.Totals.available:type_name -> heddle.v1.Count
@@ -1837,41 +1952,45 @@ var file_heddle_v1_live_proto_depIdxs = []int32{
 	7,  // 19: heddle.v1.Totals.batches:type_name -> heddle.v1.Count
 	7,  // 20: heddle.v1.Totals.unresolved:type_name -> heddle.v1.Count
 	7,  // 21: heddle.v1.Totals.approvals:type_name -> heddle.v1.Count
-	12, // 22: heddle.v1.Overview.rates:type_name -> heddle.v1.Rate
-	13, // 23: heddle.v1.Overview.minutes:type_name -> heddle.v1.Minute
-	15, // 24: heddle.v1.Overview.failures:type_name -> heddle.v1.FailureGroup
-	19, // 25: heddle.v1.Overview.slowest:type_name -> heddle.v1.Queue
-	20, // 26: heddle.v1.Overview.running:type_name -> heddle.v1.Workflow
-	14, // 27: heddle.v1.Overview.open:type_name -> heddle.v1.OpenSample
-	11, // 28: heddle.v1.Overview.problems:type_name -> heddle.v1.Problem
-	0,  // 29: heddle.v1.Problem.type:type_name -> heddle.v1.ProblemType
-	7,  // 30: heddle.v1.Problem.count:type_name -> heddle.v1.Count
-	18, // 31: heddle.v1.Problem.first:type_name -> google.protobuf.Timestamp
-	18, // 32: heddle.v1.Problem.last:type_name -> google.protobuf.Timestamp
-	15, // 33: heddle.v1.Problem.failures:type_name -> heddle.v1.FailureGroup
-	18, // 34: heddle.v1.Problem.until:type_name -> google.protobuf.Timestamp
-	21, // 35: heddle.v1.Problem.mark:type_name -> heddle.v1.Mark
-	18, // 36: heddle.v1.Minute.at:type_name -> google.protobuf.Timestamp
-	18, // 37: heddle.v1.OpenSample.at:type_name -> google.protobuf.Timestamp
-	7,  // 38: heddle.v1.FailureGroup.jobs:type_name -> heddle.v1.Count
-	18, // 39: heddle.v1.FailureGroup.first:type_name -> google.protobuf.Timestamp
-	18, // 40: heddle.v1.FailureGroup.last:type_name -> google.protobuf.Timestamp
-	22, // 41: heddle.v1.FailureGroup.filter:type_name -> heddle.v1.JobFilter
-	20, // 42: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
-	17, // 43: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
-	23, // 44: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
-	24, // 45: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
-	18, // 46: heddle.v1.CardCounts.started_at:type_name -> google.protobuf.Timestamp
-	18, // 47: heddle.v1.CardCounts.finished_at:type_name -> google.protobuf.Timestamp
-	2,  // 48: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
-	4,  // 49: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
-	3,  // 50: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
-	5,  // 51: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
-	50, // [50:52] is the sub-list for method output_type
-	48, // [48:50] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	13, // 22: heddle.v1.Overview.rates:type_name -> heddle.v1.Rate
+	14, // 23: heddle.v1.Overview.minutes:type_name -> heddle.v1.Minute
+	16, // 24: heddle.v1.Overview.failures:type_name -> heddle.v1.FailureGroup
+	20, // 25: heddle.v1.Overview.slowest:type_name -> heddle.v1.Queue
+	21, // 26: heddle.v1.Overview.running:type_name -> heddle.v1.Workflow
+	15, // 27: heddle.v1.Overview.open:type_name -> heddle.v1.OpenSample
+	12, // 28: heddle.v1.Overview.problems:type_name -> heddle.v1.Problem
+	11, // 29: heddle.v1.Overview.failed_runs:type_name -> heddle.v1.FailedRuns
+	21, // 30: heddle.v1.FailedRuns.latest:type_name -> heddle.v1.Workflow
+	7,  // 31: heddle.v1.FailedRuns.failed_jobs:type_name -> heddle.v1.Count
+	0,  // 32: heddle.v1.Problem.type:type_name -> heddle.v1.ProblemType
+	7,  // 33: heddle.v1.Problem.count:type_name -> heddle.v1.Count
+	19, // 34: heddle.v1.Problem.first:type_name -> google.protobuf.Timestamp
+	19, // 35: heddle.v1.Problem.last:type_name -> google.protobuf.Timestamp
+	16, // 36: heddle.v1.Problem.failures:type_name -> heddle.v1.FailureGroup
+	19, // 37: heddle.v1.Problem.until:type_name -> google.protobuf.Timestamp
+	22, // 38: heddle.v1.Problem.mark:type_name -> heddle.v1.Mark
+	19, // 39: heddle.v1.Minute.at:type_name -> google.protobuf.Timestamp
+	19, // 40: heddle.v1.OpenSample.at:type_name -> google.protobuf.Timestamp
+	7,  // 41: heddle.v1.FailureGroup.jobs:type_name -> heddle.v1.Count
+	19, // 42: heddle.v1.FailureGroup.first:type_name -> google.protobuf.Timestamp
+	19, // 43: heddle.v1.FailureGroup.last:type_name -> google.protobuf.Timestamp
+	23, // 44: heddle.v1.FailureGroup.filter:type_name -> heddle.v1.JobFilter
+	21, // 45: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
+	18, // 46: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
+	24, // 47: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
+	25, // 48: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
+	19, // 49: heddle.v1.CardCounts.started_at:type_name -> google.protobuf.Timestamp
+	19, // 50: heddle.v1.CardCounts.finished_at:type_name -> google.protobuf.Timestamp
+	26, // 51: heddle.v1.CardCounts.current:type_name -> heddle.v1.Execution
+	2,  // 52: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
+	4,  // 53: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
+	3,  // 54: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
+	5,  // 55: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
+	54, // [54:56] is the sub-list for method output_type
+	52, // [52:54] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_live_proto_init() }
@@ -1888,7 +2007,7 @@ func file_heddle_v1_live_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_live_proto_rawDesc), len(file_heddle_v1_live_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

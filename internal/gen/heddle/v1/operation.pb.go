@@ -1314,7 +1314,10 @@ func (*OperationServiceStopResponse) Descriptor() ([]byte, []int) {
 type OperationServicePlanRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 10 commands. Each is planned independently of the others.
-	Commands      []*PlannedCommand `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
+	Commands []*PlannedCommand `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
+	// If not 0, the plans of retries and reruns have `cards`. Use the same value as in GraphRequest. Engines up to 0.7.0
+	// reject this field in JSON.
+	MaxCards      int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1354,6 +1357,13 @@ func (x *OperationServicePlanRequest) GetCommands() []*PlannedCommand {
 		return x.Commands
 	}
 	return nil
+}
+
+func (x *OperationServicePlanRequest) GetMaxCards() int32 {
+	if x != nil {
+		return x.MaxCards
+	}
+	return 0
 }
 
 // PlannedCommand is a request to evaluate without executing it.
@@ -1626,7 +1636,11 @@ type Plan struct {
 	// set if nothing is left to retry; `refused` then says what was omitted.
 	Omitted int64 `protobuf:"varint,10,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	// As in RetryResponse.
-	Results       []*RetryResult `protobuf:"bytes,11,rep,name=results,proto3" json:"results,omitempty"`
+	Results []*RetryResult `protobuf:"bytes,11,rep,name=results,proto3" json:"results,omitempty"`
+	// The graph cards whose jobs would run, ordered by group. Empty if the work is too large to plan.
+	Cards []*PlannedCard `protobuf:"bytes,12,rep,name=cards,proto3" json:"cards,omitempty"`
+	// The entry of `notes` that states how many succeeded jobs would run again, if there is one.
+	RepeatsNote   string `protobuf:"bytes,13,opt,name=repeats_note,json=repeatsNote,proto3" json:"repeats_note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1743,6 +1757,93 @@ func (x *Plan) GetResults() []*RetryResult {
 		return x.Results
 	}
 	return nil
+}
+
+func (x *Plan) GetCards() []*PlannedCard {
+	if x != nil {
+		return x.Cards
+	}
+	return nil
+}
+
+func (x *Plan) GetRepeatsNote() string {
+	if x != nil {
+		return x.RepeatsNote
+	}
+	return ""
+}
+
+// PlannedCard counts the jobs on one graph card that a command would run. A flow counts as one job.
+type PlannedCard struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group int32                  `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The jobs that would run. Unlike Plan.jobs, this includes skipped jobs that would run for the first time, and jobs
+	// that another job would add again. It omits failure branches, unless they have succeeded before.
+	Jobs int64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// How many of those jobs have succeeded before. Waits are not counted.
+	Repeats int64 `protobuf:"varint,3,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	// True if the jobs are in a failure branch, and are skipped if the upstream work succeeds.
+	OnlyAfterFailure bool `protobuf:"varint,4,opt,name=only_after_failure,json=onlyAfterFailure,proto3" json:"only_after_failure,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *PlannedCard) Reset() {
+	*x = PlannedCard{}
+	mi := &file_heddle_v1_operation_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlannedCard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlannedCard) ProtoMessage() {}
+
+func (x *PlannedCard) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_operation_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlannedCard.ProtoReflect.Descriptor instead.
+func (*PlannedCard) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *PlannedCard) GetGroup() int32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *PlannedCard) GetJobs() int64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *PlannedCard) GetRepeats() int64 {
+	if x != nil {
+		return x.Repeats
+	}
+	return 0
+}
+
+func (x *PlannedCard) GetOnlyAfterFailure() bool {
+	if x != nil {
+		return x.OnlyAfterFailure
+	}
+	return false
 }
 
 var File_heddle_v1_operation_proto protoreflect.FileDescriptor
@@ -1864,9 +1965,10 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"-\n" +
 	"\x1bOperationServiceStopRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1e\n" +
-	"\x1cOperationServiceStopResponse\"T\n" +
+	"\x1cOperationServiceStopResponse\"q\n" +
 	"\x1bOperationServicePlanRequest\x125\n" +
-	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\"\x9c\x04\n" +
+	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\x12\x1b\n" +
+	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\"\x9c\x04\n" +
 	"\x0ePlannedCommand\x122\n" +
 	"\x06cancel\x18\x01 \x01(\v2\x18.heddle.v1.CancelRequestH\x00R\x06cancel\x12/\n" +
 	"\x05retry\x18\x02 \x01(\v2\x17.heddle.v1.RetryRequestH\x00R\x05retry\x125\n" +
@@ -1880,7 +1982,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05rerun\x18\t \x01(\v2\x17.heddle.v1.RerunRequestH\x00R\x05rerunB\t\n" +
 	"\acommand\"E\n" +
 	"\x1cOperationServicePlanResponse\x12%\n" +
-	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\x89\x03\n" +
+	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xda\x03\n" +
 	"\x04Plan\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
@@ -1894,7 +1996,14 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\bin_doubt\x18\t \x01(\x03R\ainDoubt\x12\x18\n" +
 	"\aomitted\x18\n" +
 	" \x01(\x03R\aomitted\x120\n" +
-	"\aresults\x18\v \x03(\v2\x16.heddle.v1.RetryResultR\aresults*\xc1\x01\n" +
+	"\aresults\x18\v \x03(\v2\x16.heddle.v1.RetryResultR\aresults\x12,\n" +
+	"\x05cards\x18\f \x03(\v2\x16.heddle.v1.PlannedCardR\x05cards\x12!\n" +
+	"\frepeats_note\x18\r \x01(\tR\vrepeatsNote\"\x7f\n" +
+	"\vPlannedCard\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x12\n" +
+	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x18\n" +
+	"\arepeats\x18\x03 \x01(\x03R\arepeats\x12,\n" +
+	"\x12only_after_failure\x18\x04 \x01(\bR\x10onlyAfterFailure*\xc1\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +
@@ -1926,7 +2035,7 @@ func file_heddle_v1_operation_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_operation_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_heddle_v1_operation_proto_goTypes = []any{
 	(Action)(0),                           // 0: heddle.v1.Action
 	(*Selection)(nil),                     // 1: heddle.v1.Selection
@@ -1947,66 +2056,68 @@ var file_heddle_v1_operation_proto_goTypes = []any{
 	(*PlannedCommand)(nil),                // 16: heddle.v1.PlannedCommand
 	(*OperationServicePlanResponse)(nil),  // 17: heddle.v1.OperationServicePlanResponse
 	(*Plan)(nil),                          // 18: heddle.v1.Plan
-	nil,                                   // 19: heddle.v1.OperationServiceStartRequest.HeadersEntry
-	(*JobFilter)(nil),                     // 20: heddle.v1.JobFilter
-	(*timestamppb.Timestamp)(nil),         // 21: google.protobuf.Timestamp
-	(*CancelRequest)(nil),                 // 22: heddle.v1.CancelRequest
-	(*RetryRequest)(nil),                  // 23: heddle.v1.RetryRequest
-	(*DismissRequest)(nil),                // 24: heddle.v1.DismissRequest
-	(*DeleteRequest)(nil),                 // 25: heddle.v1.DeleteRequest
-	(*JobServiceRunNowRequest)(nil),       // 26: heddle.v1.JobServiceRunNowRequest
-	(*JobServiceRetryWithRequest)(nil),    // 27: heddle.v1.JobServiceRetryWithRequest
-	(*DismissMarkRequest)(nil),            // 28: heddle.v1.DismissMarkRequest
-	(*GiveUpRequest)(nil),                 // 29: heddle.v1.GiveUpRequest
-	(*RerunRequest)(nil),                  // 30: heddle.v1.RerunRequest
-	(*RetryResult)(nil),                   // 31: heddle.v1.RetryResult
+	(*PlannedCard)(nil),                   // 19: heddle.v1.PlannedCard
+	nil,                                   // 20: heddle.v1.OperationServiceStartRequest.HeadersEntry
+	(*JobFilter)(nil),                     // 21: heddle.v1.JobFilter
+	(*timestamppb.Timestamp)(nil),         // 22: google.protobuf.Timestamp
+	(*CancelRequest)(nil),                 // 23: heddle.v1.CancelRequest
+	(*RetryRequest)(nil),                  // 24: heddle.v1.RetryRequest
+	(*DismissRequest)(nil),                // 25: heddle.v1.DismissRequest
+	(*DeleteRequest)(nil),                 // 26: heddle.v1.DeleteRequest
+	(*JobServiceRunNowRequest)(nil),       // 27: heddle.v1.JobServiceRunNowRequest
+	(*JobServiceRetryWithRequest)(nil),    // 28: heddle.v1.JobServiceRetryWithRequest
+	(*DismissMarkRequest)(nil),            // 29: heddle.v1.DismissMarkRequest
+	(*GiveUpRequest)(nil),                 // 30: heddle.v1.GiveUpRequest
+	(*RerunRequest)(nil),                  // 31: heddle.v1.RerunRequest
+	(*RetryResult)(nil),                   // 32: heddle.v1.RetryResult
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
-	20, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
+	21, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
 	0,  // 1: heddle.v1.Operation.action:type_name -> heddle.v1.Action
 	1,  // 2: heddle.v1.Operation.selection:type_name -> heddle.v1.Selection
-	21, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
-	21, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
+	22, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
+	22, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
 	0,  // 5: heddle.v1.OperationServiceCountRequest.action:type_name -> heddle.v1.Action
 	1,  // 6: heddle.v1.OperationServiceCountRequest.selection:type_name -> heddle.v1.Selection
 	5,  // 7: heddle.v1.OperationServiceCountResponse.started_runs:type_name -> heddle.v1.StartedRuns
 	6,  // 8: heddle.v1.StartedRuns.runs:type_name -> heddle.v1.StartedRun
 	0,  // 9: heddle.v1.OperationServiceStartRequest.action:type_name -> heddle.v1.Action
 	1,  // 10: heddle.v1.OperationServiceStartRequest.selection:type_name -> heddle.v1.Selection
-	19, // 11: heddle.v1.OperationServiceStartRequest.headers:type_name -> heddle.v1.OperationServiceStartRequest.HeadersEntry
+	20, // 11: heddle.v1.OperationServiceStartRequest.headers:type_name -> heddle.v1.OperationServiceStartRequest.HeadersEntry
 	2,  // 12: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
 	2,  // 13: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
 	2,  // 14: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
 	16, // 15: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
-	22, // 16: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
-	23, // 17: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
-	24, // 18: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
-	25, // 19: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
-	26, // 20: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
-	27, // 21: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
-	28, // 22: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
-	29, // 23: heddle.v1.PlannedCommand.give_up:type_name -> heddle.v1.GiveUpRequest
-	30, // 24: heddle.v1.PlannedCommand.rerun:type_name -> heddle.v1.RerunRequest
+	23, // 16: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
+	24, // 17: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
+	25, // 18: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
+	26, // 19: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
+	27, // 20: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
+	28, // 21: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
+	29, // 22: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
+	30, // 23: heddle.v1.PlannedCommand.give_up:type_name -> heddle.v1.GiveUpRequest
+	31, // 24: heddle.v1.PlannedCommand.rerun:type_name -> heddle.v1.RerunRequest
 	18, // 25: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
 	5,  // 26: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
-	31, // 27: heddle.v1.Plan.results:type_name -> heddle.v1.RetryResult
-	3,  // 28: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	15, // 29: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
-	7,  // 30: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	9,  // 31: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	11, // 32: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	13, // 33: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	4,  // 34: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	17, // 35: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
-	8,  // 36: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	10, // 37: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	12, // 38: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	14, // 39: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	34, // [34:40] is the sub-list for method output_type
-	28, // [28:34] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	32, // 27: heddle.v1.Plan.results:type_name -> heddle.v1.RetryResult
+	19, // 28: heddle.v1.Plan.cards:type_name -> heddle.v1.PlannedCard
+	3,  // 29: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	15, // 30: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
+	7,  // 31: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	9,  // 32: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	11, // 33: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	13, // 34: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	4,  // 35: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	17, // 36: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
+	8,  // 37: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	10, // 38: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	12, // 39: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	14, // 40: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	35, // [35:41] is the sub-list for method output_type
+	29, // [29:35] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }
@@ -2033,7 +2144,7 @@ func file_heddle_v1_operation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_operation_proto_rawDesc), len(file_heddle_v1_operation_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

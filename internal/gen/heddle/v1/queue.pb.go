@@ -648,7 +648,9 @@ type JobServiceListRequest struct {
 	// Ignored when filtering by kind, name, unique key or ID.
 	HideInternals bool `protobuf:"varint,10,opt,name=hide_internals,json=hideInternals,proto3" json:"hide_internals,omitempty"`
 	// The sort order. Needs workflow_id. The engine may scan all of the workflow's jobs for each page.
-	Order         JobOrder `protobuf:"varint,11,opt,name=order,proto3,enum=heddle.v1.JobOrder" json:"order,omitempty"`
+	Order JobOrder `protobuf:"varint,11,opt,name=order,proto3,enum=heddle.v1.JobOrder" json:"order,omitempty"`
+	// If true, replaced jobs are omitted; see Job.replaced. Engines up to 0.7.0 reject this field in JSON.
+	HideReplaced  bool `protobuf:"varint,12,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -758,6 +760,13 @@ func (x *JobServiceListRequest) GetOrder() JobOrder {
 		return x.Order
 	}
 	return JobOrder_JOB_ORDER_UNSPECIFIED
+}
+
+func (x *JobServiceListRequest) GetHideReplaced() bool {
+	if x != nil {
+		return x.HideReplaced
+	}
+	return false
 }
 
 // JobFilter selects jobs. A job must match every field that is set. Setting a field to an empty string is an error,
@@ -1113,7 +1122,9 @@ type JobServiceGroupsRequest struct {
 	// them by their current call.
 	By string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
 	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
-	Limit         int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit int32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// As in JobServiceListRequest.
+	HideReplaced  bool `protobuf:"varint,4,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1167,6 +1178,13 @@ func (x *JobServiceGroupsRequest) GetLimit() int32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *JobServiceGroupsRequest) GetHideReplaced() bool {
+	if x != nil {
+		return x.HideReplaced
+	}
+	return false
 }
 
 type JobGroup struct {
@@ -2203,7 +2221,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x14JobServiceGetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"9\n" +
 	"\x15JobServiceGetResponse\x12 \n" +
-	"\x03job\x18\x01 \x01(\v2\x0e.heddle.v1.JobR\x03job\"\xae\x03\n" +
+	"\x03job\x18\x01 \x01(\v2\x0e.heddle.v1.JobR\x03job\"\xd3\x03\n" +
 	"\x15JobServiceListRequest\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
 	"\x04kind\x18\x02 \x01(\tH\x00R\x04kind\x88\x01\x01\x12\x19\n" +
@@ -2218,7 +2236,8 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x06by_due\x18\t \x01(\bR\x05byDue\x12%\n" +
 	"\x0ehide_internals\x18\n" +
 	" \x01(\bR\rhideInternals\x12)\n" +
-	"\x05order\x18\v \x01(\x0e2\x13.heddle.v1.JobOrderR\x05orderB\a\n" +
+	"\x05order\x18\v \x01(\x0e2\x13.heddle.v1.JobOrderR\x05order\x12#\n" +
+	"\rhide_replaced\x18\f \x01(\bR\fhideReplacedB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
 	"\f_workflow_id\"\x9a\v\n" +
@@ -2285,11 +2304,12 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\b_undoingB\v\n" +
 	"\t_resolvedB\t\n" +
 	"\a_withinB\a\n" +
-	"\x05_card\"m\n" +
+	"\x05_card\"\x92\x01\n" +
 	"\x17JobServiceGroupsRequest\x12,\n" +
 	"\x06filter\x18\x01 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\x05R\x05limit\"^\n" +
+	"\x05limit\x18\x03 \x01(\x05R\x05limit\x12#\n" +
+	"\rhide_replaced\x18\x04 \x01(\bR\fhideReplaced\"^\n" +
 	"\bJobGroup\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x18\n" +

@@ -379,7 +379,9 @@ type Fire struct {
 	State State `protobuf:"varint,10,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	// True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs, which examines the first 50
 	// runs of a page that a repair may have affected.
-	OutOfDate     bool `protobuf:"varint,11,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
+	OutOfDate bool `protobuf:"varint,11,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
+	// As in Workflow. Set only by Runs, for the first 50 failed runs of a page.
+	Error         string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -489,6 +491,13 @@ func (x *Fire) GetOutOfDate() bool {
 		return x.OutOfDate
 	}
 	return false
+}
+
+func (x *Fire) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
 }
 
 // NextTime is an upcoming occurrence.
@@ -2268,7 +2277,7 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\x03end\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x12)\n" +
 	"\x04work\x18\v \x01(\v2\x15.heddle.v1.SubmissionR\x04work\x12\"\n" +
-	"\rrun_on_create\x18\f \x01(\bR\vrunOnCreate\"\x99\x03\n" +
+	"\rrun_on_create\x18\f \x01(\bR\vrunOnCreate\"\xaf\x03\n" +
 	"\x04Fire\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12#\n" +
 	"\x04fate\x18\x02 \x01(\x0e2\x0f.heddle.v1.FateR\x04fate\x12\x1f\n" +
@@ -2285,7 +2294,8 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"backfilled\x12&\n" +
 	"\x05state\x18\n" +
 	" \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x1e\n" +
-	"\vout_of_date\x18\v \x01(\bR\toutOfDate\"L\n" +
+	"\vout_of_date\x18\v \x01(\bR\toutOfDate\x12\x14\n" +
+	"\x05error\x18\f \x01(\tR\x05error\"L\n" +
 	"\bNextTime\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\bR\x05moved\"\xd1\x05\n" +

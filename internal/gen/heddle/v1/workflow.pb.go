@@ -1129,6 +1129,10 @@ type Workflow struct {
 	OutOfDatePaths []string `protobuf:"bytes,41,rep,name=out_of_date_paths,json=outOfDatePaths,proto3" json:"out_of_date_paths,omitempty"`
 	// True if `out_of_date` or `out_of_date_calls` may be incomplete.
 	MoreOutOfDate bool `protobuf:"varint,42,opt,name=more_out_of_date,json=moreOutOfDate,proto3" json:"more_out_of_date,omitempty"`
+	// The run's counts and duration, as they are shown to people.
+	Current *Execution `protobuf:"bytes,43,opt,name=current,proto3" json:"current,omitempty"`
+	// The latest manual retry, rerun or dismissal in the run, if any. Only `at`, `what`, `node` and `author` are set.
+	LastRepair    *Event `protobuf:"bytes,44,opt,name=last_repair,json=lastRepair,proto3" json:"last_repair,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1422,6 +1426,20 @@ func (x *Workflow) GetMoreOutOfDate() bool {
 	return false
 }
 
+func (x *Workflow) GetCurrent() *Execution {
+	if x != nil {
+		return x.Current
+	}
+	return nil
+}
+
+func (x *Workflow) GetLastRepair() *Event {
+	if x != nil {
+		return x.LastRepair
+	}
+	return nil
+}
+
 // OutOfDateCall is a batch whose flow still uses the result from before a repair.
 type OutOfDateCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1592,8 +1610,10 @@ type Batch struct {
 	Replaced int32 `protobuf:"varint,21,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	// The number of direct members that may fail, given the tolerance and the current member count.
 	AllowedFailures int32 `protobuf:"varint,22,opt,name=allowed_failures,json=allowedFailures,proto3" json:"allowed_failures,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Like `members`, but without producers and replaced members. Engines up to 0.7.0 do not set it.
+	Items         *Counts `protobuf:"bytes,23,opt,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Batch) Reset() {
@@ -1778,6 +1798,13 @@ func (x *Batch) GetAllowedFailures() int32 {
 		return x.AllowedFailures
 	}
 	return 0
+}
+
+func (x *Batch) GetItems() *Counts {
+	if x != nil {
+		return x.Items
+	}
+	return nil
 }
 
 type GetRequest struct {
@@ -3509,8 +3536,14 @@ type ResultsResponse struct {
 	Kind string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
 	// True if the batch has nested batches whose jobs were omitted because the request did not set `kind`.
 	HasInnerBatches bool `protobuf:"varint,4,opt,name=has_inner_batches,json=hasInnerBatches,proto3" json:"has_inner_batches,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Set if the job `from_node` reads a batch that has not finished, unless that job or a batch around it has a partial
+	// join. The value is the number of unfinished jobs in the batch, and can be 0 if the batch is open.
+	//
+	// A batch cannot finish before a reader inside it. For such a reader, only producers and other jobs of `kind` count,
+	// and the field is unset if there are none.
+	UnfinishedJobs *int64 `protobuf:"varint,5,opt,name=unfinished_jobs,json=unfinishedJobs,proto3,oneof" json:"unfinished_jobs,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ResultsResponse) Reset() {
@@ -3569,6 +3602,13 @@ func (x *ResultsResponse) GetHasInnerBatches() bool {
 		return x.HasInnerBatches
 	}
 	return false
+}
+
+func (x *ResultsResponse) GetUnfinishedJobs() int64 {
+	if x != nil && x.UnfinishedJobs != nil {
+		return *x.UnfinishedJobs
+	}
+	return 0
 }
 
 type ListResultsRequest struct {
@@ -5955,8 +5995,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xa4\n" +
-	"\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\x87\v\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -6003,7 +6042,10 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"incomplete\x12C\n" +
 	"\x11out_of_date_calls\x18( \x03(\v2\x18.heddle.v1.OutOfDateCallR\x0eoutOfDateCalls\x12)\n" +
 	"\x11out_of_date_paths\x18) \x03(\tR\x0eoutOfDatePaths\x12'\n" +
-	"\x10more_out_of_date\x18* \x01(\bR\rmoreOutOfDate\"h\n" +
+	"\x10more_out_of_date\x18* \x01(\bR\rmoreOutOfDate\x12.\n" +
+	"\acurrent\x18+ \x01(\v2\x14.heddle.v1.ExecutionR\acurrent\x121\n" +
+	"\vlast_repair\x18, \x01(\v2\x10.heddle.v1.EventR\n" +
+	"lastRepair\"h\n" +
 	"\rOutOfDateCall\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -6012,7 +6054,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x0eIncompleteNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text\"\xf8\x05\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"\xa1\x06\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\x05R\x06parent\x12\x12\n" +
@@ -6039,7 +6081,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\tproducers\x18\x13 \x01(\x05R\tproducers\x12)\n" +
 	"\x10failed_producers\x18\x14 \x01(\x05R\x0ffailedProducers\x12\x1a\n" +
 	"\breplaced\x18\x15 \x01(\x05R\breplaced\x12)\n" +
-	"\x10allowed_failures\x18\x16 \x01(\x05R\x0fallowedFailures\"P\n" +
+	"\x10allowed_failures\x18\x16 \x01(\x05R\x0fallowedFailures\x12'\n" +
+	"\x05items\x18\x17 \x01(\v2\x11.heddle.v1.CountsR\x05items\"P\n" +
 	"\n" +
 	"GetRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
@@ -6179,12 +6222,14 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"resultJson\x12\x1b\n" +
 	"\targs_json\x18L \x01(\tR\bargsJson\x12\x12\n" +
 	"\x04kind\x18\a \x01(\tR\x04kind\x12\x12\n" +
-	"\x04path\x18\b \x01(\tR\x04path\"\x94\x01\n" +
+	"\x04path\x18\b \x01(\tR\x04path\"\xd6\x01\n" +
 	"\x0fResultsResponse\x12+\n" +
 	"\aresults\x18\x01 \x03(\v2\x11.heddle.v1.ResultR\aresults\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12*\n" +
-	"\x11has_inner_batches\x18\x04 \x01(\bR\x0fhasInnerBatches\"\x90\x01\n" +
+	"\x11has_inner_batches\x18\x04 \x01(\bR\x0fhasInnerBatches\x12,\n" +
+	"\x0funfinished_jobs\x18\x05 \x01(\x03H\x00R\x0eunfinishedJobs\x88\x01\x01B\x12\n" +
+	"\x10_unfinished_jobs\"\x90\x01\n" +
 	"\x12ListResultsRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -6540,22 +6585,24 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(Mark)(0),                     // 86: heddle.v1.Mark
 	(*Stuck)(nil),                 // 87: heddle.v1.Stuck
 	(*Standing)(nil),              // 88: heddle.v1.Standing
-	(*Target)(nil),                // 89: heddle.v1.Target
-	(*Job)(nil),                   // 90: heddle.v1.Job
-	(*Edge)(nil),                  // 91: heddle.v1.Edge
-	(Outcome)(0),                  // 92: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 93: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 94: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 95: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 96: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 97: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 98: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 99: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 100: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 101: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 102: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 103: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 104: heddle.v1.EventsResponse
+	(*Execution)(nil),             // 89: heddle.v1.Execution
+	(*Event)(nil),                 // 90: heddle.v1.Event
+	(*Target)(nil),                // 91: heddle.v1.Target
+	(*Job)(nil),                   // 92: heddle.v1.Job
+	(*Edge)(nil),                  // 93: heddle.v1.Edge
+	(Outcome)(0),                  // 94: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 95: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 96: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 97: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 98: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 99: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 100: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 101: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 102: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 103: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 104: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 105: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 106: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
 	78,  // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
@@ -6586,120 +6633,123 @@ var file_heddle_v1_workflow_proto_depIdxs = []int32{
 	81,  // 25: heddle.v1.Workflow.fire_time:type_name -> google.protobuf.Timestamp
 	15,  // 26: heddle.v1.Workflow.incomplete:type_name -> heddle.v1.IncompleteNode
 	14,  // 27: heddle.v1.Workflow.out_of_date_calls:type_name -> heddle.v1.OutOfDateCall
-	84,  // 28: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	85,  // 29: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	81,  // 30: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	81,  // 31: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	13,  // 32: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
-	19,  // 33: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	89,  // 34: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	84,  // 35: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	81,  // 36: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	81,  // 37: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
-	13,  // 38: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	81,  // 39: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	84,  // 40: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	90,  // 41: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
-	16,  // 42: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	91,  // 43: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
-	13,  // 44: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	82,  // 45: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
-	11,  // 46: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	84,  // 47: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
-	37,  // 48: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	82,  // 49: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
-	39,  // 50: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	92,  // 51: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	41,  // 52: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	41,  // 53: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
-	51,  // 54: heddle.v1.RetryResponse.results:type_name -> heddle.v1.RetryResult
-	84,  // 55: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,   // 56: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	77,  // 57: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
-	82,  // 58: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,   // 59: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	84,  // 60: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	90,  // 61: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	16,  // 62: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,   // 63: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,   // 64: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,   // 65: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	9,   // 66: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
-	17,  // 67: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	20,  // 68: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	22,  // 69: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
-	24,  // 70: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
-	26,  // 71: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	28,  // 72: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	93,  // 73: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	30,  // 74: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	32,  // 75: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	34,  // 76: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	36,  // 77: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	40,  // 78: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	43,  // 79: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
-	45,  // 80: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	47,  // 81: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	48,  // 82: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
-	52,  // 83: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	54,  // 84: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	56,  // 85: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	58,  // 86: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	60,  // 87: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	62,  // 88: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	64,  // 89: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	66,  // 90: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	68,  // 91: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	70,  // 92: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	72,  // 93: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	94,  // 94: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	74,  // 95: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	95,  // 96: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	96,  // 97: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	97,  // 98: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	98,  // 99: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,   // 100: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,   // 101: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	12,  // 102: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	10,  // 103: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
-	18,  // 104: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	21,  // 105: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	23,  // 106: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
-	25,  // 107: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
-	27,  // 108: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	29,  // 109: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	99,  // 110: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	31,  // 111: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	33,  // 112: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	35,  // 113: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	38,  // 114: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	42,  // 115: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	44,  // 116: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
-	46,  // 117: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	50,  // 118: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	49,  // 119: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
-	53,  // 120: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	55,  // 121: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	57,  // 122: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	59,  // 123: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	61,  // 124: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	63,  // 125: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	65,  // 126: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	67,  // 127: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	69,  // 128: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	71,  // 129: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	73,  // 130: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	100, // 131: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	75,  // 132: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	101, // 133: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	102, // 134: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	103, // 135: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	104, // 136: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	100, // [100:137] is the sub-list for method output_type
-	63,  // [63:100] is the sub-list for method input_type
-	63,  // [63:63] is the sub-list for extension type_name
-	63,  // [63:63] is the sub-list for extension extendee
-	0,   // [0:63] is the sub-list for field type_name
+	89,  // 28: heddle.v1.Workflow.current:type_name -> heddle.v1.Execution
+	90,  // 29: heddle.v1.Workflow.last_repair:type_name -> heddle.v1.Event
+	84,  // 30: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	85,  // 31: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	81,  // 32: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	81,  // 33: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	85,  // 34: heddle.v1.Batch.items:type_name -> heddle.v1.Counts
+	13,  // 35: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
+	19,  // 36: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
+	91,  // 37: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	84,  // 38: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	81,  // 39: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	81,  // 40: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	13,  // 41: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
+	81,  // 42: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	84,  // 43: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	92,  // 44: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	16,  // 45: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
+	93,  // 46: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	13,  // 47: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
+	82,  // 48: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	11,  // 49: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
+	84,  // 50: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	37,  // 51: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
+	82,  // 52: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	39,  // 53: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
+	94,  // 54: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	41,  // 55: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	41,  // 56: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
+	51,  // 57: heddle.v1.RetryResponse.results:type_name -> heddle.v1.RetryResult
+	84,  // 58: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,   // 59: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	77,  // 60: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	82,  // 61: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,   // 62: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	84,  // 63: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	92,  // 64: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	16,  // 65: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,   // 66: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,   // 67: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,   // 68: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	9,   // 69: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
+	17,  // 70: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	20,  // 71: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	22,  // 72: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
+	24,  // 73: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
+	26,  // 74: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	28,  // 75: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	95,  // 76: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	30,  // 77: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	32,  // 78: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	34,  // 79: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	36,  // 80: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	40,  // 81: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	43,  // 82: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
+	45,  // 83: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	47,  // 84: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	48,  // 85: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
+	52,  // 86: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	54,  // 87: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	56,  // 88: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	58,  // 89: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	60,  // 90: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	62,  // 91: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	64,  // 92: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	66,  // 93: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	68,  // 94: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	70,  // 95: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	72,  // 96: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	96,  // 97: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	74,  // 98: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	97,  // 99: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	98,  // 100: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	99,  // 101: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	100, // 102: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,   // 103: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,   // 104: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	12,  // 105: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	10,  // 106: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
+	18,  // 107: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	21,  // 108: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	23,  // 109: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
+	25,  // 110: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
+	27,  // 111: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	29,  // 112: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	101, // 113: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	31,  // 114: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	33,  // 115: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	35,  // 116: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	38,  // 117: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	42,  // 118: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	44,  // 119: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
+	46,  // 120: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	50,  // 121: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	49,  // 122: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
+	53,  // 123: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	55,  // 124: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	57,  // 125: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	59,  // 126: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	61,  // 127: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	63,  // 128: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	65,  // 129: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	67,  // 130: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	69,  // 131: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	71,  // 132: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	73,  // 133: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	102, // 134: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	75,  // 135: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	103, // 136: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	104, // 137: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	105, // 138: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	106, // 139: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	103, // [103:140] is the sub-list for method output_type
+	66,  // [66:103] is the sub-list for method input_type
+	66,  // [66:66] is the sub-list for extension type_name
+	66,  // [66:66] is the sub-list for extension extendee
+	0,   // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -6718,6 +6768,7 @@ func file_heddle_v1_workflow_proto_init() {
 		(*SubmitStreamRequest_Header)(nil),
 		(*SubmitStreamRequest_Chunk)(nil),
 	}
+	file_heddle_v1_workflow_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

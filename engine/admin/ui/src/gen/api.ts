@@ -390,6 +390,39 @@ export interface Counts {
   skipped?: Int64;
 }
 
+/**
+ * Execution holds the figures of the current execution of a run, or of a card in its graph. It omits the jobs that a
+ * repair has replaced, and the time spent waiting for a repair. Engines up to 0.7.0 do not set it.
+ */
+export interface Execution {
+  /** The jobs by state. For a batch's card, these are the jobs inside it at any depth, without producers. */
+  jobs?: Counts;
+  /** When the execution started. Unset if it has not. */
+  startedAt?: Timestamp;
+  /**
+   * The time since `started_at` that does not count. An unfinished execution has so far taken the time since
+   * `started_at`, minus `idle`.
+   */
+  idle?: Duration;
+  /** How long the execution took. Unset until it has finished. */
+  duration?: Duration;
+  /** The periods that make up `idle`, oldest first. Set only for a run. */
+  idlePeriods?: Period[];
+  /**
+   * The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs whose batch or run
+   * has succeeded. Set only for a card.
+   */
+  resolved?: Int64;
+  tolerated?: Int64;
+  /** The number of nodes on or inside the card that are in Workflow.out_of_date. Set only for a card. */
+  outOfDate?: Int64;
+}
+
+export interface Period {
+  from?: Timestamp;
+  to?: Timestamp;
+}
+
 /** Job describes a stored job and its current state. */
 export interface Job {
   /** The job ID, in the form "<workflow id>/<node>". */
@@ -905,6 +938,8 @@ export interface JobServiceListRequest {
   hideInternals?: boolean;
   /** The sort order. Needs workflow_id. The engine may scan all of the workflow's jobs for each page. */
   order?: JobOrder;
+  /** If true, replaced jobs are omitted; see Job.replaced. Engines up to 0.7.0 reject this field in JSON. */
+  hideReplaced?: boolean;
 }
 
 /**
@@ -1011,6 +1046,8 @@ export interface JobServiceGroupsRequest {
   by?: string;
   /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   limit?: number;
+  /** As in JobServiceListRequest. */
+  hideReplaced?: boolean;
 }
 
 export interface JobGroup {
@@ -1201,6 +1238,8 @@ export interface Card {
   finishedAt?: Timestamp;
   /** The awaited run, if the card shows a single wait for another run. */
   target?: Target;
+  /** The card's counts and duration, as they are shown to people. */
+  current?: Execution;
 }
 
 export interface CardEdge {
@@ -1222,6 +1261,8 @@ export interface GraphResponse {
    * cards.
    */
   lastNode?: number;
+  /** Changes whenever the cards do, because nodes were added or replaced. */
+  version?: number;
 }
 
 export interface MosaicRequest {
@@ -1297,6 +1338,13 @@ export interface PathStep {
   releasedAt?: Timestamp;
   startedAt?: Timestamp;
   finishedAt?: Timestamp;
+  /** The total run time of the job's earlier attempts, without those that precede its latest rerun. */
+  earlierAttempts?: Duration;
+  /**
+   * The part of the time between the previous job on the path and this job's completion that does not count toward the
+   * run's duration.
+   */
+  idle?: Duration;
 }
 
 export interface CriticalPathResponse {
@@ -1373,6 +1421,9 @@ export interface TimelineResponse {
   nextPageToken?: string;
   /** The number of jobs omitted from the rows because the request reached its scan limit. */
   leftOut?: Int64;
+  /** As in Workflow. */
+  current?: Execution;
+  lastRepair?: Event;
 }
 
 export interface EventsRequest {
@@ -1638,6 +1689,10 @@ export interface Workflow {
   outOfDatePaths?: string[];
   /** True if `out_of_date` or `out_of_date_calls` may be incomplete. */
   moreOutOfDate?: boolean;
+  /** The run's counts and duration, as they are shown to people. */
+  current?: Execution;
+  /** The latest manual retry, rerun or dismissal in the run, if any. Only `at`, `what`, `node` and `author` are set. */
+  lastRepair?: Event;
 }
 
 /** OutOfDateCall is a batch whose flow still uses the result from before a repair. */
@@ -1700,6 +1755,8 @@ export interface Batch {
   replaced?: number;
   /** The number of direct members that may fail, given the tolerance and the current member count. */
   allowedFailures?: number;
+  /** Like `members`, but without producers and replaced members. Engines up to 0.7.0 do not set it. */
+  items?: Counts;
 }
 
 export interface GetRequest {
@@ -1978,6 +2035,14 @@ export interface ResultsResponse {
   kind?: string;
   /** True if the batch has nested batches whose jobs were omitted because the request did not set `kind`. */
   hasInnerBatches?: boolean;
+  /**
+   * Set if the job `from_node` reads a batch that has not finished, unless that job or a batch around it has a partial
+   * join. The value is the number of unfinished jobs in the batch, and can be 0 if the batch is open.
+   * 
+   * A batch cannot finish before a reader inside it. For such a reader, only producers and other jobs of `kind` count,
+   * and the field is unset if there are none.
+   */
+  unfinishedJobs?: Int64;
 }
 
 export interface ListResultsRequest {
@@ -2495,6 +2560,26 @@ export interface Overview {
    * only by Look.
    */
   outOfDateRuns?: string[];
+  /**
+   * The workflows that have failed or are held by a failure, unless all their failures were resolved. There is one
+   * entry for each name, at most 10, with the latest failure first. Standalone jobs and flows appear only in `problems`.
+   */
+  failedRuns?: FailedRuns[];
+  /** The number of additional names that were omitted. */
+  moreFailedRuns?: number;
+}
+
+/** FailedRuns describes the failed workflows that share a name. */
+export interface FailedRuns {
+  /**
+   * The run with the latest failure. Only its ID, name, state, unique key, schedule, times and error are set. Its state
+   * is running if a failure holds it; see NodeSpec.hold.
+   */
+  latest?: Workflow;
+  /** The number of runs, including `latest`. */
+  runs?: number;
+  /** The number of failed jobs in `latest` that are neither tolerated nor resolved. */
+  failedJobs?: Count;
 }
 
 /** Problem is an entry in the overview's problem list. */
@@ -2526,6 +2611,8 @@ export interface Problem {
   until?: Timestamp;
   /** The compensation status. Set only for PROBLEM_TYPE_MARKED. */
   mark?: Mark;
+  /** True if all of the problem's jobs belong to the runs that Overview.failed_runs counts. */
+  inFailedRuns?: boolean;
 }
 
 export interface Rate {
@@ -2592,7 +2679,7 @@ export interface WorkflowSight {
   workflow?: Workflow;
   /** Counts and states of the cards that changed since the view's cursor. */
   cards?: CardCounts[];
-  /** Changes when nodes are added to the graph. Fetch the graph again when it does. */
+  /** As GraphResponse.version. Fetch the graph again when it changes. */
   graphVersion?: number;
 }
 
@@ -2603,6 +2690,7 @@ export interface CardCounts {
   /** As in Card. */
   startedAt?: Timestamp;
   finishedAt?: Timestamp;
+  current?: Execution;
 }
 
 export interface BatchOf {
@@ -4685,6 +4773,11 @@ export interface OperationServiceStopResponse {
 export interface OperationServicePlanRequest {
   /** 1 to 10 commands. Each is planned independently of the others. */
   commands?: PlannedCommand[];
+  /**
+   * If not 0, the plans of retries and reruns have `cards`. Use the same value as in GraphRequest. Engines up to 0.7.0
+   * reject this field in JSON.
+   */
+  maxCards?: number;
 }
 
 /** PlannedCommand is a request to evaluate without executing it. */
@@ -4745,6 +4838,24 @@ export interface Plan {
   omitted?: Int64;
   /** As in RetryResponse. */
   results?: RetryResult[];
+  /** The graph cards whose jobs would run, ordered by group. Empty if the work is too large to plan. */
+  cards?: PlannedCard[];
+  /** The entry of `notes` that states how many succeeded jobs would run again, if there is one. */
+  repeatsNote?: string;
+}
+
+/** PlannedCard counts the jobs on one graph card that a command would run. A flow counts as one job. */
+export interface PlannedCard {
+  group?: number;
+  /**
+   * The jobs that would run. Unlike Plan.jobs, this includes skipped jobs that would run for the first time, and jobs
+   * that another job would add again. It omits failure branches, unless they have succeeded before.
+   */
+  jobs?: Int64;
+  /** How many of those jobs have succeeded before. Waits are not counted. */
+  repeats?: Int64;
+  /** True if the jobs are in a failure branch, and are skipped if the upstream work succeeds. */
+  onlyAfterFailure?: boolean;
 }
 
 export interface ProgressServiceGetRequest {
@@ -4933,6 +5044,8 @@ export interface Fire {
    * runs of a page that a repair may have affected.
    */
   outOfDate?: boolean;
+  /** As in Workflow. Set only by Runs, for the first 50 failed runs of a page. */
+  error?: string;
 }
 
 /** NextTime is an upcoming occurrence. */

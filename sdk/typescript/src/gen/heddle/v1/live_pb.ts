@@ -6,7 +6,7 @@ import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobu
 import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
-import type { Counts, Mark, State } from "./common_pb.js";
+import type { Counts, Execution, Mark, State } from "./common_pb.js";
 import { file_heddle_v1_common } from "./common_pb.js";
 import type { JobFilter, Queue } from "./queue_pb.js";
 import { file_heddle_v1_queue } from "./queue_pb.js";
@@ -18,7 +18,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file heddle/v1/live.proto.
  */
 export const file_heddle_v1_live: GenFile = /*@__PURE__*/
-  fileDesc("ChRoZWRkbGUvdjEvbGl2ZS5wcm90bxIJaGVkZGxlLnYxIk8KBFZpZXcSEAoIb3ZlcnZpZXcYASABKAgSEwoLd29ya2Zsb3dfaWQYAiABKAkSEQoJbWF4X2NhcmRzGAMgASgFEg0KBXNpbmNlGAQgASgEIjgKF0xpdmVTZXJ2aWNlV2F0Y2hSZXF1ZXN0Eh0KBHZpZXcYASABKAsyDy5oZWRkbGUudjEuVmlldyI7ChhMaXZlU2VydmljZVdhdGNoUmVzcG9uc2USHwoFc2lnaHQYASABKAsyEC5oZWRkbGUudjEuU2lnaHQiNwoWTGl2ZVNlcnZpY2VMb29rUmVxdWVzdBIdCgR2aWV3GAEgASgLMg8uaGVkZGxlLnYxLlZpZXciOgoXTGl2ZVNlcnZpY2VMb29rUmVzcG9uc2USHwoFc2lnaHQYASABKAsyEC5oZWRkbGUudjEuU2lnaHQi2AEKBVNpZ2h0EiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZjdXJzb3IYAiABKAQSIQoGdG90YWxzGAMgASgLMhEuaGVkZGxlLnYxLlRvdGFscxIhCgZoZWFsdGgYBCABKAsyES5oZWRkbGUudjEuSGVhbHRoEiUKCG92ZXJ2aWV3GAUgASgLMhMuaGVkZGxlLnYxLk92ZXJ2aWV3EioKCHdvcmtmbG93GAYgASgLMhguaGVkZGxlLnYxLldvcmtmbG93U2lnaHQiIAoFQ291bnQSCQoBbhgBIAEoAxIMCgRtb3JlGAIgASgIIqwECgZUb3RhbHMSIQoHYmxvY2tlZBgBIAEoCzIQLmhlZGRsZS52MS5Db3VudBIjCglzY2hlZHVsZWQYAiABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJYXZhaWxhYmxlGAMgASgLMhAuaGVkZGxlLnYxLkNvdW50EiEKB3J1bm5pbmcYBCABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJcmV0cnlhYmxlGAUgASgLMhAuaGVkZGxlLnYxLkNvdW50EiMKCXN1Y2NlZWRlZBgGIAEoCzIQLmhlZGRsZS52MS5Db3VudBIgCgZmYWlsZWQYByABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJY2FuY2VsbGVkGAggASgLMhAuaGVkZGxlLnYxLkNvdW50EiEKB3NraXBwZWQYCSABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJd29ya2Zsb3dzGAogASgLMhAuaGVkZGxlLnYxLkNvdW50EiEKB2JhdGNoZXMYCyABKAsyEC5oZWRkbGUudjEuQ291bnQSDgoGcXVldWVzGAwgASgFEhUKDXBhdXNlZF9xdWV1ZXMYDSABKAUSDwoHd29ya2VycxgOIAEoBRIkCgp1bnJlc29sdmVkGA8gASgLMhAuaGVkZGxlLnYxLkNvdW50EiMKCWFwcHJvdmFscxgQIAEoCzIQLmhlZGRsZS52MS5Db3VudBITCgtsaW1pdHNfaGVsZBgRIAEoCCKjAQoGSGVhbHRoEgwKBG5vZGUYASABKAkSDwoHdmVyc2lvbhgCIAEoCRIOCgZsZWFkZXIYAyABKAkSEwoLZGlzcGF0Y2hpbmcYBCABKAgSDwoHbWVtYmVycxgFIAEoBRIRCglyZWFjaGFibGUYBiABKAUSDwoHdHJvdWJsZRgHIAEoCRIRCglyZWFkX29ubHkYCCABKAgSDQoFbW92ZWQYCSABKAkivgIKCE92ZXJ2aWV3Eh4KBXJhdGVzGAEgAygLMg8uaGVkZGxlLnYxLlJhdGUSIgoHbWludXRlcxgCIAMoCzIRLmhlZGRsZS52MS5NaW51dGUSKQoIZmFpbHVyZXMYAyADKAsyFy5oZWRkbGUudjEuRmFpbHVyZUdyb3VwEiEKB3Nsb3dlc3QYBCADKAsyEC5oZWRkbGUudjEuUXVldWUSJAoHcnVubmluZxgFIAMoCzITLmhlZGRsZS52MS5Xb3JrZmxvdxIjCgRvcGVuGAYgAygLMhUuaGVkZGxlLnYxLk9wZW5TYW1wbGUSJAoIcHJvYmxlbXMYByADKAsyEi5oZWRkbGUudjEuUHJvYmxlbRIVCg1tb3JlX3Byb2JsZW1zGAggASgFEhgKEG91dF9vZl9kYXRlX3J1bnMYCSADKAki6AIKB1Byb2JsZW0SJAoEdHlwZRgBIAEoDjIWLmhlZGRsZS52MS5Qcm9ibGVtVHlwZRIPCgdzdWJqZWN0GAIgASgJEg0KBXRpdGxlGAMgASgJEg0KBWNhdXNlGAQgASgJEh8KBWNvdW50GAUgASgLMhAuaGVkZGxlLnYxLkNvdW50EikKBWZpcnN0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIoCgRsYXN0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdvbmdvaW5nGAggASgIEgwKBHBhdGgYCSABKAkSKQoIZmFpbHVyZXMYCiABKAsyFy5oZWRkbGUudjEuRmFpbHVyZUdyb3VwEikKBXVudGlsGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIdCgRtYXJrGAwgASgOMg8uaGVkZGxlLnYxLk1hcmsibgoEUmF0ZRIOCgZzZWNvbmQYASABKAMSEQoJc3VjY2VlZGVkGAIgASgFEg4KBmZhaWxlZBgDIAEoBRIPCgdyZXRyaWVkGAQgASgFEhEKCWNhbmNlbGxlZBgFIAEoBRIPCgdzdGFydGVkGAYgASgFIpgBCgZNaW51dGUSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXN1Y2NlZWRlZBgCIAEoAxIOCgZmYWlsZWQYAyABKAMSEQoJY2FuY2VsbGVkGAQgASgDEg8KB3JldHJpZWQYBSABKAMSDgoGcnVuX3VzGAYgASgDEg8KB3dhaXRfdXMYByABKAMijwEKCk9wZW5TYW1wbGUSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCWF2YWlsYWJsZRgCIAEoAxIPCgdydW5uaW5nGAMgASgDEhEKCXNjaGVkdWxlZBgEIAEoAxIRCglyZXRyeWFibGUYBSABKAMSDwoHYmxvY2tlZBgGIAEoAyKtAgoMRmFpbHVyZUdyb3VwEgwKBGtpbmQYASABKAkSDQoFZXJyb3IYAiABKAkSHgoEam9icxgDIAEoCzIQLmhlZGRsZS52MS5Db3VudBIpCgVmaXJzdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoEbGFzdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZXhhbXBsZRgGIAEoCRIQCghyZXRyeWluZxgHIAEoAxIMCgR1c2VzGAggAygJEgsKA2R1ZRgJIAEoAxIkCgZmaWx0ZXIYCiABKAsyFC5oZWRkbGUudjEuSm9iRmlsdGVyEhEKCXRvbGVyYXRlZBgLIAEoAxIUCgxjb21tb25fZXJyb3IYDCABKAkicwoNV29ya2Zsb3dTaWdodBIlCgh3b3JrZmxvdxgBIAEoCzITLmhlZGRsZS52MS5Xb3JrZmxvdxIkCgVjYXJkcxgCIAMoCzIVLmhlZGRsZS52MS5DYXJkQ291bnRzEhUKDWdyYXBoX3ZlcnNpb24YAyABKAUiwAEKCkNhcmRDb3VudHMSDQoFZ3JvdXAYASABKAUSIQoGY291bnRzGAIgASgLMhEuaGVkZGxlLnYxLkNvdW50cxIfCgVzdGF0ZRgDIAEoDjIQLmhlZGRsZS52MS5TdGF0ZRIuCgpzdGFydGVkX2F0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAqywMKC1Byb2JsZW1UeXBlEhwKGFBST0JMRU1fVFlQRV9VTlNQRUNJRklFRBAAEhkKFVBST0JMRU1fVFlQRV9GQUlMVVJFUxABEhcKE1BST0JMRU1fVFlQRV9DTE9TRUQQAhIaChZQUk9CTEVNX1RZUEVfTk9fV09SS0VSEAMSHwobUFJPQkxFTV9UWVBFX1NDSEVEVUxFX0ZBSUxTEAQSHwobUFJPQkxFTV9UWVBFX1NDSEVEVUxFX1NLSVBTEAUSGgoWUFJPQkxFTV9UWVBFX0hFTERfQkFDSxAGEhYKElBST0JMRU1fVFlQRV9TVFVDSxAHEhcKE1BST0JMRU1fVFlQRV9NQVJLRUQQCBIYChRQUk9CTEVNX1RZUEVfTUFJTEJPWBAJEhgKFFBST0JMRU1fVFlQRV9TVEFMTEVEEAoSFwoTUFJPQkxFTV9UWVBFX0NJUkNMRRALEh8KG1BST0JMRU1fVFlQRV9VTlJFQURfRkFJTFVSRRAMEhcKE1BST0JMRU1fVFlQRV9FWFBJUlkQDRIdChlQUk9CTEVNX1RZUEVfTE9TVF9DT01NSVRTEA4SGQoVUFJPQkxFTV9UWVBFX0RFQ0xJTkVEEA8ytQEKC0xpdmVTZXJ2aWNlElIKBVdhdGNoEiIuaGVkZGxlLnYxLkxpdmVTZXJ2aWNlV2F0Y2hSZXF1ZXN0GiMuaGVkZGxlLnYxLkxpdmVTZXJ2aWNlV2F0Y2hSZXNwb25zZTABElIKBExvb2sSIS5oZWRkbGUudjEuTGl2ZVNlcnZpY2VMb29rUmVxdWVzdBoiLmhlZGRsZS52MS5MaXZlU2VydmljZUxvb2tSZXNwb25zZSIDkAIBQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_queue, file_heddle_v1_workflow]);
+  fileDesc("ChRoZWRkbGUvdjEvbGl2ZS5wcm90bxIJaGVkZGxlLnYxIk8KBFZpZXcSEAoIb3ZlcnZpZXcYASABKAgSEwoLd29ya2Zsb3dfaWQYAiABKAkSEQoJbWF4X2NhcmRzGAMgASgFEg0KBXNpbmNlGAQgASgEIjgKF0xpdmVTZXJ2aWNlV2F0Y2hSZXF1ZXN0Eh0KBHZpZXcYASABKAsyDy5oZWRkbGUudjEuVmlldyI7ChhMaXZlU2VydmljZVdhdGNoUmVzcG9uc2USHwoFc2lnaHQYASABKAsyEC5oZWRkbGUudjEuU2lnaHQiNwoWTGl2ZVNlcnZpY2VMb29rUmVxdWVzdBIdCgR2aWV3GAEgASgLMg8uaGVkZGxlLnYxLlZpZXciOgoXTGl2ZVNlcnZpY2VMb29rUmVzcG9uc2USHwoFc2lnaHQYASABKAsyEC5oZWRkbGUudjEuU2lnaHQi2AEKBVNpZ2h0EiYKAmF0GAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZjdXJzb3IYAiABKAQSIQoGdG90YWxzGAMgASgLMhEuaGVkZGxlLnYxLlRvdGFscxIhCgZoZWFsdGgYBCABKAsyES5oZWRkbGUudjEuSGVhbHRoEiUKCG92ZXJ2aWV3GAUgASgLMhMuaGVkZGxlLnYxLk92ZXJ2aWV3EioKCHdvcmtmbG93GAYgASgLMhguaGVkZGxlLnYxLldvcmtmbG93U2lnaHQiIAoFQ291bnQSCQoBbhgBIAEoAxIMCgRtb3JlGAIgASgIIqwECgZUb3RhbHMSIQoHYmxvY2tlZBgBIAEoCzIQLmhlZGRsZS52MS5Db3VudBIjCglzY2hlZHVsZWQYAiABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJYXZhaWxhYmxlGAMgASgLMhAuaGVkZGxlLnYxLkNvdW50EiEKB3J1bm5pbmcYBCABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJcmV0cnlhYmxlGAUgASgLMhAuaGVkZGxlLnYxLkNvdW50EiMKCXN1Y2NlZWRlZBgGIAEoCzIQLmhlZGRsZS52MS5Db3VudBIgCgZmYWlsZWQYByABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJY2FuY2VsbGVkGAggASgLMhAuaGVkZGxlLnYxLkNvdW50EiEKB3NraXBwZWQYCSABKAsyEC5oZWRkbGUudjEuQ291bnQSIwoJd29ya2Zsb3dzGAogASgLMhAuaGVkZGxlLnYxLkNvdW50EiEKB2JhdGNoZXMYCyABKAsyEC5oZWRkbGUudjEuQ291bnQSDgoGcXVldWVzGAwgASgFEhUKDXBhdXNlZF9xdWV1ZXMYDSABKAUSDwoHd29ya2VycxgOIAEoBRIkCgp1bnJlc29sdmVkGA8gASgLMhAuaGVkZGxlLnYxLkNvdW50EiMKCWFwcHJvdmFscxgQIAEoCzIQLmhlZGRsZS52MS5Db3VudBITCgtsaW1pdHNfaGVsZBgRIAEoCCKjAQoGSGVhbHRoEgwKBG5vZGUYASABKAkSDwoHdmVyc2lvbhgCIAEoCRIOCgZsZWFkZXIYAyABKAkSEwoLZGlzcGF0Y2hpbmcYBCABKAgSDwoHbWVtYmVycxgFIAEoBRIRCglyZWFjaGFibGUYBiABKAUSDwoHdHJvdWJsZRgHIAEoCRIRCglyZWFkX29ubHkYCCABKAgSDQoFbW92ZWQYCSABKAkihAMKCE92ZXJ2aWV3Eh4KBXJhdGVzGAEgAygLMg8uaGVkZGxlLnYxLlJhdGUSIgoHbWludXRlcxgCIAMoCzIRLmhlZGRsZS52MS5NaW51dGUSKQoIZmFpbHVyZXMYAyADKAsyFy5oZWRkbGUudjEuRmFpbHVyZUdyb3VwEiEKB3Nsb3dlc3QYBCADKAsyEC5oZWRkbGUudjEuUXVldWUSJAoHcnVubmluZxgFIAMoCzITLmhlZGRsZS52MS5Xb3JrZmxvdxIjCgRvcGVuGAYgAygLMhUuaGVkZGxlLnYxLk9wZW5TYW1wbGUSJAoIcHJvYmxlbXMYByADKAsyEi5oZWRkbGUudjEuUHJvYmxlbRIVCg1tb3JlX3Byb2JsZW1zGAggASgFEhgKEG91dF9vZl9kYXRlX3J1bnMYCSADKAkSKgoLZmFpbGVkX3J1bnMYCiADKAsyFS5oZWRkbGUudjEuRmFpbGVkUnVucxIYChBtb3JlX2ZhaWxlZF9ydW5zGAsgASgFImYKCkZhaWxlZFJ1bnMSIwoGbGF0ZXN0GAEgASgLMhMuaGVkZGxlLnYxLldvcmtmbG93EgwKBHJ1bnMYAiABKAUSJQoLZmFpbGVkX2pvYnMYAyABKAsyEC5oZWRkbGUudjEuQ291bnQigAMKB1Byb2JsZW0SJAoEdHlwZRgBIAEoDjIWLmhlZGRsZS52MS5Qcm9ibGVtVHlwZRIPCgdzdWJqZWN0GAIgASgJEg0KBXRpdGxlGAMgASgJEg0KBWNhdXNlGAQgASgJEh8KBWNvdW50GAUgASgLMhAuaGVkZGxlLnYxLkNvdW50EikKBWZpcnN0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIoCgRsYXN0GAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIPCgdvbmdvaW5nGAggASgIEgwKBHBhdGgYCSABKAkSKQoIZmFpbHVyZXMYCiABKAsyFy5oZWRkbGUudjEuRmFpbHVyZUdyb3VwEikKBXVudGlsGAsgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIdCgRtYXJrGAwgASgOMg8uaGVkZGxlLnYxLk1hcmsSFgoOaW5fZmFpbGVkX3J1bnMYDSABKAgibgoEUmF0ZRIOCgZzZWNvbmQYASABKAMSEQoJc3VjY2VlZGVkGAIgASgFEg4KBmZhaWxlZBgDIAEoBRIPCgdyZXRyaWVkGAQgASgFEhEKCWNhbmNlbGxlZBgFIAEoBRIPCgdzdGFydGVkGAYgASgFIpgBCgZNaW51dGUSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCXN1Y2NlZWRlZBgCIAEoAxIOCgZmYWlsZWQYAyABKAMSEQoJY2FuY2VsbGVkGAQgASgDEg8KB3JldHJpZWQYBSABKAMSDgoGcnVuX3VzGAYgASgDEg8KB3dhaXRfdXMYByABKAMijwEKCk9wZW5TYW1wbGUSJgoCYXQYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhEKCWF2YWlsYWJsZRgCIAEoAxIPCgdydW5uaW5nGAMgASgDEhEKCXNjaGVkdWxlZBgEIAEoAxIRCglyZXRyeWFibGUYBSABKAMSDwoHYmxvY2tlZBgGIAEoAyKtAgoMRmFpbHVyZUdyb3VwEgwKBGtpbmQYASABKAkSDQoFZXJyb3IYAiABKAkSHgoEam9icxgDIAEoCzIQLmhlZGRsZS52MS5Db3VudBIpCgVmaXJzdBgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASKAoEbGFzdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZXhhbXBsZRgGIAEoCRIQCghyZXRyeWluZxgHIAEoAxIMCgR1c2VzGAggAygJEgsKA2R1ZRgJIAEoAxIkCgZmaWx0ZXIYCiABKAsyFC5oZWRkbGUudjEuSm9iRmlsdGVyEhEKCXRvbGVyYXRlZBgLIAEoAxIUCgxjb21tb25fZXJyb3IYDCABKAkicwoNV29ya2Zsb3dTaWdodBIlCgh3b3JrZmxvdxgBIAEoCzITLmhlZGRsZS52MS5Xb3JrZmxvdxIkCgVjYXJkcxgCIAMoCzIVLmhlZGRsZS52MS5DYXJkQ291bnRzEhUKDWdyYXBoX3ZlcnNpb24YAyABKAUi5wEKCkNhcmRDb3VudHMSDQoFZ3JvdXAYASABKAUSIQoGY291bnRzGAIgASgLMhEuaGVkZGxlLnYxLkNvdW50cxIfCgVzdGF0ZRgDIAEoDjIQLmhlZGRsZS52MS5TdGF0ZRIuCgpzdGFydGVkX2F0GAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJQoHY3VycmVudBgGIAEoCzIULmhlZGRsZS52MS5FeGVjdXRpb24qywMKC1Byb2JsZW1UeXBlEhwKGFBST0JMRU1fVFlQRV9VTlNQRUNJRklFRBAAEhkKFVBST0JMRU1fVFlQRV9GQUlMVVJFUxABEhcKE1BST0JMRU1fVFlQRV9DTE9TRUQQAhIaChZQUk9CTEVNX1RZUEVfTk9fV09SS0VSEAMSHwobUFJPQkxFTV9UWVBFX1NDSEVEVUxFX0ZBSUxTEAQSHwobUFJPQkxFTV9UWVBFX1NDSEVEVUxFX1NLSVBTEAUSGgoWUFJPQkxFTV9UWVBFX0hFTERfQkFDSxAGEhYKElBST0JMRU1fVFlQRV9TVFVDSxAHEhcKE1BST0JMRU1fVFlQRV9NQVJLRUQQCBIYChRQUk9CTEVNX1RZUEVfTUFJTEJPWBAJEhgKFFBST0JMRU1fVFlQRV9TVEFMTEVEEAoSFwoTUFJPQkxFTV9UWVBFX0NJUkNMRRALEh8KG1BST0JMRU1fVFlQRV9VTlJFQURfRkFJTFVSRRAMEhcKE1BST0JMRU1fVFlQRV9FWFBJUlkQDRIdChlQUk9CTEVNX1RZUEVfTE9TVF9DT01NSVRTEA4SGQoVUFJPQkxFTV9UWVBFX0RFQ0xJTkVEEA8ytQEKC0xpdmVTZXJ2aWNlElIKBVdhdGNoEiIuaGVkZGxlLnYxLkxpdmVTZXJ2aWNlV2F0Y2hSZXF1ZXN0GiMuaGVkZGxlLnYxLkxpdmVTZXJ2aWNlV2F0Y2hSZXNwb25zZTABElIKBExvb2sSIS5oZWRkbGUudjEuTGl2ZVNlcnZpY2VMb29rUmVxdWVzdBoiLmhlZGRsZS52MS5MaXZlU2VydmljZUxvb2tSZXNwb25zZSIDkAIBQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_queue, file_heddle_v1_workflow]);
 
 /**
  * View selects the data to watch. Totals and health are always included.
@@ -453,6 +453,21 @@ export type Overview = Message<"heddle.v1.Overview"> & {
    * @generated from field: repeated string out_of_date_runs = 9;
    */
   outOfDateRuns: string[];
+
+  /**
+   * The workflows that have failed or are held by a failure, unless all their failures were resolved. There is one
+   * entry for each name, at most 10, with the latest failure first. Standalone jobs and flows appear only in `problems`.
+   *
+   * @generated from field: repeated heddle.v1.FailedRuns failed_runs = 10;
+   */
+  failedRuns: FailedRuns[];
+
+  /**
+   * The number of additional names that were omitted.
+   *
+   * @generated from field: int32 more_failed_runs = 11;
+   */
+  moreFailedRuns: number;
 };
 
 /**
@@ -461,6 +476,42 @@ export type Overview = Message<"heddle.v1.Overview"> & {
  */
 export const OverviewSchema: GenMessage<Overview> = /*@__PURE__*/
   messageDesc(file_heddle_v1_live, 9);
+
+/**
+ * FailedRuns describes the failed workflows that share a name.
+ *
+ * @generated from message heddle.v1.FailedRuns
+ */
+export type FailedRuns = Message<"heddle.v1.FailedRuns"> & {
+  /**
+   * The run with the latest failure. Only its ID, name, state, unique key, schedule, times and error are set. Its state
+   * is running if a failure holds it; see NodeSpec.hold.
+   *
+   * @generated from field: heddle.v1.Workflow latest = 1;
+   */
+  latest?: Workflow | undefined;
+
+  /**
+   * The number of runs, including `latest`.
+   *
+   * @generated from field: int32 runs = 2;
+   */
+  runs: number;
+
+  /**
+   * The number of failed jobs in `latest` that are neither tolerated nor resolved.
+   *
+   * @generated from field: heddle.v1.Count failed_jobs = 3;
+   */
+  failedJobs?: Count | undefined;
+};
+
+/**
+ * Describes the message heddle.v1.FailedRuns.
+ * Use `create(FailedRunsSchema)` to create a new message.
+ */
+export const FailedRunsSchema: GenMessage<FailedRuns> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_live, 10);
 
 /**
  * Problem is an entry in the overview's problem list.
@@ -551,6 +602,13 @@ export type Problem = Message<"heddle.v1.Problem"> & {
    * @generated from field: heddle.v1.Mark mark = 12;
    */
   mark: Mark;
+
+  /**
+   * True if all of the problem's jobs belong to the runs that Overview.failed_runs counts.
+   *
+   * @generated from field: bool in_failed_runs = 13;
+   */
+  inFailedRuns: boolean;
 };
 
 /**
@@ -558,7 +616,7 @@ export type Problem = Message<"heddle.v1.Problem"> & {
  * Use `create(ProblemSchema)` to create a new message.
  */
 export const ProblemSchema: GenMessage<Problem> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_live, 10);
+  messageDesc(file_heddle_v1_live, 11);
 
 /**
  * @generated from message heddle.v1.Rate
@@ -602,7 +660,7 @@ export type Rate = Message<"heddle.v1.Rate"> & {
  * Use `create(RateSchema)` to create a new message.
  */
 export const RateSchema: GenMessage<Rate> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_live, 11);
+  messageDesc(file_heddle_v1_live, 12);
 
 /**
  * @generated from message heddle.v1.Minute
@@ -651,7 +709,7 @@ export type Minute = Message<"heddle.v1.Minute"> & {
  * Use `create(MinuteSchema)` to create a new message.
  */
 export const MinuteSchema: GenMessage<Minute> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_live, 12);
+  messageDesc(file_heddle_v1_live, 13);
 
 /**
  * @generated from message heddle.v1.OpenSample
@@ -693,7 +751,7 @@ export type OpenSample = Message<"heddle.v1.OpenSample"> & {
  * Use `create(OpenSampleSchema)` to create a new message.
  */
 export const OpenSampleSchema: GenMessage<OpenSample> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_live, 13);
+  messageDesc(file_heddle_v1_live, 14);
 
 /**
  * FailureGroup describes jobs of one kind whose errors differ only in numbers, IDs, email addresses and quoted strings.
@@ -786,7 +844,7 @@ export type FailureGroup = Message<"heddle.v1.FailureGroup"> & {
  * Use `create(FailureGroupSchema)` to create a new message.
  */
 export const FailureGroupSchema: GenMessage<FailureGroup> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_live, 14);
+  messageDesc(file_heddle_v1_live, 15);
 
 /**
  * @generated from message heddle.v1.WorkflowSight
@@ -805,7 +863,7 @@ export type WorkflowSight = Message<"heddle.v1.WorkflowSight"> & {
   cards: CardCounts[];
 
   /**
-   * Changes when nodes are added to the graph. Fetch the graph again when it does.
+   * As GraphResponse.version. Fetch the graph again when it changes.
    *
    * @generated from field: int32 graph_version = 3;
    */
@@ -817,7 +875,7 @@ export type WorkflowSight = Message<"heddle.v1.WorkflowSight"> & {
  * Use `create(WorkflowSightSchema)` to create a new message.
  */
 export const WorkflowSightSchema: GenMessage<WorkflowSight> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_live, 15);
+  messageDesc(file_heddle_v1_live, 16);
 
 /**
  * @generated from message heddle.v1.CardCounts
@@ -849,6 +907,11 @@ export type CardCounts = Message<"heddle.v1.CardCounts"> & {
    * @generated from field: google.protobuf.Timestamp finished_at = 5;
    */
   finishedAt?: Timestamp | undefined;
+
+  /**
+   * @generated from field: heddle.v1.Execution current = 6;
+   */
+  current?: Execution | undefined;
 };
 
 /**
@@ -856,7 +919,7 @@ export type CardCounts = Message<"heddle.v1.CardCounts"> & {
  * Use `create(CardCountsSchema)` to create a new message.
  */
 export const CardCountsSchema: GenMessage<CardCounts> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_live, 16);
+  messageDesc(file_heddle_v1_live, 17);
 
 /**
  * @generated from enum heddle.v1.ProblemType

@@ -1,0 +1,32 @@
+package model
+
+import "github.com/heddle-io/heddle/internal/uid"
+
+// Preview has the jobs that a retry or rerun of one run would start, so that they can be shown in its graph.
+type Preview struct {
+	Run uid.Workflow
+	// Jobs are those that the command resets itself.
+	Jobs []PlannedJob
+	// Selections have the members of large batches, and the jobs that would be added again.
+	Selections []JobSelection
+	// Decided are the nodes that the command handles or omits itself. A selection of a batch's members excludes them.
+	Decided []int32
+}
+
+// PlannedJob is a job that would run.
+type PlannedJob struct {
+	Node         int32
+	HasSucceeded bool
+	// OnlyAfterFailure is true if the job is skipped when the work before it succeeds.
+	OnlyAfterFailure bool
+}
+
+// JobSelection selects finished jobs from the node Lo up to and including Hi.
+type JobSelection struct {
+	Lo, Hi int32
+	// Batch limits the selection to the direct members of a batch, unless it is negative.
+	Batch int32
+	// Restarts is true if jobs that have succeeded, or have skipped themselves, are selected too.
+	Restarts         bool
+	OnlyAfterFailure bool
+}

@@ -1,0 +1,54 @@
+package store
+
+import (
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+)
+
+// preview returns the jobs that would run after the decision.
+func (g *graph) preview() *model.Preview {
+	preview := &model.Preview{Run: g.id}
+	isSkipped := g.skipsAfterSuccess()
+	planned := map[dag.ID]model.PlannedJob{}
+	for i := range g.decision.Changes {
+		change := &g.decision.Changes[i]
+		node, was := &change.Node, g.rows[change.Node.ID].before
+		if node.State == dag.Ended || node.Replaced {
+			continue
+		}
+		hasLaterSteps := node.PendingReset.Exists() && node.PendingReset != was.PendingReset
+		runsAgain := !node.IsBatch && !node.LeftOut && (change.Reset || node.RetryOwed && !was.RetryOwed)
+		switch shown := g.outermostFlowOr(node.ID); {
+		case hasLaterSteps && shown == node.ID:
+			preview.Selections = append(preview.Selections, model.JobSelection{
+				Lo: int32(node.Lo), Hi: int32(node.Hi), Batch: int32(node.ID), Restarts: change.RestartsLater, OnlyAfterFailure: isSkipped(node.ID),
+			})
+		case hasLaterSteps || runsAgain:
+			hasSucceeded := planned[shown].HasSucceeded || runsAgain && !node.Wait && was.Outcome == dag.Succeeded
+			planned[shown] = model.PlannedJob{Node: int32(shown), HasSucceeded: hasSucceeded, OnlyAfterFailure: isSkipped(shown)}
+		}
+	}
+	for _, job := range planned {
+		preview.Jobs = append(preview.Jobs, job)
+	}
+	for _, span := range g.replaced.ranges {
+		preview.Selections = append(preview.Selections, model.JobSelection{Lo: int32(span.From), Hi: int32(span.To), Batch: -1, Restarts: true})
+	}
+	for id := range g.rows {
+		preview.Decided = append(preview.Decided, int32(id))
+	}
+	for _, job := range g.excepted {
+		preview.Decided = append(preview.Decided, int32(job.id))
+	}
+	return preview
+}
+
+// outermostFlowOr returns the outermost flow around a node, or the node itself if there is none.
+func (g *graph) outermostFlowOr(node dag.ID) dag.ID {
+	for id := node; id > dag.Root; id = g.rows[id].before.Batch {
+		if g.rows[id].before.Flow {
+			node = id
+		}
+	}
+	return node
+}

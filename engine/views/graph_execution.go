@@ -1,0 +1,198 @@
+package views
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgtype"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/engine/views/paging"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// cardFigures computes Card.Current for all cards of a graph.
+//
+// The repairs of a run divide its jobs by their start times. Between two repairs, a card counts as active from the first
+// start to the last completion of its jobs. So its duration omits the wait for a repair even if the run never finished.
+type cardFigures struct {
+	*shownWorkflow
+	run     *heddlev1.Workflow
+	cards   []*heddlev1.Card
+	repairs []pgtype.Timestamptz // in ascending order
+	active  []map[int]period     // by card, and by the number of earlier repairs
+}
+
+func (v *Views) newCardFigures(ctx context.Context, shown *shownWorkflow, run *heddlev1.Workflow, cards []*heddlev1.Card) (*cardFigures, error) {
+	f := &cardFigures{shownWorkflow: shown, run: run, cards: cards}
+	for _, card := range cards {
+		card.Current = &heddlev1.Execution{Jobs: &heddlev1.Counts{}}
+		f.active = append(f.active, map[int]period{})
+	}
+	if run.GetLastRepair() == nil {
+		return f, nil
+	}
+	var err error
+	f.repairs, err = v.readDB.RepairTimes(ctx, db.RepairTimesParams{ID: shown.id, MaxRows: maxRepairEntries})
+	slices.SortFunc(f.repairs, func(a, b pgtype.Timestamptz) int { return a.Time.Compare(b.Time) })
+	return f, err
+}
+
+// outwardsFrom yields a card, and then the boxes around it. It yields nothing for noCard.
+func (f *cardFigures) outwardsFrom(group int32) iter.Seq[*heddlev1.Card] {
+	return func(yield func(*heddlev1.Card) bool) {
+		for at := group; at >= 0 && yield(f.cards[at]); {
+			at = f.cards[at].GetBox()
+		}
+	}
+}
+
+func (f *cardFigures) addJobs(group int32, state heddlev1.State, jobs int64, areProducers bool) {
+	for card := range f.outwardsFrom(group) {
+		card.Current.Jobs.Total += jobs
+		tables.AddToCounts(card.GetCurrent().GetJobs(), state, jobs)
+		if areProducers {
+			return
+		}
+	}
+}
+
+// addActivity records work on a card. end is null if the work is unfinished.
+func (f *cardFigures) addActivity(group int32, start time.Time, end pgtype.Timestamptz) {
+	added := period{start, model.Never}
+	if end.Valid {
+		added.to = end.Time
+	}
+	repairsBefore := sort.Search(len(f.repairs), func(i int) bool { return f.repairs[i].Time.After(start) })
+	for card := range f.outwardsFrom(group) {
+		p, exists := f.active[card.GetGroup()][repairsBefore]
+		if !exists || start.Before(p.from) {
+			p.from = start
+		}
+		p.to = laterOf(p.to, added.to)
+		f.active[card.GetGroup()][repairsBefore] = p
+	}
+}
+
+// finish completes the figures, once the cards have their states and all activity has been added.
+func (f *cardFigures) finish() {
+	for _, node := range f.run.GetOutOfDate() {
+		for card := range f.outwardsFrom(f.cardSet.cardOf(node)) {
+			card.Current.OutOfDate++
+		}
+	}
+	for _, card := range slices.Backward(f.cards) { // a box comes before its cards
+		f.setTimesOf(card)
+		isInSuccess := f.run.GetState() == heddlev1.State_STATE_SUCCEEDED
+		for box := range f.outwardsFrom(card.GetGroup()) {
+			isInSuccess = isInSuccess || box.GetState() == heddlev1.State_STATE_SUCCEEDED
+		}
+		if current := card.GetCurrent(); isInSuccess {
+			current.Tolerated = max(current.GetJobs().GetFailed()-current.GetResolved(), 0)
+		}
+		if card.GetBox() >= 0 {
+			f.cards[card.GetBox()].Current.Tolerated += card.GetCurrent().GetTolerated()
+		}
+	}
+}
+
+func (f *cardFigures) setTimesOf(card *heddlev1.Card) {
+	active := unionOf(slices.Collect(maps.Values(f.active[card.GetGroup()])))
+	if len(active) == 0 {
+		return
+	}
+	c := card.GetCounts()
+	hasFinished := c.GetTotal() == c.GetSucceeded()+c.GetFailed()+c.GetCancelled()+c.GetSkipped()
+	end := active[len(active)-1].to
+	if repair := f.run.GetLastRepair().GetAt().AsTime(); !hasFinished && repair.After(end) { // its retried jobs have yet to start
+		active, end = append(active, period{repair, model.Never}), model.Never
+	}
+	idle := unionOf(slices.Concat(active.gaps(), idlePeriodsOf(f.run)))
+	setTimes(card.GetCurrent(), period{active[0].from, end}, idle, hasFinished && end.Before(model.Never))
+}
+
+// countResolvedOnCards examines as many failed jobs as the list of a run's causes does.
+func (v *Views) countResolvedOnCards(ctx context.Context, f *cardFigures) error {
+	if f.run.GetJobs().GetFailed() == 0 {
+		return nil
+	}
+	withDecisions, err := v.readDB.RunsWithDecisions(ctx, []uid.Workflow{f.id})
+	if err != nil || len(withDecisions) == 0 {
+		return err
+	}
+	nodes := []int32{1}
+	if !f.cardSet.isLoneJob {
+		nodes, err = v.readDB.FailedWithin(ctx, db.FailedWithinParams{WorkflowID: f.id, Lo: 1, Hi: f.cardSet.lastNode, MaxRows: maxGroupedRows})
+		if err != nil {
+			return err
+		}
+	}
+	failed := make([]uid.Job, len(nodes))
+	for i, node := range nodes {
+		failed[i] = uid.Job{Workflow: f.id, Node: node}
+	}
+	resolved, err := resolvedAmong(ctx, v.readDB, failed)
+	for job := range resolved {
+		for card := range f.outwardsFrom(f.cardSet.cardOf(job.Node)) {
+			card.Current.Resolved++
+		}
+	}
+	return err
+}
+
+// addWaitsToCards gives times to the cards with a single wait. No row stores when a wait started, since no worker runs it.
+func (v *Views) addWaitsToCards(ctx context.Context, f *cardFigures) error {
+	var keys []paging.Key
+	for _, card := range f.cards {
+		isWait := slices.Contains([]string{model.KindSleep, model.KindSignal, model.KindApproval, model.KindEnded}, card.GetKind())
+		if isWait && card.GetNode() != 0 && card.GetCounts().GetBlocked()+card.GetCounts().GetSkipped() == 0 {
+			keys = append(keys, paging.Key{ID: f.id, Node: card.GetNode()})
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	waits, err := readJobRows(ctx, v.readDB, keys)
+	if err != nil {
+		return err
+	}
+	var nodes []int32
+	for _, wait := range waits {
+		nodes = append(nodes, wait.ReleasedBy, wait.Batch)
+	}
+	related, err := v.readNodeSummaries(ctx, f.id, nodes, f.now)
+	for _, wait := range waits {
+		start := f.startOfWait(wait, related)
+		wasReleased := !wait.FinishedAt.Valid || wait.Flags&tables.FlagReleased != 0 && !start.After(wait.FinishedAt.Time)
+		if wasReleased && !start.IsZero() {
+			f.addActivity(f.cardSet.cardOf(wait.Node), start, wait.FinishedAt)
+		}
+	}
+	return err
+}
+
+// startOfWait returns when the wait's parent finished or its batch started. It returns zero if that is unknown.
+func (f *cardFigures) startOfWait(wait *jobRow, related map[int32]*nodeSummary) time.Time {
+	runStart := f.run.GetCurrent().GetStartedAt().AsTime()
+	start := runStart
+	if parent := related[wait.ReleasedBy]; parent != nil {
+		start = parent.FinishedAt.Time
+	} else if batch := related[wait.Batch]; batch != nil {
+		start = batch.StartedAt.Time
+	}
+	// A repair may have moved those times. A sleep's own length then shows when it started.
+	var options heddlev1.JobOptions
+	mayHaveMoved := len(f.repairs) > 0 && (start.IsZero() || !start.Before(f.repairs[0].Time))
+	if mayHaveMoved && wait.Route == model.RouteSleep && proto.Unmarshal(wait.Opts, &options) == nil && options.GetDelay() != nil {
+		return laterOf(wait.RunAt.Time.Add(-options.GetDelay().AsDuration()), runStart)
+	}
+	return start
+}
