@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -46,6 +48,7 @@ heddle explain 01a28863-1f0e/emails/welcome`,
 			if err != nil {
 				return err
 			}
+			answer.Reasons = withBatchDelays(cmd.Context(), e, n, answer.GetReasons())
 			if p.format == output.JSON {
 				return p.out.Message(answer)
 			}
@@ -124,4 +127,32 @@ func explainNode(ctx context.Context, e *dial.Engine, n node) (*heddlev1.JobServ
 		answer.Reasons = append(answer.Reasons, reason)
 	}
 	return answer, err
+}
+
+// withBatchDelays adds the delays of the batches in a node, which a sample of its jobs may not show. They are only an
+// aid, so it omits them after an error.
+func withBatchDelays(ctx context.Context, e *dial.Engine, n node, reasons []*heddlev1.Reason) []*heddlev1.Reason {
+	res, err := e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: n.workflow}))
+	if err != nil {
+		return reasons
+	}
+	const maxDelays = 5
+	var delays []*heddlev1.Reason
+	isInside := map[int32]bool{n.number: true}
+	for _, b := range res.Msg.GetWorkflow().GetBatches() { // each comes after the one that it is in
+		if n.number > 0 && !isInside[b.GetNode()] && !isInside[b.GetParent()] {
+			continue
+		}
+		isInside[b.GetNode()] = true
+		for _, delay := range batchDelays(b) {
+			isSame := func(r *heddlev1.Reason) bool {
+				return r.GetCode() == delay.GetCode() && slices.Equal(r.GetNodes(), delay.GetNodes())
+			}
+			if len(delays) < maxDelays && !slices.ContainsFunc(reasons, isSame) {
+				delay.Text = fmt.Sprintf("in the batch %q: %s", cmp.Or(b.GetPath(), decimal(b.GetNode())), delay.GetText())
+				delays = append(delays, delay)
+			}
+		}
+	}
+	return append(reasons, delays...)
 }

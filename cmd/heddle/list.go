@@ -169,7 +169,7 @@ func (p *program) workflowListing(all []*heddlev1.Workflow) listing[*heddlev1.Wo
 			if inside := troubledFlowsText(w); inside != "" {
 				state += ", " + inside
 			}
-			return []string{short(w.GetId()), w.GetName(), w.GetUnique(), state, p.waitingAtText(w.GetStanding()), p.agoText(w.GetCreatedAt()), countsText(w.GetJobs())}
+			return []string{short(w.GetId()), w.GetName(), w.GetUnique(), state, p.waitingAtText(w.GetStanding()), p.agoText(w.GetCreatedAt()), countsText(currentJobs(w))}
 		},
 		csvColumns: "id,name,state,created,ended," + countColumns + ",unique",
 		csvRow: func(w *heddlev1.Workflow) []string {
@@ -205,7 +205,7 @@ func (p *program) listBatches(ctx context.Context, e *dial.Engine, f *heddlev1.J
 		id: id, emptyText: "no batch matches",
 		columns: []output.Column{{Title: "id"}, {Title: "workflow", Cut: true}, {Title: "batch", Cut: true}, {Title: "state"}, {Title: "members", Spare: true}},
 		tableRow: func(b *heddlev1.BatchOf) []string {
-			return slices.Concat([]string{short(id(b))}, about(b), []string{shownState(b.GetBatch().GetState()), countsText(b.GetBatch().GetMembers())})
+			return slices.Concat([]string{short(id(b))}, about(b), []string{shownState(b.GetBatch().GetState()), countsText(itemsOf(b.GetBatch()))})
 		},
 		csvColumns: "id,workflow,batch,state," + countColumns,
 		csvRow: func(b *heddlev1.BatchOf) []string {
@@ -219,7 +219,12 @@ func (p *program) listGroups(ctx context.Context, e *dial.Engine, f *heddlev1.Jo
 	if maxRows < 1 || maxRows > maxGroups {
 		return usageErrorf("--rows: %d is not between 1 and %d", maxRows, maxGroups)
 	}
-	res, err := e.Jobs.Groups(ctx, connect.NewRequest(&heddlev1.JobServiceGroupsRequest{Filter: f, By: by, Limit: maxRows}))
+	req := &heddlev1.JobServiceGroupsRequest{Filter: f, By: by, Limit: maxRows, HideReplaced: p.hidesInternals()}
+	res, err := e.Jobs.Groups(ctx, connect.NewRequest(req))
+	if dial.UnknownField(err) == "hideReplaced" { // the engine is from an earlier release
+		req.HideReplaced = false
+		res, err = e.Jobs.Groups(ctx, connect.NewRequest(req))
+	}
 	if err != nil {
 		return err
 	}

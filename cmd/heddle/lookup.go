@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
@@ -49,6 +50,12 @@ func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node
 	jobs, _, err := jobPageReader(ctx, e, &heddlev1.JobFilter{Tag: &word}, false)(2, "")
 	if err != nil {
 		return node{}, err
+	}
+	if slash := strings.LastIndexByte(word, '/'); len(jobs) == 0 && slash > 0 && nodeNumberPattern.MatchString(word[slash:]) {
+		// Commands that change work do not accept KEY/54, since it may be the key of a run that no longer exists.
+		if run, err := runOfKey(ctx, e, word[:slash]); err == nil {
+			return findNode(ctx, e, run+word[slash:])
+		}
 	}
 	if len(jobs) == 0 && idSuffixPattern.MatchString(word) {
 		return asRowOfSeries(findErr)

@@ -285,6 +285,8 @@ func (p *program) fireDetails(f *heddlev1.Fire, now time.Time) string {
 		add("by a backfill")
 	}
 	add(f.GetReason())
+	cause, _, _ := strings.Cut(f.GetError(), "\n")
+	add(cause)
 	add(run) // for a skipped time, this is the run that was in the way
 	if f.GetTimes() > 1 {
 		add(fmt.Sprintf("%s times since %s", when.Number(f.GetTimes()), when.Show(f.GetSince().AsTime(), now)))

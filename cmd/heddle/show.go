@@ -86,7 +86,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 	case p.format == output.JSON:
 		return p.out.Message(res)
 	}
-	subtractRecords(cmd.Context(), e, id, w.GetJobs(), w.GetBatches())
+	subtractRecords(cmd.Context(), e, id, currentJobs(w), w.GetBatches())
 	forecast := readForecast(cmd.Context(), e, id, 0)
 	var causes *heddlev1.BatchServiceFailuresResponse
 	if w.GetJobs().GetFailed() > 0 {
@@ -109,7 +109,9 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"tags", strings.Join(w.GetTags(), ", ")},
 		{"created", p.timeText(w.GetCreatedAt())},
 		{"ended", p.timeText(w.GetFinishedAt())},
-		{"jobs", countsText(w.GetJobs())},
+		{"repaired", p.lastRepairText(w)},
+		{"took", durationText(w)},
+		{"jobs", countsText(currentJobs(w))},
 		{"being added", countUnlessZero(w.GetIncoming(), "more")},
 		{"being updated", countUnlessZero(w.GetMembersToUpdate(), "or fewer")},
 		{"left", timeLeftText(forecast)},
@@ -217,12 +219,13 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"due", p.timeText(j.GetRunAt())},
 		{"started", p.timeText(j.GetStartedAt())},
 		{"ended", p.timeText(j.GetFinishedAt())},
+		{"repaired", p.lastRepairText(run)},
 		{"worker", j.GetWorker()},
 		{"tags", strings.Join(j.GetOptions().GetTags(), ", ")},
 		{"started by", cmp.Or(j.GetStartedByUnique(), j.GetStartedBy())},
 		{"arguments", payloadText(j.GetArgsJson(), j.GetArgs())},
 		{"result", payloadText(j.GetResultJson(), j.GetResult())},
-		{"error", j.GetError()},
+		{errorLabel(j), j.GetError()},
 		{"began anew with", payloadText(f.GetArgsJson(), f.GetArgs())},
 		{"published", payloadText(f.GetStateJson(), f.GetState())},
 		{"mailbox", countUnlessZero(f.GetUnread(), "unread")},
@@ -239,7 +242,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 	}
 	g := output.Grid{Columns: []output.Column{{Title: "attempt"}, {Title: "how"}, {Title: "ended"}, {Title: "worker", Cut: true}, {Title: "error", Cut: true}}}
 	for _, a := range j.GetAttempts() {
-		g.Rows = append(g.Rows, []string{strconv.Itoa(int(a.GetAttempt())), a.GetHow(), p.timeText(a.GetFinishedAt()), a.GetWorker(), a.GetError()})
+		g.Rows = append(g.Rows, []string{strconv.Itoa(int(a.GetAttempt())), attemptOutcomeText(a), p.timeText(a.GetFinishedAt()), a.GetWorker(), a.GetError()})
 	}
 	former := output.Grid{Columns: []output.Column{{Title: "changed"}, {Title: "by", Cut: true}, {Title: "earlier arguments", Cut: true}}}
 	for _, old := range j.GetFormerArgs() {
@@ -287,7 +290,7 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 		{"open", yesOrEmpty(b.GetOpen())},
 		{"started", p.timeText(b.GetStartedAt())},
 		{"ended", p.timeText(b.GetFinishedAt())},
-		{"members", countsText(b.GetMembers())},
+		{"members", countsText(itemsOf(b))},
 		{"may fail", countUnlessZero(b.GetAllowedFailures(), "of the members")},
 		{"being added", countUnlessZero(b.GetIncoming(), "more")},
 		{"producers", producersText(b)},
@@ -314,7 +317,7 @@ func (p *program) printBatches(all []*heddlev1.Batch) error {
 	const maxRows = 20
 	g := output.Grid{Columns: []output.Column{{Title: "batch", Cut: true}, {Title: "state"}, {Title: "members", Cut: true}}}
 	for _, b := range all[:min(len(all), maxRows)] {
-		g.Rows = append(g.Rows, []string{cmp.Or(b.GetPath(), b.GetName(), strconv.Itoa(int(b.GetNode()))), batchStateText(b), countsText(b.GetMembers())})
+		g.Rows = append(g.Rows, []string{cmp.Or(b.GetPath(), b.GetName(), strconv.Itoa(int(b.GetNode()))), batchStateText(b), strings.Join(slices.Insert(mapped(batchDelays(b), (*heddlev1.Reason).GetText), 0, countsText(itemsOf(b))), "; ")})
 	}
 	if len(all) > maxRows {
 		defer fmt.Fprintf(p.stderr, "%d more batches; -o json has up to 1,000\n", len(all)-maxRows)
@@ -324,9 +327,9 @@ func (p *program) printBatches(all []*heddlev1.Batch) error {
 
 // printJobIDs prints jobs below other results.
 func (p *program) printJobs(all []*heddlev1.Job) error {
-	g := output.Grid{Columns: []output.Column{{Title: "job"}, {Title: "name", Cut: true}, {Title: "kind", Cut: true}, {Title: "state"}, {Title: "error", Cut: true}}}
+	g := output.Grid{Columns: []output.Column{{Title: "job"}, {Title: "name", Cut: true}, {Title: "kind", Cut: true}, {Title: "state"}, {Title: "error", Cut: true}, {Title: "worker", Spare: true}}}
 	for _, j := range all {
-		g.Rows = append(g.Rows, []string{p.shortID(j.GetId()), j.GetName(), builtin.ShownKind(j.GetKind()), stateText(j), cmp.Or(flow.ShownError(j.GetStuck().GetError()), j.GetError())})
+		g.Rows = append(g.Rows, []string{p.shortID(j.GetId()), j.GetName(), builtin.ShownKind(j.GetKind()), stateText(j), cmp.Or(flow.ShownError(j.GetStuck().GetError()), j.GetError()), j.GetWorker()})
 	}
 	return p.printBelow(g)
 }

@@ -26,9 +26,9 @@ func producersText(b *heddlev1.Batch) string {
 	case b.GetProducers() == 0:
 		return ""
 	case b.GetFailedProducers() == 0:
-		return fmt.Sprintf("%d of the members", b.GetProducers())
+		return decimal(b.GetProducers())
 	}
-	return fmt.Sprintf("%d of the members; %d failed or cancelled, which fails the batch regardless of its failure tolerance", b.GetProducers(), b.GetFailedProducers())
+	return fmt.Sprintf("%d; %d failed or cancelled, which fails the batch regardless of its failure tolerance", b.GetProducers(), b.GetFailedProducers())
 }
 
 func concurrencyText(b *heddlev1.Batch) string {
@@ -46,4 +46,18 @@ func failFastText(b *heddlev1.Batch) string {
 		return yesOrEmpty(b.GetFailFast())
 	}
 	return fmt.Sprintf("stopped %d of the batch's members; they continue when the failures are retried or dismissed (marked as succeeded)", b.GetStopped())
+}
+
+// batchDelays returns the reasons within a running batch why some of its jobs have not started.
+func batchDelays(b *heddlev1.Batch) (reasons []*heddlev1.Reason) {
+	if b.GetState() != heddlev1.State_STATE_RUNNING {
+		return nil
+	}
+	if b.GetConcurrency() > 0 && b.GetWaitingForPlace() > 0 {
+		reasons = append(reasons, &heddlev1.Reason{Code: "concurrency", Text: concurrencyText(b), Nodes: []int32{b.GetNode()}})
+	}
+	if b.GetIncoming() > 0 {
+		reasons = append(reasons, &heddlev1.Reason{Code: "incoming", Text: countUnlessZero(b.GetIncoming(), "more being added"), Nodes: []int32{b.GetNode()}})
+	}
+	return reasons
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 )
 
 // whyText says what a job or flow is waiting for, or why it was skipped. f is nil unless the job is a flow.
@@ -50,4 +51,20 @@ func (p *program) incompleteText(w *heddlev1.Workflow) string {
 		id := p.shortID(w.GetId()) + "/" + cmp.Or(n.GetPath(), decimal(n.GetNode()))
 		return n.GetText() + " (to finish it: " + p.commandLine("retry", output.ShellWord(id)) + ")"
 	}), "; ")
+}
+
+// errorLabel names a job's error field, which holds the reason if the job has skipped itself.
+func errorLabel(j *heddlev1.Job) string {
+	if j.GetState() == heddlev1.State_STATE_SKIPPED {
+		return "reason"
+	}
+	return "error"
+}
+
+// attemptOutcomeText says how an attempt finished. One that needed newer code is stored as failed or snoozed.
+func attemptOutcomeText(a *heddlev1.Attempt) string {
+	if slices.Contains(a.GetErrorCodes(), errcode.Declined) {
+		return "declined"
+	}
+	return a.GetHow()
 }

@@ -36,6 +36,7 @@ func subtractRecords(ctx context.Context, e *dial.Engine, id string, jobs *heddl
 			if builtin.IsRecord(job.GetKind(), job.GetName()) {
 				subtractJob(jobs, job.GetState())
 				batches[list].Members = rowCountsOfList(batches, stage.GetParent())
+				batches[list].Items = batches[list].GetMembers()
 			}
 		}
 	}
@@ -86,7 +87,7 @@ func rowCountsOfList(batches []*heddlev1.Batch, list int32) *heddlev1.Counts {
 		if stage.GetParent() != list {
 			continue
 		}
-		rows := stage.GetMembers()
+		rows := itemsOf(stage)
 		sum.Total += rows.GetTotal()
 		sum.Blocked += rows.GetBlocked()
 		sum.Scheduled += rows.GetScheduled()

@@ -79,7 +79,10 @@ func readSnapshot(ctx context.Context, e *dial.Engine, n node, wait time.Duratio
 		}, nil
 	}
 	b := batch.GetBatch().GetBatch()
-	counts := b.GetMembers()
+	counts := b.GetMembers() // while the batch is open, a running producer counts as progress
+	if hasEnded(b.GetState()) && b.GetFailedProducers() == 0 {
+		counts = itemsOf(b)
+	}
 	if isList(ctx, e, n, batch.GetNested()) {
 		counts = rowCountsOfList(batch.GetNested(), n.number)
 	}
@@ -108,13 +111,16 @@ func readWorkflowSnapshot(ctx context.Context, e *dial.Engine, id string, wait t
 		ended:    end.Msg.GetEnded() && hasEnded(w.GetState()), // somebody may have retried it between the two calls
 		duration: durationBetween(w.GetCreatedAt(), w.GetFinishedAt()), result: end.Msg.GetResultJson(), errorText: end.Msg.GetError(),
 	}
+	if current := w.GetCurrent(); current != nil {
+		s.duration = current.GetDuration().AsDuration()
+	}
 	if !isLoneJob(w) {
-		s.counts = w.GetJobs()
+		s.counts = currentJobs(w)
 	}
 	if s.ended && s.hasMembers() {
 		shown := proto.CloneOf(w)
-		subtractRecords(ctx, e, id, shown.GetJobs(), shown.GetBatches())
-		s.counts = shown.GetJobs()
+		subtractRecords(ctx, e, id, currentJobs(shown), shown.GetBatches())
+		s.counts = currentJobs(shown)
 	}
 	if len(w.GetBatches()) < batchlist.MaxShown || s.ended {
 		return s, nil

@@ -106,7 +106,7 @@ func onlyEngineText(ctx context.Context, e *dial.Engine, health *heddlev1.Health
 	return redundancy.OnlyEngine
 }
 
-// showProblems prints the ongoing problems, and then the failures that have stopped.
+// showProblems prints the failed runs, the ongoing problems, and then the failures that have stopped.
 func (p *program) showProblems(o *heddlev1.Overview) error {
 	ongoing := output.Grid{Columns: []output.Column{{Title: "what is wrong", Cut: true}, {Title: "count"}, {Title: "since"}, {Title: "cause", Cut: true}}}
 	past := output.Grid{Columns: []output.Column{{Title: "failed earlier", Cut: true}, {Title: "jobs"}, {Title: "last"}, {Title: "cause", Cut: true}}}
@@ -130,13 +130,30 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 			past.Rows = append(past.Rows, []string{builtin.ShownKind(problem.GetSubject()), count, p.agoText(problem.GetLast()), cause})
 		}
 	}
-	if err := p.printBelow(ongoing); err != nil {
+	if err := cmp.Or(p.printFailedRuns(o), p.printBelow(ongoing)); err != nil {
 		return err
 	}
 	if more := o.GetMoreProblems(); more > 0 {
 		defer p.say(fmt.Sprintf("%s not listed; see %s", howMany(int64(more), "more problem"), p.commandLine("list", "--by", "error")))
 	}
 	return p.printBelow(past)
+}
+
+func (p *program) printFailedRuns(o *heddlev1.Overview) error {
+	g := output.Grid{Columns: []output.Column{{Title: "failed workflow", Cut: true}, {Title: "runs"}, {Title: "latest"}, {Title: "cause", Cut: true}}}
+	for _, group := range o.GetFailedRuns() {
+		latest := group.GetLatest()
+		name := cmp.Or(latest.GetName(), "(no name)")
+		if !hasEnded(latest.GetState()) {
+			name += " (held)"
+		}
+		cause, _, _ := strings.Cut(flow.ShownError(latest.GetError()), "\n")
+		g.Rows = append(g.Rows, []string{name, decimal(group.GetRuns()), p.shortID(latest.GetId()), cause})
+	}
+	if more := o.GetMoreFailedRuns(); more > 0 {
+		defer p.say(fmt.Sprintf("%s not listed; see %s", howMany(int64(more), "more workflow"), p.commandLine("list", "--by", "workflow", "--state", "failed")))
+	}
+	return p.printBelow(g)
 }
 
 // totalsText lists the counts that are not 0. names has a word for each count.

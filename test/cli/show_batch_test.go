@@ -28,7 +28,9 @@ func TestShowAndExplainBatchOptions(t *testing.T) {
 			}
 		}
 	}
-	says("show", "/files", "producers 1 of the members", "concurrency 1 at a time; 2 waiting to start", "fail fast yes")
+	says("show", "/files", "producers 1", "concurrency 1 at a time; 2 waiting to start", "fail fast yes")
+	says("show", "", "files running 3: 1 available, 2 waiting; 1 at a time; 2 waiting to start")
+	says("explain", "", `in the batch "files": 1 at a time; 2 waiting to start`)
 	says("show", "/files/list", "producer yes")
 	says("explain", "/files/b", `the job is waiting for its turn in the batch "files", which runs 1 at a time`)
 	says("explain", "/files/inner/c", `"inner", which contains the job, is waiting for its turn in the batch "files"`)

@@ -1,0 +1,247 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/heddle-io/heddle/engine"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
+	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// figuresScene reads the figures that the admin page shows.
+type figuresScene struct {
+	*repairScene
+	api *enginetest.Client
+}
+
+func newFiguresScene(t *testing.T) figuresScene {
+	url, api := startEngine(t, func(*engine.Config) {})
+	return figuresScene{newRepairSceneAt(t, url), api}
+}
+
+func responseTo[Req, Res any](t *testing.T, method func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error), req *Req) *Res {
+	t.Helper()
+	res, err := method(t.Context(), connect.NewRequest(req))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return res.Msg
+}
+
+func (s figuresScene) workflow(id string) *heddlev1.Workflow {
+	return responseTo(s.t, s.api.Get, &heddlev1.GetRequest{WorkflowId: id}).GetWorkflow()
+}
+
+func (s figuresScene) cards(id string) []*heddlev1.Card {
+	return responseTo(s.t, s.api.Graph, &heddlev1.GraphRequest{WorkflowId: id}).GetCards()
+}
+
+func (s figuresScene) card(id, label string) *heddlev1.Execution {
+	s.t.Helper()
+	cards := s.cards(id)
+	i := slices.IndexFunc(cards, func(c *heddlev1.Card) bool { return c.GetLabel() == label })
+	if i < 0 {
+		s.t.Fatalf("no card is labelled %q: %v", label, cards)
+	}
+	return cards[i].GetCurrent()
+}
+
+// wantPreview compares the cards of a plan, each as "jobs/repeats", in any order.
+func (s figuresScene) wantPreview(command *heddlev1.PlannedCommand, want ...string) {
+	s.t.Helper()
+	plan := responseTo(s.t, s.api.Operations.Plan, &heddlev1.OperationServicePlanRequest{Commands: []*heddlev1.PlannedCommand{command}, MaxCards: 400}).GetPlans()[0]
+	var got []string
+	var repeats int64
+	for _, card := range plan.GetCards() {
+		got = append(got, fmt.Sprintf("%d/%d", card.GetJobs(), card.GetRepeats()))
+		repeats += card.GetRepeats()
+	}
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) || repeats != plan.GetRepeats() || slices.Contains(plan.GetNotes(), plan.GetRepeatsNote()) != (repeats > 0) {
+		s.t.Errorf("the cards are %v, want %v, in the plan %v", got, want, plan)
+	}
+}
+
+func (s figuresScene) namedPart(name string, number int32) heddle.Job {
+	return s.part.Job(partArgs{number}, heddle.JobOptions{Name: name})
+}
+
+func (s figuresScene) wantShown(line string, parts ...string) {
+	s.t.Helper()
+	got := s.line(line)
+	got.out = strings.ReplaceAll(strings.Join(strings.Fields(got.out), " "), ",", "")
+	s.want(got, exitDone, parts...)
+}
+
+func TestFiguresDescribeTheCurrentExecution(t *testing.T) {
+	t.Parallel()
+	s := newFiguresScene(t)
+	files := rounds.Of(4, 20_500) // too many for one transaction, and for a new layout
+	lister := heddle.NewKind[heddle.None, heddle.None]("lister")
+	lister.Handle(s.worker, func(ctx context.Context, _ heddle.None) (heddle.None, error) {
+		heddle.Then(ctx).AddAll(slices.Values(s.parts(int32(files))))
+		return heddle.None{}, nil
+	})
+	works(t, s.worker)
+	s.limit.Store(2)
+	wf := heddle.NewWorkflow("night")
+	prepare := wf.Add(s.namedPart("prepare", 1))
+	batch := wf.Batch("files").After(prepare)
+	batch.AddFrom(lister.Job(heddle.None{}))
+	wf.Add(s.namedPart("report", 1)).After(batch)
+	id := s.runToEnd(wf)
+	failed := s.workflow(id)
+
+	s.wantPreview(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: id, Recommended: true}}},
+		fmt.Sprint(files-2, "/0"), "1/0")
+	s.limit.Store(int32(files))
+	s.must("retry " + id + " --wait -y")
+	retried := s.workflow(id)
+	pause := retried.GetLastRepair().GetAt().AsTime().Sub(failed.GetFinishedAt().AsTime())
+	if want := retried.GetFinishedAt().AsTime().Sub(retried.GetCreatedAt().AsTime()) - pause; retried.GetCurrent().GetDuration().AsDuration() != want {
+		t.Errorf("after a retry, the run is %v, want a duration of %v", retried.GetCurrent(), want)
+	}
+	if box := s.card(id, "files"); box.GetIdle().AsDuration() < pause || box.GetDuration() == nil {
+		t.Errorf("the batch's card does not omit the pause of %v: %v", pause, box)
+	}
+	var idleOnPath time.Duration
+	for _, step := range responseTo(t, s.api.CriticalPath, &heddlev1.CriticalPathRequest{WorkflowId: id}).GetSteps() {
+		idleOnPath += step.GetIdle().AsDuration()
+	}
+	if idleOnPath != pause {
+		t.Errorf("the critical path was idle for %v, want %v", idleOnPath, pause)
+	}
+
+	cards := []string{"1/1", "1/1", fmt.Sprintf("%d/%d", files, files)}
+	for _, path := range []string{"files", "prepare"} {
+		s.wantPreview(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Rerun{Rerun: &heddlev1.RerunRequest{WorkflowId: id, Path: path}}}, cards...)
+		cards = append(cards, "1/1")
+		s.must("rerun " + id + "/" + path + " --wait -y")
+		run := s.workflow(id)
+		want := run.GetFinishedAt().AsTime().Sub(run.GetLastRepair().GetAt().AsTime())
+		if path == "files" { // the first job is kept
+			want += s.api.JobOf(id, 1).GetFinishedAt().AsTime().Sub(run.GetCreatedAt().AsTime())
+		}
+		listed := responseTo(t, s.api.List, &heddlev1.ListRequest{}).GetWorkflows()[0]
+		timeline := responseTo(t, s.api.Timeline, &heddlev1.TimelineRequest{WorkflowId: id})
+		for _, current := range []*heddlev1.Execution{run.GetCurrent(), listed.GetCurrent(), timeline.GetCurrent()} {
+			if current.GetDuration().AsDuration() != want || current.GetJobs().GetTotal() != int64(files+3) {
+				t.Errorf("after a rerun of %s, the run is %v, want a duration of %v", path, current, want)
+			}
+		}
+		nodes := 0
+		for _, card := range s.cards(id) {
+			nodes += int(card.GetSize())
+		}
+		if box := s.card(id, "files"); nodes != files+4 || box.GetJobs().GetTotal() != int64(files) {
+			t.Errorf("after a rerun of %s, the cards have %d nodes, and the batch %v", path, nodes, box)
+		}
+		s.wantShown("show "+id, fmt.Sprintf("jobs %d: %[1]d succeeded", files+3), fmt.Sprintf("replaced %d: %[1]d succeeded", files), " repaired ", " took ")
+	}
+	if stored := s.workflow(id).GetJobs().GetTotal(); stored != int64(3*files+3) {
+		t.Errorf("Workflow.jobs counts %d jobs, but must include the replaced ones", stored)
+	}
+}
+
+func TestReplacedBatchesAreInNoCount(t *testing.T) {
+	t.Parallel()
+	s := newFiguresScene(t)
+	planner := heddle.NewKind[heddle.None, heddle.None]("planner")
+	planner.Handle(s.worker, func(ctx context.Context, _ heddle.None) (heddle.None, error) {
+		heddle.Then(ctx).Batch("deploy").AddAll(slices.Values(s.parts(3)))
+		return heddle.None{}, nil
+	})
+	works(t, s.worker)
+	s.limit.Store(1)
+	wf := heddle.NewWorkflow("ci", heddle.WorkflowOptions{Unique: "build"})
+	wf.Add(planner.Job(heddle.None{}))
+	id := s.runToEnd(wf)
+	s.limit.Store(3)
+	s.must("rerun " + id + " --wait -y")
+	s.wantShown("list --by workflow", "4: 4 succeeded")
+	s.wantShown("list --by kind", " 3 part ")
+	s.wantShown("show build/1", "kind planner")
+	if cards := s.cards(id); slices.ContainsFunc(cards, func(c *heddlev1.Card) bool { return c.GetIsBatch() && c.GetLabel() != "deploy" }) {
+		t.Errorf("the replaced batch has a card: %v", cards)
+	}
+}
+
+func TestCardsMarkToleratedResolvedAndOutOfDateJobs(t *testing.T) {
+	t.Parallel()
+	s := newFiguresScene(t)
+	works(t, s.worker)
+	s.limit.Store(1)
+	wf := heddle.NewWorkflow("campaign")
+	offers := wf.Batch("offers", heddle.BatchOptions{Tolerance: heddle.Count(4)})
+	offers.AddAll(slices.Values(s.parts(5)))
+	const length = 50 * time.Millisecond
+	wf.Add(s.namedPart("report", 1)).After(wf.Sleep(length, heddle.JobOptions{Name: "wait"}).After(offers))
+	id := s.runToEnd(wf)
+	slept := s.card(id, "wait").GetDuration().AsDuration()
+	s.limit.Store(2)
+	s.must("retry " + id + "/offers/part2 --wait -y")
+	s.must("give-up " + id + "/offers/part3")
+	if box := s.card(id, "offers"); box.GetResolved() != 1 || box.GetTolerated() != 2 {
+		t.Errorf("the batch has %v, want 1 resolved and 2 tolerated failures", box)
+	}
+	if report := s.card(id, "report"); report.GetOutOfDate() != 1 {
+		t.Errorf("the report is not out of date: %v", report)
+	}
+	if after := s.card(id, "wait").GetDuration().AsDuration(); slept < length || after != slept {
+		t.Errorf("a sleep of %v took %v, and %v after the retry", length, slept, after)
+	}
+}
+
+func TestFailedAndHeldRunsAreListedWithTheirCauses(t *testing.T) {
+	t.Parallel()
+	s := newFiguresScene(t)
+	works(t, s.worker)
+	var failed, held string
+	for range 2 {
+		wf := heddle.NewWorkflow("etl")
+		wf.AddAll(slices.Values(s.parts(3)))
+		failed = s.runToEnd(wf)
+
+		wf = heddle.NewWorkflow("release")
+		wf.Add(s.namedPart("deploy", 0)).After(wf.Add(s.namedPart("test", 1)).HoldOnFailure())
+		run, err := s.client.Submit(t.Context(), wf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		held = run.ID()
+		s.until("show "+held, `"test" has failed, and holds the jobs after it`)
+	}
+	awaitRuns := func(want string) {
+		t.Helper()
+		await.NoError(t, "the overview lists "+want, func() error {
+			overview := responseTo(t, s.api.Live.Look, &heddlev1.LiveServiceLookRequest{View: &heddlev1.View{Overview: true}}).GetSight().GetOverview()
+			got := ""
+			for _, g := range overview.GetFailedRuns() {
+				got += fmt.Sprintf("%d %s with %d: %s. ", g.GetRuns(), g.GetLatest().GetName(), g.GetFailedJobs().GetN(), g.GetLatest().GetError())
+			}
+			if got != want || !overview.GetProblems()[0].GetInFailedRuns() {
+				return fmt.Errorf("%q, and the problems %v", got, overview.GetProblems())
+			}
+			return nil
+		})
+	}
+	awaitRuns("2 release with 1: the server is down. 2 etl with 3: the server is down. ")
+	s.wantShown("status", "release (held) 2 "+held, "etl 2 "+failed, "blocks 2 runs")
+	s.must("give-up " + failed)
+	awaitRuns("2 release with 1: the server is down. 1 etl with 3: the server is down. ")
+
+	s.must("schedule set yearly --cron @yearly part number:=1")
+	s.must("schedule trigger yearly")
+	s.until("schedule runs yearly", "the server is down")
+}
