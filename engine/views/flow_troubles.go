@@ -144,6 +144,13 @@ func (v *Views) explainTroubles(ctx context.Context, row *jobRow) ([]*heddlev1.R
 	var reasons []*heddlev1.Reason
 	if s := flows.StuckOf(r); s != nil {
 		reasons = s.Reasons()
+		if s.Declined() {
+			heldUp, err := v.explainHeldUp(ctx, row)
+			if err != nil {
+				return nil, err
+			}
+			reasons = append(reasons, &heddlev1.Reason{Code: "stuck", Text: heldUp})
+		}
 	}
 	if r.Mark != 0 {
 		wayOut, err := v.adviceForMark(ctx, row, r)

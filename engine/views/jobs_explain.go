@@ -135,10 +135,14 @@ func (v *Views) explainDelay(ctx context.Context, row *jobRow, now time.Time) ([
 	switch {
 	case len(last) == 0:
 	case errtext.StoredCodes(last[0].ErrorCodes, last[0].Error).Has(errcode.Declined) && row.Flags&tables.FlagFlow == 0: // a flow is declined only while it is stuck
+		heldUp, err := v.explainHeldUp(ctx, row)
+		if err != nil {
+			return nil, err
+		}
 		reasons = append(reasons, &heddlev1.Reason{
 			Code: "declined",
 			Text: fmt.Sprintf("the job %s; %s; alternatively, cancel the job", shownDecline(last[0].Error), flow.DeployNewerCode),
-		})
+		}, &heddlev1.Reason{Code: "declined", Text: heldUp})
 	case last[0].Error != "":
 		text += "; its last attempt ended with: " + firstLine(last[0].Error) // without the stack of a panic
 	}

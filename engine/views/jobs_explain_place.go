@@ -38,6 +38,13 @@ func (v *Views) explainPlace(ctx context.Context, job *jobRow, around []db.Batch
 	case details.Concurrency > 0:
 		reason.Code = "concurrency"
 		reason.Text = fmt.Sprintf("%s is waiting for its turn in the batch %s, which runs %d at a time", subject, name, details.Concurrency)
+		declined, err := v.findDeclinedMembers(ctx, &batches[0])
+		if err != nil {
+			return nil, err
+		}
+		if len(declined) > 0 {
+			reason.Text += fmt.Sprintf("; work that waits for newer code, such as node %d, holds at least %d of these places", declined[0], len(declined))
+		}
 	case details.FailedFast:
 		reason.Code = "failed fast"
 		reason.Text = fmt.Sprintf("the batch %s has failed fast, and is stopping its members", name)

@@ -39,14 +39,14 @@ func (v *Views) Results(ctx context.Context, q model.ResultsQuery, send func(*he
 	if !isBatch {
 		return v.sendJobResult(ctx, q, node, send)
 	}
-	batch, err := v.openBatchResults(ctx, q.Workflow, node, q.Kind, q.After)
+	batch, err := v.openBatchResults(ctx, q, node)
 	if err != nil {
 		return fmt.Errorf("read the results of batch %d of workflow %s: %w", node, q.Workflow, err)
 	}
 	hasSent := false
 	sendPage := func(results []*heddlev1.Result) error {
 		hasSent = true
-		return send(&heddlev1.ResultsResponse{Results: results, Batch: true, Kind: q.Kind, HasInnerBatches: batch.hasInnerBatches})
+		return send(&heddlev1.ResultsResponse{Results: results, Batch: true, Kind: q.Kind, HasInnerBatches: batch.hasInnerBatches, UnfinishedJobs: batch.unfinishedJobs})
 	}
 	if err := batch.sendAll(ctx, sendPage); err != nil || hasSent {
 		return err

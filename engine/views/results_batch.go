@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
-	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // batchResults reads the results of a batch, one page of rows at a time. Each page is a scan of the primary key
@@ -28,14 +28,14 @@ type batchResults struct {
 	pathPrefix string
 	// hasInnerBatches is set only if there is no kind.
 	hasInnerBatches bool
+	// unfinishedJobs is as in ResultsResponse.
+	unfinishedJobs *int64
 }
 
-// openBatchResults begins a read of the jobs in a batch that have ended by now, and whose numbers are above after.
-func (v *Views) openBatchResults(ctx context.Context, id uid.Workflow, batch dag.ID, kind string, after dag.ID) (*batchResults, error) {
-	asOf, err := v.clock.Read(ctx)
-	if err != nil {
-		return nil, err
-	}
+// openBatchResults begins a read of the jobs in a batch that have ended by now, and whose numbers are above q.After.
+func (v *Views) openBatchResults(ctx context.Context, q model.ResultsQuery, batch dag.ID) (*batchResults, error) {
+	id, kind := q.Workflow, q.Kind
+	hasEnded := false
 	first, last := int32(batch)+1, int32(maxNode)
 	if batch != dag.Root {
 		rows, err := v.mainDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: int32(batch)})
@@ -44,31 +44,46 @@ func (v *Views) openBatchResults(ctx context.Context, id uid.Workflow, batch dag
 		}
 		if len(rows) > 0 {
 			first, last = max(first, rows[0].Lo), rows[0].Hi
+			hasEnded = rows[0].State == tables.StateEnded
 		}
 	}
 	b := &batchResults{views: v, batch: int32(batch), kind: kind, params: db.ResultsParams{
 		WorkflowID: id,
 		Batch:      int32(batch),
-		After:      max(int32(after), first-1),
+		After:      max(int32(q.After), first-1),
 		Hi:         last,
-		AsOf:       tables.TimeParam(asOf),
 		MaxRows:    maxResultsPerPage,
 	}}
+	var err error
 	b.replaced, err = v.mainDB.Additions(ctx, db.AdditionsParams{ID: id, OnlyReplaced: true})
 	if err != nil {
 		return nil, err
 	}
 	if kind == "" {
 		b.hasInnerBatches, err = v.mainDB.HasInnerBatches(ctx, db.HasInnerBatchesParams{WorkflowID: id, Batch: b.batch, Lo: first, Hi: last})
-		return b, err
+	} else {
+		err = b.selectKind(ctx)
 	}
-	b.params.ByRoute = true
-	b.params.Routes, err = v.mainDB.MatchingRoutes(ctx, db.MatchingRoutesParams{Kind: kind})
+	if err == nil && !hasEnded && q.From != dag.Root && q.After == 0 {
+		err = b.countUnfinished(ctx, int32(q.From))
+	}
 	if err != nil {
 		return nil, err
 	}
-	b.pathPrefix, err = b.readPathPrefix(ctx)
+	asOf, err := v.clock.Read(ctx) // read last, so that a job that finishes meanwhile is counted as unfinished or included
+	b.params.AsOf = tables.TimeParam(asOf)
 	return b, err
+}
+
+// selectKind prepares the read of one kind's jobs at any depth.
+func (b *batchResults) selectKind(ctx context.Context) (err error) {
+	b.params.ByRoute = true
+	b.params.Routes, err = b.views.mainDB.MatchingRoutes(ctx, db.MatchingRoutesParams{Kind: b.kind})
+	if err != nil {
+		return err
+	}
+	b.pathPrefix, err = b.readPathPrefix(ctx)
+	return err
 }
 
 // readPathPrefix returns the path of the batch followed by a slash, or "" for the root.
@@ -111,7 +126,11 @@ func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, ha
 		return nil, false, err
 	}
 	b.params.After = rows[len(rows)-1].Node
-	prefixes, err := b.readPrefixes(ctx, rows)
+	containers := make([]int32, len(rows))
+	for i := range rows {
+		containers[i] = rows[i].Batch
+	}
+	prefixes, err := b.readPrefixes(ctx, containers)
 	if err != nil {
 		return nil, false, err
 	}
@@ -133,16 +152,12 @@ func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, ha
 	return members, len(rows) == maxResultsPerPage, nil
 }
 
-// readPrefixes returns the path prefixes for the batches of these rows. A batch is missing if its jobs are not
+// readPrefixes returns the path prefixes for these batches, and overwrites the list. A batch is missing if its jobs are not
 // part of the results: it lies outside the batch that is read, lies in a flow, is a flow, or was replaced.
-func (b *batchResults) readPrefixes(ctx context.Context, rows []db.ResultsRow) (map[int32]string, error) {
+func (b *batchResults) readPrefixes(ctx context.Context, containers []int32) (map[int32]string, error) {
 	prefixes := map[int32]string{b.batch: b.pathPrefix}
-	var containers []int32
-	for _, row := range rows {
-		if row.Batch > b.batch { // an inner batch has a higher number than the batch around it
-			containers = append(containers, row.Batch)
-		}
-	}
+	// An inner batch has a higher number than the batch around it.
+	containers = slices.DeleteFunc(containers, func(node int32) bool { return node <= b.batch })
 	if len(containers) == 0 {
 		return prefixes, nil
 	}
