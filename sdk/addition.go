@@ -3,6 +3,7 @@ package heddle
 import (
 	"errors"
 	"fmt"
+	"hash/maphash"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
@@ -178,4 +179,21 @@ func (a *addition) uploadPart() error {
 	a.part = nil
 	a.partBytes = 0
 	return nil
+}
+
+// additionDigest identifies added nodes by their names, kinds and arguments, in any order. It ignores their options,
+// because trace headers and start times can differ when a handler repeats a call.
+type additionDigest struct {
+	sum   uint64
+	nodes int
+}
+
+var additionSeed = maphash.MakeSeed()
+
+func (d *additionDigest) add(nodes []*heddlev1.NodeSpec) {
+	d.nodes += len(nodes)
+	for _, node := range nodes {
+		job := flow.Spec(node)
+		d.sum += maphash.Comparable(additionSeed, [...]string{node.GetName(), job.GetKind(), string(job.GetArgs())})
+	}
 }

@@ -72,6 +72,15 @@ func (g *fieldGaps) Dropped(first *heddlev1.FieldGaps) string {
 	return ""
 }
 
+// withoutOwnExtras removes the paths of ownExtras from a list, in place.
+func (g *fieldGaps) withoutOwnExtras(paths []string) []string {
+	if len(paths) == 0 {
+		return nil
+	}
+	written := g.ownExtras()
+	return slices.DeleteFunc(paths, func(path string) bool { return slices.Contains(written, path) })
+}
+
 // ownExtras returns the paths of the values that the type writes without having a field for them, by a MarshalJSON of its own.
 func (g *fieldGaps) ownExtras() []string {
 	value := reflect.New(g.goType).Interface()

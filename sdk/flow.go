@@ -64,8 +64,8 @@ func NewFlowKind[A, R any](name string, defaults ...JobOptions) FlowKind[A, R] {
 // success. If it has an undo function, it also may not fail before it reaches its stored work. A flow that breaks these
 // rules is stuck until you restore the code or guard the change with [Flow.Since].
 //
-// Prefer [FlowKind.Versioned], which implies Strict and also prevents old workers from acting on data written by newer
-// code.
+// Deprecated: Use [FlowKind.Versioned], which applies the same rules and also prevents old workers from acting on data
+// written by newer code. Run [Worker.Preview] before you deploy that change.
 func (k FlowKind[A, R]) Strict() FlowKind[A, R] {
 	k.rules.Strict = true
 	return k
@@ -153,7 +153,7 @@ func (k untypedKind) registerFlow(w Registry, rules round.Rules, fn func(f *Flow
 // decodeFlowArgs decodes the arguments of a flow. If they do not fit the type, the flow is stuck.
 func (k untypedKind) decodeFlowArgs(f *Flow, raw []byte, into any) {
 	err := decode(raw, into)
-	f.round.DeclineIf(findUnknown(k.known, raw, pointeeType(into), err, inArguments("")))
+	checkVersioned(f.round, k.known, raw, pointeeType(into), err, inArguments(""))
 	if err != nil {
 		f.round.ExitStuck("%v", k.argsError(withoutValues(err)))
 	}
@@ -227,6 +227,8 @@ func (k FlowKind[A, R]) Result(ctx context.Context, path string) (R, error) {
 
 // Results is [Kind.Results] for a batch of flows.
 //
+// Deprecated: Use [FlowKind.AllResults], which yields only this kind's flows and includes nested batches.
+//
 //go:noinline
 func (k FlowKind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R], error] {
 	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind.asFlow()})
@@ -269,6 +271,8 @@ func readFlowResult(ctx context.Context, run *Run, path string, known *attempt.K
 
 // ResultsOf is [Kind.ResultsOf] for a batch of flows.
 //
+// Deprecated: Use [FlowKind.AllResultsOf], which yields only this kind's flows and includes nested batches.
+//
 //go:noinline
 func (k FlowKind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
 	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind.asFlow()})
@@ -279,7 +283,7 @@ func (k FlowKind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) it
 //go:noinline
 func (k FlowKind[A, R]) ArgsOf(m Member[R]) (A, error) {
 	var args A
-	err := k.kind.decodeMemberArgs(m.reader, m.Node, m.args, &args)
+	err := k.kind.decodeMemberArgs(m.reader, m.unknownArgs, m.Node, m.args, &args)
 	return args, err
 }
 
@@ -359,7 +363,7 @@ func (f *Flow) Undo(fn func() error) { f.round.Undo(fn) }
 // call in the old branch. For such kinds, use different names for steps that differ between the branches, because a
 // stored step does not record which code it ran.
 //
-// Once Since has returned true, the flow is strict; see [FlowKind.Strict].
+// Once Since has returned true, the flow is strict even if its kind is not versioned; see [FlowKind.Versioned].
 func (f *Flow) Since(name string) bool { return f.round.Since(name) }
 
 // Publish exposes state to callers of [Run.Published]. The value is encoded again whenever the flow saves its progress,
@@ -377,10 +381,12 @@ func (f *Flow) Publish(state any) { f.round.Publish(state) }
 func (f *Flow) Tag(name, value string) { f.round.Tag(name, value) }
 
 // Reply replies to the most recently received message with v, or with err if it is not nil. Further replies to the same
-// message are ignored. The reply is sent before the next step, or when the flow waits or finishes. To reply after
-// receiving other messages, use [Signal.Take].
+// message are ignored. The reply is sent before the next step, or when the flow waits or finishes.
 //
 // The flow becomes stuck if a replay accepts a message that it originally rejected with an error, or vice versa.
+//
+// Deprecated: Use [Signal.Take] and [Message.Reply], which cannot reply to the wrong message. You can switch while
+// flows are unfinished.
 func (f *Flow) Reply(v any, err error) {
 	f.round.Reply(func() ([]byte, error) { return encode(v) }, err)
 }

@@ -136,7 +136,7 @@ func readAnswer(c *round.Call, known *attempt.Known, into any) error {
 // instead would let the function take the call for failed, although its work is done.
 func decodeOrExitStuck(c *round.Call, known *attempt.Known, stored []byte, into any) {
 	err := decodeResult(stored, into)
-	c.Round().DeclineIf(findUnknown(known, stored, pointeeType(into), err, inResult(c.GetName())))
+	checkVersioned(c.Round(), known, stored, pointeeType(into), err, inResult(c.GetName()))
 	if err == nil && known == nil && bytes.IndexByte(stored, '{') >= 0 && !pointsToNone(into) {
 		err = checkNotRenamed(stored, pointeeType(into))
 	}
@@ -407,7 +407,7 @@ func (s untypedSignal) callKey() round.CallKey {
 // decodeMessage decodes the message that a call has received. If that no longer fits the type, the flow is stuck.
 func (s untypedSignal) decodeMessage(c *round.Call, into any) {
 	err := decode(c.GetResult(), into)
-	c.Round().DeclineIf(findUnknown(s.known, c.GetResult(), pointeeType(into), err, inMessage(s.name)))
+	checkVersioned(c.Round(), s.known, c.GetResult(), pointeeType(into), err, inMessage(s.name))
 	if err != nil {
 		c.ExitUnreadable("the message received by the call %q does not fit the type %v: %v; change the type back", c.GetName(), pointeeType(into), withoutValues(err))
 	}

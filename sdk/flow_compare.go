@@ -54,7 +54,7 @@ type childArgs struct {
 // flow would otherwise go on, or undo the child's work, as if that field had not been set.
 func (child childArgs) declineIfUnknown(c *round.Call, stored, current []byte) {
 	if child.known != nil && !bytes.Equal(stored, current) {
-		c.Round().DeclineIf(findUnknown(child.known, stored, child.goType, nil, inArguments(c.GetName())))
+		checkVersioned(c.Round(), child.known, stored, child.goType, nil, inArguments(c.GetName()))
 	}
 }
 

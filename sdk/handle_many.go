@@ -14,7 +14,8 @@ type ManyOptions struct {
 	MaxCount int
 	// MaxDelay is how long the worker waits for more jobs after the first one arrives. The default is 100 ms. The delay
 	// counts towards each job's Timeout, Deadline and HeartbeatTimeout, so the handler is called early if a job has
-	// used half of its time. It is also called early when the worker shuts down.
+	// used half of its time. It is also called early when the worker shuts down, or has no free slot for another job.
+	// In the latter case, the delay is then capped at 250 ms until the worker has caught up with the backlog.
 	MaxDelay time.Duration
 }
 
@@ -46,6 +47,9 @@ type Item[A, R any] struct {
 // Each job has its own result, error, attempts and idempotency key. If the handler returns nil, every item whose Err is
 // nil succeeds. If the handler returns an error or panics, every item gets that error. A job whose arguments cannot be
 // decoded fails or is declined before the call, without affecting the others. Middleware wraps each job individually.
+//
+// With each retry of a job, the maximum size of its group is halved, and its last retry runs alone. An item that makes
+// the whole call fail therefore cannot make the others fail permanently, provided that they have at least two attempts.
 //
 // The handler's ctx is not tied to a job, and carries only the values of the context passed to [Worker.Run]. Use
 // [Item.Context] for anything job-specific. The handler's ctx is cancelled with [ErrTimeout] when any of the jobs times
@@ -105,7 +109,7 @@ func (k untypedKind) newCollector(registry Registry, opts ManyOptions, handler f
 	}
 	opts.MaxCount = cmp.Or(opts.MaxCount, min(defaultManyCount, slots), defaultManyCount)
 	opts.MaxDelay = cmp.Or(opts.MaxDelay, defaultManyDelay)
-	return &jobCollector{opts: opts, handler: handler}
+	return &jobCollector{opts: opts, handler: handler, pending: map[int]*sharedCall{}}
 }
 
 // check returns an error if the options are invalid. slots is 0 if there is no limit.

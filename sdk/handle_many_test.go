@@ -231,3 +231,33 @@ func TestHandleManyRefusesInvalidOptions(t *testing.T) {
 		}
 	}
 }
+
+func TestHandleManyDoesNotWaitOnAFullWorker(t *testing.T) {
+	calls := make(chan int, 400)
+	bubble(t, WorkerConfig{}, func(r *rig) {
+		noop.Do(r.w, func(ctx context.Context, _ None) error { return awaitEndOfCall(ctx, nil) })
+		insertMany.HandleMany(r.w, ManyOptions{MaxCount: 100, MaxDelay: 10 * time.Second}, func(_ context.Context, items rowItems) error {
+			calls <- len(items)
+			return nil
+		})
+	}, func(r *rig) {
+		start := time.Now()
+		r.p.add(1, noop.Name())
+		r.p.add(400, insertMany.Name())
+		r.reported(400)
+		if first, took := <-calls, time.Since(start); first != 99 || took > time.Second {
+			t.Errorf("beside a long job, the first call had %d rows, and all took %v", first, took)
+		}
+
+		r.p.add(5, insertMany.Name())
+		time.Sleep(time.Second) // simulated time
+		if reports := len(r.reported(400)); reports != 400 {
+			t.Errorf("%d rows have finished, although the worker had free slots and MaxDelay had not passed", reports)
+		}
+		r.p.add(94, noop.Name())
+		r.reported(405)
+		if took := time.Since(start); took > 2*time.Second {
+			t.Errorf("other jobs took the last slots, but the rows waited until %v", took)
+		}
+	})
+}

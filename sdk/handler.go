@@ -164,7 +164,8 @@ func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Gr
 // nothing.
 //
 // The key, of 1 to 200 bytes, makes the call idempotent: if a later attempt uses the same key, nothing is added. Keys
-// are scoped to the job, and are reset when a retry with Downstream reruns the job.
+// are scoped to the job, and are reset when a retry with Downstream reruns the job. In a loop, give each call its own
+// key. If one attempt uses a key again for different jobs, they are not added, and AddNow logs a warning.
 //
 // AddNow returns ErrLeaseLost if the engine has taken the job away from this worker. Unless the nodes are Cleanup
 // nodes, it returns ErrRefused after a cancellation or after the batch has failed fast. A failure handler can still add
@@ -186,10 +187,12 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	if err := checkText("key", key); err != nil {
 		return fmt.Errorf("add now: %w", invalid(err))
 	}
+	var digest additionDigest
 	upload := func(part *heddlev1.AppendPartRequest) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+		digest.add(part.GetNodes())
 		return a.Backend.AppendPart(ctx, part)
 	}
 	target := additionTarget{codecs: a.Codecs, requireBatches: a.RequireBatches, upload: upload}
@@ -200,5 +203,13 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	if len(graph.GetNodes()) == 0 {
 		return nil
 	}
-	return a.Backend.Append(ctx, key, graph)
+	digest.add(graph.GetNodes())
+	if err := a.Backend.Append(ctx, key, graph); err != nil {
+		return err
+	}
+	if a.RecordAddition(key, digest.sum) {
+		a.WarnOnce("AddNow added nothing, because this attempt already used the key for different jobs; "+
+			"give each call its own key, such as one with the page number", "key", key, "nodes_not_added", digest.nodes)
+	}
+	return nil
 }

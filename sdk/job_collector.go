@@ -9,8 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
+
+// maxOverflowDelay caps MaxDelay after a call that began early because the worker was full. The jobs that did not fit
+// into that call are already queued, and would not have waited at all on a worker with enough slots.
+const maxOverflowDelay = 250 * time.Millisecond
 
 // jobCollector joins the jobs of one kind into the calls of a HandleMany handler. It starts no goroutine for
 // a call: one of the jobs makes the call, and the others wait for it.
@@ -18,22 +24,25 @@ type jobCollector struct {
 	opts    ManyOptions
 	handler func(ctx context.Context, items []any) error
 
-	mu      sync.Mutex
-	pending *sharedCall // the call that still accepts jobs, or nil
+	mu              sync.Mutex
+	pending         map[int]*sharedCall // the calls that still accept jobs, by their maxCount
+	expectsOverflow bool                // maxOverflowDelay applies, until a call has waited that long
 }
 
 // sharedCall is one call of the handler.
 type sharedCall struct {
-	dueAt time.Time       // when MaxDelay has passed
-	jobs  []*collectedJob // guarded by the collector's mutex while the call is pending, and constant afterwards
-	done  chan struct{}   // closed when err is set
-	err   error
+	maxCount int
+	dueAt    time.Time       // when MaxDelay has passed
+	jobs     []*collectedJob // guarded by the collector's mutex while the call is pending, and constant afterwards
+	done     chan struct{}   // closed when err is set
+	err      error
 }
 
 // collectedJob is a job in a sharedCall.
 type collectedJob struct {
-	ctx  context.Context
-	item any // an *Item
+	ctx   context.Context
+	item  any                       // an *Item
+	slots attempt.CollectingBackend // nil unless a worker runs the job
 }
 
 // runContextKey is the key under which the context of a handler has the context of Worker.Run.
@@ -57,8 +66,11 @@ var (
 func (c *jobCollector) process(ctx context.Context, item any) error {
 	job := &collectedJob{ctx: ctx, item: item}
 	var serial attempt.SerialBackend
+	maxCount := c.opts.MaxCount
 	if a := attempt.From(ctx); a != nil {
 		serial, _ = a.Backend.(attempt.SerialBackend)
+		job.slots, _ = a.Backend.(attempt.CollectingBackend)
+		maxCount = c.maxCountFor(a.Lease)
 	}
 	if serial != nil {
 		job.ctx = serial.UnobservedContext()
@@ -66,18 +78,23 @@ func (c *jobCollector) process(ctx context.Context, item any) error {
 	if job.ctx.Err() != nil {
 		return context.Cause(job.ctx)
 	}
-	call, isFull := c.join(job)
+	call, isFull := c.join(job, maxCount)
+	var workerIsFull <-chan struct{}
+	if job.slots != nil {
+		workerIsFull = job.slots.NoteCollected()
+	}
+	lacksSlots := false
 	switch {
 	case isFull:
 	case serial != nil:
 		c.pullJobs(call, serial)
 	default:
-		call.awaitStart(job.ctx)
+		lacksSlots = call.awaitStart(job.ctx, workerIsFull)
 		if job.ctx.Err() != nil && c.leave(call, job) {
 			return context.Cause(job.ctx)
 		}
 	}
-	if isFull || c.claim(call) {
+	if isFull || c.claim(call, lacksSlots) {
 		call.run(runContext(ctx), c.handler)
 	}
 	<-call.done
@@ -87,18 +104,38 @@ func (c *jobCollector) process(ctx context.Context, item any) error {
 	return call.err
 }
 
-// join adds a job to the pending call. If that fills the call, the caller has to run it.
-func (c *jobCollector) join(job *collectedJob) (call *sharedCall, isFull bool) {
+// maxCountFor returns the size of the calls that a job may join. It halves with each retry, and the last retry runs alone,
+// so that no job fails permanently because of another. It depends only on the lease, since any worker may get the retry.
+func (c *jobCollector) maxCountFor(l *heddlev1.Lease) int {
+	attemptsLeft := int(l.GetMaxAttempts() - l.GetAttempt())
+	// A manual retry grants all attempts again, but their numbers keep rising.
+	failures := min(int(l.GetAttempt()), retry.Attempts(l.GetOptions().GetRetry())-attemptsLeft) - 1
+	switch {
+	case failures <= 0:
+		return c.opts.MaxCount
+	case attemptsLeft <= 0:
+		return 1
+	}
+	return max(c.opts.MaxCount>>failures, 1)
+}
+
+// join adds a job to the pending call of a size. If that fills the call, the caller has to run it.
+func (c *jobCollector) join(job *collectedJob, maxCount int) (call *sharedCall, isFull bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pending == nil {
-		c.pending = &sharedCall{dueAt: time.Now().Add(c.opts.MaxDelay), done: make(chan struct{})}
+	call = c.pending[maxCount]
+	if call == nil {
+		delay := c.opts.MaxDelay
+		if c.expectsOverflow {
+			delay = min(delay, maxOverflowDelay)
+		}
+		call = &sharedCall{maxCount: maxCount, dueAt: time.Now().Add(delay), done: make(chan struct{})}
+		c.pending[maxCount] = call
 	}
-	call = c.pending
 	call.jobs = append(call.jobs, job)
-	isFull = len(call.jobs) >= c.opts.MaxCount
+	isFull = len(call.jobs) >= maxCount
 	if isFull {
-		c.pending = nil
+		delete(c.pending, call.maxCount)
 	}
 	return call, isFull
 }
@@ -107,31 +144,32 @@ func (c *jobCollector) join(job *collectedJob) (call *sharedCall, isFull bool) {
 func (c *jobCollector) leave(call *sharedCall, job *collectedJob) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pending != call {
+	if c.pending[call.maxCount] != call {
 		return false
 	}
 	call.jobs = slices.DeleteFunc(call.jobs, func(other *collectedJob) bool { return other == job })
 	if len(call.jobs) == 0 {
-		c.pending = nil
+		delete(c.pending, call.maxCount)
 	}
 	return true
 }
 
 // claim closes a call to further jobs. It returns true for the one caller that has to run it.
-func (c *jobCollector) claim(call *sharedCall) bool {
+func (c *jobCollector) claim(call *sharedCall, lacksSlots bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.pending != call {
+	if c.pending[call.maxCount] != call {
 		return false
 	}
-	c.pending = nil
+	delete(c.pending, call.maxCount)
+	c.expectsOverflow = lacksSlots
 	return true
 }
 
 func (c *jobCollector) isPending(call *sharedCall) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.pending == call
+	return c.pending[call.maxCount] == call
 }
 
 // pullJobs lets a serial backend run the following jobs, until one of them has joined the call and made it.
@@ -145,7 +183,7 @@ func (c *jobCollector) pullJobs(call *sharedCall, backend attempt.SerialBackend)
 }
 
 // awaitStart returns when the job with this context can wait no longer for more jobs, or when the call is over.
-func (s *sharedCall) awaitStart(jobCtx context.Context) {
+func (s *sharedCall) awaitStart(jobCtx context.Context, workerIsFull <-chan struct{}) (lacksSlots bool) {
 	wait := time.Until(s.dueAt)
 	if deadline, has := jobCtx.Deadline(); has {
 		wait = min(wait, time.Until(deadline)/2)
@@ -162,7 +200,10 @@ func (s *sharedCall) awaitStart(jobCtx context.Context) {
 	case <-s.done:
 	case <-jobCtx.Done():
 	case <-runContext(jobCtx).Done():
+	case <-workerIsFull:
+		return true
 	}
+	return false
 }
 
 // run calls the handler, and then releases the waiting jobs. It does so even after a panic or a runtime.Goexit.
@@ -171,6 +212,11 @@ func (s *sharedCall) run(runCtx context.Context, handler func(context.Context, [
 	defer func() {
 		if !returned {
 			s.err = attempt.NewPanicError(recover())
+		}
+		for _, job := range s.jobs {
+			if job.slots != nil {
+				job.slots.NoteCallEnded()
+			}
 		}
 		close(s.done)
 	}()

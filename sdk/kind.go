@@ -196,10 +196,12 @@ func (k Kind[A, R]) Do(w Registry, fn func(ctx context.Context, args A) error) {
 
 // decodeArgs decodes the arguments of a job for its handler. If the kind is versioned, it extends that to the job's steps.
 func (k untypedKind) decodeArgs(ctx context.Context, raw []byte, into any) error {
-	reader := versionedReader(ctx, k.known)
-	err := decodeOrDecline(ctx, reader, k.known, decode, raw, into, inArguments(""))
-	if reader != nil {
+	err := decode(raw, into)
+	if reader := versionedReader(ctx, k.known); reader != nil {
 		reader.Known.Store(k.known)
+		if why := findUnknown(k.known, raw, pointeeType(into), err, inArguments("")); why != nil {
+			return reader.Decline(why)
+		}
 		if declined := reader.Declined(); declined != nil {
 			return declined
 		}
@@ -265,9 +267,10 @@ func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
 // cancelled jobs are included with their outcome. Results works only inside a handler, and resolves path as
 // [Kind.Result] does. An error ends the iteration.
 //
-// Prefer [Kind.AllResults], because Results does not filter by job kind and does not descend into nested batches. If it
-// encounters another kind or a nested batch, it logs one warning, unless R is [encoding/json.RawMessage]. Producers
-// ([Group.AddFrom]) are always omitted.
+// Results does not filter by job kind and does not descend into nested batches. If it encounters another kind or a
+// nested batch, it logs one warning, unless R is [encoding/json.RawMessage]. Producers ([Group.AddFrom]) are omitted.
+//
+// Deprecated: Use [Kind.AllResults], which yields only this kind's jobs and includes nested batches.
 //
 //go:noinline
 func (k Kind[A, R]) Results(ctx context.Context, path string) iter.Seq2[Member[R], error] {
@@ -284,9 +287,11 @@ func (k Kind[A, R]) ResultOf(ctx context.Context, run *Run, path string) (R, err
 	return result, err
 }
 
-// ResultsOf iterates over the jobs directly inside the batch at path in run. An empty path means the workflow itself.
-// Unlike [Kind.Results], it also works outside a handler. To read jobs of several kinds, use a Kind whose result type
-// is [json.RawMessage].
+// ResultsOf is for tools that read a batch without knowing its job kinds, using a Kind whose result type is
+// [json.RawMessage]. To read or add up the results of one kind, use [Kind.AllResultsOf] instead.
+//
+// ResultsOf iterates over the finished jobs of every kind directly inside the batch at path, omitting producers and
+// nested batches. An empty path means the workflow itself.
 //
 //go:noinline
 func (k Kind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
@@ -299,11 +304,14 @@ func (k Kind[A, R]) ResultsOf(ctx context.Context, run *Run, path string) iter.S
 //go:noinline
 func (k Kind[A, R]) ArgsOf(m Member[R]) (A, error) {
 	var args A
-	err := k.kind.decodeMemberArgs(m.reader, m.Node, m.args, &args)
+	err := k.kind.decodeMemberArgs(m.reader, m.unknownArgs, m.Node, m.args, &args)
 	return args, err
 }
 
-func (k untypedKind) decodeMemberArgs(reader *attempt.Attempt, node int, args string, into any) error {
+func (k untypedKind) decodeMemberArgs(reader *attempt.Attempt, unknownArgs *attempt.UnknownError, node int, args string, into any) error {
+	if unknownArgs != nil && k.known != nil {
+		return reader.DeclineRead(context.Background(), unknownArgs)
+	}
 	if err := decodeOrDecline(context.Background(), reader, k.known, decode, []byte(args), into, inArguments(k.name)); err != nil {
 		return fmt.Errorf("decode the arguments of node %d for kind %q: %w", node, k.name, err)
 	}

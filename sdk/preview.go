@@ -113,7 +113,7 @@ var findingTypes = map[round.FindingKind]FindingType{
 	round.Stuck: FindingStuck, round.StuckIfCancelled: FindingStuckIfCancelled, round.LateCall: FindingLateCall, round.EndsEarly: FindingEndsEarly,
 	round.ReadsZero: FindingReadsZero, round.Unreached: FindingUnreached, round.UnsureIfCancelled: FindingUnsureIfCancelled, round.NotPlayed: FindingNotPlayed,
 	round.Changed: FindingChanged, round.UndoesOtherWork: FindingUndoesOtherWork, round.DropsField: FindingDropsField, round.SplitSince: FindingSplitSince,
-	round.SkipsWork: FindingSkipsWork,
+	round.SkipsWork: FindingSkipsWork, round.LikelyRename: FindingReadsZero,
 }
 
 // previewFlow returns the findings about one flow, without their flows. handler is nil if the worker has none.

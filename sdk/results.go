@@ -37,6 +37,9 @@ type Member[R any] struct {
 	codes errcode.Set // see Err
 	// reader is the attempt that has read the member through a versioned kind, or nil.
 	reader *attempt.Attempt
+	// unknownArgs is set if the reader does not know the arguments of some member of the batch. The first ArgsOf then
+	// declines, rather than one in the middle of the loop.
+	unknownArgs *attempt.UnknownError
 }
 
 // resultSource is where results are read: a Run, or the job of a running handler.
@@ -174,7 +177,7 @@ func readRawResult(ctx context.Context, from resultSource, path string) ([]byte,
 	case err != nil && !errors.Is(err, errStopReading):
 		return nil, fmt.Errorf("result of %q: %w", path, err)
 	case batch:
-		return nil, fmt.Errorf("result of %q: %w: it is a batch; use Results to read its jobs' results", path, ErrInvalid)
+		return nil, fmt.Errorf("result of %q: %w: it is a batch; use AllResults or AllResultsOf to read its jobs' results", path, ErrInvalid)
 	case found == nil || found.GetOutcome() == heddlev1.Outcome_OUTCOME_UNSPECIFIED:
 		return nil, fmt.Errorf("result of %q: %w: %w", path, ErrNoResult, noresult.ErrNotEnded)
 	case found.GetOutcome() != heddlev1.Outcome_OUTCOME_SUCCEEDED:
@@ -199,32 +202,37 @@ func readRawResult(ctx context.Context, from resultSource, path string) ([]byte,
 func readMembers[R any](ctx context.Context, q memberQuery) iter.Seq2[Member[R], error] {
 	return func(yield func(Member[R], error) bool) {
 		streamMembers(ctx, q, pointeeType((*R)(nil)), func(m untypedMember, err error) bool {
-			return yield(Member[R]{Node: m.node, Name: m.name, Path: m.path, Outcome: m.outcome, Value: *m.value.(*R), Error: m.errorText, args: m.args, codes: m.codes, reader: m.reader}, err)
+			return yield(Member[R]{
+				Node: m.node, Name: m.name, Path: m.path, Outcome: m.outcome, Value: *m.value.(*R), Error: m.errorText,
+				args: m.args, codes: m.codes, reader: m.reader, unknownArgs: m.unknownArgs,
+			}, err)
 		})
 	}
 }
 
 // untypedMember is a Member without its type parameter.
 type untypedMember struct {
-	node      int
-	name      string
-	path      string
-	outcome   Outcome
-	value     any // a pointer to the result, never nil
-	errorText string
-	args      string
-	codes     errcode.Set
-	reader    *attempt.Attempt
+	node        int
+	name        string
+	path        string
+	outcome     Outcome
+	value       any // a pointer to the result, never nil
+	errorText   string
+	args        string
+	codes       errcode.Set
+	reader      *attempt.Attempt
+	unknownArgs *attempt.UnknownError
 }
 
 // streamMembers yields the members of a batch, with their results decoded as resultType. An error is yielded last, with an empty member.
 func streamMembers(ctx context.Context, q memberQuery, resultType reflect.Type, yield func(untypedMember, error) bool) {
-	err := q.readPages(ctx, resultType, func(results []*heddlev1.Result) error {
+	err := q.readKnownPages(ctx, resultType, func(results []*heddlev1.Result, unknownArgs *attempt.UnknownError) error {
 		for _, r := range results {
 			m, err := q.decodeMember(ctx, r, resultType)
 			if err != nil {
 				return err
 			}
+			m.unknownArgs = unknownArgs
 			if !yield(m, nil) {
 				return errStopReading
 			}

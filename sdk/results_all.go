@@ -20,13 +20,20 @@ import (
 // Failed, skipped and cancelled jobs are included, with their outcome and error. AllResults omits jobs of other kinds,
 // unfinished jobs, producers ([Group.AddFrom]), jobs replaced by a retry, and calls made by flows in the batch.
 //
+// AllResults does not wait, so add the job that calls it outside the batch, with After(batch). If the batch has not
+// finished, AllResults logs a warning, unless the job starts with AfterAny or AfterAtLeast. To read an unfinished batch
+// deliberately, as for a progress report, use [Kind.AllResultsOf].
+//
+// If the kind is [Kind.Versioned], AllResults checks all results before it yields the first one. It reads a batch of
+// more than 1 MiB twice for that.
+//
 // An error ends the iteration. If a successful job's result was lost, for example because it was too large, AllResults
 // yields an error that wraps [ErrNoResult], so that you never aggregate incomplete results unknowingly. It yields
 // [ErrRefused] if the engine is too old to support AllResults.
 //
 //go:noinline
 func (k Kind[A, R]) AllResults(ctx context.Context, path string) iter.Seq2[Member[R], error] {
-	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind, allOfKind: true})
+	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind, allOfKind: true, argsType: pointeeType((*A)(nil))})
 }
 
 // AllResultsOf is like [Kind.AllResults], but reads a batch of the given run and also works outside a handler. An empty
@@ -34,21 +41,21 @@ func (k Kind[A, R]) AllResults(ctx context.Context, path string) iter.Seq2[Membe
 //
 //go:noinline
 func (k Kind[A, R]) AllResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
-	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind, allOfKind: true})
+	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind, allOfKind: true, argsType: pointeeType((*A)(nil))})
 }
 
 // AllResults is [Kind.AllResults] for the flows of this kind.
 //
 //go:noinline
 func (k FlowKind[A, R]) AllResults(ctx context.Context, path string) iter.Seq2[Member[R], error] {
-	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind.asFlow(), allOfKind: true})
+	return readMembers[R](ctx, memberQuery{from: handlerSource(ctx), path: path, kind: k.kind.asFlow(), allOfKind: true, argsType: pointeeType((*A)(nil))})
 }
 
 // AllResultsOf is [Kind.AllResultsOf] for the flows of this kind.
 //
 //go:noinline
 func (k FlowKind[A, R]) AllResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
-	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind.asFlow(), allOfKind: true})
+	return readMembers[R](ctx, memberQuery{from: run, path: path, kind: k.kind.asFlow(), allOfKind: true, argsType: pointeeType((*A)(nil))})
 }
 
 // memberQuery describes a read of the members of a batch.
@@ -58,6 +65,7 @@ type memberQuery struct {
 	kind untypedKind // the kind whose method was called
 	// allOfKind is true for AllResults, and false for Results.
 	allOfKind bool
+	argsType  reflect.Type // set only for AllResults
 }
 
 // storedKind returns the name under which the engine stores jobs of the query's kind.
@@ -77,7 +85,11 @@ func (q memberQuery) readPages(ctx context.Context, resultType reflect.Type, eac
 		}
 		kindFilter = q.storedKind()
 	}
-	return q.from.results(ctx, q.path, kindFilter, func(page *heddlev1.ResultsResponse) error {
+	var (
+		unfinished *int64
+		read       int
+	)
+	err := q.from.results(ctx, q.path, kindFilter, func(page *heddlev1.ResultsResponse) error {
 		switch {
 		case !page.GetBatch():
 			return fmt.Errorf("%w: it is a job, not a batch; use Result instead", ErrInvalid)
@@ -86,8 +98,16 @@ func (q memberQuery) readPages(ctx context.Context, resultType reflect.Type, eac
 		case !q.allOfKind && resultType != reflect.TypeFor[json.RawMessage]():
 			q.warnIfMixed(ctx, page)
 		}
+		unfinished = page.UnfinishedJobs
+		read += len(page.GetResults())
 		return each(page.GetResults())
 	})
+	if handler, inHandler := q.from.(attemptSource); inHandler && unfinished != nil {
+		handler.a.WarnOnce("this job did not wait for the batch that it reads, so the results may be incomplete; "+
+			"add the job outside the batch, with After(batch), or use AllResultsOf if you want partial results",
+			"path", q.path, "results_read", read, "unfinished_jobs", *unfinished)
+	}
+	return err
 }
 
 // warnedKinds has the stored names of the kinds for which warnIfMixed has logged its warning.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"connectrpc.com/connect"
 
@@ -74,10 +75,18 @@ func (r *Run) Retry(ctx context.Context, opts RetryOptions) (int, error) {
 			return 0, err
 		}
 		for _, note := range res.Msg.GetNotes() {
-			c.cfg.Logger.Warn("the retry may not do what you expect", "workflow", r.id, "note", note)
+			c.logRetryNote(note, "workflow", r.id)
 		}
 		return int(res.Msg.GetJobs()), nil
 	})
+}
+
+// logRetryNote logs an engine's warning about a retry. The engine leaves it to each client to say how to retry omitted jobs.
+func (c *Client) logRetryNote(note string, attrs ...any) {
+	if strings.HasPrefix(note, "The retry omits ") {
+		note += " To retry an omitted job anyway, call Run.Retry with that job's Path and without Recommended."
+	}
+	c.cfg.Logger.With(attrs...).Warn("the retry may not do what you expect", "note", note)
 }
 
 // RerunOptions change a job that [Run.Rerun] repeats.

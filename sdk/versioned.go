@@ -24,10 +24,12 @@ import (
 //	var Refund = heddle.NewKind[Claim, int]("refund").Versioned()
 //
 // The known argument lists the JSON names of fields that you removed deliberately. Write a nested field as a path
-// without indexes or map keys, such as "items.color". Calling Versioned again adds to the list.
+// without indexes or map keys, such as "items.color". Case is ignored. Calling Versioned again adds to the list.
+// Do not list a renamed field, because its value would be lost. Keep its old name in a JSON tag instead.
 //
-// Unknown fields that are null, false, zero or empty are ignored. Fields inside a type with its own UnmarshalJSON are
-// not checked. Do not use Versioned for payloads that you decode only partially, such as webhooks.
+// Unknown fields that are null, false, zero or empty are ignored. Tag new fields with omitzero, because other zero
+// values, such as that of a UUID, are not recognized. Fields inside a type with its own UnmarshalJSON are not checked,
+// so keep data that you decode only partially, such as a webhook body, in a json.RawMessage field.
 //
 // The check covers the job's arguments, its stored step results ([Step]), and its result when a flow or handler reads
 // it through the returned kind. The worker that reads a payload performs the check, so protection starts with the
@@ -38,13 +40,16 @@ import (
 // effects. Results read outside a handler are not checked. The result of [Kind.Call] is not checked either, because
 // declining would submit the job again.
 //
+// A worker that declined a job in the middle of its handler does not start that job again until the worker restarts.
+// A declined job waits without a time limit, and keeps its place under [BatchOptions.Concurrency].
+//
 //go:noinline
 func (k Kind[A, R]) Versioned(known ...string) Kind[A, R] {
 	k.kind.known = k.kind.known.With(known)
 	return k
 }
 
-// Versioned is [Kind.Versioned] for a flow, and implies [FlowKind.Strict]. Use it for every flow kind. In addition to
+// Versioned is [Kind.Versioned] for a flow. Use it for every flow kind. In addition to
 // checking fields, a worker declines a flow that took the new branch of a [Flow.Since] whose name is not listed here.
 //
 //	var Sell = heddle.NewFlowKind[Order, string]("sell").Versioned("add-postage")
@@ -53,6 +58,9 @@ func (k Kind[A, R]) Versioned(known ...string) Kind[A, R] {
 // fields that you removed from the flow's arguments, result and step results. Do not give a new field the same name as
 // a listed change, because older code would treat it as a removed field. Call Versioned separately on child kinds and
 // signals.
+//
+// A versioned flow is also strict: until a replay reaches the point where the flow previously stopped, it may not make
+// a new call or return success. A renamed step therefore makes the flow stuck instead of running twice.
 //
 // A declined flow is stuck, and resumes automatically when a worker with newer code picks it up. Until then, its undo
 // functions do not run, even after a cancellation or its Deadline, unless the only cause is an unread message.
@@ -107,7 +115,17 @@ func findUnknown(known *attempt.Known, stored []byte, t reflect.Type, decodeErr 
 	if len(fields) == 0 {
 		return nil
 	}
-	return &attempt.UnknownError{Problem: fmt.Sprintf("does not know the field %.200q in %v", fields[0], source), Names: fields}
+	return &attempt.UnknownError{Problem: fmt.Sprintf("does not know the field %.200q in %v", fields[0], source), Names: fields, AreFields: true}
+}
+
+// checkVersioned declines a flow if findUnknown objects to a value. A preview also reports likely renames, even of listed
+// fields. A real replay cannot stop for those, because a release may have replaced a field deliberately.
+func checkVersioned(r *round.Round, known *attempt.Known, stored []byte, t reflect.Type, decodeErr error, source valueSource) {
+	if known != nil && decodeErr == nil && r.IsPreview() {
+		gaps := compareWithType(stored, t)
+		r.PreviewRenames(source.String(), gaps.withoutOwnExtras(gaps.extra), gaps.missing)
+	}
+	r.DeclineIf(findUnknown(known, stored, t, decodeErr, source))
 }
 
 // isTypeMismatch reports whether another type might avoid an error of decoding. It would not help a lost result or a missing codec.
@@ -155,13 +173,9 @@ func (v typedJSON) unknownFields(known *attempt.Known) []string {
 		return nil
 	}
 	gaps := compareWithType(v.stored, v.goType)
-	unknown := slices.DeleteFunc(gaps.extra, known.Has)
-	if len(unknown) > 0 {
-		written := gaps.ownExtras()
-		unknown = slices.DeleteFunc(unknown, func(path string) bool { return slices.Contains(written, path) })
-	}
+	unknown := gaps.withoutOwnExtras(slices.DeleteFunc(gaps.extra, known.HasField))
 	// A key that is blank here may have a value in other JSON of the same shape.
-	if len(unknown) == 0 && len(slices.DeleteFunc(gaps.blankExtra, known.Has)) == 0 {
+	if len(unknown) == 0 && len(slices.DeleteFunc(gaps.blankExtra, known.HasField)) == 0 {
 		cached.Store(shape)
 	}
 	slices.Sort(unknown)

@@ -35,7 +35,7 @@ func TestUnknownFields(t *testing.T) {
 		{stored: `{"items":[{},{"color":"red"}]}`, known: []string{"items.color"}},
 		{stored: `{"items":[{},{"color":"red"}]}`, known: []string{"color", "items"}, want: []string{"items.color"}},
 		{stored: `{"ByUser":{"ada":{"Age":3}}}`, want: []string{"ByUser.Age"}},
-		{stored: `{"Postage":490}`, known: []string{"postage"}, want: []string{"Postage"}},
+		{stored: `{"Postage":490}`, known: []string{"postage"}},
 	} {
 		got := typedJSON{[]byte(c.stored), reflect.TypeFor[cart]()}.unknownFields(noop.Versioned(c.known...).kind.known)
 		if !slices.Equal(got, c.want) {

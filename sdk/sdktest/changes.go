@@ -115,6 +115,9 @@ func (r *Run) follow(changes []dag.Change) {
 			r.flowChanged(&c)
 		}
 	}
+	for _, c := range changes { // a job can be listed before the parent whose end has released it
+		r.jobs[c.Node.ID].endsWhenQueued = r.e.ends
+	}
 }
 
 // jobChanged follows what the rules have done to a job, a flow or a wait.

@@ -88,6 +88,7 @@ func (r *Run) postpone(q *queue, id dag.ID, delay time.Duration) {
 // await queues a job that is due anew, and lets its WaitTimeout count from then.
 func (r *Run) await(q *queue, id dag.ID, due time.Time) {
 	j := r.jobs[id]
+	j.dueAt, j.endsWhenQueued = due, r.e.ends
 	j.expires = j.deadline
 	if wait := j.spec.GetOptions().GetWaitTimeout().AsDuration(); wait > 0 && !r.sim.Node(id).Begun && (j.expires.IsZero() || due.Add(wait).Before(j.expires)) {
 		j.expires = due.Add(wait)

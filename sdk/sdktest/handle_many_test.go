@@ -92,3 +92,22 @@ func TestHandleManyTimesOut(t *testing.T) {
 		}
 	})
 }
+
+func TestHandleManyShrinksTheGroupsOfRetries(t *testing.T) {
+	for attempts, want := range map[int]string{1: "[100]", 2: "[100 1]", 5: "[100 50 25 12 1]"} {
+		e := sdktest.New(t)
+		largest := make([]int, 2*attempts)
+		insertRow.HandleMany(e, heddle.ManyOptions{}, func(_ context.Context, items []*heddle.Item[int, int]) error {
+			for _, item := range items {
+				i := heddle.JobInfo(item.Context).Attempt - 1
+				largest[i] = max(largest[i], len(items))
+			}
+			return errors.New("bad row")
+		})
+		run := e.Submit(rowsWorkflow(100, heddle.JobOptions{Retry: &heddle.Retry{Attempts: attempts, Delays: []time.Duration{time.Second}}}))
+		e.Drain()
+		run.Retry("")
+		e.Drain()
+		same(t, "group sizes before and after a manual retry", []string{fmt.Sprint(largest[:attempts]), fmt.Sprint(largest[attempts:])}, want, want)
+	}
+}

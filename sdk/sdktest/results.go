@@ -40,8 +40,45 @@ func (b backend) results(path, kind string) (*heddlev1.ResultsResponse, error) {
 		return res, nil
 	}
 	r.addMemberResults(res, id)
+	res.UnfinishedJobs = b.unfinishedJobs(id, kind)
 	slices.SortFunc(res.Results, func(a, b *heddlev1.Result) int { return cmp.Compare(a.GetNode(), b.GetNode()) })
 	return res, nil
+}
+
+// unfinishedJobs returns the field of that name in ResultsResponse.
+func (b backend) unfinishedJobs(batch dag.ID, kind string) *int64 {
+	if b.id == dag.Root || !b.mayPrecede(batch) {
+		return nil
+	}
+	isInside := batch == dag.Root
+	for at := b.id; at != dag.Root; at = b.r.sim.Node(at).Batch {
+		if b.r.sim.Node(at).Join > 0 {
+			return nil
+		}
+		isInside = isInside || at == batch
+	}
+	var count int64
+	for pending := slices.Clone(b.r.sim.Members(batch)); len(pending) > 0; pending = pending[1:] {
+		switch n, j := b.r.sim.Node(pending[0]), b.r.jobs[pending[0]]; {
+		case n.ID == b.id || j.outdated || !b.mayPrecede(n.ID):
+		case n.IsBatch:
+			pending = append(pending, b.r.sim.Members(n.ID)...)
+		case !isInside || n.Producer || j.storedKind() == kind:
+			count++
+		}
+	}
+	if isInside && count == 0 {
+		return nil
+	}
+	return &count
+}
+
+// mayPrecede reports whether a real engine could have started this job before a node had finished. Here jobs run one at
+// a time, which would hide a missing dependency.
+func (b backend) mayPrecede(id dag.ID) bool {
+	reader, other := b.r.jobs[b.id], b.r.jobs[id]
+	endedWhileDue := other.endNumber > reader.endsWhenQueued && !other.endedAt.Before(reader.dueAt)
+	return b.r.sim.Node(id).State != dag.Ended || endedWhileDue && reader.flow == nil
 }
 
 // addMemberResults adds the results of a batch's members to res. If res has a kind, it adds only those of

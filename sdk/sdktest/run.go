@@ -94,6 +94,10 @@ type job struct {
 	cutOff      bool // an attempt was lost or has timed out; a flow forgets that when it gets further
 	interrupted bool // a cancel has come during its last attempt
 	declined    bool // its last attempt has left it to newer code
+
+	// dueAt is when its latest attempt became due, and endsWhenQueued is Engine.ends after the event that queued it.
+	dueAt          time.Time
+	endsWhenQueued int
 }
 
 // begin reads a submission.

@@ -244,9 +244,69 @@ func TestThePreviewNamesMissingEntries(t *testing.T) {
 		return r.Preview()
 	}
 	wantSubstring(t, fmt.Sprint(preview().Err()), `does not know the change "postage"; unless this is a rollback, list "postage", "tax" in Versioned`)
-	wantSubstring(t, fmt.Sprint(preview("postage", "tax").Err()), `list "Cents", "Note" in Versioned`)
-	if report := preview("postage", "tax", "Cents", "Note"); len(report.Findings) > 0 {
+	wantSubstring(t, fmt.Sprint(preview("postage", "tax").Accept("would ignore").Err()), `list "Cents", "Note" in Versioned (only if removed`)
+	report := preview("postage", "tax", "Cents", "Note")
+	wantSubstring(t, fmt.Sprint(report.Accept(`would ignore "Cents"`).Err()), `would ignore "Note" and read zero for "Added"`)
+	if report.Accept(`would ignore "Note"`).Err() != nil || len(report.Findings) != 2 {
 		t.Errorf("with all entries: %v", report)
+	}
+}
+
+func TestThePreviewObjectsToARenameOfAListedField(t *testing.T) {
+	for _, name := range []string{"FlowKind.Do", "FlowKind.Again", "Signal.Receive", "Receive in a replay", "RunStep", "arguments of Start", "arguments of Map"} {
+		t.Run(name, func(t *testing.T) {
+			preview := func(stored string) error {
+				r := newReading(t, stored)
+				readSites[name].write(r)
+				r.declare("cents")
+				readSites[name].register(r)
+				return r.Preview().Err()
+			}
+			wantSubstring(t, fmt.Sprint(preview(partialClaim)), "keep its old name with the tag `json:\"Cents\"`")
+			must(t, preview(`{"Order":"7","Added":"","Cents":4711}`)) // a mere removal
+		})
+	}
+}
+
+func TestAllResultsDeclinesBeforeTheFirstEffect(t *testing.T) {
+	for name, c := range map[string]struct {
+		orderBytes int
+		inArgs     bool
+	}{"small results": {1, false}, "results that are read twice": {200_000, false}, "arguments": {1, true}} {
+		t.Run(name, func(t *testing.T) {
+			r := newReading(t, partialClaim)
+			rawJob.Handle(r, func(_ context.Context, args rawJSON) (rawJSON, error) { return args, nil })
+			if c.inArgs {
+				sdktest.Stub(r.Engine, rawJob, nil)
+			}
+			wf := heddle.NewWorkflow("claims")
+			all := wf.Batch("all")
+			for range 9 {
+				all.Add(r.job.Job(claim{Order: strings.Repeat("7", c.orderBytes)}))
+			}
+			all.Add(rawJob.Job(r.stored))
+			wf.Add(readerJob.Job(heddle.None{}, heddle.JobOptions{Name: "reader"})).After(all)
+			r.run, r.path = r.Submit(wf), "reader"
+			emails := 0
+			site := inHandler(func(ctx context.Context, r *reading) (claim, error) {
+				for m, err := range r.job.AllResults(ctx, "all") {
+					if c.inArgs {
+						_, err = r.job.ArgsOf(m)
+					}
+					if err != nil {
+						return claim{}, err
+					}
+					emails++
+				}
+				return claim{Order: "7"}, nil
+			})
+			site.deploy(r)
+			r.wantDeclined(t, lacksCents)
+			r.declare("Cents")
+			site.deploy(r)
+			r.wantRead(t)
+			same(t, "emails", []int{emails}, 10)
+		})
 	}
 }
 

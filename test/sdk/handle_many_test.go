@@ -63,3 +63,31 @@ func TestOneBadRowDoesNotHoldUpTheOthers(t *testing.T) {
 		t.Errorf("%d rows have succeeded in %d calls with %d idempotency keys, want %d, %d and %d", succeeded, calls, len(keys), rows-1, rows/rowsPerCall, rows)
 	}
 }
+
+func TestARowThatFailsItsCallsFailsAlone(t *testing.T) {
+	p := open(t)
+	insert := heddle.NewKind[int, int]("insert", heddle.JobOptions{Retry: &heddle.Retry{Attempts: 5, Delays: []time.Duration{time.Millisecond}}})
+	p.work(heddle.WorkerConfig{Logger: p.log.logger()}, func(w *heddle.Worker) {
+		insert.HandleMany(w, heddle.ManyOptions{}, func(_ context.Context, items []*heddle.Item[int, int]) error {
+			for _, item := range items {
+				if item.Args == 7 {
+					return errors.New("bad row")
+				}
+			}
+			return nil
+		})
+	})
+	wf := heddle.NewWorkflow("rows")
+	for row := range 100 {
+		wf.Add(insert.Job(row))
+	}
+	run := p.submit(wf)
+	p.ends(run, heddle.Failed)
+	outcomes := map[heddle.Outcome]int{}
+	for m, err := range insert.AllResultsOf(p.ctx, run, "") {
+		outcomes[must(m, err).Outcome]++
+	}
+	if outcomes[heddle.Succeeded] != 99 {
+		t.Errorf("the outcomes are %v, want 99 successes", outcomes)
+	}
+}

@@ -5,7 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -32,6 +35,24 @@ func (s *scene) declinesCents(kind string) {
 	if failures := s.failures.String(); failures != "" {
 		s.t.Errorf("OnFailure was called: %s", failures)
 	}
+}
+
+// startRelease starts a worker whose attempts must not fail.
+func (s *scene) startRelease(register func(heddle.Registry)) (stop func()) {
+	w := heddle.NewWorker(s.c, heddle.WorkerConfig{
+		Logger:    s.logged.logger(),
+		OnFailure: func(_ context.Context, f heddle.Failure) { s.t.Errorf("OnFailure was called: %v", f.Err) },
+	})
+	register(w)
+	ctx, cancel := context.WithCancel(s.ctx)
+	done := make(chan error, 1)
+	go func() { done <- w.Run(ctx) }()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		s.ok(<-done)
+	})
+	s.t.Cleanup(stop)
+	return stop
 }
 
 // refundSources has versioned declarations, and finished runs whose results have an unknown field.
@@ -99,11 +120,14 @@ func TestReadsOfOtherRunsDeclineOnlyInHandlers(t *testing.T) {
 			sources := s.runRefundSources()
 			s.ok(read(s.ctx, sources.versioned(nil)))
 
-			s.inJob = func(ctx context.Context, _ string) error { return read(ctx, sources.versioned(s.knownFields())) }
-			s.serve(func(*heddle.Flow, int) (int, error) { return 0, nil })
+			stopOldWorker := s.startRelease(func(w heddle.Registry) {
+				s.job.Do(w, func(ctx context.Context, _ string) error { return read(ctx, sources.versioned(nil)) })
+			})
 			run := s.submit(s.job.Job("read", heddle.JobOptions{Retry: &heddle.Retry{Attempts: 1}}))
 			s.declinesCents(s.job.Name())
-			s.release.Add(1)
+			stopOldWorker()
+			s.inJob = func(ctx context.Context, _ string) error { return read(ctx, sources.versioned([]string{"Cents"})) }
+			s.serveJobs()
 			s.endsWith(run, heddle.Succeeded, "read")
 		}
 	}
@@ -130,9 +154,57 @@ func TestADeclinedMessageKeepsEarlierReplies(t *testing.T) {
 			stuck := must(run.Get(s.ctx)).Stuck
 			return stuck != nil && stuck.Declined
 		})
+		s.explains(run, "", `in a message of "refund" (unread message number 2)`)
 		s.release.Add(1)
 		s.ok(raw.Post(s.ctx, run, nil, withReply("unknown")))
 		s.ends(run, heddle.Succeeded)
 	}
 	playScenes(t, map[string]func(*scene){"in the first round": play})
+}
+
+// explains waits until Explain gives a reason that contains the text.
+func (s *scene) explains(run *heddle.Run, path, text string) {
+	s.t.Helper()
+	s.until(text, func() bool {
+		return slices.ContainsFunc(must(run.Explain(s.ctx, path)), func(r heddle.Reason) bool { return strings.Contains(r.Text, text) })
+	})
+}
+
+func TestDeclinedWorkStartsOnceAndKeepsItsPlace(t *testing.T) {
+	play := func(s *scene, member heddle.Job) {
+		sources := s.runRefundSources()
+		var starts atomic.Int32
+		deploy := func(known ...string) (stop func()) {
+			read := func(ctx context.Context) error {
+				starts.Add(1)
+				return errorOf(sources.job.Versioned(known...).ResultOf(ctx, sources.graph, "jobs/one"))
+			}
+			return s.startRelease(func(w heddle.Registry) {
+				s.job.Do(w, func(ctx context.Context, _ string) error { return read(ctx) })
+				s.flow.Do(w, func(f *heddle.Flow, _ int) error { return heddle.DoStep(f, "read", read) })
+			})
+		}
+		stopOldWorker := deploy()
+		wf := heddle.NewWorkflow(s.name)
+		batch := wf.Batch("all", heddle.BatchOptions{Concurrency: 1})
+		batch.Add(member)
+		batch.Add(sources.job.Job(heddle.None{}, heddle.JobOptions{Name: "second"}))
+		run := s.submit(wf)
+		s.until("a second decline", func() bool {
+			return s.count(`SELECT count(*) FROM attempts WHERE workflow_id = $1 AND turn > 0`, run.ID()) > 1
+		})
+		s.explains(run, "all/first", `it keeps its place in the batch "all"`)
+		s.explains(run, "all/second", "work that waits for newer code, such as node 2")
+		stopOldWorker()
+		deploy("Cents")
+		s.ends(run, heddle.Succeeded)
+		if got := starts.Load(); got != 2 {
+			s.t.Errorf("the work started %d times, want once on each worker", got)
+		}
+	}
+	first := heddle.JobOptions{Name: "first"}
+	playScenes(t, map[string]func(*scene){
+		"job":  func(s *scene) { play(s, s.job.Job("", first)) },
+		"flow": func(s *scene) { play(s, s.flow.Job(0, first)) },
+	})
 }

@@ -6,6 +6,7 @@ package attempt
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -88,12 +89,17 @@ type Attempt struct {
 
 	// Known is the list of the job's kind, which also covers its steps. It is nil unless that kind is versioned.
 	Known atomic.Pointer[Known]
+	// EmailCounts has an *atomic.Int64 for each step key, in which sdkmail counts emails.
+	EmailCounts sync.Map
 	// declined is set by Decline.
 	declined atomic.Pointer[ControlError]
+	// declinedRead is set by DeclineRead.
+	declinedRead atomic.Pointer[UnknownError]
 
-	// Both are made at their first use, because most handlers need neither.
-	steps  atomic.Pointer[stepState]
-	logger atomic.Pointer[slog.Logger]
+	// These are made at their first use, because most handlers need none of them.
+	steps    atomic.Pointer[stepState]
+	logger   atomic.Pointer[slog.Logger]
+	mistakes atomic.Pointer[mistakeState]
 }
 
 // StepFunc is the work of a step.

@@ -23,6 +23,8 @@ type UnknownError struct {
 	Problem string
 	// Names are the entries that Versioned lacks. There are none if a value cannot be decoded.
 	Names []string
+	// AreFields is true if Names are fields, and false if they are changes.
+	AreFields bool
 }
 
 // Error returns the text that the engine shows for the waiting work.
@@ -47,8 +49,13 @@ func (a *Attempt) Decline(why *UnknownError) error {
 // DeclineRead is Decline for a value that was read with ctx. If a step has read it, the outcome of that step is not stored.
 func (a *Attempt) DeclineRead(ctx context.Context, why *UnknownError) error {
 	a.noteDeclineInStep(ctx)
+	a.declinedRead.CompareAndSwap(nil, why)
 	return a.Decline(why)
 }
+
+// DeclinedRead returns the reason of the first DeclineRead, or nil. Such a decline interrupts a handler or step that may
+// already have had side effects.
+func (a *Attempt) DeclinedRead() *UnknownError { return a.declinedRead.Load() }
 
 // stepDecline records whether a running step of a job has been given the error of a decline.
 type stepDecline struct {

@@ -3,6 +3,7 @@ package attempt
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 )
 
@@ -34,3 +35,8 @@ func (k *Known) Names() []string {
 
 // Has reports whether a name is listed.
 func (k *Known) Has(name string) bool { return slices.Contains(k.Names(), name) }
+
+// HasField reports whether the path of a field is listed. Like JSON decoding, it ignores case.
+func (k *Known) HasField(path string) bool {
+	return slices.ContainsFunc(k.Names(), func(name string) bool { return strings.EqualFold(name, path) })
+}

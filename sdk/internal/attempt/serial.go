@@ -12,3 +12,12 @@ type SerialBackend interface {
 	// having noticed that end.
 	UnobservedContext() context.Context
 }
+
+// CollectingBackend is a Backend whose slots limit how many jobs can be collected for one call of a handler.
+type CollectingBackend interface {
+	// NoteCollected records that the job has joined a call. The channel is closed once no more jobs of its kind can
+	// join: all slots are taken, and every job of that kind in a slot is in a call.
+	NoteCollected() (workerIsFull <-chan struct{})
+	// NoteCallEnded records that the job is about to free its slot, so that the next call waits for its successor.
+	NoteCallEnded()
+}

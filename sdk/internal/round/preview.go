@@ -46,6 +46,8 @@ const (
 	SplitSince
 	// SkipsWork is Unreached for a step or a child of a strict flow. The code may do the same work further down, under another name.
 	SkipsWork
+	// LikelyRename is ReadsZero for a versioned value. It depends only on what is stored, so it is never a guess.
+	LikelyRename
 )
 
 // Finding is one thing that a release would do to a flow. The text is the same for all flows that it would do that to.
@@ -138,11 +140,11 @@ func (p *preview) StoreCalls(context.Context, *heddlev1.Round) (*heddlev1.Stored
 // Programs pass parts of these texts to PreviewReport.Accept, so do not reword them.
 func (p *preview) addFinding(kind FindingKind, text string) {
 	isAboutCancel := kind == StuckIfCancelled || kind == UnsureIfCancelled
-	if kind != SplitSince && (p.looksAhead || p.playsCancel && !isAboutCancel) {
+	if kind != SplitSince && kind != LikelyRename && (p.looksAhead || p.playsCancel && !isAboutCancel) {
 		return
 	}
 	// Once nothing lies ahead, a flow can only get stuck on something that is stored, so the guesses do not matter.
-	certain := p.guesses == 0 || kind == SplitSince || kind == SkipsWork || kind == Stuck && p.caughtUp && !p.hasLateCall
+	certain := p.guesses == 0 || kind == SplitSince || kind == SkipsWork || kind == LikelyRename || kind == Stuck && p.caughtUp && !p.hasLateCall
 	finding := Finding{Kind: kind, Text: text, Guess: !certain}
 	if finding.Guess {
 		finding.Text += fmt.Sprintf(" (a guess, from an empty answer of %q)", p.firstGuess)

@@ -90,9 +90,13 @@ func (r *Round) declineUnknownMessage(wait *Call, winner *Event) {
 	if winner.FindUnknown == nil {
 		return
 	}
-	why := winner.FindUnknown(r.mailboxes[winner.Signal].messages[0].GetValue())
+	message := r.mailboxes[winner.Signal].messages[0]
+	why := winner.FindUnknown(message.GetValue())
 	if why == nil {
 		return
+	}
+	if !r.IsPreview() { // a preview groups flows by the text of their findings
+		why.Problem += fmt.Sprintf(" (unread message number %d)", message.GetNumber())
 	}
 	if len(r.pending.replies) > 0 || slices.ContainsFunc(r.pending.calls, func(c *Call) bool { return c != wait }) {
 		r.exitIf(r.write())
@@ -105,9 +109,33 @@ func (end *exit) adviceOnEntries() string {
 	if end.unknown == nil || len(end.unknown.Names) == 0 {
 		return ""
 	}
-	quoted := make([]string, len(end.unknown.Names))
-	for i, name := range end.unknown.Names {
+	advice := fmt.Sprintf("; unless this is a rollback, list %s in Versioned", quoteNames(end.unknown.Names))
+	if end.unknown.AreFields {
+		advice += " (only if removed; a renamed field must keep its old name in a JSON tag)"
+	}
+	return advice
+}
+
+// IsPreview reports whether the round is only simulated.
+func (r *Round) IsPreview() bool { return r.preview != nil }
+
+// PreviewRenames adds findings if a value has stored fields that its type ignores, and also lacks fields of that type.
+// Each ignored field has its own finding, so that accepting one does not hide another. The round must be a preview.
+func (r *Round) PreviewRenames(source string, ignored, missing []string) {
+	if len(missing) == 0 {
+		return
+	}
+	zero := quoteNames(slices.Sorted(slices.Values(missing)))
+	for _, path := range ignored {
+		r.preview.addFinding(LikelyRename, fmt.Sprintf("would ignore %q and read zero for %s in %s; if you renamed the field, "+
+			"keep its old name with the tag `json:%q`; otherwise pass this finding to Accept", path, zero, source, path[strings.LastIndex(path, ".")+1:]))
+	}
+}
+
+func quoteNames(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
 		quoted[i] = strconv.Quote(name)
 	}
-	return fmt.Sprintf("; unless this is a rollback, list %s in Versioned", strings.Join(quoted, ", "))
+	return strings.Join(quoted, ", ")
 }

@@ -48,8 +48,9 @@ type job struct {
 	readAhead *heddlev1.LeasedState
 
 	// The worker's mutex guards these. running is true until the handler returns, or the worker gives it up.
-	running bool
-	gotSlot bool // it stays true after the slot is free again
+	running       bool
+	gotSlot       bool // it stays true after the slot is free again
+	isUncollected bool // it counts in collecting.uncollected
 	// While the job is in the line for a slot, impatience is the timer that takes it out. A round then gets waitIsOver closed.
 	impatience *time.Timer
 	waitIsOver chan struct{}
@@ -121,6 +122,13 @@ func (j *job) run() {
 		j.handleOutput(attempt.Output{Err: err})
 		return
 	}
+	if why := w.declinedJobs.find(j.Lease); why != nil {
+		err := j.Decline(why)
+		if !j.Lease.GetFlow() { // a round reports the decline itself, without calling the flow's function
+			j.handleOutput(attempt.Output{Err: err})
+			return
+		}
+	}
 	j.Run(ctx, h, j.handleOutput)
 }
 
@@ -165,6 +173,9 @@ func (j *job) handleOutput(output attempt.Output) {
 		j.session.w.attemptFailed(j, end, output.Err, cause)
 	} else if end.Declined() {
 		j.session.w.logDecline(j, end)
+	}
+	if why := j.DeclinedRead(); why != nil {
+		j.session.w.declinedJobs.add(j.Lease, why)
 	}
 	j.session.w.finishJob(j, report)
 }

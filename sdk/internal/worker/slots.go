@@ -99,10 +99,12 @@ func (w *worker) admit(jobs []*job, now time.Time) {
 
 // giveSlot lets a job or a round have a free slot. The caller holds w.mu.
 func (w *worker) giveSlot(j *job, now time.Time) {
+	defer w.wakeCollectedIfFull()
 	w.slots.used++
 	j.gotSlot = true
 	if !j.isRound() {
 		w.slots.usedByJobs++
+		w.collecting.add(j)
 		w.endOffer()
 		j.startTimeLimits(now)
 		return
@@ -170,6 +172,7 @@ func (w *worker) freeSlot(j *job) {
 	w.slots.used--
 	if !j.isRound() {
 		w.slots.usedByJobs--
+		w.collecting.remove(j)
 	}
 	if w.mustOfferSlot() {
 		w.offerSlot()

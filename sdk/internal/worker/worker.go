@@ -70,9 +70,11 @@ type worker struct {
 	reconnected     chan struct{}   // closed and replaced when a heartbeat succeeds after one has failed
 	runners         runners
 	slots           slots
+	collecting      collecting
 	reports         reportQueue
 
 	callCache       callCache
+	declinedJobs    declinedJobs
 	residents       round.Residents
 	stepSender      groupSender[*heddlev1.StepResult, *heddlev1.StoreStepsResponse]
 	readSender      groupSender[*heddlev1.FlowRead, *heddlev1.FlowState]
@@ -110,6 +112,7 @@ func Run(ctx context.Context, cfg Config) error {
 		requestCtx:  requestCtx,
 		engine:      cfg.Engines.Configured[0],
 		reconnected: make(chan struct{}),
+		collecting:  collecting{uncollected: map[string]int{}, full: map[string]chan struct{}{}},
 		outbox:      outbox.New(maxTellBytes),
 		residents:   round.Residents{MaxBytes: maxResidentBytes, MaxIdle: maxResidentIdle},
 		outage:      rpc.OutageLog{Log: cfg.Logger},

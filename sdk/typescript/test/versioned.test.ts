@@ -258,6 +258,7 @@ test("an unknown message stays unread, and those before it are handled", async (
   for (const message of [blank, claim]) await newer.Claimed.post(run, message);
   await t.drain();
   assert.match(String((await run.status()).stuck), unknownCents);
+  assert.match(String((await run.status()).stuck), /unread message number 2/);
   assert.deepEqual(await run.published(), blank);
   await t.release([main(newer)]);
   assert.deepEqual(await run.result(), claim);

@@ -226,7 +226,10 @@ export class Waits {
     try {
       if (message) checkAtFlowTime(this.round, () => event.checkKnown?.(message.value));
     } catch (error) {
-      throw error instanceof DeclinedError ? new ExitSignal({ type: "declined", error, isAtUnreadMessage: true }) : error;
+      if (!(error instanceof DeclinedError)) throw error;
+      // A preview groups flows by the text of their findings.
+      if (message && !this.round.preview) error.message += ` (unread message number ${message.number})`;
+      throw new ExitSignal({ type: "declined", error, isAtUnreadMessage: true });
     }
   }
 
