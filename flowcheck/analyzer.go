@@ -13,7 +13,7 @@ import (
 
 var analyzer = &analysis.Analyzer{
 	Name:      "flowcheck",
-	Doc:       "find mistakes in Heddle flow functions",
+	Doc:       "find mistakes in Heddle flow functions, handlers and clients",
 	Run:       checkPackage,
 	FactTypes: []analysis.Fact{(*summary)(nil), (*versionedKind)(nil)},
 }
@@ -67,9 +67,11 @@ func checkPackage(pass *analysis.Pass) (any, error) {
 		c.indexOrder(file)
 	}
 	for _, file := range pass.Files {
+		c.checkSequences(file)
 		for node := range ast.Preorder(file) {
 			c.checkIfFlowCode(node)
 			c.checkIfRegistration(node)
+			c.checkDiscardedOutcome(node)
 		}
 	}
 	c.exportVersionedKinds()

@@ -65,7 +65,7 @@ func TestTwoCampaignsAndADeploy(t *testing.T) {
 	must(err)
 	defer func() { must(next.stop()) }()
 	for _, run := range runs {
-		_, err := run.Wait(ctx)
+		_, err := run.Wait(ctx) //flowcheck:ignore the test checks the delivered emails
 		must(err)
 	}
 

@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -31,7 +32,7 @@ const (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:], os.Stdout); err != nil && !errors.Is(err, flag.ErrHelp) {
 		fmt.Fprintln(os.Stderr, "drip:", err)
@@ -102,7 +103,7 @@ func follow(ctx context.Context, out io.Writer, c *heddle.Client, a *audience, b
 	waiting.SetLimit(slots)
 	for i, run := range runs {
 		waiting.Go(func() (err error) {
-			_, err = run.Wait(ctx)
+			_, err = run.Wait(ctx) //flowcheck:ignore ResultOf returns an error unless the flow succeeded
 			if err == nil {
 				results[i], err = seriesKind.ResultOf(ctx, run, "")
 			}

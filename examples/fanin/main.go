@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"syscall"
 
 	"github.com/heddle-io/heddle/examples/internal/local"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -27,7 +28,7 @@ var texts = []string{
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "fanin:", err)
@@ -87,8 +88,12 @@ func follow(ctx context.Context, c *heddle.Client) error {
 	if err != nil {
 		return err
 	}
-	if _, err := r.Wait(ctx); err != nil {
+	outcome, err := r.Wait(ctx)
+	if err != nil {
 		return err
+	}
+	if outcome != heddle.Succeeded {
+		return fmt.Errorf("the run ended as %s", outcome)
 	}
 	sum, err := total.ResultOf(ctx, r, "total")
 	if err != nil {

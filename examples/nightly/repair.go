@@ -19,7 +19,7 @@ func repair(ctx context.Context, c *heddle.Client) error {
 	if err != nil {
 		return err
 	}
-	if _, err := run.Wait(ctx); err != nil {
+	if err := awaitSuccess(ctx, run); err != nil {
 		return err
 	}
 
@@ -29,7 +29,15 @@ func repair(ctx context.Context, c *heddle.Client) error {
 		return fmt.Errorf("rerun: %w", err)
 	}
 	fmt.Printf("rerunning %d jobs of the last night\n", jobs)
-	_, err = run.Wait(ctx)
+	return awaitSuccess(ctx, run)
+}
+
+// awaitSuccess waits for a run, and returns an error unless it succeeds.
+func awaitSuccess(ctx context.Context, run *heddle.Run) error {
+	outcome, err := run.Wait(ctx)
+	if err == nil && outcome != heddle.Succeeded {
+		return fmt.Errorf("the run ended as %s", outcome)
+	}
 	return err
 }
 
