@@ -156,12 +156,12 @@ func (b *breaker) holdBack(wanted *hold) (h *hold, begun bool) {
 	return b.hold, true
 }
 
-// giveUp ends the hold if the breaker has been tripped for that long, and reports whether it has. Each email is then
+// giveUp ends the hold if the breaker has been tripped for giveUpAfter, and reports whether it has. Each email is then
 // still tried, because an alert in the same run, or a corrected email, may be accepted.
-func (b *breaker) giveUp(after time.Duration) bool {
+func (b *breaker) giveUp() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	isOver := !b.tripped.IsZero() && time.Since(b.tripped) >= after
+	isOver := !b.tripped.IsZero() && time.Since(b.tripped) >= giveUpAfter
 	if isOver {
 		b.hold = nil
 	}

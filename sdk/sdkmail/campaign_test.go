@@ -67,7 +67,7 @@ func (c *campaign) add(n int, name, from string) {
 	for range n {
 		c.jobs++
 		to := fmt.Sprintf("%s%d@example.org", name, c.jobs)
-		c.queue <- queuedMail{heddle.Info{WorkflowID: name, Node: c.jobs, CreatedAt: time.Now()}, Message{From: from, To: []string{to}, Text: "t"}}
+		c.queue <- queuedMail{heddle.Info{WorkflowID: name, Node: c.jobs}, Message{From: from, To: []string{to}, Text: "t"}}
 	}
 }
 

@@ -24,12 +24,10 @@ type fleet struct {
 
 func startFleet(t *testing.T, workers int, answer func(mailtest.Turn) string) *fleet {
 	f := &fleet{Engine: sdktest.New(t), campaign: startCampaign(t, workers, answer)}
-	calls, created := 0, time.Now()
+	calls := 0
 	emailJob.Handle(f.Engine, func(ctx context.Context, msg Message) (Receipt, error) {
 		calls++
-		job := heddle.JobInfo(ctx)
-		job.CreatedAt = created // on the mailer's clock
-		return f.workers[calls%workers].sendFor(ctx, job, msg)
+		return f.workers[calls%workers].Send(ctx, msg)
 	})
 	return f
 }
@@ -85,41 +83,24 @@ func TestDeploysFailNoEmailBehindAnUnrecognizedQuota(t *testing.T) {
 	}
 }
 
-// Without other email from the same sender, the reply may be a quota that the previous worker has used up.
-func TestARejectedCampaignFailsAfterADayDespiteDeploys(t *testing.T) {
-	for resetsFrom, want := range map[string]int{"shop@example.com": 300, "help@example.com": 0, "": 0} {
+// Other email does not shorten the day, because it may take the only places that a rolling quota frees.
+func TestRejectionsInARowFailAfterADay(t *testing.T) {
+	for _, c := range []struct {
+		good, bad  int
+		resetsFrom string
+	}{{0, 300, ""}, {0, 300, "shop@example.com"}, {20, 4, ""}, {20, 4, "shop@example.com"}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := startFleet(t, 1, refusingBad(unexplained))
-			f.submit(300, "bad")
-			if _, failed := f.pass(23*time.Hour, resetsFrom); failed > want/2 {
-				t.Errorf("resets from %q: %d failed on the first day", resetsFrom, failed)
+			f.submit(c.good, "reader")
+			f.submit(c.bad, "bad")
+			if sent, failed := f.pass(23*time.Hour, c.resetsFrom); sent != c.good || failed != 0 {
+				t.Errorf("%+v: %d sent and %d failed on the first day", c, sent, failed)
 			}
-			f.deploy()
-			if _, failed := f.pass(90*time.Minute, resetsFrom); failed != want {
-				t.Errorf("resets from %q: %d failed, want %d", resetsFrom, failed, want)
-			}
-			if _, failed := f.pass(23*time.Hour, resetsFrom); failed != 300 {
-				t.Errorf("resets from %q: %d failed a day after the deploy", resetsFrom, failed)
+			if _, failed := f.pass(90*time.Minute, c.resetsFrom); failed != c.bad {
+				t.Errorf("%+v: %d failed after a day", c, failed)
 			}
 		})
 	}
-}
-
-// A single accepted email proves nothing, because it may have taken the only place that a rolling quota has freed.
-func TestTrailingRejectionsFailWhileOtherEmailIsAccepted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := startFleet(t, 1, refusingBad("554 Transaction failed"))
-		f.submit(20, "reader")
-		f.submit(4, "bad")
-		f.pass(3*time.Hour, "")
-		f.pass(time.Minute, "shop@example.com")
-		if sent, failed := f.pass(2*time.Hour, ""); sent != 20 || failed != 0 {
-			t.Errorf("after one reset: %d sent, %d failed", sent, failed)
-		}
-		if _, failed := f.pass(2*time.Hour, "shop@example.com"); failed != 4 {
-			t.Errorf("after a stream of resets: %d failed", failed)
-		}
-	})
 }
 
 func TestALoneRejectionFailsAfterADayDespiteDeploys(t *testing.T) {

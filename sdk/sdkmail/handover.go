@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/heddle-io/heddle/internal/campaign/email"
 	"github.com/heddle-io/heddle/internal/program/workerhook"
@@ -27,7 +26,6 @@ type handover struct {
 	known   sending
 	breaker *breaker
 
-	runCreated        time.Time
 	usesDefaultSender bool
 
 	hadSeat bool // the email may have been offered to the server

@@ -34,9 +34,6 @@ type rejection struct {
 	first time.Time // of those times
 }
 
-// period is a time in which the server has accepted a sender's emails, with no gap longer than holdLongest.
-type period struct{ first, last time.Time }
-
 // history remembers enough of the server's replies to tell whether it has singled out an email. It is safe for
 // concurrent use.
 type history struct {
@@ -45,8 +42,8 @@ type history struct {
 	streaks    map[string]streak    // of jobs, by reply
 	limitUntil map[string]time.Time // by reply
 	liftedAt   map[string]time.Time // by reply
-	accepting  map[string]period    // the latest, by sender
 
+	sendingSince time.Time // when the first accepted email began
 	// These describe the latest accepted email.
 	acceptedBegan, acceptedAt time.Time
 	acceptedRecipient         string
@@ -54,24 +51,20 @@ type history struct {
 
 func newHistory() *history {
 	return &history{
-		postponed: map[string]rejection{}, streaks: map[string]streak{}, accepting: map[string]period{},
+		postponed: map[string]rejection{}, streaks: map[string]streak{},
 		limitUntil: map[string]time.Time{}, liftedAt: map[string]time.Time{},
 	}
 }
 
 // accepted records an accepted email. A reply that had postponed it, or had held its campaign, was a limit.
-func (h *history) accepted(job, sender, recipient, heldBy string, began time.Time) {
+func (h *history) accepted(job, recipient, heldBy string, began time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.acceptedAt, h.acceptedRecipient = time.Now(), recipient
+	h.sendingSince = cmp.Or(h.sendingSince, began)
 	if began.After(h.acceptedBegan) {
 		h.acceptedBegan = began
 	}
-	p := h.accepting[sender]
-	if time.Since(p.last) > holdLongest {
-		p.first = began
-	}
-	keep(h.accepting, sender, period{p.first, time.Now()})
 	clear(h.streaks)
 	if reply := cmp.Or(h.postponed[job].reply, heldBy); reply != "" {
 		keep(h.limitUntil, reply, time.Now().Add(limitKeptFor))
@@ -110,12 +103,11 @@ func (h *history) singledOut(r rejection) bool {
 	return r.at.After(h.limitUntil[r.reply]) && !h.acceptedBegan.Before(r.at)
 }
 
-// acceptedThroughout reports whether the server has steadily accepted a sender's emails from that time until now.
-func (h *history) acceptedThroughout(sender string, since time.Time) bool {
+// wasSendingAt reports whether the server had accepted an email from this mailer by that time.
+func (h *history) wasSendingAt(at time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	p := h.accepting[sender]
-	return p.first.Before(since) && time.Since(p.last) <= holdLongest
+	return !h.sendingSince.IsZero() && h.sendingSince.Before(at)
 }
 
 func (h *history) isLimit(reply string) bool {

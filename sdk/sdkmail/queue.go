@@ -5,11 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
-	"weak"
 
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -22,28 +19,17 @@ const queueWait = 5 * time.Second
 
 var errQueuedTooLong = errors.New("the server accepts emails more slowly than their jobs start")
 
-// sendScope identifies the code that a snooze repeats: an attempt of a job, or one step of a flow.
-type sendScope struct {
-	attempt weak.Pointer[attempt.Attempt]
-	step    string
-}
-
-// sendCounts maps each sendScope to its number of emails, through any mailer. The number is negative after a snooze.
-var sendCounts sync.Map
-
+// sendCount returns the number of emails, through any mailer, of the code that a snooze repeats: an attempt of a job, or
+// one step of a flow. The number is negative after a snooze.
 func sendCount(ctx context.Context) *atomic.Int64 {
-	a := attempt.From(ctx)
+	a, step := attempt.From(ctx), ""
 	if a == nil {
 		return new(atomic.Int64)
 	}
-	scope := sendScope{attempt: weak.Make(a)}
 	if a.Lease.GetFlow() {
-		scope.step = attempt.StepKey(ctx)
+		step = attempt.StepKey(ctx)
 	}
-	count, isKnown := sendCounts.LoadOrStore(scope, new(atomic.Int64))
-	if !isKnown {
-		runtime.AddCleanup(a, sendCounts.Delete, any(scope))
-	}
+	count, _ := a.EmailCounts.LoadOrStore(step, new(atomic.Int64))
 	return count.(*atomic.Int64)
 }
 

@@ -106,7 +106,6 @@ func (m *Mailer) prepare(ctx context.Context, job heddle.Info, public Message) (
 	d.known = sending{sender: e.From.Address, recipient: e.Rcpts[0], toSeveral: len(e.Rcpts) > 1}
 	d.usesDefaultSender = msg.From == "" && msg.BounceTo == ""
 	d.breaker = m.breakers.of(job, e.From.Address)
-	d.runCreated = job.CreatedAt
 	d.applicant = applicant{
 		job:   job.ID() + " " + e.Rcpts[0], // the steps of a flow share its id
 		named: resource.OfKind(job.Uses, resourceKind) != "",
@@ -158,7 +157,7 @@ func (m *Mailer) handOnce(ctx, queueCtx context.Context, d *handover) error {
 	err = m.use(ctx, s, d)
 	if len(d.accepted) > 0 {
 		heldBy := d.breaker.accepted(s.began)
-		m.history.accepted(d.job, d.known.sender, d.accepted[0], heldBy, s.began)
+		m.history.accepted(d.job, d.accepted[0], heldBy, s.began)
 		m.pool.accepted(s)
 	}
 	if err != nil {

@@ -50,45 +50,27 @@ func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) err
 		before = rejection{reply: r.reply, first: r.at}
 	}
 	r.times, r.first = before.times+1, before.first
-	if blamed == unclear && m.acceptsOtherRecipient(ctx, s, d, back) {
-		if code(back) >= 500 && m.history.isLimit(r.reply) { // it may have ended just before the check
-			return m.postpone(d, back, r, holdRefused)
-		}
-		return m.charge(ctx, d, err)
-	}
-	if blamed == unclear && !m.history.renews(r.reply) {
-		// No quota explains a reply that lasts for an hour in which the same sender's other emails are accepted.
-		isNoQuota := m.history.acceptedThroughout(d.known.sender, r.at.Add(-limitKeptFor))
-		if d.isOverdue(r, isNoQuota && code(back) >= 500) {
-			return heddle.NoRetry(fmt.Errorf("%w; the server keeps rejecting this email or its campaign", m.charge(ctx, d, err)))
-		}
-		if isNoQuota && r.at.Sub(r.first) >= limitKeptFor {
-			return m.charge(ctx, d, err)
-		}
-	}
-	if blamed == unclear && r.times == 1 && code(back) >= 500 && !d.trial && !m.history.isLimit(r.reply) && !back.postponesAll(d.known) {
-		// Unless this worker was already sending at about that time, a quota may have renewed without its knowledge.
-		if at := firstRefused(ctx, r.reply); m.history.acceptedThroughout(d.known.sender, at.Add(doubtWait)) {
-			before.at = at
-		}
-	}
 	switch {
 	case m.history.singledOut(before):
 		return m.charge(ctx, d, err)
 	case blamed == theAccount:
 		return m.limitAccount(ctx, s, d, back, r)
+	case m.acceptsOtherRecipient(ctx, s, d, back):
+		if code(back) >= 500 && m.history.isLimit(r.reply) { // it may have ended just before the check
+			return m.postpone(d, back, r, holdRefused)
+		}
+		return m.charge(ctx, d, err)
+	case !m.history.renews(r.reply) && (d.breaker.giveUp() || r.isOverdue()):
+		return heddle.NoRetry(fmt.Errorf("%w; the server keeps rejecting this email or its campaign", m.charge(ctx, d, err)))
+	case r.times == 1 && m.wasSingledOutElsewhere(ctx, d, back, r.reply):
+		return m.charge(ctx, d, err)
 	}
 	return m.limitCampaign(ctx, s, d, back, r)
 }
 
-// isOverdue reports whether an email or its campaign has been rejected for too long. A restart resets both clocks, so the
-// run's age counts too, unless the reply may be a quota that had renewed before the restart.
-func (d *handover) isOverdue(r rejection, isNoQuota bool) bool {
-	patience := giveUpAfter
-	if isNoQuota && time.Since(d.runCreated) >= giveUpAfter {
-		patience = limitKeptFor
-	}
-	return d.breaker.giveUp(patience) || r.times >= retry.ThrottledTimes && r.at.Sub(r.first) >= giveUpAfter
+// isOverdue applies the engine's limit for throttled jobs to a postponed email.
+func (r rejection) isOverdue() bool {
+	return r.times >= retry.ThrottledTimes && r.at.Sub(r.first) >= giveUpAfter
 }
 
 // limitAccount handles a reply about the account. Here and in limitCampaign, only an email's first rejection can begin a
@@ -172,18 +154,19 @@ func (m *Mailer) acceptsOtherRecipient(ctx context.Context, s *seat, d *handover
 	return other == nil || !s.conn.broken && other.step == atRecipient && other.essence("") != back.essence("")
 }
 
-// firstRefused returns when an earlier attempt of the job got a reply, or zero. The time is stored as a step, since
-// the job may return to a worker that knows nothing of it. There, several retried emails in a row would trip the breaker.
-func firstRefused(ctx context.Context, reply string) time.Time {
+// wasSingledOutElsewhere is history.singledOut for an email that another worker has postponed. Without it, several such
+// emails in a row would trip the breaker. A step stores the time of the first rejection.
+func (m *Mailer) wasSingledOutElsewhere(ctx context.Context, d *handover, back *setback, reply string) bool {
+	if code(back) < 500 || d.trial || m.history.isLimit(reply) || back.postponesAll(d.known) {
+		return false
+	}
 	isFirst, sum := false, sha256.Sum256([]byte(reply))
 	at, err := heddle.Step(ctx, fmt.Sprintf("refusal %x", sum[:4]), func(context.Context) (time.Time, error) {
 		isFirst = true
 		return time.Now(), nil
 	})
-	if err != nil || isFirst { // without the step, this worker's own history decides
-		return time.Time{}
-	}
-	return at
+	// If this worker started later, a quota may have renewed without its knowledge.
+	return err == nil && !isFirst && m.history.wasSendingAt(at.Add(doubtWait)) && m.history.singledOut(rejection{reply: reply, at: at})
 }
 
 // slowDown lowers the number of connections or the rate. It reports whether that has been tried in vain.

@@ -177,7 +177,7 @@ func TestRefusalsThatAnAcceptedMailHasOvertakenProveNothing(t *testing.T) {
 	for name, overtaken := range map[string]bool{"overtaken": true, "in a row": false} {
 		m := mailerFor(t, "localhost:25")
 		b := m.breakers.of(heddle.Info{}, "")
-		m.history.accepted("good", "", "good@b.c", "", time.Now())
+		m.history.accepted("good", "good@b.c", "", time.Now())
 		b.accepted(time.Now())
 		r := rejection{reply: "554 spam", at: time.Now()}
 		if overtaken {

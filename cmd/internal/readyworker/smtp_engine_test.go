@@ -110,12 +110,7 @@ func TestCorrectedSettingsTakeEffectAtOnce(t *testing.T) {
 // of the account, even if another one has seen their first refusals.
 func TestScatteredRefusalsWithSeveralWorkers(t *testing.T) {
 	c := startEngine(t)
-	s := mailtest.ServeScript(t, func(now mailtest.Turn) string {
-		if now.Verb == "." && strings.Contains(now.To, "<bad") {
-			return "554 5.7.1 looks like spam"
-		}
-		return ""
-	})
+	s := mailtest.ServeScript(t, rejectBadAsSpam)
 	for range 2 {
 		defer startWorker(t, c, smtpFlags(s.Addr)...).end()
 	}
@@ -135,12 +130,7 @@ func TestScatteredRefusalsWithSeveralWorkers(t *testing.T) {
 
 func TestHeldEmailsDoNotUseUpARateLimit(t *testing.T) {
 	c := startEngine(t)
-	s := mailtest.ServeScript(t, func(now mailtest.Turn) string {
-		if now.Verb == "." && strings.Contains(now.To, "<bad") {
-			return "554 5.7.1 looks like spam"
-		}
-		return ""
-	})
+	s := mailtest.ServeScript(t, rejectBadAsSpam)
 	c.call(new(struct{}), "LimitService/Put", `{"limit": {"match": "smtp/x", "rate": 60, "per": "86400s"}}`)
 	job := func(to string) string {
 		return fmt.Sprintf(`{"job": {"kind": "smtp", "uses": ["smtp/x"], "argsJson": "{\"to\": \"%s@b.c\", \"text\": \"t\"}"}}`, to)
@@ -155,4 +145,11 @@ func TestHeldEmailsDoNotUseUpARateLimit(t *testing.T) {
 	if state := c.wait(reset); state != "STATE_SUCCEEDED" || s.Mails() != 1 {
 		t.Errorf("%s, %d emails", state, s.Mails())
 	}
+}
+
+func rejectBadAsSpam(now mailtest.Turn) string {
+	if now.Verb == "." && strings.Contains(now.To, "<bad") {
+		return "554 5.7.1 looks like spam"
+	}
+	return ""
 }
