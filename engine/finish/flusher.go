@@ -228,7 +228,7 @@ func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []
 			c.leased.resetLosses(group[i].lease) // the round goes on under its lease
 		case group[i].lease.ID != 0:
 			ended = append(ended, group[i].lease)
-			if group[i].end.ErrorCodes.Has(errcode.NotSent) {
+			if finishes[i].Ending == model.EndSkipped || group[i].end.ErrorCodes.Has(errcode.NotSent) {
 				notSent = append(notSent, group[i].lease)
 			}
 		case !flushed[i].Stale:

@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/rules/idempotency"
 	"github.com/heddle-io/heddle/internal/rules/retry"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -132,6 +133,9 @@ func (r *Run) ended(id dag.ID, a *attempt.Attempt, answer attempt.Output, cause 
 	end, _ := a.EndOf(&answer, cause)
 	if a.TriedToFinishInTx() {
 		answer.Result = r.jobs[id].done
+	}
+	if end.Ending == heddlev1.Ending_ENDING_SKIPPED || end.Codes.Has(errcode.NotSent) {
+		r.refundEmail(id)
 	}
 	r.storeAttemptEnd(id, end, answer)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
@@ -135,6 +136,15 @@ func (r *Run) count(id dag.ID, n int) {
 	}
 	if n < 0 && l.full {
 		r.e.lookAgain()
+	}
+}
+
+// refundEmail returns the start of an attempt that has sent no email to the rate limits of its mail servers.
+func (r *Run) refundEmail(id dag.ID) {
+	for _, name := range r.uses(id) {
+		if u := r.e.limits.used[name]; u != nil && len(u.starts) > 0 && strings.HasPrefix(name, "smtp/") {
+			u.starts = u.starts[:len(u.starts)-1]
+		}
 	}
 }
 

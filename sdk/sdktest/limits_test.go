@@ -110,3 +110,17 @@ func TestRunning(t *testing.T) {
 	e.Drain()
 	wantCalls(t, e, "in the end", "a b c")
 }
+
+func TestSkippedEmailsDoNotUseUpARate(t *testing.T) {
+	e := sdktest.New(t)
+	letter.Do(e, func(_ context.Context, name string) error {
+		if name == "buyer" {
+			return heddle.Skip("has bought")
+		}
+		return nil
+	})
+	e.PutLimit(heddle.Limit{Match: "smtp/a", Rate: 2, Per: time.Hour})
+	submitAll(e, "a", "buyer", "buyer", "b", "c")
+	e.Drain()
+	wantCalls(t, e, "in the first hour", "a buyer buyer b")
+}

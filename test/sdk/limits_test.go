@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -93,4 +94,20 @@ func TestMistakesInLimits(t *testing.T) {
 			t.Errorf("%+v: %v, want %q", l, err, want)
 		}
 	}
+}
+
+func TestSkippedEmailsDoNotUseUpARateLimit(t *testing.T) {
+	p := open(t)
+	if err := p.c.PutLimit(p.ctx, heddle.Limit{Match: "smtp/shop", Rate: 2, Per: 24 * time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	remind := heddle.NewKind[int, heddle.None]("remind", heddle.JobOptions{Uses: []string{"smtp/shop"}})
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		remind.Do(w, func(context.Context, int) error { return heddle.Skip("has bought") })
+	})
+	wf := heddle.NewWorkflow("reminders")
+	for customer := range 10 {
+		wf.Add(remind.Job(customer))
+	}
+	p.ends(p.submit(wf), heddle.Succeeded)
 }

@@ -145,7 +145,7 @@ func (f *filler) conclude(job heddle.Info, verdict workfile.Verdict, unknown err
 	}
 	f.unreadableSince(job).Store(0)
 	if verdict.Why != "" {
-		return skippedRow{errcode.Attach(errcode.NotSent, heddle.Skip(verdict.Why))}
+		return skippedRow{heddle.Skip(verdict.Why)}
 	}
 	return nil
 }
