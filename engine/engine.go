@@ -127,7 +127,7 @@ func New(cfg Config) (*Engine, error) {
 	e.backgroundCtx, e.stopBackground = context.WithCancel(context.Background())
 	e.startCtx, e.abortStart = context.WithCancel(context.Background())
 	e.server.init(e)
-	e.inProcess.init()
+	e.inProcess.init(e.log, &e.state)
 	e.metrics = newEngineMetrics(e)
 	e.audit = e.newAuditRecorder()
 	return e, nil

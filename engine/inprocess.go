@@ -3,15 +3,18 @@ package engine
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // HTTPClient returns an in-process client for the program that embeds the engine. Its requests go to this engine
 // regardless of their URL, and never leave the process. They need neither a port nor a token, and have full
-// permissions, so never use this client to forward outside requests. Requests wait until the engine has started.
+// permissions, so never use this client to forward outside requests. Requests wait until the engine has started, so call
+// [Engine.Start] before you make any from the goroutine that will call [Engine.Run].
 //
 //	heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://engine"}, HTTPClient: e.HTTPClient()})
 func (e *Engine) HTTPClient() *http.Client { return e.inProcess.client }
@@ -26,6 +29,10 @@ type inProcessTransport struct {
 	callsCtx      context.Context // the context of those calls; it ends when the server closes
 	cancelCalls   context.CancelFunc
 
+	log         *slog.Logger
+	engineState *atomic.Int32
+	warnOnce    sync.Once
+
 	conns     chan net.Conn // dial sends the server's end of each pipe, and Accept receives it
 	closed    chan struct{}
 	closeOnce sync.Once
@@ -33,7 +40,8 @@ type inProcessTransport struct {
 
 var _ net.Listener = (*inProcessTransport)(nil)
 
-func (t *inProcessTransport) init() {
+func (t *inProcessTransport) init(log *slog.Logger, engineState *atomic.Int32) {
+	t.log, t.engineState = log, engineState
 	t.conns = make(chan net.Conn)
 	t.closed = make(chan struct{})
 	var protocols http.Protocols
@@ -42,6 +50,30 @@ func (t *inProcessTransport) init() {
 	t.pipeTransport = &http.Transport{Protocols: &protocols, DialContext: t.dial, DialTLSContext: t.dial}
 	t.client = &http.Client{Transport: t}
 	t.callsCtx, t.cancelCalls = context.WithCancel(context.Background())
+}
+
+// warnNotStartedAfter is how long a call may wait for Engine.Start to be called before that is logged.
+const warnNotStartedAfter = 3 * time.Second
+
+var errNotStarted = errors.New("the embedded engine has not been started; call its Start method before you use the client")
+
+// NotStarted returns an error until Engine.Start has been called. The SDK adds it to the errors of its calls.
+func (t *inProcessTransport) NotStarted() error {
+	if t.engineState.Load() == stateNew {
+		return errNotStarted
+	}
+	return nil
+}
+
+// roundTripBeforeStart sends a request that has to wait for the engine, and logs why.
+func (t *inProcessTransport) roundTripBeforeStart(req *http.Request) (*http.Response, error) {
+	warning := time.AfterFunc(warnNotStartedAfter, func() {
+		if err := t.NotStarted(); err != nil {
+			t.warnOnce.Do(func() { t.log.Warn("a call is waiting for the engine", "call", req.URL.Path, "error", err) })
+		}
+	})
+	defer warning.Stop()
+	return t.pipeTransport.RoundTrip(req)
 }
 
 // dial returns a new pipe to the engine, whatever the address. It waits until the engine accepts it.

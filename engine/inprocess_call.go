@@ -18,7 +18,10 @@ import (
 func (t *inProcessTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	h := t.directHandler.Load()
 	isUnaryCall := req.Method == http.MethodPost && req.Header.Get("Content-Type") == "application/proto" && req.ContentLength >= 0
-	if h == nil || !isUnaryCall {
+	if h == nil {
+		return t.roundTripBeforeStart(req)
+	}
+	if !isUnaryCall {
 		return t.pipeTransport.RoundTrip(req)
 	}
 	// The call behaves like one over a connection: the handler sees none of the values in the caller's context,

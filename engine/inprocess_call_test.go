@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httputil"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -91,7 +93,7 @@ func TestCallsWithoutAConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var m inProcessTransport
-				m.init()
+				m.init(slog.Default(), new(atomic.Int32))
 				defer m.cancelCalls()
 				play(t, &m)
 			})

@@ -50,10 +50,10 @@ func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, d
 		failingFor := time.Since(firstFailureAt)
 		switch {
 		case ctx.Err() != nil && (rpc.CanRetry(err, safety) || !connect.IsWireError(err)):
-			return zero, callerr.ContextEnded(ctx, op, err)
+			return zero, c.http.ExplainIfNotStarted(callerr.ContextEnded(ctx, op, err))
 		case !rpc.CanRetry(err, safety) || c.cfg.RetryFor < 0 || failingFor >= c.cfg.RetryFor,
 			rpc.IsMisconfigured(err) && try+1 >= c.engines.Count():
-			return zero, callerr.FromConnect(op, err)
+			return zero, c.http.ExplainIfNotStarted(callerr.FromConnect(op, err))
 		}
 		c.switchEngine(e, err)
 		// The next engine is asked at once. A pause follows only when each has been asked, or if one is overloaded.
@@ -63,7 +63,7 @@ func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, d
 				c.outage.NoteFailure(e, err, pause)
 			}
 			if pace.Sleep(ctx, pause) != nil {
-				return zero, callerr.ContextEnded(ctx, op, err)
+				return zero, c.http.ExplainIfNotStarted(callerr.ContextEnded(ctx, op, err))
 			}
 		}
 	}

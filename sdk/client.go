@@ -73,8 +73,9 @@ type Client struct {
 	submitter        *submitter
 	groupWaiter      groupWaiter
 	submit           SubmitFunc
-	passMessage      MessageFunc      // nil without MessageMiddleware
-	headersChecked   atomic.Bool      // all engines are known to store the headers of messages
+	passMessage      MessageFunc // nil without MessageMiddleware
+	headersChecked   atomic.Bool // all engines are known to store the headers of messages
+	http             *rpc.HTTPClient
 	transports       rpc.RoundTripper // nil if the user has set HTTPClient
 	outage           rpc.OutageLog
 	noWorkerWarnings logthrottle.Log // limits the warnings about jobs that no worker takes
@@ -129,7 +130,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		}
 	}
-	c.cfg.HTTPClient = &rpc.HTTPClient{Next: c.cfg.HTTPClient}
+	c.http = &rpc.HTTPClient{Next: c.cfg.HTTPClient}
 	c.engines = rpc.NewEngines(cfg.Addrs, c.newEngine)
 	c.submitter = &submitter{c: c}
 	c.submit = c.submitOne
@@ -163,7 +164,7 @@ func (c *Client) newEngine(addr string) *rpc.Engine {
 	if len(c.cfg.Interceptors) > 0 {
 		opts = append(opts, connect.WithInterceptors(connect.UnaryInterceptorFunc(recoverInterceptor)), connect.WithInterceptors(c.cfg.Interceptors...))
 	}
-	return rpc.NewEngine(c.cfg.HTTPClient, addr, opts...)
+	return rpc.NewEngine(c.http, addr, opts...)
 }
 
 // recoverInterceptor turns a panic in the user's interceptors into an error of the call. They also see the

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -152,6 +153,9 @@ func (c *Client) Jobs(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, er
 				yield(nil, err)
 				return
 			}
+			if req.GetPageToken() == "" && len(res.GetJobs()) == 0 {
+				c.warnIfKindLacksPrefix(ctx, "list jobs", filter)
+			}
 			for _, j := range res.GetJobs() {
 				if !yield(jobStatusOf(j), nil) {
 					return
@@ -162,6 +166,17 @@ func (c *Client) Jobs(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, er
 				return
 			}
 		}
+	}
+}
+
+// warnIfKindLacksPrefix explains a filter that matches nothing because its Kind is the bare name of a flow kind.
+func (c *Client) warnIfKindLacksPrefix(ctx context.Context, op string, filter *heddlev1.JobFilter) {
+	list := func(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
+		return c.listJobs(ctx, op, req)
+	}
+	if ctx != nil && flow.LacksPrefix(ctx, filter, list) { // call reports a nil context
+		c.cfg.Logger.Warn("the filter matches nothing, because its Kind names a flow without the prefix", "call", op,
+			"hint", fmt.Sprintf("set JobFilter.Kind to %q", flow.Prefix+filter.GetKind()))
 	}
 }
 

@@ -137,6 +137,7 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 			return nil, err
 		}
 	}
+	c.warnIfKindLacksPrefix(ctx, op, filter)
 	notes := c.retryNotes(ctx, req)
 	req.Id = cmp.Or(req.Id, uid.New().String()) // so that a repeated call starts nothing, also if middleware repeats it
 	_, err = call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceStartResponse, error) {
@@ -146,7 +147,7 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 		return nil, err
 	}
 	for _, note := range notes {
-		c.cfg.Logger.Warn("the retry may not do what you expect", "operation", req.GetId(), "note", note)
+		c.logRetryNote(note, "operation", req.GetId())
 	}
 	return c.Operation(req.GetId()), nil
 }

@@ -34,7 +34,7 @@ func TestResetConnection(t *testing.T) {
 	p := newPeer()
 	c, _, stop := serve(t, ClientConfig{}, p)
 	defer stop()
-	broken := &breaking{next: c.cfg.HTTPClient}
+	broken := &breaking{next: c.http}
 	cfg := c.cfg
 	cfg.HTTPClient = broken
 	patient, err := NewClient(cfg)

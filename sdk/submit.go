@@ -281,9 +281,9 @@ func (q *submitter) wait(ctx context.Context, s *submission) error {
 	s.claimed = true // if it is still in the queue, nextGroup skips it
 	q.mu.Unlock()
 	if lastErr := s.lastError.Load(); lastErr != nil {
-		return callerr.ContextEnded(ctx, "submit", *lastErr)
+		return q.c.http.ExplainIfNotStarted(callerr.ContextEnded(ctx, "submit", *lastErr))
 	}
-	return fmt.Errorf("submit: %w", ctx.Err())
+	return q.c.http.ExplainIfNotStarted(fmt.Errorf("submit: %w", ctx.Err()))
 }
 
 // sendLoop is a sender: it sends group after group, until the queue is empty.

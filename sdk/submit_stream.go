@@ -80,7 +80,7 @@ func (c *Client) recoverStream(ctx context.Context, e *rpc.Engine, wf *Workflow,
 		c.switchEngine(e, err)
 		return c.restream(ctx, wf, s)
 	}
-	return streamError(e.WithAddress(err))
+	return c.http.ExplainIfNotStarted(streamError(e.WithAddress(err)))
 }
 
 // openStream starts a stream, and sends the submission without its graph as the header.

@@ -21,7 +21,7 @@ func (p *program) exportFlows(ctx context.Context, words []string, limit int) er
 	if err != nil {
 		return err
 	}
-	filter, err := p.parseFilter(ctx, e, words, nil)
+	filter, err := p.readFilter(ctx, e, words, nil) // the engine adds the flow prefix
 	if err != nil {
 		return err
 	}

@@ -58,8 +58,24 @@ func addStateFlag(cmd *cobra.Command, states *[]heddlev1.State) {
 	completeFlag(cmd, "state", cobra.FixedCompletions(stateNames, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// parseFilter reads search words, and completes the ids in them. The id of a batch selects the jobs directly in it.
+// parseFilter is readFilter for commands that select both jobs and flows. It explains a missing flow prefix.
 func (p *program) parseFilter(ctx context.Context, e *dial.Engine, words []string, states []heddlev1.State) (*heddlev1.JobFilter, error) {
+	list := func(ctx context.Context, req *heddlev1.JobServiceListRequest) (*heddlev1.JobServiceListResponse, error) {
+		res, err := e.Jobs.List(ctx, connect.NewRequest(req))
+		if err != nil {
+			return nil, err
+		}
+		return res.Msg, nil
+	}
+	f, err := p.readFilter(ctx, e, words, states)
+	if err == nil && flow.LacksPrefix(ctx, f, list) {
+		p.say(fmt.Sprintf("%q is a flow kind; to select its flows, write kind:%s%[1]s", f.GetKind(), flow.Prefix))
+	}
+	return f, err
+}
+
+// readFilter reads search words, and completes the ids in them. The id of a batch selects the jobs directly in it.
+func (p *program) readFilter(ctx context.Context, e *dial.Engine, words []string, states []heddlev1.State) (*heddlev1.JobFilter, error) {
 	f, err := search.Read(words, p.now)
 	if err != nil {
 		return nil, usageError{err}

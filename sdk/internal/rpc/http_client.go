@@ -42,6 +42,22 @@ func (c *HTTPClient) Do(req *http.Request) (*http.Response, error) {
 	return nil, foreignResponseError(req, res)
 }
 
+// ExplainIfNotStarted adds the cause to the error of a call that has waited for an embedded engine to be started.
+func (c *HTTPClient) ExplainIfNotStarted(err error) error {
+	client, ok := c.Next.(*http.Client)
+	if !ok {
+		return err
+	}
+	embedded, ok := client.Transport.(interface{ NotStarted() error })
+	if !ok {
+		return err
+	}
+	if cause := embedded.NotStarted(); cause != nil {
+		return fmt.Errorf("%w: %w", err, cause)
+	}
+	return err
+}
+
 // transportError is why a call got no response while its caller was still waiting. It hides from errors.Is that
 // timeouts of the transport count as context errors. Otherwise they would look like the end of the caller's context.
 type transportError struct{ err error }
