@@ -67,6 +67,10 @@ linters:
             - {pkg: github.com/heddle-io/heddle/raftsched, desc: users' programs do not carry the engine}
   exclusions:
     generated: strict
+    rules:
+      # The SDK's deprecated names have to keep working, so tests still call them.
+      - path: (_test\.go$|(^|/)(test|bench)/)
+        text: 'SA1019: .*\.(Results|ResultsOf|Strict|StepKey|Reply|NewRun) is deprecated'
 formatters:
   enable: [gofmt, gci]
   settings:

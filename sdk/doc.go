@@ -1,18 +1,80 @@
 // Package heddle is the Go SDK for Heddle, a durable workflow engine backed by PostgreSQL.
 //
-// A [Kind] gives a type of job a name, and defines the Go types of its arguments and result. Your application uses a
-// [Client] to submit (enqueue) single jobs, or a [Workflow] that arranges many jobs in a graph. The engine stores the
-// jobs and dispatches them to workers. A [Worker] runs the handler that you registered for each job kind.
+// Your program submits jobs, an engine stores and dispatches them, and your workers run them. To start an engine for
+// development, run "heddle dev".
 //
-//	var Greet = heddle.NewKind[string, string]("greet")
+// # A batch workflow, step by step
 //
-//	run, err := client.Submit(ctx, Greet.Job("world"))
+// This section imports rows page by page and adds up the results. Most batch workflows need only the names that it uses.
 //
-//	w := heddle.NewWorker(client, heddle.WorkerConfig{})
-//	Greet.Handle(w, func(ctx context.Context, name string) (string, error) {
-//		return "hello, " + name, nil
+// Declare each type of job with [NewKind], giving the types of its arguments and result:
+//
+//	var (
+//		ListPage = heddle.NewKind[string, heddle.None]("list-page")
+//		Import   = heddle.NewKind[Row, int]("import")
+//		Total    = heddle.NewKind[heddle.None, int]("total")
+//	)
+//
+// Connect with [NewClient], and create a worker with [NewWorker]. Register each handler with [Kind.Handle], or with
+// [Kind.Do] if it has no result. A handler that returns an error is retried. It can add jobs to its batch with [Then],
+// and read the results of a finished batch with [Kind.AllResults]:
+//
+//	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://127.0.0.1:7400"}})
+//	// ...
+//	worker := heddle.NewWorker(client, heddle.WorkerConfig{})
+//	Import.Handle(worker, importRow)
+//	ListPage.Do(worker, func(ctx context.Context, cursor string) error {
+//		rows, next, err := fetchPage(ctx, cursor)
+//		if err != nil {
+//			return err
+//		}
+//		for _, row := range rows {
+//			heddle.Then(ctx).Add(Import.Job(row))
+//		}
+//		if next != "" {
+//			heddle.Then(ctx).AddFrom(ListPage.Job(next))
+//		}
+//		return nil
 //	})
-//	err = w.Run(ctx)
+//	Total.Handle(worker, func(ctx context.Context, _ heddle.None) (total int, _ error) {
+//		for row, err := range Import.AllResults(ctx, "rows") {
+//			if err != nil {
+//				return 0, err
+//			}
+//			total += row.Value
+//		}
+//		return total, nil
+//	})
+//
+// [Worker.Run] blocks until its context ends, and then lets the running jobs finish. End that context on SIGTERM, so
+// that a deploy does not interrupt and repeat them:
+//
+//	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+//	defer stop()
+//	err = worker.Run(ctx)
+//
+// In another goroutine or program, describe the work with [NewWorkflow]. [Group.Batch] adds a batch, [Group.AddFrom]
+// adds a job that fills a batch, and [Group.Add] adds any other job. With [Node.After], the total waits for the whole
+// batch, including the jobs that are added later:
+//
+//	wf := heddle.NewWorkflow("import")
+//	rows := wf.Batch("rows")
+//	rows.AddFrom(ListPage.Job(""))
+//	wf.Add(Total.Job(heddle.None{}, heddle.JobOptions{Name: "total"})).After(rows)
+//
+// [Client.Submit] starts a run. [Run.Wait] returns its outcome, and returns an error only if it could not wait.
+// [Kind.ResultOf] reads a result:
+//
+//	run, err := client.Submit(ctx, wf)
+//	// ...
+//	outcome, err := run.Wait(ctx)
+//	// ...
+//	if outcome != heddle.Succeeded {
+//		return fmt.Errorf("import %s: %v", run.ID(), outcome)
+//	}
+//	total, err := Total.ResultOf(ctx, run, "total")
+//
+// The remaining sections are an index of the other features.
 //
 // # Graphs
 //

@@ -18,7 +18,7 @@ func Example() {
 	e := sdktest.New(t)
 	square.Handle(e, func(_ context.Context, n int) (int, error) { return n * n, nil })
 	sum.Handle(e, func(ctx context.Context, _ heddle.None) (total int, _ error) {
-		for m, err := range square.Results(ctx, "squares") {
+		for m, err := range square.AllResults(ctx, "squares") {
 			if err != nil {
 				return 0, err
 			}

@@ -19,7 +19,7 @@ type Message[T any] struct {
 	call *round.Call
 }
 
-// Take is like [Signal.Receive], but lets the flow receive other messages before it replies to this one. A sender that
+// Take is like [Signal.Receive], but lets the flow reply, even after it has received other messages. A sender that
 // requested a reply waits until the flow calls [Message.Reply]. If the flow finishes or continues as new without
 // replying, the sender gets [ErrNoResult].
 //

@@ -23,7 +23,8 @@ const (
 	Finished Outcome = dag.Finished
 	// Always is every outcome.
 	Always Outcome = dag.Always
-	// NotSucceeded is every outcome but success.
+	// NotSucceeded is every outcome but success. It is also met if a handler had nothing to do and returned [Skip], so
+	// attach a rollback to the Failed outcome of a batch instead.
 	NotSucceeded Outcome = dag.NotSucceeded
 )
 

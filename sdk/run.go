@@ -58,7 +58,9 @@ func (r *Run) client() (*Client, error) {
 
 // NewRun returns the handle of a workflow that was delivered to the engine without Submit. If c is nil, only the
 // handle's ID method works.
-func NewRun(c *Client, id string) *Run { return &Run{c: c, id: id} }
+//
+// Deprecated: Use [Client.Run], which is equivalent.
+func NewRun(c *Client, id string) *Run { return c.Run(id) }
 
 // Status is a snapshot of a workflow.
 type Status struct {

@@ -180,7 +180,7 @@ func (s Schedule) Warnings() ([]string, error) {
 
 // FireTime returns the scheduled time of the current run and the time of the previous occurrence, both in the
 // schedule's time zone. Because a run may start late, use these times rather than the clock to determine which period
-// it covers. The previous occurrence may not have run; see [LastRunTime].
+// it covers. These periods never overlap. If an occurrence was skipped or missed, [Client.Backfill] covers its period.
 //
 // For a manually triggered run, the first value is the time of the trigger. Both values are zero if the job was not
 // started by a schedule.
@@ -189,9 +189,8 @@ func FireTime(ctx context.Context) (at, previous time.Time) {
 	return t.At, t.Previous
 }
 
-// LastRunTime returns the time of the latest earlier occurrence that actually ran, in the schedule's time zone. Reports
-// that cover LastRunTime to [FireTime] have no gaps, even if occurrences were skipped or missed, or the schedule was
-// paused.
+// LastRunTime returns the time of the latest earlier occurrence that actually ran, in the schedule's time zone. For the
+// period of a report, use [FireTime]: a period that starts at LastRunTime overlaps those of a later backfill.
 //
 // An occurrence counts if its run was started and not cancelled. Failed runs count, because retrying them covers their
 // period. Manually triggered runs do not count. LastRunTime returns zero in the first run, and if the job was not

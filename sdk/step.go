@@ -133,7 +133,6 @@ func IdempotencyKey(ctx context.Context) string {
 // key also stays the same after any retry. In a flow, the keys of all steps change whenever the flow discards stored
 // calls.
 //
-// The key is derived from the job's node number, which may be reused for other work after a database restore. Use
-// [IdempotencyKey] in new code. Do not switch existing code while a step may still be retried, because the retry would
-// use a different key.
+// Deprecated: Use [IdempotencyKey]. StepKey is derived from the job's node number, which may be reused for other work
+// after a database restore. The two keys differ, so do not switch while a step may still be retried.
 func StepKey(ctx context.Context) string { return attempt.StepKey(ctx) }

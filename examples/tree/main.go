@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/heddle-io/heddle/examples/internal/local"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -21,7 +22,7 @@ import (
 var step = heddle.NewKind[string, heddle.None]("tree.step", heddle.JobOptions{Retry: &heddle.Retry{Attempts: 1}})
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "tree:", err)

@@ -3,6 +3,9 @@ package sdkotel_test
 import (
 	"context"
 	"log"
+	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"go.opentelemetry.io/otel/propagation"
@@ -22,7 +25,9 @@ func Example() {
 		heddle.Logger(ctx).InfoContext(ctx, "hello", "name", name) // ctx has the span "process greet"
 		return nil
 	})
-	if err := worker.Run(context.Background()); err != nil {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := worker.Run(ctx); err != nil {
 		log.Fatal(err)
 	}
 }

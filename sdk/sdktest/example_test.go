@@ -35,7 +35,7 @@ func shopOrder(id string) *heddle.Workflow {
 	wf := heddle.NewWorkflow("order")
 	charged := wf.Add(chargeCard.Job(id, heddle.JobOptions{Name: "charge"}))
 	shipped := wf.Add(shipOrder.Job(id, heddle.JobOptions{Name: "ship"})).After(charged)
-	wf.Add(refundCard.Job(id, heddle.JobOptions{Name: "refund"})).After(charged, shipped.On(heddle.NotSucceeded))
+	wf.Add(refundCard.Job(id, heddle.JobOptions{Name: "refund"})).After(charged, shipped.On(heddle.Failed|heddle.Cancelled))
 	return wf
 }
 

@@ -78,7 +78,7 @@ func SubmitAll(ctx context.Context, tx Tx, count int, workAt func(i int) heddle.
 			return invalid("ID %s is also used by work item %d; give each workflow a unique ID", id, other)
 		}
 		indexByID[id] = i
-		runs[i] = heddle.NewRun(o.Client, id)
+		runs[i] = o.Client.Run(id) // the client may be nil
 		return nil
 	})
 	if err == nil {

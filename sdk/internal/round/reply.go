@@ -58,7 +58,7 @@ func (r *Round) Reply(encode func() ([]byte, error), rejection error) {
 	}
 	if c.isTake { // the reply may be meant for an earlier Receive, and must not reach another sender
 		r.ExitStuck("f.Reply cannot reply to the last message, because the call %q received it with Take; "+
-			"use that message's Reply method; to reply to an earlier Receive, call f.Reply before the Take", c.GetName())
+			"use that message's Reply method; to reply to an earlier message, receive it with Take too", c.GetName())
 	}
 	r.replyTo(c, encode, rejection)
 }
