@@ -2,6 +2,7 @@
 
 -- name: KeepRunEnds :exec
 -- Records the idle period of finished runs that are about to be reopened, as an undone attempt of node 0.
+-- A query that asks whether a run has had an attempt must exclude that node.
 INSERT INTO attempts (workflow_id, finished_at, node, turn, attempt, how, undone_at)
 SELECT w.id, w.finished_at, 0, w.life, 0, 10 + w.outcome, now()
   FROM unnest(@ids::uuid[]) r (id) JOIN workflows w ON w.id = ANY(ARRAY[r.id])
@@ -13,7 +14,7 @@ ON CONFLICT DO NOTHING;
 -- of a range and the node after its last.
 UPDATE attempts a SET finished_at = least(a.finished_at, coalesce(
            (SELECT max(f.finished_at) FROM finished_jobs f
-             WHERE f.workflow_id = @id AND (f.started_at IS NOT NULL OR f.route < 0 AND f.outcome + 0 <> 8)
+             WHERE f.workflow_id = @id AND (f.started_at IS NOT NULL OR f.route < 0 AND f.outcome + 0 <> OutcomeSkipped())
                AND coalesce(f.flags, 0) & (FlagReplaced() | FlagCall()) = 0 AND width_bucket(f.node, @discarded::int4[]) % 2 = 0),
            (SELECT w.created_at FROM workflows w WHERE w.id = @id)))
  WHERE a.workflow_id = @id AND a.node = 0 AND a.turn = @life::int4;
@@ -54,7 +55,7 @@ SELECT r.id::uuid AS id, b.node, b.outcome, b.flags, b.details
 
 -- name: OpenProducers :many
 -- The unfinished producers of batches, of which the caller knows the number. state is as in NodeStates, ignoring leases.
-SELECT r.ord::int4 AS ord, j.node, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state
+SELECT r.ord::int4 AS ord, j.node, (CASE WHEN j.state = StateBlocked() THEN APIStateBlocked() WHEN j.run_at <= @now::timestamptz THEN APIStateAvailable() WHEN j.attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@producers::int4[]) AS producers) r
  CROSS JOIN LATERAL (SELECT i.node, i.state, i.run_at, i.attempt FROM jobs i
                       WHERE i.workflow_id = r.id AND i.node > r.node AND i.batch + 0 = r.node AND i.flags & (FlagProducer() | FlagReplaced()) = FlagProducer()
@@ -64,30 +65,30 @@ SELECT r.ord::int4 AS ord, j.node, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at <
 -- The failed nodes in a range whose continuations are waiting for a decision. A batch has route 0.
 SELECT n.node::int4 AS node, n.route::int4 AS route FROM (
     SELECT b.node, 0 AS route FROM batches b
-     WHERE b.workflow_id = @id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.outcome = 2 AND b.flags & FlagHold() <> 0
+     WHERE b.workflow_id = @id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.outcome = OutcomeFailed() AND b.flags & FlagHold() <> 0
     UNION ALL
     SELECT f.node, f.route FROM finished_jobs f
-     WHERE f.workflow_id = @id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND f.outcome + 0 = 2 AND f.flags & FlagHold() <> 0 OFFSET 0) n
+     WHERE f.workflow_id = @id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND f.outcome + 0 = OutcomeFailed() AND f.flags & FlagHold() <> 0 OFFSET 0) n
  WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.parent = n.node AND e.on_set & 2 = 0
-                  AND (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = e.child AND j.state + 0 = 0 OFFSET 0)
-                    OR EXISTS (SELECT FROM batches c WHERE c.workflow_id = @id AND c.node = e.child AND c.state + 0 = 0 OFFSET 0)) OFFSET 0)
+                  AND (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = e.child AND j.state + 0 = StateBlocked() OFFSET 0)
+                    OR EXISTS (SELECT FROM batches c WHERE c.workflow_id = @id AND c.node = e.child AND c.state + 0 = StateBlocked() OFFSET 0)) OFFSET 0)
  LIMIT @max_rows::int4;
 
 -- name: UnsuccessfulGraphsAmong :many
 -- Those of some runs that have failed or are unfinished, without standalone jobs and flows.
-SELECT w.* FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.outcome + 0 IN (0, 2) AND w.flags & FlagFlow() = 0;
+SELECT w.* FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.outcome + 0 IN (OutcomeNone(), OutcomeFailed()) AND w.flags & FlagFlow() = 0;
 
 -- name: PlannedJobsByRange :many
 -- Counts the finished jobs that some selections match, by range of numbers as in GroupCounts. See model.JobSelection.
 SELECT width_bucket(s.node, @range_starts::int4[]) AS range, s.after_failure::bool AS after_failure, count(*) AS jobs,
        count(*) FILTER (WHERE s.has_succeeded) AS succeeded
-  FROM (SELECT f.node, bool_and(r.after_failure) AS after_failure, bool_or(f.outcome = 1 AND f.route > 0) AS has_succeeded
+  FROM (SELECT f.node, bool_and(r.after_failure) AS after_failure, bool_or(f.outcome = OutcomeSucceeded() AND f.route > 0) AS has_succeeded
           FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi, unnest(@batches::int4[]) AS batch,
                        unnest(@restarts::bool[]) AS restarts, unnest(@after_failures::bool[]) AS after_failure) r
          CROSS JOIN LATERAL (
             SELECT i.node, i.outcome, i.route FROM finished_jobs i
              WHERE i.workflow_id = @id AND i.node BETWEEN r.lo AND r.hi AND coalesce(i.flags, 0) & FlagLeftOut() = 0
                AND (r.batch < 0 OR i.batch = r.batch AND i.node NOT IN (SELECT unnest(@decided::int4[])))
-               AND (r.restarts OR i.outcome + 0 <> 1 AND coalesce(i.flags, 0) & FlagSelfSkipped() = 0) OFFSET 0) f
+               AND (r.restarts OR i.outcome + 0 <> OutcomeSucceeded() AND coalesce(i.flags, 0) & FlagSelfSkipped() = 0) OFFSET 0) f
          GROUP BY 1) s
  GROUP BY 1, 2;

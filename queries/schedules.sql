@@ -20,7 +20,7 @@ WITH aside AS (
   UPDATE schedules s SET due_at = @until::timestamptz WHERE s.id = @id AND s.due_at <= @now::timestamptz RETURNING s.id
 )
 INSERT INTO schedule_fires (schedule, fire_at, decided_at, fate, reason)
-SELECT aside.id, date_trunc('second', @now::timestamptz), @now::timestamptz, 6, @reason::text FROM aside
+SELECT aside.id, date_trunc('second', @now::timestamptz), @now::timestamptz, FateFailed(), @reason::text FROM aside
 ON CONFLICT DO NOTHING;
 
 -- name: LockSchedule :many
@@ -34,9 +34,9 @@ SELECT * FROM schedules WHERE owner = @owner OR name = ANY(@names::text[]) ORDER
 -- Of these runs, those that have not ended, whether somebody asked for them, and when
 -- they were created. A run is a lone job or a workflow.
 SELECT r.id::uuid AS id, COALESCE(f.filled, 0)::int2 AS filled, f.decided_at
-  FROM unnest(@ids::uuid[]) r(id) LEFT JOIN schedule_fires f ON f.run = r.id AND f.fate = 1
+  FROM unnest(@ids::uuid[]) r(id) LEFT JOIN schedule_fires f ON f.run = r.id AND f.fate = FateStarted()
  WHERE EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = 1 AND j.batch IS NULL)
-    OR EXISTS (SELECT FROM workflows w WHERE w.id = ANY(ARRAY[r.id]) AND w.state <> 2);
+    OR EXISTS (SELECT FROM workflows w WHERE w.id = ANY(ARRAY[r.id]) AND w.state <> StateEnded());
 
 -- name: StatesOfRuns :many
 -- Of these runs, those that are still known: state and outcome as in workflows.
@@ -54,18 +54,18 @@ SELECT r.id::uuid AS id, x.state::int2 AS state, x.outcome::int2 AS outcome
 -- The last runs of schedules: one may go on again without being in schedules.runs,
 -- because an engine of an earlier release retried it.
 SELECT f.schedule, f.run::uuid AS run FROM unnest(@ids::int8[]) i(id)
- CROSS JOIN LATERAL (SELECT x.schedule, x.run FROM schedule_fires x WHERE x.schedule = i.id AND x.fate = 1 ORDER BY x.fire_at DESC LIMIT 5) f;
+ CROSS JOIN LATERAL (SELECT x.schedule, x.run FROM schedule_fires x WHERE x.schedule = i.id AND x.fate = FateStarted() ORDER BY x.fire_at DESC LIMIT 5) f;
 
 -- name: WaitingFires :many
 -- What waits; and what has a fate although it is still to come, because the clock
 -- was set back.
-SELECT f.schedule, f.fire_at, f.filled, (f.fate = 2)::bool AS waits, coalesce(f.reason, '')::text AS reason
+SELECT f.schedule, f.fire_at, f.filled, (f.fate = FateWaiting())::bool AS waits, coalesce(f.reason, '')::text AS reason
   FROM schedule_fires f JOIN schedules s ON s.id = f.schedule
- WHERE f.schedule = ANY(@ids::int8[]) AND f.times > 0 AND (f.fate = 2 OR f.fire_at > s.decided_to)
+ WHERE f.schedule = ANY(@ids::int8[]) AND f.times > 0 AND (f.fate = FateWaiting() OR f.fire_at > s.decided_to)
  ORDER BY f.schedule, f.fire_at;
 
 -- name: SchedulesThatWait :many
-SELECT s.id FROM schedules s WHERE s.id = ANY(ARRAY(SELECT DISTINCT f.schedule FROM schedule_fires f WHERE f.fate = 2));
+SELECT s.id FROM schedules s WHERE s.id = ANY(ARRAY(SELECT DISTINCT f.schedule FROM schedule_fires f WHERE f.fate = FateWaiting()));
 
 -- name: AddFires :many
 -- A time has one fate: only one that waits gets another, and one that was missed in
@@ -78,7 +78,7 @@ SELECT u.schedule, u.fire_at, NULLIF(u.since, '-infinity'), @now::timestamptz, u
                unnest(@runs::uuid[]) AS run, unnest(@reasons::text[]) AS reason) u
 ON CONFLICT (schedule, fire_at, times) DO UPDATE
    SET fate = excluded.fate, decided_at = excluded.decided_at, run = excluded.run, reason = excluded.reason
- WHERE schedule_fires.fate = 2
+ WHERE schedule_fires.fate = FateWaiting()
 RETURNING schedule;
 
 -- name: MoveSchedules :exec
@@ -90,18 +90,18 @@ UPDATE schedules s SET decided_to = r.decided_to, due_at = NULLIF(r.due_at, 'inf
 -- name: FillFires :execrows
 -- Past times that did not run are to wait for their turn.
 INSERT INTO schedule_fires (schedule, fire_at, decided_at, times, fate, filled, reason)
-SELECT @schedule, unnest(@fire_ats::timestamptz[]), @now::timestamptz, 1, 2, @filled, 'it waits for its turn'
-ON CONFLICT (schedule, fire_at, times) DO UPDATE SET fate = 2, filled = excluded.filled, run = NULL, reason = excluded.reason
- WHERE schedule_fires.fate IN (3, 5, 6);
+SELECT @schedule, unnest(@fire_ats::timestamptz[]), @now::timestamptz, 1, FateWaiting(), @filled, 'it waits for its turn'
+ON CONFLICT (schedule, fire_at, times) DO UPDATE SET fate = FateWaiting(), filled = excluded.filled, run = NULL, reason = excluded.reason
+ WHERE schedule_fires.fate IN (FateSkipped(), FateMissed(), FateFailed());
 
 -- name: MissBackfillTimes :execrows
 -- The times of a backfill that have not started no longer wait, and count as missed. filled tells them from other missed times.
-UPDATE schedule_fires SET fate = 5, reason = 'its backfill was stopped' WHERE schedule = @schedule AND fate = 2 AND filled > 0;
+UPDATE schedule_fires SET fate = FateMissed(), reason = 'its backfill was stopped' WHERE schedule = @schedule AND fate = FateWaiting() AND filled > 0;
 
 -- name: FatesOfTimes :many
 -- Which of a schedule's times ran, wait, or joined another run.
 SELECT fire_at FROM schedule_fires
- WHERE schedule = @schedule AND fire_at BETWEEN @first AND @last AND times > 0 AND fate IN (1, 2, 4);
+ WHERE schedule = @schedule AND fire_at BETWEEN @first AND @last AND times > 0 AND fate IN (FateStarted(), FateWaiting(), FateJoined());
 
 -- name: InsertSchedule :many
 INSERT INTO schedules (created_at, changed_at, decided_to, due_at, nodes, name, owner, put_digest, spec, work)
@@ -149,7 +149,7 @@ UPDATE schedules SET decided_to = @now::timestamptz, due_at = CASE WHEN paused_a
 
 -- name: ForgetFires :exec
 -- What was decided of times to come, except for what has started.
-DELETE FROM schedule_fires WHERE schedule = ANY(@ids::int8[]) AND fire_at > @now::timestamptz AND fate <> 1;
+DELETE FROM schedule_fires WHERE schedule = ANY(@ids::int8[]) AND fire_at > @now::timestamptz AND fate <> FateStarted();
 
 -- name: NextDue :one
 SELECT COALESCE(min(due_at), 'infinity')::timestamptz AS due FROM schedules WHERE due_at IS NOT NULL AND paused_at IS NULL;
@@ -159,13 +159,13 @@ SELECT COALESCE(min(due_at), 'infinity')::timestamptz AS due FROM schedules WHER
 -- ran, and those whose run somebody may still retry.
 WITH old AS (
   SELECT s.id, (SELECT f.fire_at FROM schedule_fires f WHERE f.schedule = s.id ORDER BY f.fire_at DESC, f.times DESC OFFSET 19 LIMIT 1) AS keep,
-         (SELECT max(f.fire_at) FROM schedule_fires f WHERE f.schedule = s.id AND f.fate = 1 AND f.times > 0) AS ran
+         (SELECT max(f.fire_at) FROM schedule_fires f WHERE f.schedule = s.id AND f.fate = FateStarted() AND f.times > 0) AS ran
     FROM schedules s
 ), gone AS (
   DELETE FROM schedule_fires f USING old
-   WHERE f.schedule = old.id AND f.fire_at < old.keep AND f.fire_at < @cutoff AND f.fate <> 2
-     AND NOT (f.fate = 1 AND (f.fire_at IS NOT DISTINCT FROM old.ran OR f.decided_at >= @cutoff
-              OR EXISTS (SELECT FROM workflows w WHERE w.id = f.run AND w.state = 2)
+   WHERE f.schedule = old.id AND f.fire_at < old.keep AND f.fire_at < @cutoff AND f.fate <> FateWaiting()
+     AND NOT (f.fate = FateStarted() AND (f.fire_at IS NOT DISTINCT FROM old.ran OR f.decided_at >= @cutoff
+              OR EXISTS (SELECT FROM workflows w WHERE w.id = f.run AND w.state = StateEnded())
               OR EXISTS (SELECT FROM finished_jobs j WHERE j.workflow_id = f.run AND j.node = 1 AND j.batch IS NULL)))
   RETURNING f.schedule, f.fire_at
 )
@@ -194,7 +194,7 @@ SELECT * FROM schedule_fires
 -- name: CountWaitingFires :many
 SELECT schedule, count(*)::int4 AS n, (count(*) FILTER (WHERE filled > 0))::int4 AS backfill_left,
        (min(fire_at) FILTER (WHERE filled > 0))::timestamptz AS backfill_next, (max(fire_at) FILTER (WHERE filled > 0))::timestamptz AS backfill_last
-  FROM schedule_fires WHERE fate = 2 AND schedule = ANY(@ids::int8[]) GROUP BY schedule;
+  FROM schedule_fires WHERE fate = FateWaiting() AND schedule = ANY(@ids::int8[]) GROUP BY schedule;
 
 -- name: ScheduleSpecs :many
 SELECT id, created_at, name, spec FROM schedules WHERE paused_at IS NULL AND name > @after ORDER BY name LIMIT @max_rows;
@@ -203,12 +203,12 @@ SELECT id, created_at, name, spec FROM schedules WHERE paused_at IS NULL AND nam
 -- The schedules and times that started some runs.
 SELECT (r.id)::uuid AS id, s.name, f.fire_at
   FROM unnest(@runs::uuid[]) r (id)
- CROSS JOIN LATERAL (SELECT i.schedule, i.fire_at FROM schedule_fires i WHERE i.run = r.id AND i.fate = 1 LIMIT 1) f
+ CROSS JOIN LATERAL (SELECT i.schedule, i.fire_at FROM schedule_fires i WHERE i.run = r.id AND i.fate = FateStarted() LIMIT 1) f
   JOIN schedules s ON s.id = f.schedule;
 
 -- name: FiresOfRun :many
 -- The schedule and time that started a run.
-SELECT s.name, f.fire_at, f.times FROM schedule_fires f JOIN schedules s ON s.id = f.schedule WHERE f.run = @run AND f.fate = 1;
+SELECT s.name, f.fire_at, f.times FROM schedule_fires f JOIN schedules s ON s.id = f.schedule WHERE f.run = @run AND f.fate = FateStarted();
 
 -- name: LastTimesThatRan :many
 -- For each of these times, the newest earlier one of its schedule whose run was not
@@ -217,8 +217,8 @@ SELECT (t.ord)::int4 AS ord, f.fire_at
   FROM (SELECT unnest(@schedules::int8[]) AS schedule, unnest(@fire_ats::timestamptz[]) AS fire_at, generate_subscripts(@schedules::int8[], 1) AS ord) t
  CROSS JOIN LATERAL (
     SELECT x.fire_at FROM (SELECT y.fire_at, y.run FROM schedule_fires y
-                            WHERE y.schedule = t.schedule AND y.fate = 1 AND y.times > 0 AND y.fire_at < t.fire_at ORDER BY y.fire_at DESC LIMIT 1000) x
-     WHERE COALESCE((SELECT w.outcome FROM workflows w WHERE w.id = x.run AND w.state = 2),
+                            WHERE y.schedule = t.schedule AND y.fate = FateStarted() AND y.times > 0 AND y.fire_at < t.fire_at ORDER BY y.fire_at DESC LIMIT 1000) x
+     WHERE COALESCE((SELECT w.outcome FROM workflows w WHERE w.id = x.run AND w.state = StateEnded()),
                     (SELECT j.outcome FROM finished_jobs j WHERE j.workflow_id = x.run AND j.node = 1 AND j.batch IS NULL), 0) <> 4
      ORDER BY x.fire_at DESC LIMIT 1) f;
 
@@ -230,7 +230,7 @@ SELECT r.id::uuid AS id, j.run_at, j.attempt, j.max_attempts, k.kind
  CROSS JOIN LATERAL (
     SELECT x.run_at, x.attempt, x.max_attempts, x.route
       FROM (SELECT y.run_at, y.attempt, y.max_attempts, y.route, y.state FROM jobs y WHERE y.workflow_id = ANY(ARRAY[r.id]) LIMIT 10000) x
-     WHERE x.state = 1 AND x.route > 0 ORDER BY x.run_at LIMIT 1) j
+     WHERE x.state = StateReleased() AND x.route > 0 ORDER BY x.run_at LIMIT 1) j
   JOIN routes k ON k.id = j.route
  WHERE j.attempt > 0 AND j.run_at > now();
 
@@ -238,9 +238,9 @@ SELECT r.id::uuid AS id, j.run_at, j.attempt, j.max_attempts, k.kind
 
 -- name: SchedulesOfRuns :many
 -- Also of runs that were dropped because they were late.
-SELECT f.schedule, f.run::uuid AS run, f.filled, f.fire_at FROM schedule_fires f WHERE f.run = ANY(@ids::uuid[]) AND f.fate = 1
+SELECT f.schedule, f.run::uuid AS run, f.filled, f.fire_at FROM schedule_fires f WHERE f.run = ANY(@ids::uuid[]) AND f.fate = FateStarted()
 UNION ALL
-SELECT f.schedule, f.run::uuid, f.filled, f.fire_at FROM schedule_fires f WHERE f.run = ANY(@ids::uuid[]) AND f.fate = 5 AND f.run IS NOT NULL
+SELECT f.schedule, f.run::uuid, f.filled, f.fire_at FROM schedule_fires f WHERE f.run = ANY(@ids::uuid[]) AND f.fate = FateMissed() AND f.run IS NOT NULL
 ORDER BY 4;
 
 -- name: LockSchedulesByID :many
@@ -251,7 +251,7 @@ SELECT s.id AS schedule, r.id::uuid AS run FROM schedules s CROSS JOIN LATERAL u
  WHERE s.id = ANY(@ids::int8[]) AND NOT heddle_ended(r.id);
 
 -- name: NoteRevivedRun :exec
-UPDATE schedule_fires SET revived_at = now() WHERE run = @run::uuid AND fate = 1;
+UPDATE schedule_fires SET revived_at = now() WHERE run = @run::uuid AND fate = FateStarted();
 
 -- name: RejoinSchedule :exec
 WITH listed AS (
@@ -259,7 +259,7 @@ WITH listed AS (
 ), removed AS (
   UPDATE removed_schedules s SET runs = array_append(s.runs, @run::uuid) WHERE s.id = @schedule AND NOT s.runs @> ARRAY[@run::uuid]
 )
-UPDATE schedule_fires f SET fate = 1, reason = NULL WHERE f.run = @run::uuid AND f.fate = 5 AND f.run IS NOT NULL;
+UPDATE schedule_fires f SET fate = FateStarted(), reason = NULL WHERE f.run = @run::uuid AND f.fate = FateMissed() AND f.run IS NOT NULL;
 
 -- Runs that must begin in time.
 
@@ -269,11 +269,11 @@ INSERT INTO timely_runs (run, start_by, reason) SELECT unnest(@runs::uuid[]), un
 -- name: TimelyRuns :many
 -- The first ones. Of those that are due, whether a job has ended, or begun in vain.
 SELECT t.run, t.start_by, t.reason,
-       (t.start_by <= @now::timestamptz AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = t.run) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = t.run)))::bool AS begun
+       (t.start_by <= @now::timestamptz AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = t.run) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = t.run AND a.node > 0)))::bool AS begun
   FROM timely_runs t ORDER BY t.start_by LIMIT @max_rows;
 
 -- name: MissLateRun :exec
-UPDATE schedule_fires f SET fate = 5, reason = t.reason FROM timely_runs t WHERE t.run = @run AND f.run = t.run AND f.fate = 1;
+UPDATE schedule_fires f SET fate = FateMissed(), reason = t.reason FROM timely_runs t WHERE t.run = @run AND f.run = t.run AND f.fate = FateStarted();
 
 -- name: ForgetTimelyRuns :many
 WITH gone AS (DELETE FROM timely_runs WHERE run = ANY(@runs::uuid[]) RETURNING run)

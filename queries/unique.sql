@@ -41,7 +41,7 @@ UPDATE unique_keys k SET expires_at = r.expires_at
 -- Lets a key expire now, if its holder has ended and was started by this schedule.
 UPDATE unique_keys k SET expires_at = now()
  WHERE k.key = @key AND k.expires_at > now() AND heddle_ended(k.workflow_id)
-   AND EXISTS (SELECT FROM schedule_fires f WHERE f.run = ANY(ARRAY[k.workflow_id, heddle_first_run(k.workflow_id)]) AND f.fate = 1 AND f.schedule = @schedule);
+   AND EXISTS (SELECT FROM schedule_fires f WHERE f.run = ANY(ARRAY[k.workflow_id, heddle_first_run(k.workflow_id)]) AND f.fate = FateStarted() AND f.schedule = @schedule);
 
 -- name: FreeOnFailure :exec
 -- Notes that these holders lose their keys if they fail or are cancelled.
@@ -75,7 +75,7 @@ UPDATE keyed SET run = @holder WHERE run = @next_id;
 -- name: HasStarted :one
 -- Whether a job of a run has ended, or begun in vain, or a flow has made a call. A flow has also begun if it has
 -- stored anything else, or if Again has started its run; earlier releases do not set the flag then.
-SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = @id)
+SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = @id AND a.node > 0)
         OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = @id)
         OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[@id::uuid]) AND j.flags & FlagBegun() <> 0)
         OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = @id AND num_nonnulls(x.origin) > 0))::bool;
@@ -155,7 +155,7 @@ SELECT workflow_id FROM keyed WHERE key = @key AND run = workflow_id ORDER BY wo
 -- name: KeyedWorkflows :many
 SELECT w.* FROM keyed d CROSS JOIN LATERAL (SELECT * FROM workflows i WHERE i.id = d.workflow_id LIMIT 1) w
  WHERE d.key = @key AND d.run = d.workflow_id AND d.workflow_id < @id
-   AND (@name::text = '' OR w.name = @name) AND (w.state = 1 AND @running::bool OR w.state = 2 AND w.outcome & @outcomes::int4 <> 0)
+   AND (@name::text = '' OR w.name = @name) AND (w.state = StateReleased() AND @running::bool OR w.state = StateEnded() AND w.outcome & @outcomes::int4 <> 0)
  ORDER BY d.workflow_id DESC LIMIT @max_rows;
 
 -- name: ForgetKeys :execrows

@@ -14,7 +14,7 @@ const (
 	idleAfter = 6 * time.Second
 	// A stream then reads the totals and the overview's lists only at these intervals.
 	idleTotalsInterval   = 2 * time.Second
-	idleOverviewInterval = 10 * time.Second
+	idleOverviewInterval = 20 * time.Second
 )
 
 // NoteCommand implements api.Live.

@@ -39,7 +39,7 @@ func TestAnIdleOverviewIsReadRarely(t *testing.T) {
 		time.Sleep(idleAfter)
 		totalsBefore, _ := node.read()
 		searches := searchesIn(time.Minute)
-		if totals, _ := node.read(); searches != 6 || totals-totalsBefore != 30 {
+		if totals, _ := node.read(); searches != 3 || totals-totalsBefore != 30 {
 			t.Errorf("in an idle minute, the problems were read %d times, and the totals %d times", searches, totals-totalsBefore)
 		}
 		pages.NoteCommand()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -84,6 +85,9 @@ func (f *cardFigures) addActivity(group int32, start time.Time, end pgtype.Times
 
 // finish completes the figures, once the cards have their states and all activity has been added.
 func (f *cardFigures) finish() {
+	if cs := f.cardSet; cs.merged != "" || cs.lastNode > cs.lastLaidOut {
+		f.countBoxesByBatches()
+	}
 	for _, node := range f.run.GetOutOfDate() {
 		for card := range f.outwardsFrom(f.cardSet.cardOf(node)) {
 			card.Current.OutOfDate++
@@ -101,6 +105,41 @@ func (f *cardFigures) finish() {
 		if card.GetBox() >= 0 {
 			f.cards[card.GetBox()].Current.Tolerated += card.GetCurrent().GetTolerated()
 		}
+	}
+}
+
+// countBoxesByBatches counts the jobs in boxes from the items of their batches. It is for large graphs, in which a
+// batch's jobs may be on a card outside its box.
+func (f *cardFigures) countBoxesByBatches() {
+	batches := f.run.GetBatches()
+	if len(batches) == maxBatchesOfWorkflow { // inner batches may be missing
+		return
+	}
+	jobsIn := make(map[int32]*heddlev1.Counts, len(batches))
+	for _, b := range batches {
+		jobsIn[b.GetNode()] = proto.CloneOf(b.GetItems())
+	}
+	for _, b := range slices.Backward(batches) { // a batch comes before those inside it
+		group := f.cardSet.cardOf(b.GetNode())
+		if group == noCard {
+			continue
+		}
+		jobs := jobsIn[b.GetNode()]
+		if card := f.cards[group]; card.GetNode() != 0 {
+			card.Current.Jobs = jobs
+		}
+		if outer := jobsIn[b.GetParent()]; outer != nil { // its jobs take its place as an item
+			outer.Total--
+			tables.AddToCounts(outer, b.GetState(), -1)
+			addCounts(outer, jobs)
+		}
+	}
+}
+
+func addCounts(sum, c *heddlev1.Counts) {
+	fields := sum.ProtoReflect()
+	for field, n := range c.ProtoReflect().Range {
+		fields.Set(field, protoreflect.ValueOfInt64(fields.Get(field).Int()+n.Int()))
 	}
 }
 

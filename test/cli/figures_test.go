@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -56,19 +57,22 @@ func (s figuresScene) card(id, label string) *heddlev1.Execution {
 	return cards[i].GetCurrent()
 }
 
-// wantPreview compares the cards of a plan, each as "jobs/repeats", in any order.
-func (s figuresScene) wantPreview(command *heddlev1.PlannedCommand, want ...string) {
+// wantPreview compares the jobs and the repeats of a plan by the cards' labels. The nodes after lastSubmitted count as
+// "added", since a large addition has several cards.
+func (s figuresScene) wantPreview(id string, lastSubmitted int32, command *heddlev1.PlannedCommand, want map[string][2]int) {
 	s.t.Helper()
 	plan := responseTo(s.t, s.api.Operations.Plan, &heddlev1.OperationServicePlanRequest{Commands: []*heddlev1.PlannedCommand{command}, MaxCards: 400}).GetPlans()[0]
-	var got []string
+	cards, got := s.cards(id), map[string][2]int{}
 	var repeats int64
-	for _, card := range plan.GetCards() {
-		got = append(got, fmt.Sprintf("%d/%d", card.GetJobs(), card.GetRepeats()))
-		repeats += card.GetRepeats()
+	for _, planned := range plan.GetCards() {
+		label := "added"
+		if card := cards[planned.GetGroup()]; card.GetFirstNode() <= lastSubmitted {
+			label = card.GetLabel()
+		}
+		got[label] = [2]int{got[label][0] + int(planned.GetJobs()), got[label][1] + int(planned.GetRepeats())}
+		repeats += planned.GetRepeats()
 	}
-	slices.Sort(got)
-	slices.Sort(want)
-	if !slices.Equal(got, want) || repeats != plan.GetRepeats() || slices.Contains(plan.GetNotes(), plan.GetRepeatsNote()) != (repeats > 0) {
+	if !maps.Equal(got, want) || repeats != plan.GetRepeats() || slices.Contains(plan.GetNotes(), plan.GetRepeatsNote()) != (repeats > 0) {
 		s.t.Errorf("the cards are %v, want %v, in the plan %v", got, want, plan)
 	}
 }
@@ -100,11 +104,13 @@ func TestFiguresDescribeTheCurrentExecution(t *testing.T) {
 	batch := wf.Batch("files").After(prepare)
 	batch.AddFrom(lister.Job(heddle.None{}))
 	wf.Add(s.namedPart("report", 1)).After(batch)
+	wf.Add(s.namedPart("alert", 1)).After(prepare.On(heddle.Failed))
+	const lastSubmitted = 5
 	id := s.runToEnd(wf)
 	failed := s.workflow(id)
 
-	s.wantPreview(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: id, Recommended: true}}},
-		fmt.Sprint(files-2, "/0"), "1/0")
+	s.wantPreview(id, lastSubmitted, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: &heddlev1.RetryRequest{WorkflowId: id, Recommended: true}}},
+		map[string][2]int{"added": {files - 2, 0}, "report": {1, 0}})
 	s.limit.Store(int32(files))
 	s.must("retry " + id + " --wait -y")
 	retried := s.workflow(id)
@@ -123,10 +129,10 @@ func TestFiguresDescribeTheCurrentExecution(t *testing.T) {
 		t.Errorf("the critical path was idle for %v, want %v", idleOnPath, pause)
 	}
 
-	cards := []string{"1/1", "1/1", fmt.Sprintf("%d/%d", files, files)}
+	cards := map[string][2]int{"lister": {1, 1}, "added": {files, files}, "report": {1, 1}}
 	for _, path := range []string{"files", "prepare"} {
-		s.wantPreview(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Rerun{Rerun: &heddlev1.RerunRequest{WorkflowId: id, Path: path}}}, cards...)
-		cards = append(cards, "1/1")
+		s.wantPreview(id, lastSubmitted, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Rerun{Rerun: &heddlev1.RerunRequest{WorkflowId: id, Path: path}}}, cards)
+		cards["prepare"] = [2]int{1, 1}
 		s.must("rerun " + id + "/" + path + " --wait -y")
 		run := s.workflow(id)
 		want := run.GetFinishedAt().AsTime().Sub(run.GetLastRepair().GetAt().AsTime())
@@ -136,7 +142,7 @@ func TestFiguresDescribeTheCurrentExecution(t *testing.T) {
 		listed := responseTo(t, s.api.List, &heddlev1.ListRequest{}).GetWorkflows()[0]
 		timeline := responseTo(t, s.api.Timeline, &heddlev1.TimelineRequest{WorkflowId: id})
 		for _, current := range []*heddlev1.Execution{run.GetCurrent(), listed.GetCurrent(), timeline.GetCurrent()} {
-			if current.GetDuration().AsDuration() != want || current.GetJobs().GetTotal() != int64(files+3) {
+			if current.GetDuration().AsDuration() != want || current.GetJobs().GetTotal() != int64(files+4) {
 				t.Errorf("after a rerun of %s, the run is %v, want a duration of %v", path, current, want)
 			}
 		}
@@ -144,12 +150,12 @@ func TestFiguresDescribeTheCurrentExecution(t *testing.T) {
 		for _, card := range s.cards(id) {
 			nodes += int(card.GetSize())
 		}
-		if box := s.card(id, "files"); nodes != files+4 || box.GetJobs().GetTotal() != int64(files) {
+		if box := s.card(id, "files"); nodes != files+5 || box.GetJobs().GetTotal() != int64(files) {
 			t.Errorf("after a rerun of %s, the cards have %d nodes, and the batch %v", path, nodes, box)
 		}
-		s.wantShown("show "+id, fmt.Sprintf("jobs %d: %[1]d succeeded", files+3), fmt.Sprintf("replaced %d: %[1]d succeeded", files), " repaired ", " took ")
+		s.wantShown("show "+id, fmt.Sprintf("jobs %d: %d succeeded 1 skipped", files+4, files+3), fmt.Sprintf("replaced %d: %[1]d succeeded", files), " repaired ", " took ")
 	}
-	if stored := s.workflow(id).GetJobs().GetTotal(); stored != int64(3*files+3) {
+	if stored := s.workflow(id).GetJobs().GetTotal(); stored != int64(3*files+4) {
 		t.Errorf("Workflow.jobs counts %d jobs, but must include the replaced ones", stored)
 	}
 }

@@ -140,6 +140,7 @@ ON CONFLICT DO NOTHING
 
 // The figures of a run's current execution. See "The current execution" in engine/views/DESIGN.md.
 // Records the idle period of finished runs that are about to be reopened, as an undone attempt of node 0.
+// A query that asks whether a run has had an attempt must exclude that node.
 func (q *Queries) KeepRunEnds(ctx context.Context, ids []uid.Workflow) error {
 	_, err := q.db.Exec(ctx, keepRunEnds, ids)
 	return err

@@ -1513,7 +1513,7 @@ func (q *Queries) TakeBackSchedules(ctx context.Context, arg TakeBackSchedulesPa
 
 const timelyRuns = `-- name: TimelyRuns :many
 SELECT t.run, t.start_by, t.reason,
-       (t.start_by <= $1::timestamptz AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = t.run) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = t.run)))::bool AS begun
+       (t.start_by <= $1::timestamptz AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = t.run) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = t.run AND a.node > 0)))::bool AS begun
   FROM timely_runs t ORDER BY t.start_by LIMIT $2
 `
 

@@ -123,7 +123,7 @@ func (q *Queries) HasMessages(ctx context.Context, id uid.Workflow) (bool, error
 }
 
 const hasStarted = `-- name: HasStarted :one
-SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $1) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = $1)
+SELECT (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $1) OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = $1 AND a.node > 0)
         OR EXISTS (SELECT FROM calls c WHERE c.workflow_id = $1)
         OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = ANY(ARRAY[$1::uuid]) AND j.flags & 524288 <> 0)
         OR EXISTS (SELECT FROM flows x WHERE x.workflow_id = $1 AND num_nonnulls(x.origin) > 0))::bool

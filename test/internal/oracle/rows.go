@@ -27,7 +27,7 @@ const (
 	readOpen = `SELECT workflow_id, node, coalesce(batch, 0), turn, attempt, 0::int2, false FROM jobs
 	             WHERE get_byte(uuid_send(workflow_id), 15) % $2::int4 = $1::int4`
 	readAttempts = `SELECT workflow_id, node, how, coalesce(worker, '') FROM attempts
-	                 WHERE get_byte(uuid_send(workflow_id), 15) % $2::int4 = $1::int4`
+	                 WHERE node > 0 AND get_byte(uuid_send(workflow_id), 15) % $2::int4 = $1::int4`
 	readFlows = `SELECT DISTINCT workflow_id FROM (SELECT workflow_id, flags FROM jobs UNION ALL SELECT workflow_id, flags FROM finished_jobs) j
 	                WHERE flags & 4096 <> 0 AND get_byte(uuid_send(workflow_id), 15) % $2::int4 = $1::int4`
 	readRoots   = `SELECT id, outcome FROM workflows WHERE get_byte(uuid_send(id), 15) % $2::int4 = $1::int4`
