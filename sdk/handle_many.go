@@ -50,6 +50,7 @@ type Item[A, R any] struct {
 //
 // With each retry of a job, the maximum size of its group is halved, and its last retry runs alone. An item that makes
 // the whole call fail therefore cannot make the others fail permanently, provided that they have at least two attempts.
+// However, if the handler itself returns [NoRetry], the whole group fails permanently.
 //
 // The handler's ctx is not tied to a job, and carries only the values of the context passed to [Worker.Run]. Use
 // [Item.Context] for anything job-specific. The handler's ctx is cancelled with [ErrTimeout] when any of the jobs times

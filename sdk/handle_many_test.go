@@ -261,3 +261,26 @@ func TestHandleManyDoesNotWaitOnAFullWorker(t *testing.T) {
 		}
 	})
 }
+
+func TestHandleManyKeepsCollectingBesideShortJobs(t *testing.T) {
+	calls := make(chan int, 20)
+	bubble(t, WorkerConfig{}, func(r *rig) {
+		noop.Do(r.w, func(context.Context, None) error {
+			time.Sleep(50 * time.Millisecond) // simulated time
+			return nil
+		})
+		insertMany.HandleMany(r.w, ManyOptions{MaxCount: 20, MaxDelay: 10 * time.Second}, func(_ context.Context, items rowItems) error {
+			calls <- len(items)
+			return nil
+		})
+	}, func(r *rig) {
+		for range 20 {
+			r.p.add(1, insertMany.Name())
+			r.p.add(49, noop.Name())
+		}
+		r.reported(1000)
+		if first := <-calls; first != 20 {
+			t.Errorf("the first call had %d of 20 rows", first)
+		}
+	})
+}

@@ -49,7 +49,9 @@ func (c *batchCheck) addPage(ctx context.Context, results []*heddlev1.Result) er
 		if _, isDeclined := errors.AsType[*attempt.UnknownError](err); isDeclined {
 			return err
 		}
-		if q.argsType != nil && c.unknownArgs == nil {
+		// A declined member that somebody has cancelled must not block a reader that ignores it.
+		hasRun := r.GetOutcome() == heddlev1.Outcome_OUTCOME_SUCCEEDED || r.GetOutcome() == heddlev1.Outcome_OUTCOME_FAILED
+		if hasRun && q.argsType != nil && c.unknownArgs == nil {
 			err := decode(r.GetArgs(), reflect.New(q.argsType).Interface())
 			c.unknownArgs = findUnknown(q.kind.known, r.GetArgs(), q.argsType, err, inArguments(q.kind.name))
 		}

@@ -180,10 +180,10 @@ func (s Schedule) Warnings() ([]string, error) {
 
 // FireTime returns the scheduled time of the current run and the time of the previous occurrence, both in the
 // schedule's time zone. Because a run may start late, use these times rather than the clock to determine which period
-// it covers. These periods never overlap. If an occurrence was skipped or missed, [Client.Backfill] covers its period.
+// it covers. If an occurrence was skipped or missed, [Client.Backfill] covers its period.
 //
-// For a manually triggered run, the first value is the time of the trigger. Both values are zero if the job was not
-// started by a schedule.
+// For a manually triggered run, the first value is the time of the trigger, so the next occurrence covers its period
+// again. Both values are zero if the job was not started by a schedule.
 func FireTime(ctx context.Context) (at, previous time.Time) {
 	t := fireTimes(ctx)
 	return t.At, t.Previous

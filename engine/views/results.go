@@ -1,6 +1,7 @@
 package views
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,7 @@ func (v *Views) Results(ctx context.Context, q model.ResultsQuery, send func(*he
 	if err := batch.sendAll(ctx, sendPage); err != nil || hasSent {
 		return err
 	}
+	batch.unfinishedJobs = cmp.Or(batch.unfinishedJobs, batch.unfinishedIfEmpty)
 	return sendPage(nil)
 }
 

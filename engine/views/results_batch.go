@@ -28,8 +28,8 @@ type batchResults struct {
 	pathPrefix string
 	// hasInnerBatches is set only if there is no kind.
 	hasInnerBatches bool
-	// unfinishedJobs is as in ResultsResponse.
-	unfinishedJobs *int64
+	// unfinishedJobs is as in ResultsResponse. unfinishedIfEmpty replaces it if there are no results.
+	unfinishedJobs, unfinishedIfEmpty *int64
 }
 
 // openBatchResults begins a read of the jobs in a batch that have ended by now, and whose numbers are above q.After.

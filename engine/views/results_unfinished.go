@@ -37,6 +37,8 @@ func (b *batchResults) countUnfinished(ctx context.Context, reader int32) error 
 		b.unfinishedJobs = &jobs
 	} else if sources > 0 {
 		b.unfinishedJobs = &sources
+	} else if jobs > 0 { // one of them may be about to add the first jobs
+		b.unfinishedIfEmpty = &jobs
 	}
 	return err
 }

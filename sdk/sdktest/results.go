@@ -40,13 +40,13 @@ func (b backend) results(path, kind string) (*heddlev1.ResultsResponse, error) {
 		return res, nil
 	}
 	r.addMemberResults(res, id)
-	res.UnfinishedJobs = b.unfinishedJobs(id, kind)
+	res.UnfinishedJobs = b.unfinishedJobs(id, kind, len(res.Results) == 0)
 	slices.SortFunc(res.Results, func(a, b *heddlev1.Result) int { return cmp.Compare(a.GetNode(), b.GetNode()) })
 	return res, nil
 }
 
 // unfinishedJobs returns the field of that name in ResultsResponse.
-func (b backend) unfinishedJobs(batch dag.ID, kind string) *int64 {
+func (b backend) unfinishedJobs(batch dag.ID, kind string, isEmpty bool) *int64 {
 	if b.id == dag.Root || !b.mayPrecede(batch) {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (b backend) unfinishedJobs(batch dag.ID, kind string) *int64 {
 		case n.ID == b.id || j.outdated || !b.mayPrecede(n.ID):
 		case n.IsBatch:
 			pending = append(pending, b.r.sim.Members(n.ID)...)
-		case !isInside || n.Producer || j.storedKind() == kind:
+		case !isInside || isEmpty || n.Producer || j.storedKind() == kind:
 			count++
 		}
 	}

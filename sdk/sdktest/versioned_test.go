@@ -332,3 +332,24 @@ func BenchmarkReplayOfResults(b *testing.B) {
 		})
 	}
 }
+
+func TestACancelledMemberWithUnknownArgumentsBlocksNoReader(t *testing.T) {
+	r := newReading(t, partialClaim)
+	sdktest.Stub(r.Engine, rawJob, nil)
+	wf := heddle.NewWorkflow("claims")
+	all := wf.Batch("all", heddle.BatchOptions{Tolerance: heddle.Count(1)})
+	all.Add(r.job.Job(claim{Order: "7"}))
+	all.Add(rawJob.Job(r.stored, heddle.JobOptions{Name: "newer"}))
+	wf.Add(readerJob.Job(heddle.None{}, heddle.JobOptions{Name: "reader"})).After(all)
+	r.run, r.path = r.Submit(wf), "reader"
+	r.run.Cancel("all/newer")
+	inHandler(func(ctx context.Context, r *reading) (claim, error) {
+		for m, err := range r.job.AllResults(ctx, "all") {
+			if err == nil && m.Outcome == heddle.Succeeded {
+				return r.job.ArgsOf(m)
+			}
+		}
+		return claim{}, nil
+	}).deploy(r)
+	r.wantRead(t)
+}

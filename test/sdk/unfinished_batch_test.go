@@ -41,6 +41,11 @@ func TestReadingAnUnfinishedBatchWarns(t *testing.T) {
 			items.AddFrom(other.Job(0, later))
 			items.Add(total).After(first)
 		}},
+		"inside, beside a job that may add the first item": {"empty/items/total", "results_read=0 unfinished_jobs=1", func(wf *heddle.Workflow, _ *heddle.Batch, _ *heddle.Node) {
+			items := wf.Batch("empty").Batch("items")
+			items.Add(other.Job(0, later))
+			items.Add(total)
+		}},
 		"inside, after all items": {"items/total", "", func(_ *heddle.Workflow, items *heddle.Batch, first *heddle.Node) {
 			items.Add(other.Job(0, later)).After(items.Add(total).After(first))
 		}},

@@ -1,6 +1,14 @@
 package worker
 
-import "github.com/heddle-io/heddle/sdk/internal/attempt"
+import (
+	"time"
+
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
+)
+
+// shortJobTime is how long a job of another kind is expected to free its slot soon. A backlog of short jobs fills the
+// worker after every poll, and would otherwise reduce each group to the jobs of one poll.
+const shortJobTime = 100 * time.Millisecond
 
 // collecting tells HandleMany when it would wait for more jobs in vain. The worker's mutex guards it.
 type collecting struct {
@@ -9,6 +17,24 @@ type collecting struct {
 	uncollected map[string]int
 	// full has the open channels of NoteCollected, by kind.
 	full map[string]chan struct{}
+	// lastStart has the time at which each kind last got a slot.
+	lastStart map[string]time.Time
+	// recheck is the timer that waits for shortJobTime to pass, or nil.
+	recheck *time.Timer
+}
+
+func newCollecting() collecting {
+	return collecting{uncollected: map[string]int{}, full: map[string]chan struct{}{}, lastStart: map[string]time.Time{}}
+}
+
+// waitForShortJobs returns how much longer a kind should wait for the slots of other kinds.
+func (c *collecting) waitForShortJobs(kind string) (wait time.Duration) {
+	for other, start := range c.lastStart {
+		if other != kind && c.uncollected[other] > 0 {
+			wait = max(wait, shortJobTime-time.Since(start))
+		}
+	}
+	return wait
 }
 
 // add counts a job that has a slot. It may be called repeatedly.
@@ -57,10 +83,20 @@ func (w *worker) wakeCollectedIfFull() {
 	if w.slots.used < w.cfg.Slots {
 		return
 	}
-	for kind, full := range w.collecting.full {
-		if w.collecting.uncollected[kind] == 0 {
+	c := &w.collecting
+	for kind, full := range c.full {
+		switch wait := c.waitForShortJobs(kind); {
+		case c.uncollected[kind] > 0:
+		case wait == 0:
 			close(full)
-			delete(w.collecting.full, kind)
+			delete(c.full, kind)
+		case c.recheck == nil:
+			c.recheck = time.AfterFunc(wait, func() {
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				c.recheck = nil
+				w.wakeCollectedIfFull()
+			})
 		}
 	}
 }

@@ -105,6 +105,7 @@ func (w *worker) giveSlot(j *job, now time.Time) {
 	if !j.isRound() {
 		w.slots.usedByJobs++
 		w.collecting.add(j)
+		w.collecting.lastStart[j.Lease.GetKind()] = now
 		w.endOffer()
 		j.startTimeLimits(now)
 		return

@@ -112,7 +112,7 @@ func Run(ctx context.Context, cfg Config) error {
 		requestCtx:  requestCtx,
 		engine:      cfg.Engines.Configured[0],
 		reconnected: make(chan struct{}),
-		collecting:  collecting{uncollected: map[string]int{}, full: map[string]chan struct{}{}},
+		collecting:  newCollecting(),
 		outbox:      outbox.New(maxTellBytes),
 		residents:   round.Residents{MaxBytes: maxResidentBytes, MaxIdle: maxResidentIdle},
 		outage:      rpc.OutageLog{Log: cfg.Logger},
