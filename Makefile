@@ -38,7 +38,7 @@ RACE_FLAGS := -race -gcflags=all=-dwarf=false $(TEST_FLAGS)
 COSTLY_MODULES := bench test/drivers test/newest
 OTHER_MODULES := . test examples/shop flowcheck tools
 # The inputs and outputs of the generators.
-GENERATED := proto queries schema/*.sql sqlc.yaml tools/go.mod tools/rowgen tools/sqlflags engine/tables/flags.go engine/model/flow.go \
+GENERATED := proto queries schema/*.sql sqlc.yaml tools/go.mod tools/rowgen tools/sqlflags engine/tables/flags.go engine/model/flow.go dag/dag.go \
 	tools/tsgen tools/verify-generated.sh internal/gen \
 	engine/admin/ui/src/gen/api.ts sdk/typescript/buf.gen.yaml sdk/typescript/package-lock.json sdk/typescript/src/gen
 # "make -n" would run a line that names $(MAKE) directly, and tools/if-changed.sh would record the dry run as a success.
@@ -152,7 +152,7 @@ ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 
 screenshots: ## make the pictures of the README and the manual from examples/campaign (needs Chromium)
 	HEDDLE_TOOLS=required HEDDLE_SCREENSHOTS=$(CURDIR)/tmp/screenshots $(GO) test -C test $(TEST_FLAGS) -count=1 -run '^TestPicturesOf' ./admin
-	for name in workflow timeline jobs overview; do cp tmp/screenshots/manual-$$name.png docs/$$name.png || exit; done
+	for name in workflow timeline preview jobs overview; do cp tmp/screenshots/manual-$$name.png docs/$$name.png || exit; done
 
 verify: node-modules ## check the API against the releases, that generated code and the admin page are fresh, and that go.mod is tidy
 	tools/if-changed.sh generated '$(GENERATED)' $(SUBMAKE) verify-generated

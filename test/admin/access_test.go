@@ -127,7 +127,7 @@ func TestMounted(t *testing.T) {
 	t.Cleanup(server.Close)
 	p := open(t, server.URL, "/ops/heddle/", wide)
 	p.sees("Overview", "ada")
-	p.click("Queues")
+	p.click("Capacity")
 	p.until(`location.pathname === "/ops/heddle/queues"`)
 	p.sees("No queues yet")
 	p.click("Limits")
@@ -155,7 +155,7 @@ func TestTenTabs(t *testing.T) {
 	s.ended(r, heddle.Succeeded)
 	for _, p := range tabs {
 		p.sees("45 of 45 jobs")
-		p.click("Queues")
+		p.click("Capacity")
 		p.sees("billing")
 	}
 }

@@ -81,8 +81,8 @@ func TestInspector(t *testing.T) {
 		t.Errorf("in the inspector lie over what is below them: %q", over)
 	}
 	c.ways(nil)
-	p.click("All of mail.send")
-	p.actInInspector("Retry these")
+	p.click("3 × mail.send")
+	p.act("Retry only this cause")
 	p.agree("Retry 3 jobs?")
 	p.sees("63 succeeded")
 	s.ended(r, heddle.Succeeded)
@@ -297,8 +297,8 @@ func TestAddressRestoresAll(t *testing.T) {
 		t.Errorf("the address %q became %q", address, got)
 	}
 	again.until(`document.title === "spring campaign · Heddle"`) // a tab is told apart from others
-	again.click("Queues")
-	again.until(`document.title === "Queues · Heddle"`)
+	again.click("Capacity")
+	again.until(`document.title === "Capacity · Heddle"`)
 }
 
 // A workflow that is deleted while another tab shows it is said to be gone there,

@@ -167,6 +167,7 @@ type look struct {
 
 var (
 	wide   = look{width: 1440, height: 900, scale: 1}
+	laptop = look{width: 1366, height: 657, scale: 1}
 	medium = look{width: 1024, height: 768, scale: 1}
 	narrow = look{width: 375, height: 812, scale: 2, touch: true}
 )

@@ -45,7 +45,6 @@ func TestFiltersNarrowOrAreRefused(t *testing.T) {
 		"/jobs?q=knd:x&ticks=all":                               "knd: is not a filter; write kind:knd:x",
 		"/jobs?state=faild&ticks=all":                           `"faild" is not a state of this list`,
 		"/workflows?state=blocked":                              `"blocked" is not a state of this list`,
-		"/batches?state=x":                                      `"x" is not a state of this list`,
 		"/operations?state=done":                                `"done" is not a state of this list`,
 		"/workflows/" + other + "?view=table&state=x&ticks=all": `"x" is not a state of this list`,
 	} {
@@ -93,8 +92,13 @@ func TestWorkflowsByUniqueKey(t *testing.T) {
 	p.picture("workflows-unique")
 	p.press(`.namefilter input`)
 	p.types("invoice" + enter)
-	p.sees("No workflow matches", "name invoice, unique key order 8")
+	p.sees("No run matches", `name:invoice unique:"order 8"`)
 	p.click("Show all")
+	rows(3)
+	p.press(`.namefilter input`)
+	p.types("created:..2h" + enter)
+	p.sees("No run matches")
+	p.types("created:2h" + enter)
 	rows(3)
 }
 
@@ -160,8 +164,6 @@ func TestWhatWaitsSaysWhy(t *testing.T) {
 	await.Until(t, "the workflow is paused", func() bool {
 		return s.count(`select count(*) from heddle.workflows where flags & 1 <> 0`) == 1
 	})
-	p.visit("/batches")
-	p.until(`document.querySelector("tbody tr")?.innerText.includes("paused")`)
 	p.visit("/batches/" + r.ID() + "/1")
 	p.until(`document.querySelector(".wf-inspector")?.innerText.includes("paused")`)
 }

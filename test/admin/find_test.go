@@ -79,8 +79,8 @@ func TestOneBoxFindsTheCustomer(t *testing.T) {
 	p.until(`location.pathname.endsWith("/jobs") && location.search.includes("queue:")`)
 
 	p.looksFor("christ")
-	p.click("emails")
-	p.press(`.wf-inspector .legend a[href*="succeeded"]`)
+	p.click("christmas")
+	p.press(`.wf-counts .legend a[href*="succeeded"]`)
 	p.until(`location.search.includes("succeeded")`)
 	rows := p.exported()
 	to, note := slices.Index(rows[0], "args.to"), slices.Index(rows[0], "args.note")
@@ -88,6 +88,8 @@ func TestOneBoxFindsTheCustomer(t *testing.T) {
 		t.Errorf("%d recipients of %d, in the columns %q, the last one %q", len(rows)-1, mails-1, rows[0], last)
 	}
 
+	p.looksFor("mailbox is full")
+	p.sees(anna)
 	p.looksFor("args:fdp.exe")
 	p.sees("invoice⟨U+202E⟩fdp.exe")
 	p.looksFor("uses:smtp/gmx.example")

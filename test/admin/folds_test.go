@@ -151,7 +151,7 @@ func TestBatchesCollapse(t *testing.T) {
 	for _, name := range []string{"shops, collapsed batch", "shop 0, collapsed batch", "card.charge"} {
 		card := cardNamed(name)
 		p.until(card + `?.dataset.state === "succeeded"`)
-		p.until(card + `.querySelector(".note").textContent === "1 failed"`)
+		p.until(card + `.querySelector(".note").textContent === "1 tolerated"`)
 		p.until(`/\d m?s$/.test(` + card + `.querySelector(".took").textContent)`)
 		if strings.HasPrefix(name, "shops") {
 			p.until(`[...document.querySelectorAll(".wf-svg .on text")].map((e) => e.textContent).join() === "if failed"`)

@@ -37,15 +37,12 @@ func TestNoRetryButtonRepeatsWhatIsResolved(t *testing.T) {
 	s := newSite(t)
 	c := s.crew("cashier", 10)
 	p := open(t, s.url, "/", wide)
-	const batchNode, firstCharge = 1, 3
+	const batchNode = 1
 	for _, button := range []struct{ query, selector string }{
 		{"", `.wf-do button.primary`},
-		{"", `.wf-head .wf-causes button`},
-		{fmt.Sprint("?sel=", batchNode), `.wf-inspector [role=group] button.primary`},
-		{fmt.Sprint("?sel=", batchNode), `.wf-inspector .wf-causes button`},
-		{fmt.Sprint("?sel=c", firstCharge), `.wf-inspector .wf-causes button`},
-		{"?view=table&state=failed", `.wf-list .wf-causes button`},
-		{"overview", `table[aria-label=Problems] td button`},
+		{fmt.Sprint("?sel=", batchNode), `.wf-inspector [role=group] > button:not([popovertarget])`},
+		{"?view=table&state=failed&kind=card.charge&like=the+bank+is+down", `.wf-states + button`},
+		{"overview", `table[aria-label^=Problems] td button`},
 	} {
 		c.ways(func(string, int) error { return errors.New("the bank is down") })
 		wf := heddle.NewWorkflow("billing")
@@ -64,14 +61,14 @@ func TestNoRetryButtonRepeatsWhatIsResolved(t *testing.T) {
 		c.ways(func(_ string, n int) error { charged.add(fmt.Sprint(n)); return nil })
 
 		if button.query == "overview" {
-			p.visit("/")
+			p.visit("/?fold=causes")
 			p.sees("3 jobs")
 		} else {
 			p.visit("/workflows/" + run.ID() + button.query)
 			p.sees("3 × card.charge", "2 failures resolved")
 		}
 		p.press(button.selector)
-		p.until(`/Retry 3 jobs|This changes 3 jobs/.test(document.querySelector("dialog[open]")?.innerText)`)
+		p.until(`/Retry 3 jobs|Run 3 jobs/.test(document.querySelector("dialog[open]")?.innerText)`)
 		p.agree("Retry")
 		await.Until(t, "the retry has ended", func() bool {
 			return s.count(`select count(*) from heddle.operations where finished_at is null`) == 0 && len(charged.sorted()) >= 3
@@ -212,7 +209,7 @@ func TestRerunFromHere(t *testing.T) {
 
 	p := open(t, s.url, "/workflows/"+run.ID()+"?sel=2", wide)
 	p.click("Rerun from here")
-	p.sees("Rerun from transform?", "This repeats 2 succeeded jobs")
+	p.sees("Rerun from transform?", "Repeat 2 succeeded jobs")
 	p.accessible()
 	p.until(`(e => (e.focus(), e.setSelectionRange(2, 2), true))(document.querySelector("dialog textarea"))`)
 	p.types("2")
@@ -248,7 +245,7 @@ func TestRerunOutOfDateJobs(t *testing.T) {
 
 	p := open(t, s.url, "/workflows/"+run.ID(), wide)
 	p.click("Rerun out-of-date jobs")
-	p.sees("This repeats 2 succeeded jobs")
+	p.sees("Repeat 2 succeeded jobs")
 	p.agree("Rerun the out-of-date jobs?")
 	await.Until(t, "both have run again", func() bool {
 		return slices.Equal(done.sorted(), []string{"bill", "bill", "subtotal", "subtotal", "total", "total"})

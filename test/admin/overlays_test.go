@@ -31,9 +31,9 @@ func TestWhatOpens(t *testing.T) {
 		inside     string // what opens
 		stays      bool   // Tab does not leave it
 	}{
-		{name: "question", path: graph, open: `.wf-do button`, inside: `dialog[open]`, stays: true},
+		{name: "preview", path: graph, open: `.wf-do button`, inside: `dialog[open]`},
 		{name: "question-with-note", path: "/jobs/" + failed.ID() + "/6", open: `.notice.error [role=group] > button`, inside: `dialog[open]`, stays: true},
-		{name: "question-of-danger", path: graph, open: `.wf-do button[popovertarget]`, then: `.wf-do .more-actions button.danger`, inside: `dialog[open]`, stays: true},
+		{name: "question-of-danger", path: graph, open: `.wf-do button[popovertarget]`, then: `.wf-do .more-actions button.danger:last-child`, inside: `dialog[open]`, stays: true},
 		{name: "keys", path: "/jobs", open: `[aria-label="Show keyboard shortcuts"]`, inside: `dialog[open]`, stays: true},
 		{name: "drawer", path: "/jobs", narrow: true, open: `.menu-button`, inside: `.rail.open`, stays: true},
 		{name: "bulk", path: "/jobs?state=failed", open: `tbody input[type=checkbox]`, inside: `[aria-label="Selected jobs"]`},

@@ -50,12 +50,12 @@ func TestEveryPage(t *testing.T) {
 		name, path string
 		sees       []string
 	}{
-		{"overview", "/", []string{"Overview", "mail.send", "550 mailbox unavailable"}},
+		{"overview", "/", []string{"Overview", "Failing now", "spring campaign", "mailbox"}},
 		{"jobs", "/jobs", []string{"Jobs", "mail.send"}},
 		{"jobs-failed", "/jobs?state=failed", []string{"mail.send", "550 mailbox unavailable"}},
 		{"job-failed", "/jobs/" + failed.ID() + "/3", []string{"mail.send", "550 mailbox unavailable"}},
 		{"flows", "/flows", []string{"No flows yet"}},
-		{"batches", "/batches", []string{"mails", "finish"}},
+		{"batches", "/batches", []string{"spring campaign"}},
 		{"batch", "/batches/" + failed.ID() + "/2", []string{"mails", "failed"}},
 		{"workflows", "/workflows", []string{"spring campaign"}},
 		{"workflow-graph", "/workflows/" + done.ID(), []string{"spring campaign", "mail.send", "letter"}},

@@ -16,7 +16,7 @@ func TestAHeldPageIsNotDrawn(t *testing.T) {
 	ask[bool](p, `history.pushState(null, "", "/workflows"), dispatchEvent(new PopStateEvent("popstate"))`)
 	p.idle()
 	const heading = `document.querySelector("main h1").innerText`
-	if got := ask[string](p, heading); got != "Queues" {
+	if got := ask[string](p, heading); got != "Capacity" {
 		t.Errorf("the held page has changed to %q", got)
 	}
 	ask[chromedp.Void](p, `probe.release()`)

@@ -69,6 +69,12 @@ func TestPicturesOfTheCampaign(t *testing.T) {
 	p.sees("offers", "send", "Live")
 	p.manualPicture("timeline")
 
+	p.visit(run)
+	p.clickAt(`[...document.querySelectorAll(".box-label")].find((label) => label.textContent === "reminders")`)
+	p.click("Rerun from here")
+	p.sees("succeeded jobs")
+	p.manualPicture("preview")
+
 	p.visit("/")
 	p.sees("Nothing is failing", "10 tolerated failures")
 }
@@ -81,6 +87,6 @@ func TestPicturesOfAFailedCampaign(t *testing.T) {
 	p.manualPicture("jobs")
 
 	p.visit("/")
-	p.sees("send fails", "Live")
+	p.sees("Failed run", "no such mailbox", "Live")
 	p.manualPicture("overview")
 }

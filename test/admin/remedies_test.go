@@ -10,7 +10,7 @@ import (
 // remedy clicks a button in the row of the overview that has the title.
 func (p *page) remedy(title, text string) {
 	p.t.Helper()
-	button := fmt.Sprintf(`[...document.querySelectorAll("table[aria-label=Problems] button")].find((b) => b.textContent.startsWith(%q) && b.closest("tr").innerText.includes(%q))`, text, title)
+	button := fmt.Sprintf(`[...document.querySelectorAll("table[aria-label^=Problems] button")].find((b) => b.textContent.startsWith(%q) && b.closest("tr").innerText.includes(%q))`, text, title)
 	p.until(button)
 	if ask[bool](p, button+`.closest(".more-actions") !== null`) {
 		p.clickAt(button + `.closest(".more-actions").previousElementSibling`)

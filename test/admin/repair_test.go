@@ -115,7 +115,7 @@ func TestTheOfferedRepairsRepeatNoReminder(t *testing.T) {
 	p.highlightsNothing()
 	p.looked("repair-out-of-date")
 	p.act("Rerun out-of-date jobs")
-	p.agree("This repeats 1 succeeded job.")
+	p.agree("Repeat 1 succeeded job")
 	s.repeated("broken reminder", "report")
 	p.misses("Out of date")
 }
@@ -179,7 +179,7 @@ func TestTheOverviewDoesNotReopenFinishedCampaigns(t *testing.T) {
 	s := newRepairSite(t)
 	s.finishBatch("christmas", heddle.Succeeded, 1, "offer", "broken old")
 	s.finishBatch("new-year", heddle.Failed, 1, "broken 1", "broken 2")
-	p := open(t, s.url, "/", wide)
+	p := open(t, s.url, "/?fold=causes", wide)
 	p.sees("3 jobs")
 	p.remedy("the server is down", "Retry")
 	p.until(`document.querySelector("dialog[open] .notes")?.innerText.includes("new-year")`)
@@ -206,7 +206,7 @@ func TestTheRepairAfterAnAlertIsOfferedAndNamesTheAlert(t *testing.T) {
 	s.ended(run, heddle.Failed)
 
 	const namesAlert = `document.querySelector("dialog[open] .notes")?.innerText.includes("page on-call")`
-	p := open(t, s.url, "/", wide)
+	p := open(t, s.url, "/?fold=causes", wide)
 	p.remedy("the server is down", "Retry")
 	p.until(namesAlert)
 	p.until(`!performance.getEntriesByType("resource").some((request) => request.name.endsWith("/Plan"))`)
@@ -224,8 +224,8 @@ func TestTheRepairAfterAnAlertIsOfferedAndNamesTheAlert(t *testing.T) {
 const olderEngine = `(() => {
 	const { fetch } = window;
 	window.fetch = async (url, request) => {
-		if (/recommended|skipInDoubt|skipResolved/.test(request.body)) {
-			return Response.json({ code: "invalid_argument", message: "unknown field" }, { status: 400 });
+		if (/recommended|skipInDoubt|skipResolved|hideReplaced/.test(request.body)) {
+			return Response.json({ code: "invalid_argument", message: "unknown field in " + request.body }, { status: 400 });
 		}
 		return url.endsWith("ClusterService/Status") ? Response.json({ members: [{ version: "0.7.0", features: { abilities: "11" } }] }) : fetch(url, request);
 	};
@@ -235,17 +235,18 @@ const olderEngine = `(() => {
 func TestOnlyTheExplicitRetryIsOfferedWithAnOlderEngine(t *testing.T) {
 	t.Parallel()
 	s := newRepairSite(t)
-	run := s.finishBatch("spring", heddle.Failed, 0, "offer", "broken")
+	run := s.finishBatch("spring", heddle.Failed, 0, "offer", "broken 1", "broken 2")
 	p := open(t, s.url, "/workflows/"+run.ID(), wide)
 	p.sees("Retry failed")
 	p.until(olderEngine)
 	p.types("r")
 	p.highlightsNothing()
-	p.act("Retry these")
+	p.click("2 × task")
+	p.act("Retry only this cause")
 	p.sees("not available until all engines are upgraded")
 	p.act("Retry explicitly")
 	p.agree("Retry everything that failed in spring?")
-	s.repeated("broken")
+	s.repeated("broken 1", "broken 2")
 }
 
 func TestAFlowWithAnOutOfDateBatchCanBeRestarted(t *testing.T) {

@@ -8,7 +8,7 @@ const out = process.argv[2] ?? new URL("../dist", import.meta.url).pathname;
 const budget = 100_000; // bytes, gzipped, of everything the page loads at first
 const first = ["app.js", "app.css", "index.html"];
 // src/NAME becomes NAME.js, which is loaded when its page is opened.
-const later = ["approvals", "audit", "batches", "cluster", "csv", "find", "first", "flow", "kinds", "limits", "login", "operations", "recurring", "standings", "start", "told", "workers", "workflow"];
+const later = ["approvals", "audit", "cluster", "csv", "find", "first", "flow", "jobs", "kinds", "limits", "login", "operations", "recurring", "standings", "start", "told", "workers", "workflow"];
 
 const options = {
   absWorkingDir: new URL(".", import.meta.url).pathname,
@@ -34,13 +34,33 @@ const leave = (filter, file) => ({
   setup: (b) => b.onResolve({ filter }, ({ path }) => ({ path: file(path), external: true })),
 });
 
+const outsidePage = /^(\.\.\/|@?preact)/;
+
+/**
+ * Routes the imports of a page through one module, because esbuild repeats an external import for each source file.
+ * The names come from a draft of the page that still has those repeated imports.
+ */
+function importOnce(draft) {
+  const lists = [...draft.matchAll(/import\{([^}]+)\}from"\.\/app\.js"/g)].map((match) => match[1]);
+  const names = new Set(lists.flatMap((list) => list.split(",")).map((item) => item.split(" as ")[0]));
+  return {
+    name: "import once",
+    setup(b) {
+      b.onResolve({ filter: outsidePage }, () => ({ path: "shared", namespace: "app" }));
+      b.onLoad({ filter: /./, namespace: "app" }, () => ({ contents: `export { ${[...names].sort().join()} } from "./app.js";` }));
+    },
+  };
+}
+
 await mkdir(out, { recursive: true });
 for (const old of [...first, ...later.map((name) => `${name}.js`)]) await rm(`${out}/${old}`, { force: true });
 await build({ ...options, entryPoints: { app: "src/main.tsx" }, plugins: later.map((name) => leave(new RegExp(`^\\./${name}/index\\.tsx$`), () => `./${name}.js`)) });
 await copyFile(new URL("src/index.html", import.meta.url), `${out}/index.html`);
 for (const name of later) {
   // What is outside its folder comes from app.js. esbuild's own splitting would add 2 kB to that.
-  await build({ ...options, entryPoints: { [name]: `src/${name}/index.tsx` }, plugins: [leave(/^(\.\.\/|@?preact)/, () => "./app.js")] });
+  const page = { ...options, entryPoints: { [name]: `src/${name}/index.tsx` } };
+  const draft = await build({ ...page, write: false, plugins: [leave(outsidePage, () => "./app.js")] });
+  await build({ ...page, plugins: [importOnce(draft.outputFiles[0].text), leave(/^\.\/app\.js$/, (path) => path)] });
 }
 for (const name of later) {
   // This fails if app.js does not export something of it.

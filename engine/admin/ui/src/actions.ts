@@ -160,13 +160,16 @@ export function remove(t: Target, word: keyof typeof deletionTexts): Action {
   return { label: "Delete", effect: "Removes it and its history permanently", danger: true, isSecondary: true, commands: [{ delete: request }], run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
 }
 
+const RERUN_TEXT = "The jobs run from the start, with new idempotency keys.";
+
 /** Repeats a node with everything inside and after it. The arguments of a job can be changed first. */
 function rerun(t: Target): Action {
   const label = t.node === 0 ? "Rerun" : "Rerun from here";
   const oldArgs = t.trouble?.queue ? t.trouble.argsJson : undefined;
   return actionWithQuestion({ label, effect: t.node === 0 ? "Repeats all jobs, including those that succeeded" : "Repeats it, and everything after it" }, {
     title: t.node === 0 ? `Rerun all of ${t.label}?` : `Rerun from ${t.label}?`,
-    text: `${t.node === 0 ? "All its jobs run" : "It and everything after it run"} again from the start, under new idempotency keys. Emails are sent again, and payments are made again.`,
+    text: RERUN_TEXT,
+    repairs: t.workflowId,
     action: "Rerun",
     note: true,
     danger: true,
@@ -174,8 +177,8 @@ function rerun(t: Target): Action {
   }, async (a) => {
     const args = compact(a.inputs.args ?? "");
     const isChanged = oldArgs !== undefined && args !== compact(oldArgs);
-    const { jobs = 0 } = await call("WorkflowService/Rerun", { ...nodeAddress(t), ...noteIn(a), ...(isChanged ? { argsJson: args } : {}) });
-    return `${plural(jobs, "job")} will run again`;
+    await call("WorkflowService/Rerun", { ...nodeAddress(t), ...noteIn(a), ...(isChanged ? { argsJson: args } : {}) });
+    return "The rerun has started";
   }, () => ({ rerun: nodeAddress(t) }));
 }
 
@@ -184,13 +187,14 @@ export function rerunOutOfDate(workflowId: string, [node = 0, ...otherNodes]: nu
   const request = { workflowId, node, otherNodes };
   return actionWithQuestion({ label: "Rerun out-of-date jobs", effect: "Repeats them in order, and everything after them" }, {
     title: "Rerun the out-of-date jobs?",
-    text: "They and everything after them run again from the start, under new idempotency keys. Emails are sent again, and payments are made again.",
+    text: RERUN_TEXT,
+    repairs: workflowId,
     action: "Rerun",
     note: true,
     danger: true,
   }, async (a) => {
-    const { jobs = 0 } = await call("WorkflowService/Rerun", { ...request, ...noteIn(a) });
-    return `${plural(jobs, "job")} will run again`;
+    await call("WorkflowService/Rerun", { ...request, ...noteIn(a) });
+    return "The rerun has started";
   }, () => ({ rerun: request }));
 }
 

@@ -1,16 +1,17 @@
 import type { JSX } from "preact";
+import { useEffect } from "preact/hooks";
 import { accessError, me, whoAmI } from "./access.ts";
 import { loadBundle } from "./bundle.ts";
 import { Loading, Notice } from "./components/notice.tsx";
 import { Frame } from "./frame.tsx";
+import { connection } from "./live.ts";
 import { useLoad } from "./load.ts";
 import { JobPage } from "./pages/job.tsx";
-import { JobsPage } from "./pages/jobs.tsx";
 import { NotFound } from "./pages/notfound.tsx";
 import { OverviewPage } from "./pages/overview.tsx";
 import { QueuesPage } from "./pages/queues.tsx";
 import { WorkflowsPage } from "./pages/workflows.tsx";
-import { path, pathSegments } from "./router.ts";
+import { go, param, path, pathSegments, query, type Query } from "./router.ts";
 
 /** The whole page. It shows the login if one is needed, and otherwise the frame with the page that the address names. */
 export function App(): JSX.Element {
@@ -36,7 +37,7 @@ function pageAt([first, second, third, ...rest]: string[]): JSX.Element {
   if (third !== undefined) {
     const id = `${second}/${third}`;
     if (first === "jobs") return <JobPage key={id} id={id} />;
-    if (first === "batches" && /^\d+$/.test(third)) return <LazyPage key={first} name={first} subpath={id} />;
+    if (first === "batches" && /^\d+$/.test(third)) return <Redirect to={`/workflows/${second}`} changes={{ view: "table", batch: Number(third) || null, sel: Number(third) || null }} />;
     return <NotFound />;
   }
   if (second !== undefined) {
@@ -47,32 +48,29 @@ function pageAt([first, second, third, ...rest]: string[]): JSX.Element {
     return <NotFound />;
   }
   switch (first) {
-    case "jobs": return <JobsPage />;
-    case "batches": return <LazyPage key={first} name={first} />;
+    case "batches": return <Redirect to={`/workflows/${param("workflow")}`.replace(/\/$/, "")} changes={{ workflow: null, name: null, state: null }} />;
     case "workflows": return <WorkflowsPage />;
     case "flows": return <LazyPage name="standings" />;
-    case "recurring": return <LazyPage name={first} />;
-    case "start": return <LazyPage name={first} />;
     case "queues": return <QueuesPage />;
-    case "approvals": return <LazyPage name={first} />;
-    case "find": return <LazyPage name={first} />;
-    case "kinds": return <LazyPage name={first} />;
-    case "limits": return <LazyPage name={first} />;
-    case "workers": return <LazyPage name={first} />;
-    case "cluster": return <LazyPage name={first} />;
-    case "operations": return <LazyPage name={first} />;
-    case "audit": return <LazyPage name={first} />;
+    case "approvals": case "audit": case "cluster": case "find": case "jobs": case "kinds": case "limits": case "operations": case "recurring": case "start": case "workers":
+      return <LazyPage key={first} name={first} />;
     default: return <NotFound />;
   }
+}
+
+/** Replaces the address. Batches have no pages of their own, but are shown with their runs. */
+function Redirect({ to, changes }: { to: string; changes: Query }): JSX.Element {
+  useEffect(() => go(to, { ...Object.fromEntries(query.peek()), page: null, ...changes }, { replace: true }), [to]);
+  return <p class="loading" role="status">Loading…</p>;
 }
 
 /** Pages that are files of their own, loaded when they are opened. */
 const lazyPages = {
   approvals: () => import("./approvals/index.tsx"),
   audit: () => import("./audit/index.tsx"),
-  batches: () => import("./batches/index.tsx"),
   cluster: () => import("./cluster/index.tsx"),
   find: () => import("./find/index.tsx"),
+  jobs: () => import("./jobs/index.tsx"),
   kinds: () => import("./kinds/index.tsx"),
   limits: () => import("./limits/index.tsx"),
   login: () => import("./login/index.tsx"),
@@ -86,6 +84,8 @@ const lazyPages = {
 
 function LazyPage({ name, subpath }: { name: keyof typeof lazyPages; subpath?: string }): JSX.Element {
   const part = useLoad(name, () => loadBundle<{ Page: (p: { subpath?: string | undefined }) => JSX.Element }>(name, lazyPages[name]));
+  const isOnline = connection.value !== "reconnecting";
+  useEffect(() => { if (isOnline && part.error) part.reload(); }, [isOnline]);
   if (name === "workflow" && part.data && !part.stale) return <part.data.Page subpath={subpath} />; // it fills the window, so nothing may wrap it
   return <Loading of={part}>{({ Page }) => <Page subpath={subpath} />}</Loading>;
 }

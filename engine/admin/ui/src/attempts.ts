@@ -52,7 +52,7 @@ export function stretches(j: Job): Stretch[] {
       state, from: started, to: state === "running" ? undefined : finished, waits: false,
       what: state === "running" ? `Attempt ${(j.attempt ?? 0) + 1} runs` : `Attempt ${Math.max(1, j.attempt ?? 0, n + 1)} ${state}`,
       ...(j.worker ? { worker: j.worker } : {}),
-      ...(j.error && state !== "running" ? { error: j.error } : {}),
+      ...(j.error && state !== "running" && state !== "skipped" ? { error: j.error } : {}),
     });
   } else if (!ended(state) && state !== "running" && lastEnd !== undefined) {
     out.push({ state, what: waitsFor[state] ?? "Waits", from: lastEnd, to: undefined, waits: true });
@@ -70,7 +70,7 @@ function stretchesOfFlow(j: Job): Stretch[] {
   );
   const events = [...(j.attempts ?? [])].reverse().map((a): Stretch => {
     const [round, at] = [attemptStretch(a), millis(a.finishedAt ?? a.startedAt) ?? 0];
-    return a.undoneAt ? end(round.state, at, a.error) : { ...round, what: `An attempt ${a.how === "lost" ? "was lost" : a.how ?? "failed"}`, from: at, to: at, untimed: true };
+    return a.undoneAt ? end(round.state, at, a.error) : { ...round, what: `An attempt ${a.how === "lost" ? "was lost" : howOf(a)}`, from: at, to: at, untimed: true };
   });
   const finished = millis(j.finishedAt);
   if (finished !== undefined) events.push({ ...end(stateName(j.state), finished, j.error), ...(j.liveRun ? { what: "The flow continued as new in another run" } : {}) });
@@ -96,9 +96,16 @@ function waitStretch(what: string, from: number, to: number): Stretch {
   return { state: "blocked", what, from, to, waits: true };
 }
 
+const DECLINED = "was declined";
+
+/** A worker declines work that needs newer code. The engine records that as a failure. */
+function howOf(a: Attempt): string {
+  return a.errorCodes?.includes("heddle.declined") ? DECLINED : a.how ?? "failed";
+}
+
 function attemptStretch(a: Attempt): Omit<Stretch, "from" | "to"> {
-  const how = a.how ?? "failed";
-  const state: StateName = how === "snoozed" ? "scheduled" : how === "released" ? "available" : how === "succeeded" || how === "cancelled" ? how : "failed";
+  const how = howOf(a);
+  const state: StateName = how === "snoozed" || how === DECLINED ? "scheduled" : how === "released" ? "available" : how === "succeeded" || how === "cancelled" ? how : "failed";
   return {
     state, what: a.worker || a.startedAt || how !== "failed" ? `Attempt ${a.attempt ?? 0} ${how}` : "Failed before a worker got it", waits: false,
     ...(a.startedAt ? {} : { untimed: true }), ...(a.worker ? { worker: a.worker } : {}), ...(a.error ? { error: a.error } : {}),

@@ -10,6 +10,7 @@ interface Deed {
 
 const deeds: Record<string, Deed> = {
   retry: { icon: "recurring", done: "retried" },
+  rerun: { icon: "recurring", done: "rerun" },
   "change arguments": { icon: "info", done: "given other arguments" },
   cancel: { icon: "close", done: "cancelled" },
   "force cancel": { icon: "warning", done: "cancelled by force, without cleanup or undo" },

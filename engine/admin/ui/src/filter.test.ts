@@ -1,7 +1,7 @@
 import { deepEqual, equal, match } from "node:assert/strict";
 import { test } from "node:test";
 import shared from "../../../../cmd/internal/cli/search/testdata/cases.json" with { type: "json" };
-import { filterOf, parseTokens, readSpan, readTime, repeatedName, globalSearchOf, statesOf, token, tokensOf, writeTokens } from "./filter.ts";
+import { filterOf, runSearchOf, parseTokens, readSpan, readTime, repeatedName, globalSearchOf, statesOf, token, tokensOf, writeTokens } from "./filter.ts";
 
 const id = "0199a0b0-0000-7000-8000-000000000001";
 
@@ -95,4 +95,10 @@ test("the top box looks everywhere unless the line has filters of jobs", () => {
     { text: "anna@gmx.example" }, { text: "Anna Schmidt" }, { text: "kind:x" }, { text: "https://a.example/b" }, { text: "order-7", as: "unique" }, { text: "a b", as: "tag" },
   ]);
   for (const line of ["", "kind:mail", "mail error:timeout", "tag:a queue:b", "tag:a tag:b", "tag:", "state:failed"]) equal(globalSearchOf(line), undefined, line);
+});
+
+test("runs are searched with the terms of the command line", () => {
+  deepEqual(runSearchOf("etl: spring campaign"), { name: "etl: spring campaign" });
+  deepEqual(runSearchOf('spring campaign created:3d..2d unique:"order 8"'), { name: "spring campaign", created: "3d..2d", unique: "order 8" });
+  for (const line of ["created:soon", "queue:bulk", "tag:a tag:b", "tag:"]) equal(typeof runSearchOf(line), "string", line);
 });

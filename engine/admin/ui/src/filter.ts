@@ -123,8 +123,28 @@ export function globalSearchOf(line: string): { text: string; as?: "tag" | "uniq
   if (tokens.length === 1 && !repeatedName(line) && first?.value.trim() && (first.name === "tag" || first.name === "unique")) return { text: first.value, as: first.name };
   const quoted = /^"([^"]*\S[^"]*)"$/.exec(text)?.[1];
   if (quoted) return { text: quoted };
-  const filters = [...text.matchAll(/(?:^|\s)([a-z]+):/gi)].some((m) => isTokenName(m[1]!.toLowerCase()) || Object.hasOwn(hintsForWrongNames, m[1]!.toLowerCase()));
-  return filters || text === "" ? undefined : { text };
+  return hasSearchTerm(text) || text === "" ? undefined : { text };
+}
+
+function hasSearchTerm(line: string): boolean {
+  return [...line.matchAll(/(?:^|\s)([a-z]+):/gi)].some((m) => isTokenName(m[1]!.toLowerCase()) || Object.hasOwn(hintsForWrongNames, m[1]!.toLowerCase()));
+}
+
+/**
+ * Reads a search for runs, which has the terms of "heddle list --by workflow". Text without a term is a name.
+ * The result is the value of each term, or an error message.
+ */
+export function runSearchOf(line: string): Record<string, string> | string {
+  if (!hasSearchTerm(line)) return { name: line };
+  // A single key or tag may contain spaces without quotes.
+  const words = readWords(line.replace(/^(unique:|tag:)\s*([^":\\]+)$/i, '$1"$2"'));
+  const bare = words.filter(([t, word]) => t.value === word);
+  const tokens = words.filter((word) => !bare.includes(word)).map(([t]) => t);
+  if (bare.length > 0) tokens.push({ name: "name", value: bare.map(([, word]) => word).join(" ") });
+  const unsupported = tokens.find((t) => !["name", "tag", "unique", "created"].includes(t.name));
+  if (unsupported) return `${unsupported.name}: is not a filter for runs; use name:, tag:, unique: or created:`;
+  const filter = repeatedName(writeTokens(tokens)) ?? filterOf(tokens, [], Date.now());
+  return typeof filter === "string" ? filter : Object.fromEntries(tokens.map((t) => [t.name, t.value]));
 }
 
 /** The search line of tokens. */

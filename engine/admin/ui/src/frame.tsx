@@ -9,53 +9,14 @@ import { Dialog, Questions } from "./components/dialog.tsx";
 import { Icon, type IconName } from "./components/icon.tsx";
 import { toast, Toasts } from "./components/toast.tsx";
 import { filterOf, parseTokens, repeatedName, globalSearchOf } from "./filter.ts";
-import { age, capital, short, shortCount } from "./format.ts";
-import type { Totals } from "./gen/api.ts";
+import { age, capital, shortCount } from "./format.ts";
 import { boundKeys, useKeys } from "./keyboard.ts";
 import { connection, connectionError, health, heardAt, paused, refresh, totals } from "./live.ts";
 import { showMarks } from "./marks.ts";
 import { go, href, path } from "./router.ts";
 import { explain } from "./rpc.ts";
+import { currentSection, sections } from "./sections.tsx";
 import { theme, type Theme } from "./theme.ts";
-
-interface MenuItem {
-  to: string;
-  /** Other paths that belong to it. */
-  also?: string[];
-  name: string;
-  icon: IconName;
-  key: string;
-  count?: (t: Totals) => { text: string; title: string };
-}
-
-/** The menu: its groups, each with its name. */
-const menuGroups: [string, MenuItem[]][] = [
-  ["", [
-    { to: "/", name: "Overview", icon: "overview", key: "o" },
-    { to: "/approvals", name: "Approvals", icon: "check", key: "a", count: (t) => ({ text: shortCount(t.approvals), title: "questions" }) },
-  ]],
-  ["Work", [
-    { to: "/workflows", also: ["/flows", "/batches"], name: "Runs", icon: "workflows", key: "w", count: (t) => ({ text: shortCount(t.workflows), title: "running" }) },
-    { to: "/jobs", name: "Jobs", icon: "jobs", key: "j", count: (t) => ({ text: shortCount(t.running), title: "running" }) },
-    { to: "/recurring", name: "Schedules", icon: "recurring", key: "r" },
-  ]],
-  ["Capacity", [
-    { to: "/queues", name: "Queues", icon: "queues", key: "q", count: (t) => ({ text: short(t.queues ?? 0), title: t.pausedQueues ? `${t.pausedQueues} paused` : "" }) },
-    { to: "/kinds", name: "Kinds", icon: "kinds", key: "i" },
-    { to: "/limits", name: "Limits", icon: "limits", key: "l" },
-    { to: "/workers", name: "Workers", icon: "workers", key: "k", count: (t) => ({ text: short(t.workers ?? 0), title: "connected" }) },
-  ]],
-  ["System", [
-    { to: "/cluster", name: "Cluster", icon: "cluster", key: "c" },
-    { to: "/operations", name: "Bulk actions", icon: "operations", key: "p" },
-    { to: "/audit", name: "Audit", icon: "info", key: "u" },
-  ]],
-];
-const menuItems = menuGroups.flatMap(([, group]) => group);
-
-function isAt(place: MenuItem, currentPath: string): boolean {
-  return [place.to, ...(place.also ?? [])].some((to) => currentPath === to || currentPath.startsWith(to + "/"));
-}
 
 const isDrawerOpen = signal(false);
 const subject = signal("");
@@ -70,13 +31,11 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
     { key: "?", label: "Show keyboard shortcuts", run: () => { isHelpOpen.value = true; } },
     { key: "r", label: "Refresh", run: refresh },
     { key: "Escape", run: () => { if (!isDrawerOpen.peek()) return false; isDrawerOpen.value = false; return undefined; } },
-    ...menuItems.map((p) => ({ key: `g ${p.key}`, label: `Go to ${p.name}`, run: () => go(p.to) })),
-    { key: "g f", label: "Go to Flows by kind", run: () => go("/flows") },
-    { key: "g b", label: "Go to Batches", run: () => go("/batches") },
+    ...sections.flatMap((s) => s.pages.map(([to, key, label = s.name]) => ({ key: `g ${key}`, label: `Go to ${label}`, run: () => go(to) }))),
   ]);
   const currentPath = path.value;
   useEffect(() => { isDrawerOpen.value = false; }, [currentPath]);
-  const named = subject.value || title(currentPath);
+  const named = subject.value || currentSection()?.name || "Overview";
   useEffect(() => { document.title = `${showMarks(named)} · Heddle`; }, [named]);
   // While the drawer is open the focus is in it; then it goes back to the button.
   const menu = useRef<HTMLButtonElement>(null);
@@ -98,7 +57,7 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
   return (
     <div class="frame">
       <a class="skip" href="#main" inert={open} onClick={(e) => { e.preventDefault(); main.current?.focus(); }}>Skip to content</a>
-      <Rail at={currentPath} />
+      <Rail />
       <div class="column" inert={open}>
         <header class="top">
           <button type="button" class="quiet menu-button" aria-label="Menu" aria-expanded={open} ref={menu} onClick={() => { isDrawerOpen.value = !isDrawerOpen.value; }}><Icon name="menu" /></button>
@@ -116,7 +75,7 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
   );
 }
 
-function Rail({ at }: { at: string }): JSX.Element {
+function Rail(): JSX.Element {
   const t = totals.value;
   return (
     <>
@@ -124,23 +83,22 @@ function Rail({ at }: { at: string }): JSX.Element {
       <aside class={isDrawerOpen.value ? "rail open" : "rail"} aria-label="Menu">
         <a class="brand" href={href("/")}><Mark />Heddle</a>
         <nav aria-label="Pages">
-          {menuGroups.map(([name, group]) => (
-            <ul key={name} aria-label={name || undefined} data-group={name || undefined}>
-              {group.map((p) => {
-                const here = isAt(p, at);
-                const c = t && p.count?.(t);
-                return (
-                  <li key={p.to}>
-                    <a href={href(p.to)} aria-current={here ? "page" : undefined}>
-                      <Icon name={p.icon} />
-                      <span class="grow">{p.name}</span>
-                      {c && c.text !== "0" ? <span class="count num" title={c.title}>{c.text}</span> : null}
-                    </a>
-                  </li>
-                );
-              })}
-            </ul>
-          ))}
+          <ul>
+            {sections.map((s) => {
+              const isCurrent = s === currentSection();
+              const total = shortCount(s.count && t?.[s.count[0]]);
+              if (s.name === "Approvals" && total === "0" && !isCurrent) return null;
+              return (
+                <li key={s.name}>
+                  <a href={href(s.pages[0]![0])} aria-current={isCurrent ? "page" : undefined}>
+                    <Icon name={s.icon} />
+                    <span class="grow">{s.name}</span>
+                    {total === "0" ? null : <span class="count num" title={s.count?.[1]}>{total}</span>}
+                  </a>
+                </li>
+              );
+            })}
+          </ul>
         </nav>
         <span class="grow" />
         <Foot />
@@ -286,10 +244,6 @@ function Mark(): JSX.Element {
       <path d="M9 7v18M23 7v18M9 16h14" />
     </svg>
   );
-}
-
-function title(currentPath: string): string {
-  return menuItems.find((p) => isAt(p, currentPath))?.name ?? "Overview";
 }
 
 /** Names the tab after what the page is about, as long as it is: many tabs are told apart by that. */

@@ -114,7 +114,7 @@ export function ErrorOrWorker({ job, waits }: { job: Job; waits: (j: Job) => str
   if (job.liveRun) return <a href={href(`/workflows/${job.liveRun}`)}>The flow continues in a later run</a>;
   const error = job.stuck?.error || job.error;
   if (error && job.state === "STATE_SKIPPED") return <span class="muted lines" title={error}>{firstLine(error)}</span>;
-  if (error) return <span class="error-line mono">{firstLine(error)}</span>;
+  if (error) return <><span class="error-line mono">{firstLine(error)}</span>{job.worker ? <span class="muted about" title={job.worker}>on {job.worker}</span> : null}</>;
   if (job.worker) return <span class="muted lines" title={job.worker}>{job.worker}</span>;
   const why = waits(job);
   return why ? <span class="warn-text">{capital(why)}</span> : awaitedBy(job) ? <span class="muted">waits {awaitedBy(job)}</span> : null;

@@ -48,7 +48,7 @@ export function startKeyboard(): void {
   document.addEventListener("keydown", (e) => {
     if (e.defaultPrevented || e.ctrlKey || e.metaKey || e.altKey || e.isComposing) return;
     const field = inField(e.target);
-    const inDialog = document.querySelector("dialog[open]") !== null;
+    const inDialog = document.querySelector("dialog:modal") !== null;
     const combined = prefixKey !== "" && e.timeStamp - prefixKeyAt < 1000 ? `${prefixKey} ${e.key}` : e.key;
     const startsSequence = !field && e.key === "g" && prefixKey === "";
     prefixKey = "";

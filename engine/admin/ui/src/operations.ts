@@ -191,19 +191,17 @@ export async function startBulk(action: Bulk, chosen: Selection, settings: BulkS
     }
     const title = fromCall ? `Run ${text} again from "${fromCall}"` : `${w.does ?? w.verb} ${text}${w.after ?? ""}`;
     const flows = w.flows || findsFlows(selection.filter);
-    const nouns = flows ? "Flows" : "Jobs";
     const how = (options: Options): Counted => ({ ...intent, ...skipInDoubtIn(options), downstream: options.downstream ?? false, force: options.force ?? false });
-    const resolved = selection.filter?.resolved === false ? " Resolved jobs are skipped." : "";
-    const withCaveats = (effect: string): string => `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${effect}${resolved} ${nouns} that start to match later are not affected. ${nouns} that are gone, or to which this no longer applies, are skipped.`;
+    const withScope = (effect: string): string => `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${effect}`;
     const question = {
       title: `${title}?`,
-      text: withCaveats((flows && w.ofFlows) || w.text + (deletes ? earlierRuns(selection) : "")),
+      text: withScope((flows && w.ofFlows) || w.text + (deletes ? earlierRuns(selection) : "")),
       action: fromCall ? "Run again" : title,
       note: true,
       ...(typed ? { typed } : {}),
       ...(w.danger ? { danger: true } : {}),
       ...(action === "ACTION_POST" ? { inputs: messageInputs(settings.signals ?? []) } : {}),
-      options: optionsOf(action, extent, withCaveats).filter((o) => !recommended || o.name !== "downstream"),
+      options: optionsOf(action, extent, withScope).filter((o) => !recommended || o.name !== "downstream"),
       plan: async (options: Options, signal: AbortSignal) => {
         return planOfExtent(options.force || options.downstream || options.skipInDoubt ? await extentOf(action, selection, how(options), signal) : extent);
       },
@@ -251,8 +249,8 @@ function messageInputs(signals: string[]): NonNullable<Question["inputs"]> {
   ];
 }
 
-function optionsOf(action: Bulk, { jobs, spared }: Extent, withCaveats: (effect: string) => string): Option[] {
-  if (action === "ACTION_CANCEL") return [{ ...forceOption, text: withCaveats(forceOption.text), label: forceOption.label + (spared > 0 ? ` (${plural(spared, "job")} more)` : "") }];
+function optionsOf(action: Bulk, { jobs, spared }: Extent, withScope: (effect: string) => string): Option[] {
+  if (action === "ACTION_CANCEL") return [{ ...forceOption, text: withScope(forceOption.text), label: forceOption.label + (spared > 0 ? ` (${plural(spared, "job")} more)` : "") }];
   if (action !== "ACTION_RETRY") return [];
   return [
     ...(jobs > JOBS_TRIED_FIRST ? [{ name: "first", label: "Retry ten first, and the rest only if those succeed", or: "downstream" }] : []),

@@ -3,7 +3,7 @@ import { confirm, type Answer, type Options, type Question } from "./components/
 import { toast } from "./components/toast.tsx";
 import type { PlannedCommand, RetryRequest } from "./gen/api.ts";
 import { refresh } from "./live.ts";
-import { planWithCount } from "./plan.ts";
+import { planOf } from "./plan.ts";
 import { explain } from "./rpc.ts";
 
 export interface Action {
@@ -56,7 +56,7 @@ export async function perform<T>(what: () => Promise<T>, done: (t: T) => string 
 
 /** An action that asks first. With command, which gives what would be sent, the question shows the engine's plan. */
 export function actionWithQuestion(naming: Pick<Action, "label" | "command" | "effect">, q: Question, does: (a: Answer) => Promise<string | Warning>, command?: (options: Options) => PlannedCommand): Action {
-  const question: Question = command ? { ...q, plan: (options, signal) => planWithCount(command(options), signal) } : q;
+  const question: Question = command ? { ...q, plan: (options, signal) => planOf(command(options), signal, Boolean(q.repairs)) } : q;
   return {
     ...naming,
     ...(q.danger ? { danger: true } : {}),

@@ -3,9 +3,12 @@ import { plural } from "./format.ts";
 import type { Plan, PlannedCommand, StartedRun, StartedRuns } from "./gen/api.ts";
 import { call } from "./rpc.ts";
 
+/** How many cards the page asks for. Every call that names a group must send the same number. */
+export const MAX_CARDS = 1000; // JobFilter.card assumes this number
+
 /** The plans of at most 10 commands, in their order. */
-export async function plansOf(commands: PlannedCommand[], signal?: AbortSignal): Promise<Plan[]> {
-  const answer = await call("OperationService/Plan", { commands }, signal);
+export async function plansOf(commands: PlannedCommand[], signal?: AbortSignal, withCards = false): Promise<Plan[]> {
+  const answer = await call("OperationService/Plan", { commands, ...(withCards ? { maxCards: MAX_CARDS } : {}) }, signal);
   return (answer.plans ?? []).map((p) => (p.startedRuns ? { ...p, notes: [...(p.notes ?? []), ...startedNotes(p.startedRuns)] } : p));
 }
 
@@ -28,17 +31,15 @@ export function repeatedJobs(plan: Plan): string {
   return `${plan.more ? "at least " : ""}${plural(repeats, "succeeded job")}`;
 }
 
-/** The plan of a command. Its first note says how much a rerun would repeat, or how much another command would change. */
-export async function planWithCount(command: PlannedCommand, signal?: AbortSignal): Promise<Plan> {
-  const plan = await planOf(command, signal);
-  const withNote = (note: string): Plan => ({ ...plan, notes: [note, ...(plan.notes ?? [])] });
-  if (command.rerun && (plan.repeats || plan.more)) return withNote(`This repeats ${repeatedJobs(plan)}.`);
-  const jobs = Number(plan.jobs ?? 0);
-  return jobs > 1 ? withNote(`This changes ${plan.more ? "at least " : ""}${plural(jobs, "job")}.`) : plan;
+/** The label of the button that confirms a retry or rerun, if the plan has a number for it. */
+export function confirmationOf(plan: Plan, isRerun = false): string | undefined {
+  if (plan.repeats || (isRerun && plan.more)) return `Repeat ${repeatedJobs(plan)}`;
+  const jobs = plan.cards?.reduce((sum, card) => sum + (card.onlyAfterFailure ? 0 : Number(card.jobs ?? 0)), 0) ?? Number(plan.jobs ?? 0);
+  return jobs > 1 ? `Run ${plan.more ? "at least " : ""}${plural(jobs, "job")}` : undefined;
 }
 
 /** The plan of one command. */
-export async function planOf(command: PlannedCommand, signal?: AbortSignal): Promise<Plan> {
-  const [plan] = await plansOf([command], signal);
+export async function planOf(command: PlannedCommand, signal?: AbortSignal, withCards = false): Promise<Plan> {
+  const [plan] = await plansOf([command], signal, withCards);
   return plan ?? {};
 }

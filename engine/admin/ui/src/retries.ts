@@ -6,7 +6,7 @@ import { plural } from "./format.ts";
 import type { Plan, RetryRequest } from "./gen/api.ts";
 import { skipInDoubtIn, withSkipInDoubt } from "./indoubt.ts";
 import { actionWithQuestion, nodeAddress, noteIn, perform, type Action } from "./perform.ts";
-import { planWithCount } from "./plan.ts";
+import { planOf } from "./plan.ts";
 import { call, explain } from "./rpc.ts";
 import type { GroupTarget, Target } from "./target.ts";
 
@@ -37,7 +37,7 @@ function resuming(t: NamedNode, question: RetryQuestion): RetryQuestion {
 export function jobRetries(t: Target): Action[] {
   const question: RetryQuestion = {
     title: `Retry ${t.label}?`,
-    text: "The job runs again with its attempts reset. Jobs that were skipped because of it return to waiting, and its enclosing batches continue.",
+    repairs: t.workflowId,
     action: "Retry",
     options: [downstream],
     outcome: (jobs) => (jobs === 1 ? `${t.label} will run again` : `${plural(jobs, "job")} of ${t.label} will run again`),
@@ -49,7 +49,8 @@ export function jobRetries(t: Target): Action[] {
 export function groupRetries(t: GroupTarget): Action[] {
   const question: RetryQuestion = {
     title: `Retry everything that failed${t.cancelled ? " or was cancelled" : ""} in ${t.label}?`,
-    text: "Its failed and cancelled jobs, including tolerated failures, run again in dependency order, unless their start conditions no longer hold. Jobs that were skipped because of them return to waiting.",
+    text: "This includes tolerated failures.",
+    repairs: t.workflowId,
     action: "Retry",
     options: [downstream],
     outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run again`,
@@ -58,7 +59,7 @@ export function groupRetries(t: GroupTarget): Action[] {
   const repair = recommendedRepair(t, {
     ...question,
     title: `Retry the failures of ${t.label}?`,
-    text: "This retries the failures that keep the run from succeeding, and failed compensation and cleanup, in dependency order. Jobs that were skipped because of them return to waiting.",
+    text: "",
   });
   return [repair, explicitRetry(t, explicit("Also retries tolerated failures and cancelled work"), question, [skipResolved])];
 }
@@ -93,6 +94,7 @@ export function runAnyway(t: NamedNode): Action {
     title: `Run ${t.label} anyway?`,
     text: "It runs although its start condition no longer holds. Work that has succeeded is not repeated.",
     action: "Run anyway",
+    repairs: t.workflowId,
     outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run`,
   });
 }
@@ -103,6 +105,7 @@ export function finishIncomplete(t: NamedNode): Action {
     title: `Finish ${t.label}?`,
     text: "Its remaining work runs, even if its start condition no longer holds. Work that has succeeded is not repeated.",
     action: "Finish it",
+    repairs: t.workflowId,
     outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run`,
   });
 }
@@ -128,7 +131,7 @@ export function restartFlow(t: NamedNode, fromCall: string, isStandalone: boolea
 function recommendedRepair(t: Target & Partial<GroupTarget>, question: RetryQuestion): Action {
   const request = { ...nodeAddress(t), recommended: true };
   const planWithHint = async (_: Options, signal: AbortSignal): Promise<Plan> => {
-    const plan = await planWithCount({ retry: request }, signal);
+    const plan = await planOf({ retry: request }, signal, true);
     const hint = `To retry omitted jobs anyway, choose "${EXPLICIT_RETRY}" under More, or select them in the job list.`;
     return plan.omitted ? { ...plan, notes: [...(plan.notes ?? []), hint] } : plan;
   };
@@ -148,7 +151,7 @@ function explicitRetry(t: NamedNode, naming: Naming, question: RetryQuestion, sk
   const ask = async (): Promise<void> => {
     const canOmit = await allHaveLevel(ORDER);
     const request = (options: Options): RetryRequest => ({ ...nodeAddress(t), downstream: options.downstream ?? false, ...(options.skipResolved ? { skipResolved: true } : {}), ...skipInDoubtIn(options) });
-    const planned = { ...question, plan: (options: Options, signal: AbortSignal) => planWithCount({ retry: request(options) }, signal) };
+    const planned = { ...question, plan: (options: Options, signal: AbortSignal) => planOf({ retry: request(options) }, signal, true) };
     await confirmAndRetry(t, canOmit ? { ...planned, ...withSkipInDoubt({ ...planned, options: [...(question.options ?? []), ...skips] }) } : planned, request);
   };
   return {

@@ -47,13 +47,16 @@ export function explain(e: unknown): string {
 /** These lists leave out what Heddle makes for itself, such as the flows of locks, unless a request says otherwise. */
 const listsWithoutInternals: readonly Unary[] = ["JobService/List", "WorkflowService/List", "FlowService/Standings"];
 
+/** Fields that only refine a response. A request is repeated without one that an older engine rejects. */
+const optionalFields = ["hideInternals", "hideReplaced", "maxCards"];
+
 /** Calls a method, for example call("JobService/Get", { id }). */
 export async function call<M extends Unary>(method: M, request: Request<M>, signal?: AbortSignal): Promise<Response<M>> {
-  const hidesInternals = listsWithoutInternals.includes(method) && !("hideInternals" in request);
-  const answer = await post(method, "application/json", JSON.stringify(hidesInternals ? { ...request, hideInternals: true } : request), signal);
+  const sent = (listsWithoutInternals.includes(method) ? { hideInternals: true, ...request } : request) as Record<string, unknown>;
+  const answer = await post(method, "application/json", JSON.stringify(sent), signal);
   const text = await body(answer, signal);
-  // An engine of an earlier release refuses the field.
-  if (hidesInternals && !answer.ok && namesField(text, "hideInternals")) return call(method, { ...request, hideInternals: undefined }, signal);
+  const rejected = !answer.ok && optionalFields.find((field) => sent[field] !== undefined && namesField(text, field));
+  if (rejected) return call(method, { ...request, [rejected]: undefined }, signal);
   if (!answer.ok) throw refusal(answer.status, text);
   try {
     return JSON.parse(text) as Response<M>;

@@ -2,11 +2,11 @@
 import type { JSX } from "preact";
 import { StackedBar, StateBadge } from "./components/state.tsx";
 import type { Column } from "./components/table.tsx";
-import { Ago, Took } from "./components/time.tsx";
+import { Ago, ExecutionTime } from "./components/time.tsx";
 import { firstLine } from "./components/failure.tsx";
 import { FlowState, Stands } from "./flowrow.tsx";
 import { keyOfRun, number, plural, scheduledTime, shortId } from "./format.ts";
-import type { Workflow } from "./gen/api.ts";
+import type { Counts, Workflow } from "./gen/api.ts";
 import { href } from "./router.ts";
 import { stateName, tally } from "./state.ts";
 
@@ -16,21 +16,33 @@ export function workflowHref(w: Workflow): string {
 
 /** A workflow by its unique key and its name. Without a key, its scheduled time or the end of its id tells it from others. */
 export function WorkflowName({ of }: { of: Workflow }): JSX.Element {
-  if (of.unique) return <><b>{keyOfRun(of)}</b> <span class="muted">{of.name} {scheduledTime(of)}</span></>;
+  if (of.unique) return <><b>{keyOfRun(of)}</b> <span class="muted">{of.name === of.unique ? "" : of.name} {scheduledTime(of)}</span></>;
   if (of.fireTime) return <><b>{of.name || of.schedule}</b> <span class="num">{scheduledTime(of)}</span></>;
   return <><b>{of.name || "unnamed"}</b> <span class="muted mono" title={of.id}>{shortId(of.id ?? "")}</span></>;
 }
 
+/** The jobs of a run's current execution. An older engine reports only all jobs. */
+export function jobsOf(w: Workflow): Counts {
+  return w.current?.jobs ?? w.jobs ?? {};
+}
+
+/** Says that a run was repaired, and links to that event. */
+export function Repaired({ of: { id, lastRepair } }: { of: Workflow }): JSX.Element | null {
+  if (!lastRepair) return null;
+  const { node, at, author } = lastRepair;
+  return <a href={href(`/workflows/${id}`, { view: "events", sel: node || null, mine: 1 })}>repaired <Ago at={at} />{author ? ` by ${author}` : ""}</a>;
+}
+
 /** "812 of 1,000": jobs that have ended. */
 export function progress(w: Workflow): string {
-  const t = tally(w.jobs);
+  const t = tally(jobsOf(w));
   return `${number(t.succeeded + t.failed + t.cancelled + t.skipped)} of ${number(t.total)}`;
 }
 
 /** The state of a workflow. It is waiting while none of its jobs is running. */
 export function WorkflowState({ of }: { of: Workflow }): JSX.Element {
   const paused = of.paused ?? false;
-  const t = tally(of.jobs);
+  const t = tally(jobsOf(of));
   const waits = stateName(of.state) === "running" && t.total > 0 && t.running === 0;
   // Its own flow is among those that are counted.
   const [stuck, marked] = [(of.stuckFlows ?? 0) - (of.stuck ? 1 : 0), (of.openMarks ?? 0) - (of.markOpen ? 1 : 0)];
@@ -44,7 +56,7 @@ export function WorkflowState({ of }: { of: Workflow }): JSX.Element {
 
 /** How far a workflow is. A flow has no known end, so it says where it stands, or why it has failed. */
 function Progress({ of }: { of: Workflow }): JSX.Element | null {
-  if (!of.flow) return <StackedBar counts={of.jobs} />;
+  if (!of.flow) return <StackedBar counts={jobsOf(of)} />;
   if (of.standing) return <Stands at={of.standing} />;
   const error = of.stuck?.error || of.error;
   return error ? <span class="error-line mono">{firstLine(error)}</span> : null;
@@ -56,5 +68,5 @@ export const workflowColumns: Column<Workflow>[] = [
   { head: "Jobs", class: "num", cell: (w) => (w.flow ? null : progress(w)) },
   { head: "Progress", class: "bare whole wide", cell: (w) => <Progress of={w} /> },
   { head: "Started", class: "nowrap", cell: (w) => <Ago at={w.createdAt} /> },
-  { head: "Took", class: "num", cell: (w) => <Took from={w.createdAt} to={w.finishedAt} /> },
+  { head: "Took", class: "num", cell: (w) => <ExecutionTime of={w} /> },
 ];

@@ -10,6 +10,7 @@ import type { Deed } from "../gen/api.ts";
 import { useList } from "../page.ts";
 import { href, param, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
+import { SectionHeading } from "../sections.tsx";
 
 const typeTabs = [
   { value: "", label: "Changes" }, { value: "submission", label: "Submissions" }, { value: "read", label: "Reads" },
@@ -29,7 +30,7 @@ export function Page(): JSX.Element {
   }, (d) => d.id ?? "");
   return (
     <>
-      <div class="heading"><h1>Audit</h1><NewRowsButton list={list} word="entry" words="entries" /></div>
+      <SectionHeading><NewRowsButton list={list} word="entry" words="entries" /></SectionHeading>
       <Tabs name="type" label="Entries by type" now={type} tabs={[...typeTabs, { value: "all", label: "All" }]} />
       <div class="row">
         {Object.entries(filterLabels).map(([name, label]) => (

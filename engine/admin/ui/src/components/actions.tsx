@@ -29,7 +29,7 @@ function useRepairPlan(repair: Repair | undefined): Plan | undefined {
   return repair && !read.error && read.data?.subject === subject ? read.data.plan : undefined;
 }
 
-/** Actions as buttons. Of those on a node, the advised one stands out, and the others are under "More". "." goes to the first. */
+/** Actions as buttons. Of those on a node, the advised one is shown, and the others are under "More". A small bar highlights nothing, so that a page has one highlighted action. */
 export function ActionBar({ actions, label = "Actions", small }: { actions: Action[]; label?: string; small?: boolean }): JSX.Element | null {
   const bar = useRef<HTMLDivElement>(null);
   useKeys(actions.length > 0 ? [{ key: ".", label: "Actions", run: () => bar.current?.querySelector("button")?.focus() }] : []);
@@ -44,7 +44,7 @@ export function ActionBar({ actions, label = "Actions", small }: { actions: Acti
   return (
     <div class="row" role="group" aria-label={label} ref={bar}>
       {plan?.refused && repair?.explainsRefusal && !best ? <span class="muted no-repair">{capital(plan.refused)}.{plan.omitted ? " The explicit retry is under More." : ""}</span> : null}
-      {shown.map((a) => <button key={a.label} type="button" class={`${size} ${a === best ? "primary" : a.danger ? "danger" : ""}`} onClick={a.run}>{a.label}</button>)}
+      {shown.map((a) => <button key={a.label} type="button" class={`${size} ${a === best && !small ? "primary" : a.danger ? "danger" : ""}`} onClick={a.run}>{a.label}</button>)}
       {shown.length < offered.length ? <More actions={offered.filter((a) => !shown.includes(a))} size={size} /> : null}
     </div>
   );

@@ -1,9 +1,10 @@
-import { signal } from "@preact/signals";
+import { computed, signal } from "@preact/signals";
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { capital } from "../format.ts";
 import type { Plan } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
+import { confirmationOf } from "../plan.ts";
 import { Field } from "./field.tsx";
 
 /** A question before something is done. */
@@ -22,6 +23,8 @@ export interface Question {
   /** A number that must be typed first, so that nobody does it by habit. */
   typed?: string;
   options?: Option[];
+  /** The ID of the run whose jobs would run again. Its graph previews the plan, and the button states the number of jobs. */
+  repairs?: string;
   /** Asks the engine what would happen with these options. Its notes are shown, and what it would refuse cannot be confirmed. */
   plan?: (options: Options, signal: AbortSignal) => Promise<Plan>;
 }
@@ -63,27 +66,37 @@ export interface Answer {
   options: Options;
 }
 
-const openQuestion = signal<{ question: Question; settle: (a: Answer | undefined) => void } | undefined>(undefined);
+const openQuestion = signal<{ id: number; question: Question; settle: (a: Answer | undefined) => void } | undefined>(undefined);
+
+/** The run whose page is open, if that page has a graph. */
+export const graphRunId = signal("");
+/** Whether the open question is shown beside that graph, and not over the page. */
+export const isPreviewing = computed(() => openQuestion.value?.question.repairs === graphRunId.value);
+export const previewedPlan = signal<Plan | undefined>(undefined);
+
+let questionCount = 0;
 
 /** Asks a person; undefined means no. */
 export function confirm(question: Question): Promise<Answer | undefined> {
   return new Promise((settle) => {
-    openQuestion.value = { question, settle };
+    openQuestion.peek()?.settle(undefined);
+    openQuestion.value = { id: ++questionCount, question, settle };
   });
 }
 
-/** Where questions appear; once in the frame. */
-export function Questions(): JSX.Element | null {
-  const now = openQuestion.value;
-  if (!now) return null;
-  const answer = (a: Answer | undefined): void => {
-    openQuestion.value = undefined;
-    now.settle(a);
-  };
-  return <Ask question={now.question} answer={answer} />;
+/** Closes the open question. Without an answer, it is declined. */
+export function answerQuestion(a?: Answer): void {
+  openQuestion.peek()?.settle(a);
+  openQuestion.value = undefined;
 }
 
-function Ask({ question, answer }: { question: Question; answer: (a: Answer | undefined) => void }): JSX.Element {
+/** Where questions appear: once in the frame, and once docked beside a graph. */
+export function Questions({ isDocked = false }: { isDocked?: boolean }): JSX.Element | null {
+  const now = openQuestion.value;
+  return now && isDocked === isPreviewing.value ? <Ask key={now.id} question={now.question} isDocked={isDocked} /> : null;
+}
+
+function Ask({ question, isDocked }: { question: Question; isDocked: boolean }): JSX.Element {
   const [note, setNote] = useState("");
   const [field, setField] = useState("");
   const [typed, setTyped] = useState("");
@@ -97,9 +110,14 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
   // The button waits for the plan of the options as they are, so that nobody confirms what they have not been told.
   const isWaitingForPlan = question.plan !== undefined && !planned.error && (planned.data === undefined || planned.stale);
   const canConfirm = areInputsValid && !isWaitingForPlan && !plan.refused && (!question.typed || typed.replace(/[\s,.]/g, "") === question.typed);
+  const counted = question.repairs && confirmationOf(plan, question.danger);
+  useEffect(() => {
+    previewedPlan.value = isDocked && !planned.error ? planned.data : undefined;
+    return () => { previewedPlan.value = undefined; };
+  }, [planned.data, planned.error]);
   return (
-    <Dialog title={question.title} close={() => answer(undefined)}>
-      <form method="dialog" class={question.plan ? "stack planned" : "stack"} onSubmit={(e) => { e.preventDefault(); if (canConfirm) answer({ note: note.trim(), field: field.trim(), inputs, options }); }}>
+    <Dialog isDocked={isDocked} title={question.title} close={() => answerQuestion()}>
+      <form method="dialog" class={question.plan ? "stack planned" : "stack"} onSubmit={(e) => { e.preventDefault(); if (canConfirm) answerQuestion({ note: note.trim(), field: field.trim(), inputs, options }); }}>
         {text ? <div>{text}</div> : null}
         {question.field ? (
           <label class="field">{question.field}
@@ -125,15 +143,15 @@ function Ask({ question, answer }: { question: Question; answer: (a: Answer | un
             <span class="grow">{labelOf(o)}</span>
           </label>
         ))}
-        <PlanNotes plan={plan} error={planned.error} />
+        <PlanNotes plan={isDocked && plan.cards ? { ...plan, notes: (plan.notes ?? []).filter((n) => n !== plan.repeatsNote) } : plan} error={planned.error} />
         {question.typed ? (
           <label class="field">Type {question.typed} to confirm
             <input value={typed} inputMode="numeric" autocomplete="off" onInput={(e) => setTyped(e.currentTarget.value)} />
           </label>
         ) : null}
         <div class="row actions">
-          <button type="button" onClick={() => answer(undefined)}>Back</button>
-          <button type="submit" disabled={!canConfirm} class={question.danger ? "primary danger" : "primary"} autoFocus={!question.note && !question.field && !question.inputs}>{action}</button>
+          <button type="button" onClick={() => answerQuestion()}>Back</button>
+          <button type="submit" disabled={!canConfirm} class={question.danger || plan.repeats ? "primary danger" : "primary"} autoFocus={!question.note && !question.field && !question.inputs}>{counted || action}</button>
         </div>
       </form>
     </Dialog>
@@ -152,21 +170,22 @@ export function PlanNotes({ plan: { notes = [], refused }, error }: { plan: Plan
   );
 }
 
-/** A window over the page that keeps the focus until it is closed. */
-export function Dialog({ title, close, wide, children }: { title: string; close: () => void; wide?: boolean; children: ComponentChildren }): JSX.Element {
+/** A window over the page that keeps the focus until it is closed. A docked one leaves the page usable. */
+export function Dialog({ title, close, wide, isDocked, children }: { title: string; isDocked?: boolean; close: () => void; wide?: boolean; children: ComponentChildren }): JSX.Element {
   const box = useRef<HTMLDialogElement>(null);
   useEffect(() => {
     const was = document.activeElement;
-    box.current?.showModal();
+    box.current?.[isDocked ? "show" : "showModal"]();
+    if (isDocked && navigator.maxTouchPoints > 0) box.current?.focus(); // an on-screen keyboard would cover the graph
     return () => {
       if (was instanceof HTMLElement && was.isConnected) was.focus();
     };
   }, []);
   return (
     <dialog
-      ref={box} class={wide ? "wide" : ""} aria-labelledby="dialog-title"
+      ref={box} class={isDocked ? "wf-inspector" : wide ? "wide" : ""} aria-labelledby="dialog-title"
       onCancel={(e) => { e.preventDefault(); close(); }}
-      onClick={(e) => { if (e.target === e.currentTarget) close(); }}
+      onClick={(e) => { if (e.target === e.currentTarget && !isDocked) close(); }}
     >
       <div class="stack inner">
         <h2 id="dialog-title">{title}</h2>

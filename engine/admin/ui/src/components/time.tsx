@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { now } from "../clock.ts";
-import { capital, dateTime, duration, millis, relative, shortId, withLocalTimes } from "../format.ts";
-import type { RunName } from "../gen/api.ts";
+import { capital, dateTime, duration, durationMillis, millis, relative, shortId, withLocalTimes } from "../format.ts";
+import type { RunName, Workflow } from "../gen/api.ts";
 import { href } from "../router.ts";
 
 /** A time of the API as "12 s ago", in full when pointed at. */
@@ -27,6 +27,13 @@ export function Took({ from, to }: { from: string | undefined; to?: string | und
   const a = millis(from);
   if (a === undefined) return <span class="muted">–</span>;
   return <span class="nowrap num">{duration(Math.max(0, (millis(to) ?? now.value) - a))}</span>;
+}
+
+/** How long an execution took, or has taken so far. An older engine reports no execution, so the elapsed time is shown. */
+export function ExecutionTime({ of: { current, createdAt, finishedAt } }: { of: Pick<Workflow, "current" | "createdAt" | "finishedAt"> }): JSX.Element {
+  const startedAt = millis(current?.startedAt);
+  if (startedAt === undefined) return <Took from={createdAt} to={finishedAt} />;
+  return <span class="nowrap num">{duration(durationMillis(current?.duration) ?? Math.max(0, now.value - startedAt - (durationMillis(current?.idle) ?? 0)))}</span>;
 }
 
 /** A sentence of the engine, with its times as the clocks here show them, and links to the runs that it names. */

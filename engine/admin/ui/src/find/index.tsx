@@ -1,9 +1,8 @@
 // What the top box finds for a text: workflows and jobs by their tags and unique keys, workflows by the beginning of
-// their names, and jobs by their arguments.
+// their names, and jobs by their arguments and errors.
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect } from "preact/hooks";
 import { me } from "../access.ts";
-import { batchColumns, batchHref } from "../batchrow.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
 import { Searching } from "../components/pager.tsx";
 import { Table } from "../components/table.tsx";
@@ -21,8 +20,6 @@ import { workflowColumns, workflowHref } from "../workflowrow.tsx";
 
 /** Rows of each part; a link leads to the rest. */
 const ROWS_PER_SECTION = 10;
-/** If at most this many workflows are found, their batches are shown too. */
-const MAX_RUNS_WITH_BATCHES = 3;
 /** Bytes of the longest name, tag or key. */
 const MAX_NAME_BYTES = 200;
 
@@ -44,6 +41,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
   const ofKind = useJobs(wanted("kind") && { kind: text });
   const flowsOfKind = useJobs(wanted("kind") && text.length < MAX_NAME_BYTES - 5 && { kind: `flow:${text}` });
   const byArgs = useJobs(!as && !hidden && { args: text });
+  const byError = useJobs(!as && !hidden && { error: text, states: ["STATE_FAILED", "STATE_RETRYABLE"] });
   // A row that was left out when its list was read has no job. Its run keeps it.
   const leftOutRecords = useJobs(!as && !hidden && { kind: "template", args: text }).rows.map((r) => r.row).filter((j) => isRecord(j) && j.name !== "template");
   const leftOutOf = [...new Map(leftOutRecords.map((j) => [j.workflowId, j])).values()];
@@ -51,15 +49,15 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
 
   const named = [...new Map([...(byId.data?.workflows ?? []), ...distinct([...Object.values(workflows), byNameStart])].map((w) => [w.id, w])).values()];
   const exact = oncePerFlow([...(byId.data?.jobs ?? []), ...distinct([keyed, tagged])], named);
-  const others = oncePerFlow([...exact, ...distinct([byArgs])], named).slice(exact.length);
+  const others = oncePerFlow([...exact, ...distinct([byError, byArgs])], named).slice(exact.length);
   const indexed = [...Object.values(workflows), keyed, tagged, ofKind, flowsOfKind] as List<unknown>[];
   const onlyKind = ofKind.rows.length > 0 && !byId.loading && named.length + exact.length + flowsOfKind.rows.length === 0 && byNameStart.read.data !== undefined && indexed.every((l) => !l.read.loading || l === ofKind);
   useEffect(() => { if (onlyKind) go("/jobs", { q: token("kind", text) }, { replace: true }); }, [onlyKind, text]);
 
-  const all = [...indexed, byNameStart, byArgs] as List<unknown>[];
+  const all = [...indexed, byNameStart, byArgs, byError] as List<unknown>[];
   const failed = all.find((l) => l.read.error);
   const busy = byId.loading || all.some((l) => l.read.loading);
-  const jobsLink = (name: "tag" | "unique" | "kind" | "args", list: List<Job>, words: string): JSX.Element | null => (
+  const jobsLink = (name: "tag" | "unique" | "kind" | "args" | "error", list: List<Job>, words: string): JSX.Element | null => (
     list.rows.length > 0 || list.next ? <a href={href("/jobs", { q: token(name, text) })}>{words}</a> : null
   );
   const workflowsLink = (name: string, list: List<Workflow>, words: string): JSX.Element | null => (
@@ -82,15 +80,14 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
           {named.length > 0 ? <Table label="Runs" columns={workflowColumns} rows={named.slice(0, ROWS_PER_SECTION)} id={(w) => w.id ?? ""} link={workflowHref} /> : null}
         </Part>
       ) : null}
-      {named.length <= MAX_RUNS_WITH_BATCHES ? <Batches of={named} /> : null}
       {exact.length > 0 || tagged.next ? (
         <Part title={byId.data?.jobs.length ? "Jobs" : "Jobs with this tag or unique key"} lists={[tagged]} more={exact.length - ROWS_PER_SECTION} links={[jobsLink("unique", keyed, "All with this unique key"), jobsLink("tag", tagged, "All with this tag")]}>
           <Jobs label="Jobs with this tag or unique key" jobs={exact} />
         </Part>
       ) : null}
       {ofKind.rows.length > 0 ? <p>{jobsLink("kind", ofKind, `Jobs of the kind ${text}`)}</p> : null}
-      {others.length > 0 || byArgs.next ? (
-        <Part title={`${exact.length > 0 ? "Other jobs" : "Jobs"} with this text in their arguments`} lists={[byArgs]} more={others.length - ROWS_PER_SECTION} links={[jobsLink("args", byArgs, "All with this text")]}>
+      {others.length > 0 || byArgs.next || byError.next ? (
+        <Part title={`${exact.length > 0 ? "Other jobs" : "Jobs"} with this text in their arguments or errors`} lists={[byArgs, byError]} more={others.length - ROWS_PER_SECTION} links={[jobsLink("args", byArgs, "All with this text"), jobsLink("error", byError, "All with this error")]}>
           <Jobs label="Jobs with this text" jobs={others} />
         </Part>
       ) : null}
@@ -98,7 +95,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
         <div class="panel empty">
           <h2>Nothing matches</h2>
           <p class="muted">
-            Tags, unique keys and kinds must match exactly, and workflow names match by prefix.{as || hidden ? "" : " No job has this text in its arguments."}
+            Tags, unique keys and kinds must match exactly, and workflow names match by prefix.{as || hidden ? "" : " No job has this text in its arguments or its error."}
             {!as && /^[a-z]+:/i.test(text) ? ` ${text.split(":")[0]}: is not a filter.` : ""}
           </p>
         </div>
@@ -166,19 +163,4 @@ function Jobs({ label, jobs }: { label: string; jobs: Job[] }): JSX.Element | nu
   const shown = jobs.slice(0, ROWS_PER_SECTION);
   const waits = useWaits(shown);
   return shown.length > 0 ? <Table label={label} columns={jobColumns(waits)} rows={shown} id={(j) => j.id ?? ""} link={jobHref} /> : null;
-}
-
-/** The batches of workflows: that is where the recipients of a campaign are. */
-function Batches({ of }: { of: Workflow[] }): JSX.Element | null {
-  const read = useLoad(of.map((w) => w.id).join(), async (signal) => {
-    const answers = await Promise.all(of.map((w) => call("BatchService/List", { workflowId: w.id ?? "", pageSize: ROWS_PER_SECTION }, signal)));
-    return answers.flatMap((a) => a.batches ?? []);
-  });
-  if (!read.data?.length) return null;
-  return (
-    <section class="panel" aria-label="Their batches">
-      <header><h2>Their batches</h2></header>
-      <Table label="Batches" columns={batchColumns()} rows={read.data} id={(b) => `${b.workflowId}/${b.batch?.node}`} link={batchHref} />
-    </section>
-  );
 }

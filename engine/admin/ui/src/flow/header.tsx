@@ -2,13 +2,14 @@
 import type { JSX } from "preact";
 import type { Action } from "../perform.ts";
 import { ActionBar } from "../components/actions.tsx";
-import { Ago, Took } from "../components/time.tsx";
+import { Ago, ExecutionTime } from "../components/time.tsx";
 import { token } from "../filter.ts";
 import { FlowState } from "../flowrow.tsx";
 import { useLoad } from "../load.ts";
 import { href } from "../router.ts";
 import { call } from "../rpc.ts";
 import { flowKindName } from "../standing.ts";
+import { Repaired } from "../workflowrow.tsx";
 import type { FlowPageProps } from "./props.ts";
 import type { Subject } from "./subject.ts";
 
@@ -35,7 +36,8 @@ export function Header({ subject, of, actions }: { subject: Subject; of: FlowPag
         </div>
         <p class="wf-facts muted">
           <span>{alone ? "submitted" : "created"} <Ago at={job.createdAt} /></span>
-          <span>{job.finishedAt ? "took" : "open for"} <Took from={job.createdAt} to={job.finishedAt} /></span>
+          <span>{job.finishedAt ? "took" : "open for"} <ExecutionTime of={alone ? of.workflow : job} /></span>
+          {alone ? <Repaired of={of.workflow} /> : null}
           {of.job.options?.tags?.map((tag) => <a key={tag} class="tag clip" href={href("/find", { q: token("tag", tag) })}>{tag}</a>)}
           {run?.cancelledBy ? <span class="clip" title={run.cancelNote}>cancelled by {run.cancelledBy}{run.cancelNote ? `: ${run.cancelNote}` : ""}</span> : null}
         </p>

@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import { Loading } from "../components/notice.tsx";
 import { NewRowsButton, Pager } from "../components/pager.tsx";
 import { Table } from "../components/table.tsx";
-import { At, Took } from "../components/time.tsx";
+import { At, ExecutionTime } from "../components/time.tsx";
 import { FlowState } from "../flowrow.tsx";
 import { shortId } from "../format.ts";
 import type { Workflow } from "../gen/api.ts";
@@ -31,7 +31,7 @@ export function Runs({ id }: { id: string }): JSX.Element {
                 { head: "Run", class: "bare whole", cell: name },
                 { head: "State", class: "bare", cell: (w) => <FlowState of={w} /> },
                 { head: "Started", class: "", cell: (w) => <At at={w.createdAt} /> },
-                { head: "Took", class: "num", cell: (w) => <Took from={w.createdAt} to={w.finishedAt} /> },
+                { head: "Took", class: "num", cell: (w) => <ExecutionTime of={w} /> },
               ]}
             />
             <Pager list={list} csv="runs" />

@@ -11,6 +11,7 @@ import type { KindPeriod, KindStats } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { href, param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
+import { SectionHeading } from "../sections.tsx";
 
 const spans = [["", "5 minutes"], ["15", "15 minutes"], ["60", "Hour"]] as const;
 const MAX_SHOWN_KINDS = 100;
@@ -24,7 +25,7 @@ export function Page(): JSX.Element {
   const read = useLoad(`kinds ${minutes} ${search}`, (signal) => call("StatsService/Kinds", { minutes, search, limit: MAX_SHOWN_KINDS }, signal), 10_000);
   return (
     <>
-      <h1>Kinds</h1>
+      <SectionHeading />
       <div class="row">
         <NameFilter value={search} set={(name) => setQuery({ name })} label="Filter kinds by name" />
         <span class="segments" role="group" aria-label="Length of the periods">

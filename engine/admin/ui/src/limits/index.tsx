@@ -17,6 +17,7 @@ import { call } from "../rpc.ts";
 import { jobsText, rateText } from "./draft.ts";
 import { Form, type FormRequest } from "./form.tsx";
 import { Resources } from "./resources.tsx";
+import { SectionHeading } from "../sections.tsx";
 
 /** Limits shown at once; more on demand. */
 const ROWS_PER_STEP = 50;
@@ -30,10 +31,9 @@ export function Page(): JSX.Element {
   useKeys(isOperator.value ? [{ key: "n", label: "New limit", run: create }] : []);
   return (
     <>
-      <div class="heading">
-        <h1>Limits</h1>
+      <SectionHeading>
         {isOperator.value ? <div class="aside"><button type="button" onClick={create}>New limit</button></div> : null}
-      </div>
+      </SectionHeading>
       <div class="row"><NameFilter value={prefix} label="Beginning of the name" set={(v) => setQuery({ prefix: v, shown: null, all: null })} /></div>
       <Loading of={read}>
         {(all) => (

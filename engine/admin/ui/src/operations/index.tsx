@@ -13,6 +13,7 @@ import { progressOf, verb } from "../operations.ts";
 import { call } from "../rpc.ts";
 import { OperationBar } from "./bar.tsx";
 import { OperationPage } from "./operation.tsx";
+import { SectionHeading } from "../sections.tsx";
 
 export function Page({ subpath }: { subpath?: string | undefined }): JSX.Element {
   return subpath ? <OperationPage key={subpath} id={subpath} /> : <OperationsPage />;
@@ -28,7 +29,7 @@ function OperationsPage(): JSX.Element {
   }, (o) => o.id ?? "", 2000);
   return (
     <>
-      <div class="heading"><h1>Bulk actions</h1><NewRowsButton list={list} word="bulk action" /></div>
+      <SectionHeading><NewRowsButton list={list} word="bulk action" /></SectionHeading>
       <Tabs name="state" label="Bulk actions" now={state} tabs={[{ value: "", label: "All" }, { value: "running", label: "Running" }]} />
       <Loading of={list.read} wrong={wrong}>
         {() => (list.rows.length === 0 && !list.next ? (

@@ -4,12 +4,12 @@ import { perform, type Action } from "../perform.ts";
 import { adviceFor } from "../advice.ts";
 import { More } from "../components/actions.tsx";
 import { confirm } from "../components/dialog.tsx";
-import { shownError } from "../components/failure.tsx";
+import { firstLine, shownError } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
 import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
 import { count, kindLabel, number, plural } from "../format.ts";
-import type { Job, JobFilter, Overview, Plan, Problem } from "../gen/api.ts";
+import type { FailedRuns, Job, JobFilter, Overview, Plan, Problem } from "../gen/api.ts";
 import { isFlow } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { explicitBulkRetry, extentOf, listJobs, startBulk, verb, type Bulk } from "../operations.ts";
@@ -18,26 +18,32 @@ import { plansOf } from "../plan.ts";
 import { href, param, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { markText } from "../trouble.tsx";
+import { workflowHref, WorkflowName } from "../workflowrow.tsx";
 
 /** Problems that are shown before somebody asks for all. */
 const INITIAL_PROBLEMS = 6;
 
-/** What is wrong, in the engine's order. */
+/** What is wrong, in the engine's order. The failed runs come first. */
 export function Problems({ o }: { o: Overview }): JSX.Element {
-  const all = (o.problems ?? []).filter((p) => !isTolerated(p.failures));
+  const runs = o.failedRuns ?? [];
+  const serious = (o.problems ?? []).filter((p) => !isTolerated(p.failures));
+  const [ofRuns, all] = [serious.filter((p) => p.inFailedRuns), serious.filter((p) => !p.inFailedRuns)];
+  const table = (label: string, rows: Problem[]): JSX.Element => <Table label={label} columns={columns} rows={rows} id={idOf} link={(p) => href(p.path ?? "/")} holds />;
   const tolerated = (o.problems ?? []).filter((p) => isTolerated(p.failures));
   const open = param("problems") === "all";
   const more = o.moreProblems ?? 0;
   return (
     <section class="panel" aria-labelledby="failing">
       <header><h2 id="failing">Failing now</h2><a href={href("/jobs", { state: "failed,retryable,available,running", by: "error" })}>All failures</a></header>
-      {all.length === 0
-        ? <p class="body muted">Nothing is failing, closed or waiting for a worker.</p>
-        : <Table label="Problems" columns={columns} rows={open ? all : all.slice(0, INITIAL_PROBLEMS)} id={idOf} link={(p) => href(p.path ?? "/")} holds />}
-      {isOperator.value ? outages(all.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => <OutageRetry key={out.uses} of={out} />) : null}
+      {runs.length > 0 ? <Table label="Failed runs" columns={runColumns} rows={runs} id={(r) => r.latest?.name ?? ""} link={(r) => workflowHref(r.latest!)} holds /> : null}
+      {o.moreFailedRuns ? <p class="pager"><a href={href("/workflows", { state: "failed" })}>Failed runs with {plural(o.moreFailedRuns, "other name")}</a></p> : null}
+      {ofRuns.length > 0 ? <Fold class="fold tolerated" name="causes" summary="The failures of these runs, by cause">{table("Problems of failed runs", ofRuns)}</Fold> : null}
+      {all.length > 0 ? table("Problems", open ? all : all.slice(0, INITIAL_PROBLEMS)) : null}
+      {serious.length + runs.length === 0 ? <p class="body muted">Nothing is failing, closed or waiting for a worker.</p> : null}
+      {isOperator.value ? outages(serious.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => <OutageRetry key={out.uses} of={out} />) : null}
       {tolerated.length > 0 ? (
         <Fold class="fold tolerated" name="tolerated" summary={`${plural(tolerated.reduce((n, p) => n + Number(p.count?.n ?? 0), 0), "tolerated failure")} in batches that succeeded`}>
-          <Table label="Tolerated failures" columns={columns} rows={tolerated} id={idOf} link={(p) => href(p.path ?? "/")} holds />
+          {table("Tolerated failures", tolerated)}
         </Fold>
       ) : null}
       {all.length > INITIAL_PROBLEMS || more > 0 ? (
@@ -76,6 +82,14 @@ function OutageRetry({ of }: { of: Outage }): JSX.Element | null {
     </div>
   );
 }
+
+const runColumns: Column<FailedRuns>[] = [
+  { head: "Failed run", class: "bare whole quarter", cell: (r) => <WorkflowName of={r.latest!} /> },
+  { head: "Cause", class: "bare whole wide", cell: (r) => <span class="error-line mono">{firstLine(r.latest?.error)}</span> },
+  { head: "Failed jobs", class: "num", cell: (r) => count(r.failedJobs) },
+  { head: "Failed", class: "fit bare", cell: (r) => <Ago at={r.latest?.finishedAt} none="on hold" /> },
+  { head: "-Other runs", class: "fit bare", cell: ({ runs = 1, latest }) => (runs > 1 ? <a href={href("/workflows", { name: latest?.name, state: latest?.finishedAt && "failed" })}>and {plural(runs - 1, "more run")}</a> : null) },
+];
 
 const columns: Column<Problem>[] = [
   { head: "Problem", class: "bare whole quarter", cell: (p) => <b>{p.ongoing && !isTolerated(p.failures) ? titleOf(p) : `${kindLabel(p.subject)} failed`}</b> },
@@ -155,7 +169,7 @@ async function planOfGivingUp(jobs: readonly Job[], signal: AbortSignal): Promis
   if (jobs.length === 0) return { refused: "none is left" };
   const plans = await plansOf(jobs.slice(0, MAX_PLANNED_COMMANDS).map((j) => ({ giveUp: { workflowId: j.workflowId ?? "", node: j.node ?? 1 } })), signal);
   const planNotes = [...new Set(plans.flatMap((plan) => plan.notes ?? []))];
-  const amount = `This changes ${plural(jobs.length, "job")} in ${plural(new Set(jobs.map((j) => j.workflowId)).size, "run")}.`;
+  const amount = `This affects ${plural(new Set(jobs.map((j) => j.workflowId)).size, "run")}.`;
   return { notes: [amount, ...planNotes, ...(jobs.length > MAX_PLANNED_COMMANDS ? [`Only the newest ${MAX_PLANNED_COMMANDS} were checked for what would start.`] : [])] };
 }
 

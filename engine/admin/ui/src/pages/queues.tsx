@@ -17,6 +17,7 @@ import { useLoad } from "../load.ts";
 import { href, param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import type { StateName } from "../state.ts";
+import { SectionHeading } from "../sections.tsx";
 
 /** What can be done to a queue. */
 function queueActions(q: Queue): Action[] {
@@ -92,7 +93,7 @@ export function QueuesPage(): JSX.Element {
   const workers = useLoad("queue workers", (signal) => call("SessionService/List", {}, signal), 5000);
   return (
     <>
-      <h1>Queues</h1>
+      <SectionHeading />
       <Loading of={read}>
         {(data) => {
           const all = data.queues ?? [];

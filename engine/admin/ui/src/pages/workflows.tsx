@@ -1,17 +1,19 @@
 import type { JSX } from "preact";
+import { thisInstant } from "../clock.ts";
+import { toast } from "../components/toast.tsx";
 import { TagActions } from "../components/bulk.tsx";
 import { NewRowsButton, Pager } from "../components/pager.tsx";
 import { Loading } from "../components/notice.tsx";
 import { Table } from "../components/table.tsx";
 import { Tabs } from "../components/tabs.tsx";
 import { shortCount } from "../format.ts";
-import type { Workflow } from "../gen/api.ts";
+import type { JobFilter, Workflow } from "../gen/api.ts";
 import { totals } from "../live.ts";
 import { useList } from "../page.ts";
-import { param, setQuery, withQuery } from "../router.ts";
+import { href, param, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
-import { RunsHeading } from "../runviews.tsx";
-import { parseTokens, statesOf } from "../filter.ts";
+import { SectionHeading } from "../sections.tsx";
+import { filterOf, runSearchOf, statesOf, writeTokens } from "../filter.ts";
 import { workflowColumns, workflowHref } from "../workflowrow.tsx";
 import { FirstJob } from "../first.tsx";
 import { NameFilter } from "../components/namefilter.tsx";
@@ -19,10 +21,12 @@ import { Chips } from "../components/search.tsx";
 
 export function WorkflowsPage(): JSX.Element {
   const [state, name, unique, tag, start] = [param("state"), param("name"), param("unique"), param("tag"), param("start")];
-  const chips = Object.entries({ unique, tag, start }).filter(([, value]) => value !== "").map(([chip, value]) => ({ name: chip, value }));
-  const { states, wrong } = statesOf(state, ["running", "succeeded", "failed", "cancelled"]);
+  const chips = Object.entries({ unique, tag, start, created: param("created") }).filter(([, value]) => value !== "").map(([chip, value]) => ({ name: chip, value }));
+  const { states, wrong: wrongState } = statesOf(state, ["running", "succeeded", "failed", "cancelled"]);
+  const period = filterOf(chips.filter((t) => t.name === "created"), [], thisInstant());
+  const wrong = typeof period === "string" ? period : wrongState;
   const list = useList<Workflow>(wrong ? "" : `workflows ${state} ${JSON.stringify([name, chips])}`, async (page, signal) => {
-    const answer = await call("WorkflowService/List", { ...page, states, name, unique, tag, nameStart: start, wholeFlows: true }, signal);
+    const answer = await call("WorkflowService/List", { ...page, ...(period as Pick<JobFilter, "from" | "to">), states, name, unique, tag, nameStart: start, wholeFlows: true }, signal);
     return { rows: answer.workflows ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (w) => w.id ?? "");
   const filtered = state !== "" || name !== "" || chips.length > 0;
@@ -32,17 +36,17 @@ export function WorkflowsPage(): JSX.Element {
   ];
   return (
     <>
-      <RunsHeading />
+      <SectionHeading />
       <Tabs name="state" label="Runs by state" now={state} tabs={tabs} />
       <div class="row">
-        <NameFilter value={name} label="Name, unique:order-7 or tag:urgent" set={(v) => setQuery({ ...queryOfLine(v), page: null })} />
+        <NameFilter value={name} label="Name, created:2h, unique:order-7 or tag:urgent" set={search} />
         <Chips tokens={chips} remove={(t) => setQuery({ [t.name]: null, page: null })} />
         {state === "" && name === "" && chips.length === 1 ? <TagActions tag={tag} /> : null}
         <NewRowsButton list={list} word="workflow" />
       </div>
       <Loading of={list.read} wrong={wrong}>
         {() => (list.rows.length === 0 && !list.next
-          ? filtered || param("page") ? <Nothing state={state} name={name} unique={unique} /> : <FirstJob />
+          ? filtered || param("page") ? <Nothing terms={writeTokens([{ name: "state", value: state }, { name: "name", value: name }, ...chips].filter((t) => t.value))} /> : <FirstJob />
           : (
             <div class="panel">
               <Table label="Runs" columns={workflowColumns} rows={list.rows} id={(w) => w.id ?? ""} link={workflowHref} />
@@ -55,19 +59,18 @@ export function WorkflowsPage(): JSX.Element {
   );
 }
 
-/** What a line asks for: a name or, as in the list of jobs, unique: and a key, or tag: and a tag. */
-function queryOfLine(line: string): Record<string, string> {
-  const [, word, key] = /^(unique|tag):\s*(.+)/i.exec(line) ?? [];
-  if (!word || !key) return { name: line };
-  return { [word.toLowerCase()]: key.startsWith('"') ? parseTokens(line)[0]!.value : key };
+function search(line: string): void {
+  const terms = runSearchOf(line);
+  if (typeof terms === "string") toast(terms, "error");
+  else setQuery({ ...terms, page: null });
 }
 
-function Nothing({ state, name, unique }: { state: string; name: string; unique: string }): JSX.Element {
+function Nothing({ terms }: { terms: string }): JSX.Element {
   return (
     <div class="panel empty">
-      <h2>No workflow matches</h2>
-      <p>{[state && `state ${state}`, name && `name ${name}`, unique && `unique key ${unique}`, param("tag") && `tag ${param("tag")}`, param("start") && `name begins with ${param("start")}`].filter(Boolean).join(", ") || "This page is past the end."}</p>
-      <div class="row"><a class="button" href={withQuery({ state: null, name: null, unique: null, tag: null, start: null, page: null })}>Show all</a></div>
+      <h2>No run matches</h2>
+      <p>{terms || "This page is past the end."}</p>
+      <div class="row"><a class="button" href={href("/workflows")}>Show all</a></div>
     </div>
   );
 }

@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
+import { firstLine } from "../components/failure.tsx";
 import { Loading } from "../components/notice.tsx";
 import { NewRowsButton, Pager } from "../components/pager.tsx";
 import { StateBadge } from "../components/state.tsx";
@@ -29,7 +30,7 @@ export function FireRecord({ name, zone, backfill }: { name: string; zone: strin
     { head: "Outcome", class: "bare", cell: (f) => (f.state ? <><StateBadge state={f.state} />{f.outOfDate ? <> <span class="tag warn">out of date</span></> : null}</> : null) },
     { head: "Late", class: "num", cell: (f) => lateness(f) || null },
     { head: "Run", cell: (f) => (f.workflowId ? <a class="mono" href={href(`/workflows/${f.workflowId}`)}>{shortId(f.workflowId)}</a> : null) },
-    { head: "Reason", class: "bare whole", cell: (f) => f.reason || null },
+    { head: "Reason", class: "bare whole", cell: (f) => (f.error ? <span class="error-line mono">{firstLine(f.error)}</span> : f.reason || null) },
     ...(isOperator.value ? [{ head: "-Actions", class: "bare fit", cell: (f: Fire) => (canBackfill(f) ? <div class="row"><button type="button" class="small" aria-label={`Backfill ${timesOf(f, zone)}`} onClick={() => backfill(pastOf(f))}>Backfill</button></div> : null) }] : []),
   ];
   return (

@@ -9,7 +9,7 @@ import type { Count, FlowKindStandings } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { href, param } from "../router.ts";
 import { call } from "../rpc.ts";
-import { RunsHeading } from "../runviews.tsx";
+import { SectionHeading } from "../sections.tsx";
 import { flowKindName } from "../standing.ts";
 import { KindPage } from "./kind.tsx";
 
@@ -22,7 +22,7 @@ function Kinds(): JSX.Element {
   const read = useLoad("flow kinds", (signal) => call("FlowService/Standings", {}, signal), 5000);
   return (
     <>
-      <RunsHeading />
+      <SectionHeading />
       <Loading of={read}>
         {({ kinds = [] }) => (kinds.length === 0 ? (
           <div class="panel empty">

@@ -14,6 +14,7 @@ import { useLoad } from "../load.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { shortId } from "../format.ts";
+import { SectionHeading } from "../sections.tsx";
 
 /** Sessions shown at once; more on demand. */
 const ROWS_PER_STEP = 100;
@@ -25,7 +26,7 @@ export function Page(): JSX.Element {
   const read = useLoad("workers", (signal) => call("SessionService/List", {}, signal), 2000);
   return (
     <>
-      <h1>Workers</h1>
+      <SectionHeading />
       <Loading of={read}>
         {(data) => {
           const all = data.sessions ?? [];

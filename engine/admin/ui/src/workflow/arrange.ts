@@ -54,7 +54,8 @@ function fitBoxes(cards: readonly Card[]): void {
 export function tighten(cards: readonly Card[], edges: readonly Edge[]): void {
   fitBoxes(cards);
   const plain = cards.filter((c) => !c.isBox);
-  const marksAt = edges.filter(hasLongMark).map((e) => cards[e.from]!.x + cards[e.from]!.w);
+  // A mark stands behind the last column before its edge's target.
+  const marksAt = edges.filter(hasLongMark).map((e) => Math.max(...plain.map((c) => c.x + c.w).filter((end) => end <= cards[e.to]!.x)));
   const columnCount = new Set(plain.map((c) => Math.round(c.x))).size;
   let columnEnd = -Infinity;
   const newX = rescaleAxis(cards.flatMap((c) => [c.x, c.x + c.w]), (from, to) => {
@@ -106,13 +107,13 @@ export function arrangeInColumns(cards: readonly Card[], edges: readonly Edge[])
     columns[i % gridColumns]!.push(card);
     rows[card] = firstFreeRow + Math.floor(i / gridColumns);
   });
-  const hasMark = new Set(edges.filter(hasLongMark).map((e) => e.from));
+  const hasMark = new Set(edges.filter(hasLongMark).map((e) => e.to));
   const pitch = Math.max(...rows) < GRID.rows - 1 ? ROW_PX : TIGHT_ROW_PX;
   let x = 0;
   for (const [rank, column] of columns.entries()) {
     const w = columnWidth(column.map((card) => cards[card]!), columns.length);
     for (const card of column) Object.assign(cards[card]!, { rank, x, y: rows[card]! * pitch, w, h: CARD_H });
-    x += w + (column.some((card) => hasMark.has(card)) ? WIDE_GAP_PX : GAP_PX);
+    x += w + (columns[rank + 1]?.some((card) => hasMark.has(card)) ? WIDE_GAP_PX : GAP_PX);
   }
   fitBoxes(cards);
 }

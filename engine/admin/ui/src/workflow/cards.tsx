@@ -7,8 +7,9 @@ import { targetHref, targetRun } from "../otherruns.tsx";
 import { stateIcons, wordOf, type StateName } from "../state.ts";
 import { CARD_PADDING_PX, FOLD_ARROW_PX } from "./arrange.ts";
 import { CARD_H, CARD_W, type Card, type Rect } from "./graph.ts";
-import { contentsText, describeCard, durationOfCard, hasEnded, markOf, stateShares, statusNotes, type CardStatus } from "./status.ts";
+import { contentsText, describeCard, durationOfCard, hasEnded, markOf, needsRepair, stateShares, statusNotes, type CardStatus } from "./status.ts";
 import type { Detail } from "./plane.ts";
+import type { PlannedWork } from "./preview.ts";
 import type { Difference } from "./names.ts";
 import { cutToWidth, measureText, wrapToWidth } from "./text.ts";
 
@@ -24,6 +25,7 @@ interface Props {
   dim: boolean;
   /** On the critical path. */
   critical: boolean;
+  planned?: PlannedWork | undefined;
   open: boolean;
   parentLabels: readonly string[];
 }
@@ -42,17 +44,20 @@ function OtherRun({ card, rect }: Props): JSX.Element {
 }
 
 function CardButton(p: Props): JSX.Element {
-  const { card, rect, detail } = p;
+  const { card, rect, detail, planned } = p;
   const status = p.status.value;
   const isStacked = card.size > 1 || card.folded;
-  const kind = card.isBox ? "box" : "card";
+  const classes = {
+    [card.isBox ? "box" : "card"]: true, folded: card.folded, chosen: p.chosen, dim: p.dim, critical: p.critical, open: p.open,
+    broken: status.state === "failed" && needsRepair(status), outdated: status.isOutOfDate, runs: planned, repeats: planned?.repeats,
+  };
   return (
     <g
-      class={`${kind}${card.folded ? " folded" : ""}${p.chosen ? " chosen" : ""}${p.dim ? " dim" : ""}${p.critical ? " critical" : ""}${p.open ? " open" : ""}`}
+      class={Object.entries(classes).filter(([, applies]) => applies).map(([name]) => name).join(" ")}
       data-group={card.index} data-state={status.state} transform={`translate(${round(rect.x)} ${round(rect.y)})`}
       role="button" tabindex={p.isTabStop ? 0 : -1} aria-pressed={card.folded ? undefined : p.chosen}
     >
-      <title>{describeCard(card, status, p.parentLabels)}</title>
+      <title>{describeCard(card, status, p.parentLabels) + (planned ? `; planned: ${plannedText(planned)}` : "")}</title>
       {isStacked && !card.isBox && detail !== "far" && !p.open ? (
         <>
           <rect class="under" x="7" y="7" width={rect.w - 3} height={rect.h - 3} rx="6" />
@@ -61,6 +66,24 @@ function CardButton(p: Props): JSX.Element {
       ) : null}
       <rect class="face" width={rect.w} height={rect.h} rx={card.isBox ? 9 : 6} />
       {card.isBox ? <BoxTitle card={card} rect={rect} status={status} detail={detail} /> : <Face card={card} w={rect.w} status={status} detail={detail} />}
+      {planned ? <PlannedBadge text={plannedText(planned)} w={rect.w} maxSize={detail === "near" ? 13 : 19} /> : null}
+    </g>
+  );
+}
+
+function plannedText({ jobs, repeats, isConditional }: PlannedWork): string {
+  if (isConditional) return `may repeat ${short(jobs)}`;
+  return [repeats > 0 && `repeat ${short(repeats)}`, jobs > repeats && `run ${short(jobs - repeats)}`].filter(Boolean).join(", ");
+}
+
+/** The badge covers the bar at the bottom of its card. A long text shrinks, so that it does not reach the next card. */
+function PlannedBadge({ text, w, maxSize }: { text: string; w: number; maxSize: number }): JSX.Element {
+  const size = Math.floor(maxSize * Math.min(1, (w + 12) / measureText(text, maxSize, 600)));
+  const width = measureText(text, size, 600) + size;
+  return (
+    <g class="plan" transform={`translate(${round(w / 2)} ${round(CARD_H - 10)})`}>
+      <rect x={-width / 2} width={width} height={1.4 * size} rx={0.7 * size} />
+      <text y={1.03 * size} font-size={size}>{text}</text>
     </g>
   );
 }
@@ -80,7 +103,7 @@ function Face({ card, w, status, detail }: { card: Card; w: number; status: Card
   return (
     <>
       {lines.map((line, i) => <text key={i} class="label" x={CARD_PADDING_PX} y={17 + 15 * i}>{line}</text>)}
-      {lines.length === 1 ? <text class="sub" x={CARD_PADDING_PX} y="32">{cutToWidth(contentsText(card), room, SUB_PX)}</text> : null}
+      {lines.length === 1 ? <text class="sub" x={CARD_PADDING_PX} y="32">{cutToWidth(contentsText(card, status), room, SUB_PX)}</text> : null}
       {card.folded ? <path class="enter" d={`M${w - 13} 9l4 4-4 4`} /> : null}
       <StateMark state={markOf(status)} x={CARD_PADDING_PX} y={STATUS_LINE.y - 11} size={14} />
       {card.target ? null : <StatusLine notes={notes} status={status} x={STATUS_LINE.x} y={STATUS_LINE.y} right={w - CARD_PADDING_PX} />}

@@ -1,17 +1,17 @@
 // Why the jobs of a run, a batch or a card have failed or are waiting, as the engine groups them.
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
-import { More } from "../components/actions.tsx";
 import { firstLine } from "../components/failure.tsx";
+import { Fold } from "../components/fold.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { Sentence } from "../components/time.tsx";
 import { capital, count, kindLabel, number, plural } from "../format.ts";
 import type { Batch, BatchServiceFailuresResponse, FailureGroup, WaitingJobs } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
-import { explicitBulkRetry, startBulk } from "../operations.ts";
 import { isTolerated } from "../outages.ts";
 import { href, withQuery, type Query } from "../router.ts";
 import { call } from "../rpc.ts";
+import { tally } from "../state.ts";
 import type { Model } from "./model.ts";
 
 /** A part of a run: a batch with its inner batches, a card, or with neither the whole run. A card is named by its first node. */
@@ -46,24 +46,43 @@ export function jobsQuery(part: Part, more: Query = {}): Query {
 }
 
 /** "41 failed, 4 allowed". Cancelled members count against the tolerance too. */
-export function toleranceText(b: Batch): string {
-  const cancelled = Number(b.members?.cancelled ?? 0) - (b.stopped ?? 0);
-  return `${number(b.members?.failed ?? 0)} failed, ${cancelled > 0 ? `${number(cancelled)} cancelled, ` : ""}${number(b.allowedFailures ?? 0)} allowed`;
+export function toleranceText(b: Batch, model: Model): string {
+  const t = tally(b.items ?? b.members);
+  const cancelled = t.cancelled - (b.stopped ?? 0);
+  const failedBatches = model.workflow?.batches?.filter((inner) => inner.parent === b.node && inner.state === "STATE_FAILED").length ?? 0;
+  const failed = failedBatches === 0 ? number(t.failed) : failedBatches < t.failed ? plural(t.failed, "member") : plural(t.failed, "batch", "batches");
+  return `${failed} failed, ${cancelled > 0 ? `${number(cancelled)} cancelled, ` : ""}${number(b.allowedFailures ?? 0)} allowed`;
 }
 
-/** The first causes, each with its count, a link to its jobs, and the recommended repair of those jobs. */
-export function CauseList({ of, part, few }: { of: Causes; part: Part; few: number }): JSX.Element | null {
-  if (!of) return null;
-  const groups = (of.groups ?? []).slice(0, of.groupsTotal === few + 1 ? few + 1 : few); // one more takes no more room than a link to it
-  const [more, resolved] = [(of.groupsTotal ?? 0) - groups.length, Number(of.resolved ?? 0)];
-  const allFailed = withQuery(jobsQuery(part, { state: "failed" }));
+export function batchLabel(b: Batch): string {
+  return b.path || b.name || `batch ${b.node ?? 0}`;
+}
+
+/** The causes that the header of a run has room for. */
+export const CAUSES_IN_HEADER = 3;
+
+/** At most few lines of causes, each with its count and a link to its jobs. Tolerated failures follow as one collapsed line. */
+export function CauseList({ of, part, few }: { of: Causes; part: Part; few: number }): JSX.Element {
+  const { groups = [], groupsTotal = 0, more: isPartial } = of ?? {};
+  const [tolerated, others] = [groups.filter(isTolerated), groups.filter((g) => !isTolerated(g))];
+  const list = (all: FailureGroup[]): JSX.Element | null => {
+    const total = all.length + (all.at(-1) === groups.at(-1) ? groupsTotal - groups.length : 0);
+    const shown = all.slice(0, total > few ? few - 1 : few);
+    return all.length === 0 ? null : (
+      <ul class="wf-causes" aria-label="Failures by cause">
+        {shown.map((g) => <Cause key={`${g.kind} ${g.error}`} of={g} part={part} />)}
+        {total > few ? <li><a href={withQuery(jobsQuery(part, { state: "failed" }))}>and {plural(total - shown.length, "more cause")}</a></li> : null}
+      </ul>
+    );
+  };
+  const summary = plural(tolerated.reduce((n, g) => n + Number(g.tolerated), 0), "tolerated failure");
+  const isCut = groupsTotal > groups.length || tolerated.some((g) => g.jobs?.more);
   return (
-    <ul class="wf-causes" aria-label="Failures by cause">
-      {resolved > 0 ? <li><a href={allFailed}>{plural(resolved, "failure")} resolved</a></li> : null}
-      {groups.map((g) => <Cause key={`${g.kind} ${g.error}`} of={g} part={part} />)}
-      {more > 0 ? <li><a href={allFailed}>and {plural(more, "more cause")}</a></li> : null}
-      {of.more ? <li class="muted">Not all failed jobs were read.</li> : null}
-    </ul>
+    <>
+      {list(others)}
+      {isPartial ? <p class="muted">Not all failed jobs were read.</p> : null}
+      {tolerated.length > 0 ? <Fold name="tolerated" class="fold wf-waiters" summary={isCut ? `At least ${summary}` : summary}>{list(tolerated)}</Fold> : null}
+    </>
   );
 }
 
@@ -71,16 +90,10 @@ function Cause({ of: g, part }: { of: FailureGroup; part: Part }): JSX.Element {
   const error = firstLine(g.commonError || g.error) || "(no text)";
   const isSingle = g.jobs?.n === "1" && !g.jobs.more;
   const link = isSingle ? { sel: g.example?.split("/")[1], fold: null } : jobsQuery(part, { state: "failed", kind: g.kind, like: g.error });
-  const filter = isOperator.value ? g.filter : undefined;
   return (
     <li>
-      <a class="num nowrap" href={withQuery(link)}><b>{count(g.jobs)}</b> × {kindLabel(g.kind)}</a>
+      <a class="num nowrap" href={withQuery(link)}><b>{count(g.jobs)}</b> × {kindLabel(g.kind)}{g.tolerated && !isTolerated(g) ? ` (${number(g.tolerated)} tolerated)` : ""}</a>
       <span class={isTolerated(g) ? "grow clip mono muted" : "grow clip mono wf-err"} title={error}>{error}</span>
-      {isTolerated(g) ? <span class="tag">tolerated</span> : null}
-      {filter && isTolerated(g) ? <More actions={[explicitBulkRetry(filter)]} size="small" /> : null}
-      {filter && !isTolerated(g)
-        ? <button type="button" class="small" aria-label={`Retry these failures with the error ${error}`} onClick={() => void startBulk("ACTION_RETRY", { filter }, { recommended: true })}>Retry these</button>
-        : null}
     </li>
   );
 }
@@ -94,7 +107,7 @@ export function WaitingList({ id, of, few }: { id: string; of: WaitingJobs[] | u
 function Waiting({ id, of: w }: { id: string; of: WaitingJobs }): JSX.Element {
   const jobs = Number(w.jobs ?? 0);
   const isApproval = w.kind === "heddle.approval";
-  const label = isApproval ? (jobs === 1 ? "Needs approval" : `Needs ${number(jobs)} approvals`) : `${number(jobs)} × ${kindLabel(w.kind)}`;
+  const label = w.state === "STATE_FAILED" ? "On hold" : isApproval ? (jobs === 1 ? "Needs approval" : `Needs ${number(jobs)} approvals`) : `${number(jobs)} × ${kindLabel(w.kind)}`;
   const text = capital((w.reasons ?? []).map((r) => r.text).join("; "));
   return (
     <li>

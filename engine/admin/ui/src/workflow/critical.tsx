@@ -10,7 +10,8 @@ import { choose } from "./choice.ts";
 import type { Edge, Graph } from "./graph.ts";
 import { isInBox } from "./graph.ts";
 import type { Level } from "./level.ts";
-import { MAX_CARDS } from "./model.ts";
+import { MAX_CARDS } from "../plan.ts";
+import type { Model } from "./model.ts";
 import { withoutShared } from "./names.ts";
 import { blamedFor, pathTimes } from "./pathtimes.ts";
 
@@ -22,7 +23,7 @@ export interface CriticalPath {
 
 const nothing: CriticalPath = { groups: new Set(), edges: new Set(), summary: null };
 
-export function useCriticalPath(id: string, level: Level, on: boolean, running: boolean): CriticalPath {
+export function useCriticalPath(id: string, level: Level, on: boolean, { running, workflow }: Model): CriticalPath {
   const read = useLoad(on ? `critical ${id}` : "", (s) => call("WorkflowService/CriticalPath", { workflowId: id, maxCards: MAX_CARDS }, s), running ? 3000 : undefined);
   const answer = on ? read.data : undefined;
   return useMemo((): CriticalPath => {
@@ -31,8 +32,8 @@ export function useCriticalPath(id: string, level: Level, on: boolean, running: 
     if (!answer) return nothing;
     const steps = answer.steps ?? [];
     const cards = steps.map((s) => level.groupsByCard.findIndex((groups) => groups.includes(s.group ?? 0))).filter((n) => n >= 0);
-    return { groups: new Set(cards), edges: edgesAlong(level.graph, cards), summary: <Summary steps={steps} more={answer.more ?? false} /> };
-  }, [on, level, answer, read.error]);
+    return { groups: new Set(cards), edges: edgesAlong(level.graph, cards), summary: <Summary createdAt={workflow?.createdAt} steps={steps} more={answer.more ?? false} /> };
+  }, [on, level, answer, read.error, workflow?.createdAt]);
 }
 
 /** The edges that lead from step to step: between the cards, or the boxes around them. */
@@ -46,8 +47,8 @@ function edgesAlong(g: Graph, steps: readonly number[]): Set<Edge> {
   return out;
 }
 
-function Summary({ steps, more }: { steps: readonly PathStep[]; more: boolean }): JSX.Element {
-  const all = pathTimes(steps, thisInstant());
+function Summary({ createdAt, steps, more }: { createdAt: string | undefined; steps: readonly PathStep[]; more: boolean }): JSX.Element {
+  const all = pathTimes(steps, thisInstant(), createdAt);
   const [ran, before] = [all.reduce((n, s) => n + s.ran, 0), all.reduce((n, s) => n + s.before, 0)];
   const longest = [...all].sort((a, b) => b.ran + b.before - a.ran - a.before).slice(0, 3).filter((s) => s.ran + s.before > 0);
   const blamed = longest.map((s) => blamedFor(s, steps));
@@ -55,7 +56,7 @@ function Summary({ steps, more }: { steps: readonly PathStep[]; more: boolean })
   if (steps.length === 0) return <p class="wf-note">No job has been released yet, so there is no critical path.</p>;
   return (
     <div class="wf-note wf-critical">
-      <span><b>Critical path</b> · {more ? "last " : ""}{plural(steps.length, "step")} · ran {duration(ran)} · waits and retries {duration(before)}</span>
+      <span><b>Critical path</b> · {more ? "last " : ""}{plural(steps.length, "step")} · ran {duration(ran)} · waited {duration(before)}</span>
       {longest.length > 0 ? <span class="muted">longest:</span> : null}
       {longest.map((s, i) => (
         <button key={s.step.node} type="button" class="link" onClick={() => choose({ node: blamed[i]!.node ?? 0 })}>

@@ -20,7 +20,7 @@ import { isInternal } from "./records.ts";
 const stateAfterAttempt: Record<string, StateName> = { snoozed: "scheduled", released: "available" };
 
 export function EventsView({ id, model }: { id: string; model: Model }): JSX.Element {
-  const node = chosen()?.node;
+  const node = chosen()?.node ?? (param("mine") === "1" ? 0 : undefined);
   const onlyChosenNode = param("mine") === "1" && node !== undefined;
   const list = useList<Event>(`events ${id} ${onlyChosenNode ? node : ""}`, async (page, s) => {
     const a = await call("WorkflowService/Events", { workflowId: id, ...(onlyChosenNode ? { node } : {}), ...page }, s);
@@ -30,7 +30,7 @@ export function EventsView({ id, model }: { id: string; model: Model }): JSX.Ele
   return (
     <div class="wf-view wf-list">
       <div class="row">
-        {node !== undefined ? <label class="row"><input type="checkbox" checked={onlyChosenNode} onChange={(e) => setQuery({ mine: e.currentTarget.checked, page: null }, { replace: true })} />Only events of the selected node</label> : null}
+        {node !== undefined ? <label class="row"><input type="checkbox" checked={onlyChosenNode} onChange={(e) => setQuery({ mine: e.currentTarget.checked, page: null }, { replace: true })} />Only events of {node ? "the selected node" : "the run itself"}</label> : null}
         {list.fresh > 0 ? <NewRowsButton list={list} word="event" /> : null}
       </div>
       <Loading of={list.read}>
@@ -65,7 +65,7 @@ function Line({ e, path, workflow, previous, chosen: on }: { e: Event; /** Of a 
         {e.worker ? <span class="muted"> on {e.worker}</span> : null}
         {e.author ? <span class="muted"> by {e.author}</span> : null}
         {noteOf(e) ? <span class="wf-quote">{noteOf(e)}</span> : null}
-        {e.error ? <span class="error-line mono">{firstLine(e.error)}</span> : null}
+        {e.error ? <span class={e.state === "STATE_SKIPPED" ? "wf-quote" : "error-line mono"}>{firstLine(e.error)}</span> : null}
       </span>
     </li>
   );

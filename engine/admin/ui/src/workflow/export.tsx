@@ -49,7 +49,7 @@ function buildStandaloneSvg(p: Picture): SVGSVGElement {
         <Patterns />
         <rect class="ground" x={p.all.x - MARGIN_PX} y={p.all.y - MARGIN_PX} width={p.all.w + 2 * MARGIN_PX} height={p.all.h + 2 * MARGIN_PX} />
         {draw(true)}
-        <Edges graph={graph} ways={p.ways} window={everywhere} detail="near" shown={() => true} lit={() => false} dim={false} critical={() => false} />
+        <Edges graph={graph} ways={p.ways} window={everywhere} detail="near" lit={() => false} dim={false} critical={() => false} />
         {draw(false)}
       </svg>, host);
     const live = host.querySelector("svg")!;

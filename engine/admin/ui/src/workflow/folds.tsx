@@ -2,6 +2,7 @@
 import { computed, type ReadonlySignal } from "@preact/signals";
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo } from "preact/hooks";
+import { workflowLive } from "../live.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { cardOf, chosen, numbersIn } from "./choice.ts";
 import { cardByFirst, type Card } from "./graph.ts";
@@ -60,7 +61,7 @@ function statusOf({ graph, statuses }: Scene, card: Card, groups: readonly numbe
   const first = statuses[groups[0]!]!;
   if (!card.folded) return first;
   const valuesOf = (isBox: boolean): CardStatus[] => groups.filter((n) => graph.cards[n]!.isBox === isBox).map((n) => statuses[n]!.value);
-  return computed(() => foldStatusOf(valuesOf(false), valuesOf(true), card.isBatch ? first.value : undefined));
+  return computed(() => foldStatusOf(valuesOf(false), valuesOf(true), card.isBatch ? first.value : undefined, workflowLive.peek()?.workflow.current?.idlePeriods));
 }
 
 /** The change of the address that leads to a screen. */

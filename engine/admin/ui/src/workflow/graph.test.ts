@@ -3,7 +3,6 @@ import { test } from "node:test";
 import { bounds, conditionWord, graphOf, lineageGraph, reachableCards, cardInDirection, isInBox, CARD_H, CARD_W, COLUMN_PX, ROW_PX } from "./graph.ts";
 import { campaign, grid } from "./samples.ts";
 
-const all = (): boolean => true;
 
 test("an answer becomes cards with places in pixels", () => {
   const g = graphOf(campaign());
@@ -34,19 +33,18 @@ test("reach follows edges and goes through boxes", () => {
 
 test("arrows walk along edges, into boxes and along columns", () => {
   const g = graphOf(campaign());
-  assert.equal(cardInDirection(g, 0, "ArrowRight", all), 1);
-  assert.equal(cardInDirection(g, 1, "ArrowDown", all), 2);
-  assert.equal(cardInDirection(g, 2, "ArrowLeft", all), 1);
-  assert.equal(cardInDirection(g, 2, "ArrowRight", all), 3); // out of the box
-  assert.equal(cardInDirection(g, 3, "ArrowDown", all), 4);
-  assert.equal(cardInDirection(g, 4, "ArrowUp", all), 3);
-  assert.equal(cardInDirection(g, 5, "ArrowRight", all), undefined);
-  assert.equal(cardInDirection(g, 5, "ArrowLeft", (n) => n !== 3), 4); // what is hidden is passed by
+  assert.equal(cardInDirection(g, 0, "ArrowRight"), 1);
+  assert.equal(cardInDirection(g, 1, "ArrowDown"), 2);
+  assert.equal(cardInDirection(g, 2, "ArrowLeft"), 1);
+  assert.equal(cardInDirection(g, 2, "ArrowRight"), 3); // out of the box
+  assert.equal(cardInDirection(g, 3, "ArrowDown"), 4);
+  assert.equal(cardInDirection(g, 4, "ArrowUp"), 3);
+  assert.equal(cardInDirection(g, 5, "ArrowRight"), undefined);
 });
 
 test("arrows choose the nearest of several", () => {
   const g = grid([[0, 1], [1, 0], [1, 1], [1, 2]], [[0, 1], [0, 2], [0, 3]]);
-  assert.equal(cardInDirection(g, 0, "ArrowRight", all), 2);
+  assert.equal(cardInDirection(g, 0, "ArrowRight"), 2);
 });
 
 test("bounds hold everything", () => {

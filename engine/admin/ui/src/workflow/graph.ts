@@ -200,14 +200,14 @@ export type Arrow = "ArrowLeft" | "ArrowRight" | "ArrowUp" | "ArrowDown";
 
 /** Where an arrow key leads from a card: left and right along edges, or into and
  *  out of a box; up and down to what is next in the column. */
-export function cardInDirection(g: Graph, from: number, key: Arrow, isShown: (group: number) => boolean): number | undefined {
+export function cardInDirection(g: Graph, from: number, key: Arrow): number | undefined {
   const c = g.cards[from];
   if (!c) return undefined;
   const mid = c.y + c.h / 2;
   const nearest = (groups: Iterable<number>): number | undefined => {
     let best: number | undefined;
     for (const n of groups) {
-      if (n === from || !isShown(n)) continue;
+      if (n === from) continue;
       if (best === undefined || Math.abs(midY(g, n) - mid) < Math.abs(midY(g, best) - mid)) best = n;
     }
     return best;
@@ -217,29 +217,29 @@ export function cardInDirection(g: Graph, from: number, key: Arrow, isShown: (gr
       const next = nearest(g.out[from]!.map((e) => g.edges[e]!.to));
       if (next !== undefined) return next;
       if (c.isBox) return nearest(g.inside[from]!.filter((n) => g.into[n]!.length === 0)) ?? nearest(g.inside[from]!);
-      return c.box >= 0 ? cardInDirection(g, c.box, key, isShown) : undefined;
+      return c.box >= 0 ? cardInDirection(g, c.box, key) : undefined;
     }
     case "ArrowLeft": {
       const next = nearest(g.into[from]!.map((e) => g.edges[e]!.from));
-      return next ?? (c.box >= 0 && isShown(c.box) ? c.box : undefined);
+      return next ?? (c.box >= 0 ? c.box : undefined);
     }
     default: {
       const down = key === "ArrowDown";
       if (c.isBox && down) {
-        const first = [...g.inside[from]!].filter(isShown).sort((a, b) => g.cards[a]!.x - g.cards[b]!.x || g.cards[a]!.y - g.cards[b]!.y)[0];
+        const first = [...g.inside[from]!].sort((a, b) => g.cards[a]!.x - g.cards[b]!.x || g.cards[a]!.y - g.cards[b]!.y)[0];
         if (first !== undefined) return first;
       }
       let best: number | undefined;
       let leastDistance = Infinity;
       for (const o of g.cards) {
-        if (o.index === from || !isShown(o.index) || isInBox(g, from, o.index) || isInBox(g, o.index, from)) continue;
+        if (o.index === from || isInBox(g, from, o.index) || isInBox(g, o.index, from)) continue;
         const dy = (o.y + o.h / 2 - mid) * (down ? 1 : -1);
         if (dy <= 1) continue;
         const gapX = Math.max(0, Math.max(o.x, c.x) - Math.min(o.x + o.w, c.x + c.w));
         const distance = dy + 3 * gapX + (o.box === c.box ? 0 : 40);
         if (distance < leastDistance) [leastDistance, best] = [distance, o.index];
       }
-      if (best === undefined && !down && c.box >= 0 && isShown(c.box)) return c.box;
+      if (best === undefined && !down && c.box >= 0) return c.box;
       return best;
     }
   }

@@ -2,6 +2,7 @@
 import { computed } from "@preact/signals";
 import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { isPreviewing, previewedPlan } from "../components/dialog.tsx";
 import { Icon, type IconName } from "../components/icon.tsx";
 import { Failure, Notice } from "../components/notice.tsx";
 import { number } from "../format.ts";
@@ -18,12 +19,13 @@ import { initialCamera, readCamera } from "./camera.ts";
 import { useCameraInAddress } from "./cameraaddress.ts";
 import { bounds, reachableCards, cardInDirection, isInBox, type Arrow, type Card, type Edge, type Graph, type Rect } from "./graph.ts";
 import { wholeGraph, type GraphPart } from "./level.ts";
-import { allSucceeded, hasEnded } from "./status.ts";
+import { hasEnded, needsRepair } from "./status.ts";
 import { Minimap } from "./minimap.tsx";
 import { useLineage, type Model, type Scene } from "./model.ts";
 import { partsOf } from "./names.ts";
 import { MAX_MINI_CARDS, MiniCards, MosaicPanel, openExtent } from "./opened.tsx";
 import { Plane, rectsOverlap } from "./plane.ts";
+import { plannedWorkOf } from "./preview.ts";
 import { routeEdges } from "./route.ts";
 import { rectsWithOpenCards, type Size } from "./spread.ts";
 
@@ -103,7 +105,7 @@ interface Props {
 function Screen({ part, ...props }: Props & { part: GraphPart }): JSX.Element | null {
   const shown = useShownLevel(props.whole, part);
   const toFocus = useRef(0);
-  return shown ? <Picture key={`${param("only")} ${param("side")} ${shown.path}`} {...props} shown={shown} toFocus={toFocus} /> : null;
+  return shown ? <Picture key={`${param("only")} ${param("side")} ${shown.path} ${isPreviewing.value}`} {...props} shown={shown} toFocus={toFocus} /> : null;
 }
 
 function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown: ShownLevel; toFocus: { current: number } }): JSX.Element {
@@ -126,17 +128,14 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
   }, [graph, openParam]);
   const rects = useMemo(() => rectsWithOpenCards(graph.cards, open), [graph, open]);
   const edgeRoutes = useMemo(() => routeEdges(graph, rects), [graph, rects]);
-  const hideDone = param("hide") === "1";
-  const hidden = useMemo(() => {
-    let last = noCards;
-    return computed(() => (last = hideDone ? reuseIfEqual(hiddenCards(scene), last) : noCards));
-  }, [scene, hideDone]).value;
   const graphBounds = useMemo(() => bounds(rects), [rects]);
-  const shownBounds = hidden.size === 0 || hidden.size === graph.cards.length ? graphBounds : bounds(rects.filter((_, n) => !hidden.has(n)));
-  const critical = useCriticalPath(id, level, param("path") === "1" && !lineage, model.running);
-  const isDimmed = (n: number): boolean => critical.groups.size > 0 && !critical.groups.has(n) && ![...critical.groups].some((c) => isInBox(graph, c, n));
+  const critical = useCriticalPath(id, level, param("path") === "1" && !lineage, model);
+  const plan = previewedPlan.value;
+  const planned = useMemo(() => plannedWorkOf(plan, level), [plan, level]);
+  const highlighted = planned.size > 0 ? new Set(planned.keys()) : critical.groups;
+  const isDimmed = (n: number): boolean => highlighted.size > 0 && !highlighted.has(n) && ![...highlighted].some((c) => isInBox(graph, c, n));
 
-  const cardsShown = (): Rect[] => rects.filter((_, n) => !graph.cards[n]!.isBox && !hidden.has(n));
+  const cardsShown = (): Rect[] => rects.filter((_, n) => !graph.cards[n]!.isBox);
 
   // The camera is first placed when the size of the stage is known. It is placed again if that size changes before
   // the user has done anything, as when a warning appears above it.
@@ -146,11 +145,11 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
   useLayoutEffect(() => plane.attach(stage.current!), [plane]);
   const untouched = useCameraInAddress(plane, camera, hasPlacedCamera);
   useLayoutEffect(() => {
-    if (w === 0 || (hasPlacedCamera.current && (!untouched.current || camera !== ""))) return;
+    if (w === 0 || (hasPlacedCamera.current && (!untouched.current || camera !== "" || planned.size > 0))) return;
     hasPlacedCamera.current = true;
     const addressCamera = readCamera(camera, plane.screen.value);
     if (addressCamera) plane.set(addressCamera);
-    else plane.showInitialView(shownBounds, cardsShown(), selected ? [rects[selected.index]!] : activeCardRects(scene, rects), shown.path === "all" ? undefined : LEGIBLE_ZOOM);
+    else plane.showInitialView(graphBounds, cardsShown(), selected ? [rects[selected.index]!] : activeCardRects(scene, rects), shown.path === "all" ? undefined : LEGIBLE_ZOOM);
   }, [w, h]);
   useLayoutEffect(() => plane.camera.subscribe(({ x, y, k }) => {
     world.current?.setAttribute("transform", `translate(${x} ${y}) scale(${k})`);
@@ -168,7 +167,7 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
     if (follow && running.length > 0) plane.centre(bounds(running), graphBounds);
   }, [follow, JSON.stringify(running)]);
   // On a narrow screen the inspector is a sheet over the lower half: the picture goes above it.
-  const isChosen = sel !== undefined;
+  const isChosen = sel !== undefined || isPreviewing.value;
   useEffect(() => {
     if (isChosen && matchMedia("(max-width: 860px)").matches) stage.current?.scrollIntoView({ block: "start" });
   }, [isChosen]);
@@ -182,17 +181,11 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
     previousChoice.current = now;
   }, [param("sel"), openParam]);
 
-  // Switching on "Hide succeeded" or "Critical path" brings the remaining or highlighted cards into view.
-  const previousToggles = useRef({ hide: hideDone, path: critical.groups.size > 0 });
+  // The highlighted cards come into view.
   useEffect(() => {
-    const now = { hide: hideDone, path: critical.groups.size > 0 };
-    if (hasPlacedCamera.current && now.path && !previousToggles.current.path) {
-      const path = [...critical.groups].map((n) => rects[n]!);
-      plane.fly(initialCamera(bounds(path), path, [], plane.screen.peek(), 0.16));
-    }
-    else if (hasPlacedCamera.current && now.hide && !previousToggles.current.hide) plane.fly(initialCamera(shownBounds, cardsShown(), [], plane.screen.peek()));
-    previousToggles.current = now;
-  });
+    const places = [...highlighted].map((n) => rects[n]!);
+    if (places.length > 0 && !(untouched.current && camera)) plane.fly(initialCamera(bounds(places), places, [], plane.screen.peek(), planned.size > 0 ? 0.3 : 0.16));
+  }, [highlighted.size > 0, planned.size]);
 
   const focus = (group: number): void => {
     requestAnimationFrame(() => {
@@ -211,12 +204,11 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
     plane.reveal(rects[card.index]!);
     focus(card.index);
   }, []);
-  const isCardShown = (n: number): boolean => !hidden.has(n);
   const graphHasFocus = (): boolean => document.activeElement === document.body || document.activeElement === document.getElementById("main") || stage.current?.contains(document.activeElement) === true;
   const arrowHandler = (key: Arrow) => (): void | boolean => {
     if (!graphHasFocus()) return false;
     const from = focusedFold() ?? selected;
-    const to = from ? cardInDirection(graph, from.index, key, isCardShown) : graph.cards.find((c) => isCardShown(c.index))?.index;
+    const to = from ? cardInDirection(graph, from.index, key) : graph.cards[0]?.index;
     if (to === undefined) return undefined;
     // A fold only takes the focus, since there is nothing to inspect.
     choose(graph.cards[to]!.folded ? undefined : choiceOf(graph.cards[to]!));
@@ -262,7 +254,7 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
     { key: "=", run: () => plane.zoom(1.4) },
     { key: "-", label: "Zoom out", run: () => plane.zoom(1 / 1.4) },
     { key: "0", label: "Reset the zoom", run: () => plane.zoom(1 / plane.camera.peek().k) },
-    { key: "f", label: "Show the whole graph", run: () => plane.fit(shownBounds) },
+    { key: "f", label: "Show the whole graph", run: () => plane.fit(graphBounds) },
   ]);
 
   const clicked = useRef(false);
@@ -290,29 +282,27 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
   const parentLabels = useMemo(() => graph.into.map((edges) => edges.map((e) => graph.cards[graph.edges[e]!.from]!.label)), [graph]);
   const window = plane.drawnRect.value;
   const detail = plane.detail.value;
-  const drawn = graph.cards.filter((c) => !hidden.has(c.index) && (rectsOverlap(rects[c.index]!, window) || c === selected));
-  const tabStop = selected && !hidden.has(selected.index) ? selected : drawn.find((c) => !c.isBox) ?? drawn[0];
-  const isEdgeShown = (e: Edge): boolean => !hidden.has(e.from) && !hidden.has(e.to);
+  const drawn = graph.cards.filter((c) => rectsOverlap(rects[c.index]!, window) || c === selected);
+  const tabStop = selected ?? drawn.find((c) => !c.isBox) ?? drawn[0];
   const isEdgeHighlighted = (e: Edge): boolean => selected !== undefined && (e.from === selected.index || e.to === selected.index);
   const draw = (c: (typeof drawn)[number]): JSX.Element => (
     <CardView
       key={c.first + (c.isBox ? "b" : "")} card={c} rect={rects[c.index]!} status={statuses[c.index]!} detail={detail} chosen={selected === c} isTabStop={tabStop === c}
-      dim={isDimmed(c.index)} critical={critical.groups.has(c.index)} open={open.has(c.index)} parentLabels={parentLabels[c.index]!}
+      dim={isDimmed(c.index)} critical={critical.groups.has(c.index)} planned={planned.get(c.index)} open={open.has(c.index)} parentLabels={parentLabels[c.index]!}
     />
   );
-  const opened = graph.cards.filter((c) => open.has(c.index) && !hidden.has(c.index));
+  const opened = graph.cards.filter((c) => open.has(c.index));
   return (
     <div class="wf-picture">
-      <Toolbar id={id} plane={plane} all={shownBounds} model={model} lineage={lineage} anyOpen={open.size > 0}
+      <Toolbar id={id} shown={shown} plane={plane} all={graphBounds} model={model} lineage={lineage} anyOpen={open.size > 0}
         save={() => saveSvg({ scene, rects, ways: edgeRoutes, all: graphBounds, open, label: model.workflow?.name || id, stage: stage.current! })} />
       {critical.summary}
-      <Trail shown={shown} />
       <div class={`wf-stage ${detail}`} ref={stage} onClick={onClick} onDblClick={onDouble}>
         <svg class="wf-svg" role="group" aria-label={`Graph of ${number(graph.cards.length)} cards. Use the arrow keys to follow its edges. The table lists the same nodes.`}>
           <Patterns />
           <g ref={world}>
             {drawn.filter((c) => c.isBox).map(draw)}
-            <Edges graph={graph} ways={edgeRoutes} window={window} detail={detail} shown={isEdgeShown} lit={isEdgeHighlighted} dim={critical.groups.size > 0} critical={(e) => critical.edges.has(e)} />
+            <Edges graph={graph} ways={edgeRoutes} window={window} detail={detail} lit={isEdgeHighlighted} dim={critical.groups.size > 0} critical={(e) => critical.edges.has(e)} />
             {drawn.filter((c) => !c.isBox).map(draw)}
             {opened.filter((c) => c.size <= MAX_MINI_CARDS).map((c) => <g key={c.first} data-of={c.index}><MiniCards id={id} card={sourceCard(c)} rect={rects[c.index]!} status={statuses[c.index]!} /></g>)}
           </g>
@@ -329,13 +319,6 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
 /** The zoom from which the labels of a screen can be read. */
 const LEGIBLE_ZOOM = 0.72;
 
-const noCards: ReadonlySet<number> = new Set();
-
-/** Returns the last set if the new one is equal to it, so that nothing is drawn again. */
-function reuseIfEqual(now: ReadonlySet<number>, last: ReadonlySet<number>): ReadonlySet<number> {
-  return now.size === last.size && [...now].every((n) => last.has(n)) ? last : now;
-}
-
 /** Whether the choice is a member of an open card that shows its members as dots. */
 function isDot(card: Card, sel: Choice | undefined, open: ReadonlyMap<number, Size>): boolean {
   return card.node === 0 && sel?.node !== undefined && card.size > MAX_MINI_CARDS && open.has(card.index);
@@ -347,27 +330,18 @@ export function canOpen(g: Graph, group: number): boolean {
   return c !== undefined && c.size > 1 && !c.isBox && !c.folded;
 }
 
-/** The cards whose nodes have all succeeded, and the boxes that contain only such cards. */
-function hiddenCards({ graph, statuses }: Scene): ReadonlySet<number> {
-  const out = new Set<number>();
-  for (let n = graph.cards.length - 1; n >= 0; n--) { // what is in a box comes after it
-    if (allSucceeded(statuses[n]!.value) && graph.inside[n]!.every((m) => out.has(m))) out.add(n);
-  }
-  return out;
-}
-
-/** The places of the cards that are running, or else of those that are about to, or else of the first that has failed. */
+/** The places of the cards that are running, or else of those that are about to, or else of the first that needs a repair. */
 function activeCardRects({ graph, statuses }: Scene, rects: readonly Rect[]): Rect[] {
   for (const states of [["running"], ["available", "retryable"]] as const) {
     const there = graph.cards.filter((c) => !c.isBox && !hasEnded(statuses[c.index]!.value) && states.some((s) => statuses[c.index]!.value.counts[s] > 0 || statuses[c.index]!.value.state === s));
     if (there.length > 0) return there.map((c) => rects[c.index]!);
   }
-  const failed = graph.cards.filter((c) => !c.isBox && (statuses[c.index]!.value.counts.failed > 0 || statuses[c.index]!.value.state === "failed"));
+  const failed = graph.cards.filter((c) => !c.isBox && needsRepair(statuses[c.index]!.value));
   const first = failed.sort((a, b) => a.x - b.x)[0];
   return first ? [rects[first.index]!] : [];
 }
 
-function Toolbar({ id, plane, all, model, lineage, anyOpen, save }: { id: string; plane: Plane; all: Rect; model: Model; lineage: boolean; anyOpen: boolean; save: () => void }): JSX.Element {
+function Toolbar({ id, shown, plane, all, model, lineage, anyOpen, save }: { id: string; shown: ShownLevel; plane: Plane; all: Rect; model: Model; lineage: boolean; anyOpen: boolean; save: () => void }): JSX.Element {
   const toggle = (name: string, label: string, title: string, icon?: IconName): JSX.Element => (
     <button
       type="button" class={param(name) === "1" ? "small on" : "small"} aria-pressed={param(name) === "1"} title={title}
@@ -387,11 +361,11 @@ function Toolbar({ id, plane, all, model, lineage, anyOpen, save }: { id: string
           {iconButton("fit", "Show all (f)", () => plane.fit(all))}
         </span>
         {!lineage && model.running ? toggle("follow", "Follow", "Keep running jobs in view", "target") : null}
-        {toggle("hide", "Hide succeeded", "Hide cards whose jobs have all succeeded")}
         {lineage ? null : toggle("path", "Critical path", "The chain of dependencies that leads to the last node to finish")}
         {anyOpen ? <button type="button" class="small" onClick={() => setQuery({ open: null }, { replace: true })}>Close all</button> : null}
         {iconButton("download", "Save as SVG", save)}
       </div>
+      <Trail shown={shown} />
       {model.scene ? <Finder id={id} scene={model.scene} /> : null}
     </div>
   );

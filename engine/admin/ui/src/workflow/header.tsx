@@ -2,7 +2,6 @@
 import type { JSX } from "preact";
 import { useRef } from "preact/hooks";
 import { workflowActions } from "../actions.ts";
-import { batchLabel } from "../batchrow.tsx";
 import { now } from "../clock.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { Fold } from "../components/fold.tsx";
@@ -12,9 +11,9 @@ import { Legend, StackedBar } from "../components/state.tsx";
 import { Icon } from "../components/icon.tsx";
 import { token } from "../filter.ts";
 import { useCopy, useSubject } from "../frame.tsx";
-import { Ago, Took } from "../components/time.tsx";
-import { keyOfRun, number, perSecondText as paceText, plural, scheduledTime } from "../format.ts";
-import type { Batch, Workflow } from "../gen/api.ts";
+import { Ago, ExecutionTime } from "../components/time.tsx";
+import { keyOfRun, number, perSecondText as paceText, plural, scheduledTime, shortId } from "../format.ts";
+import type { Batch, Counts, Workflow } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { FailedWaiters, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
 import { isTolerated } from "../outages.ts";
@@ -24,8 +23,8 @@ import { call } from "../rpc.ts";
 import { href, withQuery } from "../router.ts";
 import { tally } from "../state.ts";
 import { countEnded } from "./status.ts";
-import { WorkflowState } from "../workflowrow.tsx";
-import { areResolved, CauseList, jobsQuery, toleranceText, useCauses, WaitingList, type Causes } from "./causes.tsx";
+import { Repaired, WorkflowState } from "../workflowrow.tsx";
+import { areResolved, batchLabel, CAUSES_IN_HEADER, CauseList, jobsQuery, toleranceText, useCauses, WaitingList, type Causes } from "./causes.tsx";
 import type { Model } from "./model.ts";
 import { RateMeter } from "./rate.ts";
 
@@ -45,22 +44,22 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, isResolved: areResolved(causes) }) : [];
   return (
     <header class="wf-head">
-      <div class="wf-title">
-        <p class="wf-crumb"><a href={href("/workflows")}>Runs</a></p>
+      <div class="wf-title wf-inline">
         <div class="row">
           <h1 class="clip" title={w?.unique}>{keyOfRun(w) || name}</h1>
-          {w?.unique ? <span class="muted clip">{name}</span> : null}
+          {w?.unique && w.unique !== name ? <span class="muted clip">{name}</span> : null}
           {w?.fireTime ? <span class="num nowrap wf-when">{scheduledTime(w)}</span> : null}
           {w ? <WorkflowState of={w} /> : null}
           {w?.forced ? <span class="tag warn" title="The forced cancellation skipped cleanup jobs and undo functions">forced</span> : null}
           {open ? <span class="tag">open</span> : null}
         </div>
         <p class="wf-facts muted">
-          <span class="row wf-id"><code class="clip" title={id}>{id}</code><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></span>
+          <span class="row wf-id"><code class="clip" title={id}>{shortId(id)}</code><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></span>
           {w?.tags?.map((tag) => <a key={tag} class="tag clip" href={href("/find", { q: token("tag", tag) })}>{tag}</a>)}
           {w?.schedule ? <span>from <a href={href("/recurring/schedule", { name: w.schedule })}>the schedule {w.schedule}</a></span> : null}
           {w ? <span>submitted <Ago at={w.createdAt} /></span> : null}
-          {w ? <span>{model.running ? "open for" : "took"} <Took from={w.createdAt} to={w.finishedAt} /></span> : null}
+          {w ? <span>{model.running ? "open for" : "took"} <ExecutionTime of={w} /></span> : null}
+          {w ? <Repaired of={w} /> : null}
           {model.running ? <Speed id={id} workflow={w} /> : null}
           <TimeLeft of={forecast} />
           {w?.cancelledBy ? <span class="clip" title={w.cancelNote}>cancelled by {w.cancelledBy}{w.cancelNote ? `: ${w.cancelNote}` : ""}</span> : null}
@@ -70,13 +69,6 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
       <Failures model={model} root={model.state === "failed" ? root.data?.batch?.batch : undefined} causes={causes} />
       <Incomplete of={w} />
       {w ? <OutOfDate of={w} hrefOf={(node) => withQuery({ sel: node, fold: null })} /> : null}
-      <div class="wf-counts">
-        <StackedBar counts={w?.jobs} class="thick" />
-        <div class="row wf-legend">
-          <span class="num"><b>{number(countEnded(t))}</b> <span class="muted">of {plural(t.total, "job")}</span></span>
-          <Legend counts={w?.jobs} link={(s) => withQuery(jobsQuery({}, { state: s }))} />
-        </div>
-      </div>
       {waiters ? <Fold name="waiters" class="wf-waiters" summary={waitersTitle(waiters)}><Waiters of={waiters} /></Fold> : null}
       {w ? <FailedWaiters of={w} /> : null}
       {w?.paused ? null : <WaitingList id={id} of={forecast?.waiting} few={ROWS_SHOWN} />}
@@ -85,18 +77,27 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   );
 }
 
-/** The causes and the waiting jobs that the header has room for. */
+/** The progress of a run. Each count leads to its jobs. */
+export function JobCounts({ of }: { of: Counts | undefined }): JSX.Element {
+  const t = tally(of);
+  return (
+    <div class="row wf-counts">
+      <span class="num"><b>{number(countEnded(t))}</b> <span class="muted">of {plural(t.total, "job")}</span></span>
+      <StackedBar counts={of} />
+      <Legend counts={of} link={(s) => withQuery(jobsQuery({}, { state: s }))} />
+    </div>
+  );
+}
+
+/** The batches and the waiting jobs that the header has room for. */
 const ROWS_SHOWN = 3;
 
 /** The failures of a run by cause, under the verdict of its batches. Those of a run that has succeeded take one line. */
 function Failures({ model, root, causes }: { model: Model; root: Batch | undefined; causes: Causes }): JSX.Element | null {
   const failed = Number(model.workflow?.jobs?.failed ?? 0);
   const hasFailed = model.state === "failed";
-  const groups = causes?.groups ?? [];
-  if (!hasFailed && groups.every(isTolerated)) {
-    const tolerated = groups.length > 0 ? failed - Number(causes?.resolved ?? 0) : 0;
-    return tolerated > 0 ? <Fold name="tolerated" class="fold wf-waiters" summary={plural(tolerated, "tolerated failure")}><CauseList of={causes} part={{}} few={ROWS_SHOWN} /></Fold> : null;
-  }
+  const list = <CauseList of={causes} part={{}} few={CAUSES_IN_HEADER} />;
+  if (!hasFailed && (causes?.groups ?? []).every(isTolerated)) return list;
   const batches = [...(root ? [root] : []), ...(model.workflow?.batches ?? [])];
   const judged = batches.filter((b) => (b.toleranceCount || b.tolerancePercent || b.failedFast) && Boolean(b.members?.failed || b.members?.cancelled) && b.state !== "STATE_SUCCEEDED");
   return (
@@ -104,11 +105,12 @@ function Failures({ model, root, causes }: { model: Model; root: Batch | undefin
       <p>
         <b>{hasFailed ? `The workflow failed${areResolved(causes) ? ", and somebody has resolved that" : ""}.` : `${plural(failed, "job")} failed${model.running ? " so far" : ""}.`}</b>
         {judged.slice(0, ROWS_SHOWN).map((b) => (
-          <> {b.node ? <a href={withQuery({ sel: b.node, fold: null })}>{batchLabel(b)}</a> : "The run"}: {toleranceText(b)}{b.stopped ? `, ${number(b.stopped)} stopped` : ""}{b.failedProducers ? ", and its producer did not succeed" : ""}.</>
+          <> {b.node ? <a href={withQuery({ sel: b.node, fold: null })}>{batchLabel(b)}</a> : "The run"}: {toleranceText(b, model)}{b.stopped ? `, ${number(b.stopped)} stopped` : ""}{b.failedProducers ? ", and its producer did not succeed" : ""}.</>
         ))}
         {judged.length > ROWS_SHOWN ? " Other batches have failures too." : ""}
+        {causes?.resolved ? ` ${plural(Number(causes.resolved), "failure")} resolved.` : ""}
       </p>
-      {causes ? <CauseList of={causes} part={{}} few={ROWS_SHOWN} /> : <p><a href={withQuery(jobsQuery({}, { state: "failed,cancelled" }))}>List the failed and cancelled jobs</a></p>}
+      {causes ? list : <p><a href={withQuery(jobsQuery({}, { state: "failed,cancelled" }))}>List the failed and cancelled jobs</a></p>}
     </Notice>
   );
 }

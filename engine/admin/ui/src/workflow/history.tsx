@@ -9,7 +9,7 @@ import { useLoad } from "../load.ts";
 import { href } from "../router.ts";
 import { call, RpcError } from "../rpc.ts";
 import { ended, stateName, wordOf, type StateName } from "../state.ts";
-import { MAX_CARDS } from "./model.ts";
+import { MAX_CARDS } from "../plan.ts";
 import { withoutShared } from "./names.ts";
 import { cellsOf, cellsOfCalls, changeOf, needsRetries, rowsOfRuns, stateOfCell, durationOfCell, summaryOfRun, type Cell, type Change, type Result } from "./runs.ts";
 
@@ -34,6 +34,8 @@ interface Run {
   /** From when on it is read again. */
   rereadAt?: number;
   isUnreadable?: boolean;
+  /** Its duration is the sum of its parts before and after a repair. */
+  isInParts?: boolean;
 }
 
 export function ScheduleHistory({ schedule }: { schedule: string }): JSX.Element {
@@ -111,7 +113,7 @@ async function readRun(run: Run, signal: AbortSignal): Promise<Run> {
   const calls = isFlow ? (await call("FlowService/Get", { id: `${run.id}/1`, maxCalls: MAX_CALLS, maxMessages: 1 }, signal)).calls : undefined;
   const cells = cellsOf(graph, timeline, run.state);
   const rereadAt = ended(run.state) ? Infinity : began + REREAD_DELAY_FACTOR * (performance.now() - began);
-  return { ...run, ...summaryOfRun(run.state, cells, timeline), cells: calls ? cellsOfCalls(calls) : cells, rereadAt };
+  return { ...run, ...summaryOfRun(run.state, cells, timeline), cells: calls ? cellsOfCalls(calls) : cells, rereadAt, isInParts: Boolean(timeline.current?.idlePeriods) };
 }
 
 /** What the grid shows of a card, or of a whole run, in one run. */
@@ -136,15 +138,10 @@ function markOf(cell: Cell | undefined, run: Run): Mark {
   return { state, took, retries, tolerated, needsRetries: needsRetries(cell), includesRetries: needsRetries(cell) && cell.runTime === undefined, text: textOf(outcome, took, retries), sel: cell.sel };
 }
 
-/** The mark of a whole run. Its time is that from its submission to its end. */
-function markOfRun({ state, took, cells = [] }: Run): Mark {
+/** The mark of a whole run. Its time is that of its current execution. */
+function markOfRun({ state, took, isInParts, cells = [] }: Run): Mark {
   const retries = cells.reduce((sum, cell) => sum + (cell.retries ?? 0), 0);
-  return { state, took, includesRetries: cells.some(needsRetries), text: textOf(wordOf(state), took, retries) };
-}
-
-/** The time that the bar of a mark shows. There is no bar for a time that was largely spent on retries. */
-function heightOf(mark: Mark): number | undefined {
-  return mark.includesRetries ? undefined : mark.took;
+  return { state, took, includesRetries: isInParts || cells.some(needsRetries), text: textOf(wordOf(state), took, retries) };
 }
 
 function textOf(outcome: string, took: number | undefined, retries: number): string {
@@ -163,7 +160,9 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
     ];
   }, [runs]);
   const box = useRef<HTMLDivElement>(null);
-  useLayoutEffect(() => { box.current!.scrollLeft = box.current!.scrollWidth; }, []); // on a narrow screen, the newest runs
+  const loading = runs.some((run) => !run.cells);
+  // A narrow screen shows the newest runs. The table gets its final width only when all runs have been read.
+  useLayoutEffect(() => { box.current!.scrollLeft = box.current!.scrollWidth; }, [loading]);
   const [place, setPlace] = useState<[number, number]>([0, MAX_RUNS]);
   const [pointed, setPointed] = useState("");
   const clampPlace = (row: number, column: number): [number, number] => [Math.max(0, Math.min(rows.length - 1, row)), Math.max(0, Math.min(runs.length - 1, column))];
@@ -175,7 +174,6 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
     e.preventDefault();
     focus(tabRow + move[0], tabColumn + move[1]);
   };
-  const loading = runs.some((run) => !run.cells);
   const changes = rows.map((row) => (loading ? undefined : changeOf(row.marks)));
   const changed = [...rows.keys()].filter((r) => r > 0 && changes[r]);
   return (
@@ -204,7 +202,7 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
           </thead>
           <tbody>
             {rows.map((row, r) => {
-              const longest = Math.max(1, ...row.marks.map((mark) => heightOf(mark) ?? 0));
+              const longest = Math.max(1, ...row.marks.map((mark) => mark.took ?? 0));
               const last = row.marks.findLast((mark) => mark.took !== undefined || mark.state === "skipped");
               return (
                 <tr key={`${r === 0} ${row.name}`}>
@@ -217,8 +215,8 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
                           href={href(`/workflows/${runs[c]!.id}`, { sel: mark.sel })} title={text} aria-label={text} data-place={`${r},${c}`} data-state={mark.state}
                           tabIndex={r === tabRow && c === tabColumn ? 0 : -1} onFocus={() => { setPlace([r, c]); setPointed(text); }} onPointerEnter={() => setPointed(text)}
                         >
-                          {heightOf(mark) === undefined ? null : <i style={{ height: `${Math.max(8, (100 * heightOf(mark)!) / longest)}%` }} />}
-                          {mark.state && (mark.state !== "succeeded" || heightOf(mark) === undefined) ? <StateIcon state={mark.state} /> : null}
+                          {mark.took === undefined ? null : <i style={{ height: `${Math.max(8, (100 * mark.took) / longest)}%` }} />}
+                          {mark.state && (mark.state !== "succeeded" || mark.took === undefined) ? <StateIcon state={mark.state} /> : null}
                           {mark.retries || mark.tolerated ? <span class="wf-sign num" aria-hidden="true">{mark.tolerated ? short(mark.tolerated) : ""}{mark.retries ? "↻" : ""}</span> : null}
                         </a>
                       </td>

@@ -1,4 +1,5 @@
 import type { JSX } from "preact";
+import { Questions } from "../components/dialog.tsx";
 import { Failure, Notice } from "../components/notice.tsx";
 import { missingWorkflowId } from "../live.ts";
 import { LoneFlow } from "../pages/job.tsx";
@@ -8,11 +9,12 @@ import { chosen } from "./choice.ts";
 import { EventsView } from "./events.tsx";
 import { useCardOfChosen } from "./find.tsx";
 import { GraphView } from "./graphview.tsx";
-import { Header } from "./header.tsx";
+import { Header, JobCounts } from "./header.tsx";
 import { History, ScheduleHistory } from "./history.tsx";
 import { Inspector } from "./inspector.tsx";
 import { JobsView } from "./jobs.tsx";
 import { useModel } from "./model.ts";
+import { usePreview } from "./preview.ts";
 import { hasAccount } from "./records.ts";
 import { TimelineView } from "./timeline.tsx";
 
@@ -27,6 +29,7 @@ export function Page({ subpath }: { subpath?: string | undefined }): JSX.Element
 function WorkflowPage({ id }: { id: string }): JSX.Element {
   const model = useModel(id);
   useCardOfChosen(id, model.workflow?.flow ? undefined : model.scene?.graph);
+  const isPreview = usePreview(model.workflow?.flow ? "" : id);
   const name = model.workflow?.name;
   const isOffered: Record<string, unknown> = {
     history: name || !model.workflow, // runs are matched by their name
@@ -40,23 +43,26 @@ function WorkflowPage({ id }: { id: string }): JSX.Element {
   const gone = model.workflow && missingWorkflowId.value === id
     ? <Notice kind="warn">This workflow no longer exists: it was deleted, or its retention period expired. This page shows its last known state.</Notice> : null;
   const body = (
-    <div class={chosen() ? "wf-body with-inspector" : "wf-body"}>
+    <div class={isPreview || chosen() ? "wf-body with-inspector" : "wf-body"}>
       {view === "timeline" ? <TimelineView id={id} model={model} />
         : view === "account" ? <AccountView id={id} model={model} />
         : view === "table" ? <JobsView id={id} model={model} />
         : view === "events" ? <EventsView id={id} model={model} />
         : view === "history" ? name ? <History of={{ name }} current={id} /> : null
         : <GraphView id={id} model={model} />}
-      <Inspector id={id} model={model} />
+      {isPreview ? <Questions isDocked /> : <Inspector id={id} model={model} />}
     </div>
   );
   if (model.workflow?.flow) return <>{gone}<LoneFlow workflow={model.workflow} view={view === "table" || view === "events" || view === "history" ? body : undefined} /></>;
   return (
     <div class="wf-page">
       <Header id={id} model={model} />
-      <nav class="tabs wf-tabs" aria-label="Views">
-        {offered.map(([value, label]) => <a key={value} href={withQuery({ view: value, page: null, ticks: null })} aria-current={value === view ? "page" : undefined}>{label}</a>)}
-      </nav>
+      <div class="row wf-views">
+        <nav class="tabs wf-tabs" aria-label="Views">
+          {offered.map(([value, label]) => <a key={value} href={withQuery({ view: value, page: null, ticks: null })} aria-current={value === view ? "page" : undefined}>{label}</a>)}
+        </nav>
+        <JobCounts of={model.workflow?.jobs} />
+      </div>
       {gone}
       {model.workflow && model.read.error ? <Failure error={model.read.error} retry={model.read.reload} /> : null}
       {body}

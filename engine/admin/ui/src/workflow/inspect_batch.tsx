@@ -1,21 +1,21 @@
 import type { JSX } from "preact";
 import { batchActions } from "../actions.ts";
-import { BatchTags, batchLabel, pausedBatch } from "../batchrow.tsx";
+import { now } from "../clock.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { Holds, TimeLeft, useForecast } from "../components/forecast.tsx";
 import { Failure } from "../components/notice.tsx";
 import { Legend, StackedBar, StateBadge, StateIcon } from "../components/state.tsx";
 import { At, Took } from "../components/time.tsx";
-import { number, perSecondText, plural } from "../format.ts";
+import { duration, number, perSecondText, plural } from "../format.ts";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { param, withQuery } from "../router.ts";
 import { stateName, tally } from "../state.ts";
 import { ProgressAndLog } from "../told.tsx";
-import { areResolved, CauseList, jobsQuery, toleranceText, useCauses, WaitingList } from "./causes.tsx";
+import { areResolved, batchLabel, jobsQuery, toleranceText, useCauses, WaitingList } from "./causes.tsx";
 import { FirstJobs } from "./jobs.tsx";
 import { ReasonList, RelativeList, Isolate, NodeLink, InspectorSection } from "./inspect_parts.tsx";
-import { countEnded } from "./status.ts";
+import { countEnded, durationOfCard } from "./status.ts";
 import { shownBatch, type Model } from "./model.ts";
 
 export function InspectBatch({ id, node, model }: { id: string; node: number; model: Model }): JSX.Element {
@@ -24,22 +24,24 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
   const b = data?.batch?.batch && shownBatch(model, data.batch.batch);
   const forecast = useForecast(id, node, b?.state === "STATE_RUNNING");
   const part = { batch: node };
-  const causes = useCauses(id, model, part, Number(b?.members?.failed ?? 0) > 0 || Number(model.workflow?.jobs?.failed ?? 0) > 0);
+  const causes = useCauses(id, model, part, b?.state === "STATE_FAILED");
   if (!data || !b) return read.error ? <Failure error={read.error} retry={read.reload} /> : <p class="loading" role="status">Loading…</p>;
   const state = stateName(b.state);
   const t = tally(b.members);
   const label = batchLabel(b);
   const held = (b.hold ?? false) && state === "failed" && (data.after ?? []).some((r) => !r.fired && !r.died);
+  const status = model.scene?.statuses[model.scene.graph.cards.findIndex((c) => c.node === node)]?.value;
+  const took = status && durationOfCard(status, () => now.value);
   const { reasons = [] } = data;
   const actions = batchActions({
-    workflowId: id, node, label, state, failed: t.failed, cancelled: t.cancelled, open: b.open ?? false, held, isResolved: areResolved(causes),
+    workflowId: id, node, label, state, failed: t.failed + (b.failedProducers ?? 0), cancelled: t.cancelled, open: b.open ?? false, held, isResolved: areResolved(causes),
     isObsolete: reasons.some((r) => r.code === "obsolete"),
   });
   return (
     <>
       <div class="wf-what">
         <h2>{b.name || label}</h2>
-        <p class="row"><StateBadge state={b.state} paused={pausedBatch(data.batch)} /><BatchTags b={b} />{held ? <span class="tag warn">held</span> : null}{model.workflow?.outOfDate?.includes(node) ? <span class="tag">out of date</span> : null}</p>
+        <p class="row"><StateBadge state={b.state} paused={Boolean(data.batch?.workflowPaused) && !b.finishedAt} />{held ? <span class="tag warn">held</span> : null}{model.workflow?.outOfDate?.includes(node) ? <span class="tag">out of date</span> : null}</p>
         {b.path && b.path !== b.name ? <p class="wf-inside muted">{b.path}</p> : null}
       </div>
       <div class="row">
@@ -55,10 +57,9 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
       {forecast?.waiting?.length ? <InspectorSection title="Why jobs are waiting"><WaitingList id={id} of={forecast.waiting} few={5} /></InspectorSection> : null}
       {forecast?.holds?.length ? <InspectorSection title="Holding it up"><Holds of={forecast} few={5} /></InspectorSection> : null}
       <ProgressAndLog workflowId={id} node={node} running={state === "running"} />
-      {causes?.groups?.length || areResolved(causes) ? <InspectorSection title="Failures"><CauseList of={causes} part={part} few={5} /></InspectorSection> : null}
       {param("view") === "table" ? null : <InspectorSection title="Jobs"><FirstJobs id={id} model={model} part={part} /></InspectorSection>}
       <dl class="facts">
-        <dt>Tolerates</dt><dd>{b.toleranceCount ? `${number(b.toleranceCount)} failures` : b.tolerancePercent ? `${b.tolerancePercent} % failures` : "no failures"}{t.failed > 0 && (b.toleranceCount || b.tolerancePercent) ? `: ${toleranceText(b)}` : ""}</dd>
+        <dt>Tolerates</dt><dd>{b.toleranceCount ? `${number(b.toleranceCount)} failures` : b.tolerancePercent ? `${b.tolerancePercent} % failures` : "no failures"}{t.failed > 0 && (b.toleranceCount || b.tolerancePercent) ? `: ${toleranceText(b, model)}` : ""}</dd>
         {b.producers ? <><dt>Filled by</dt><dd>{plural(b.producers, "producer")}{b.failedProducers ? `; ${number(b.failedProducers)} did not succeed, which the tolerance does not cover` : ""}</dd></> : null}
         {b.incoming ? <><dt>Being added</dt><dd>{plural(b.incoming, "more job")}</dd></> : null}
         {b.concurrency ? <><dt>Concurrency</dt><dd>{number(b.concurrency)} at a time{b.waitingForPlace ? `; ${number(b.waitingForPlace)} waiting to start` : ""}</dd></> : null}
@@ -66,13 +67,13 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
         {b.replaced ? <><dt>Replaced</dt><dd>{plural(b.replaced, "member")}, which no longer count</dd></> : null}
         {b.open ? <><dt>Open</dt><dd>does not finish until it is sealed</dd></> : null}
         {b.hold ? <><dt>Holds</dt><dd>if it fails, nodes that would be skipped wait for a decision</dd></> : null}
-        {b.startedAt ? <><dt>Started</dt><dd><At at={b.startedAt} /></dd><dt>{b.finishedAt ? "Took" : "Running for"}</dt><dd><Took from={b.startedAt} to={b.finishedAt} /></dd></> : null}
+        {b.startedAt ? <><dt>Started</dt><dd><At at={b.startedAt} /></dd><dt>{b.finishedAt ? "Took" : "Running for"}</dt><dd>{took === undefined ? <Took from={b.startedAt} to={b.finishedAt} /> : duration(took)}</dd></> : null}
         <dt>Node</dt><dd class="num">{node}</dd>
       </dl>
       {data.nested?.length ? (
         <InspectorSection title="Batches inside" count={`${number(data.nested.length)}${data.nested.length < 1000 ? "" : "+"}`}>
           <ul class="wf-nodes">
-            {data.nested.slice(0, 50).map((n) => <li key={n.node}><StateIcon state={n.state} /><NodeLink node={n.node ?? 0}>{n.name || `batch ${n.node}`}</NodeLink><StackedBar counts={n.members} class="thin" /></li>)}
+            {data.nested.slice(0, 50).map((n) => <li key={n.node}><StateIcon state={n.state} /><NodeLink node={n.node ?? 0}>{n.name || `batch ${n.node}`}</NodeLink><StackedBar counts={n.items ?? n.members} class="thin" /></li>)}
           </ul>
           {data.nested.length > 50 ? <p class="muted">The first 50 are shown.</p> : null}
         </InspectorSection>

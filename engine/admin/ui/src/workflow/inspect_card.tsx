@@ -6,14 +6,14 @@ import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { setQuery, withQuery } from "../router.ts";
 import { choiceWord, stateOf, states } from "../state.ts";
-import { CauseList, useCauses } from "./causes.tsx";
 import { numbersIn, toggleNumber } from "./choice.ts";
 import type { Card } from "./graph.ts";
 import { canOpen } from "./graphview.tsx";
 import { InspectorSection } from "./inspect_parts.tsx";
 import { FirstJobs } from "./jobs.tsx";
 import { countEnded } from "./status.ts";
-import { MAX_CARDS, type Model, type Scene } from "./model.ts";
+import { MAX_CARDS } from "../plan.ts";
+import type { Model, Scene } from "./model.ts";
 import { chosenStates, toggleState } from "./opened.tsx";
 
 export function InspectCard({ id, card, model, scene }: { id: string; card: Card; model: Model; scene: Scene }): JSX.Element {
@@ -22,7 +22,6 @@ export function InspectCard({ id, card, model, scene }: { id: string; card: Card
   const open = numbersIn("open").has(card.first);
   const shown = chosenStates();
   const part = { card: card.first };
-  const causes = useCauses(id, model, part, !card.isBatch && t.failed > 0);
   return (
     <>
       <div class="wf-what">
@@ -42,7 +41,6 @@ export function InspectCard({ id, card, model, scene }: { id: string; card: Card
           ))}
         </div>
       </InspectorSection>
-      {causes ? <InspectorSection title="Failures"><CauseList of={causes} part={part} few={5} /></InspectorSection> : null}
       {card.isBatch ? <Batches id={id} card={card} ended={countEnded(t)} /> : <InspectorSection title="Jobs"><FirstJobs id={id} model={model} part={part} /></InspectorSection>}
     </>
   );
@@ -63,7 +61,7 @@ function Batches({ id, card, ended }: { id: string; card: Card; ended: number })
           <li key={b.node}>
             <StateIcon state={b.state} />
             <a class="clip" href={withQuery({ fold: null, sel: `c${card.first}.${b.node}` })}>{b.name || `batch ${b.node}`}</a>
-            <StackedBar counts={b.members} class="thin" />
+            <StackedBar counts={b.items ?? b.members} class="thin" />
           </li>
         ))}
       </ul>

@@ -16,13 +16,15 @@ import { kindLabel, nodeLabel, unescaped } from "../format.ts";
 import type { Job, JobFilter, JobOrder } from "../gen/api.ts";
 import { ErrorOrWorker, hasRunTime, JobName, JobState, JobSummary, JobTime, shownArgs, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
+import { startBulk } from "../operations.ts";
+import { isTolerated } from "../outages.ts";
 import { useList, type PageOf } from "../page.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { choiceWord, stateOf, states, tally } from "../state.ts";
 import { useTicks } from "../ticks.ts";
 import { useWaits } from "../waits.ts";
-import { CauseList, jobsQuery, rescanMs, useCauses, type Part } from "./causes.tsx";
+import { CAUSES_IN_HEADER, CauseList, jobsQuery, rescanMs, useCauses, type Part } from "./causes.tsx";
 import { cardOf, chosen } from "./choice.ts";
 import type { Model } from "./model.ts";
 import { chosenStates, toggleState } from "./opened.tsx";
@@ -37,8 +39,9 @@ function filterOfPart(id: string, { batch, card }: Part): JobFilter {
   return { workflowId: id, ...(batch ? { within: batch } : {}), ...(card === undefined ? {} : { card }) };
 }
 
+/** A search also finds replaced jobs, since they may have sent the email in question. */
 async function readJobs(filter: JobFilter, order: JobOrder, page: { pageSize: number; pageToken?: string }, signal: AbortSignal): Promise<PageOf<Job>> {
-  const answer = await call("JobService/List", { ...page, filter, order, hideInternals: true }, signal);
+  const answer = await call("JobService/List", { ...page, filter, order, hideReplaced: !filter.args }, signal);
   return { rows: answer.jobs ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
 }
 
@@ -82,9 +85,11 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
   const shown = chosenStates();
   const counts = tally(model.workflow?.jobs);
   const batches = model.workflow?.batches ?? [];
-  // The header has the first causes of the whole run.
-  const showsCauses = part !== undefined && !like && !args && (shown.size === 0 ? Boolean(part.batch || part.card) : shown.has("failed"));
-  const causes = useCauses(id, model, part ?? {}, showsCauses && counts.failed > 0);
+  const isPart = Boolean(part?.batch || part?.card);
+  const causes = useCauses(id, model, part ?? {}, part !== undefined && !args && counts.failed > 0 && (shown.size === 0 ? isPart : shown.has("failed")));
+  // The causes are not repeated if the header has all of them.
+  const showsCauses = !like && (causes?.groupsTotal ?? 0) > (isPart ? 1 : CAUSES_IN_HEADER);
+  const ofCause = causes?.groups?.find((g) => g.kind === kind && g.error === like && !isTolerated(g))?.filter;
   const cardLabel = part?.card === undefined ? "" : (model.scene && cardOf(model.scene.graph, { card: part.card })?.label) || String(part.card);
   const chips: Token[] = [{ name: "card", value: cardLabel }, { name: "kind", value: kind }, { name: "like", value: like }].filter((chip) => chip.value);
   return (
@@ -114,9 +119,10 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
           ))}
           {shown.size > 0 ? <button type="button" class="small quiet" onClick={() => setQuery({ state: null, ...firstPage }, { replace: true })}>All states</button> : null}
         </div>
+        {ofCause && isOperator.value ? <button type="button" class="small" onClick={() => void startBulk("ACTION_RETRY", { filter: ofCause }, { recommended: true })}>Retry only this cause</button> : null}
         <NewRowsButton list={list} word="job" />
       </div>
-      {causes?.groups?.length ? <div class="panel"><div class="body"><CauseList of={causes} part={part ?? {}} few={CAUSES_SHOWN} /></div></div> : null}
+      {showsCauses ? <div class="panel"><div class="body"><CauseList of={causes} part={part ?? {}} few={CAUSES_SHOWN} /></div></div> : null}
       <Loading of={list.read} wrong={wrong}>
         {() => (
           <div class="panel">

@@ -1,18 +1,16 @@
-// The data of the workflow page. The graph is read at first and whenever it has grown. The statuses of its cards are live.
+// The data of the workflow page. The graph is read at first and whenever its cards have changed. The statuses of its cards are live.
 import { computed, signal, type ReadonlySignal, type Signal } from "@preact/signals";
 import { useEffect, useMemo, useRef } from "preact/hooks";
 import type { Batch, CardCounts, Workflow } from "../gen/api.ts";
 import { useLoad, type Loaded } from "../load.ts";
 import { useView, workflowLive } from "../live.ts";
+import { MAX_CARDS } from "../plan.ts";
 import { call } from "../rpc.ts";
 import { stateName, type StateName } from "../state.ts";
-import { cardOf } from "./choice.ts";
+import { jobsOf } from "../workflowrow.tsx";
 import { graphOf, lineageGraph, type Graph } from "./graph.ts";
 import { timedStatusOf, toleratedStatusOf, type CardStatus } from "./status.ts";
 import { hideRecords, sumOf, withoutRecords } from "./records.ts";
-
-/** How many cards the page asks for. Every call that names a group must send the same number. */
-export const MAX_CARDS = 1000; // JobFilter.card assumes this number
 
 /** A graph with the status of each card, by the card's index. */
 export interface Scene {
@@ -32,7 +30,7 @@ export interface Model {
 
 /** A batch as the page counts it. */
 export function shownBatch(model: Model, batch: Batch): Batch {
-  const members = model.lists.has(batch.node ?? 0) ? model.workflow?.batches?.find((b) => b.node === batch.node)?.members : undefined;
+  const members = model.lists.has(batch.node ?? 0) ? model.workflow?.batches?.find((b) => b.node === batch.node)?.members : batch.items;
   return members ? { ...batch, members } : batch;
 }
 
@@ -47,19 +45,12 @@ function withTolerance(graph: Graph, statuses: readonly ReadonlySignal<CardStatu
   return marked;
 }
 
-/** Marks the cards that have one of the out-of-date nodes. */
-function withOutOfDate(graph: Graph, statuses: readonly ReadonlySignal<CardStatus>[], nodes: ReadonlySignal<number[]>): ReadonlySignal<CardStatus>[] {
-  const cards = computed(() => new Set(nodes.value.map((node) => cardOf(graph, { node })?.index)));
-  return statuses.map((status, i) => computed(() => (cards.value.has(i) ? { ...status.value, isOutOfDate: true } : status.value)));
-}
-
 export function useModel(id: string): Model {
   useView({ workflowId: id, maxCards: MAX_CARDS });
   const live = workflowLive.value?.id === id ? workflowLive.value : undefined;
   const workflowRead = useLoad(`workflow ${id}`, (s) => call("WorkflowService/Get", { workflowId: id }, s));
   const read = useLoad(`graph ${id}`, (s) => call("WorkflowService/Graph", { workflowId: id, maxCards: MAX_CARDS }, s));
   const answer = read.stale ? undefined : read.data;
-  const outOfDate = useMemo(() => signal<number[]>([]), []);
 
   const { scene, told: reported } = useMemo((): { scene?: Scene; told: Signal<CardStatus>[] } => {
     if (!answer) return { told: [] };
@@ -71,7 +62,7 @@ export function useModel(id: string): Model {
       if (!inside.some((c) => c.hidden)) return status;
       return computed(() => ({ ...status.value, counts: sumOf(inside.filter((c) => c.isBatch).map((c) => reported[c.index]!.value.counts)) }));
     });
-    return { scene: { graph, statuses: withOutOfDate(graph, withTolerance(graph, statuses), outOfDate) }, told: reported };
+    return { scene: { graph, statuses: withTolerance(graph, statuses) }, told: reported };
   }, [answer]);
 
   // The live counts replace those that came with the graph.
@@ -87,21 +78,15 @@ export function useModel(id: string): Model {
     }
   }, [scene, live?.cards]);
 
-  // The graph has grown: its version is the last node that is on a card.
-  const handledVersion = useRef(0);
-  const version = live?.graphVersion ?? 0;
+  // The cards have changed. With an older engine, the version is the last node that is on a card.
+  const version = live?.graphVersion;
+  const knownVersion = answer?.version ?? scene?.graph.cards.reduce((most, c) => Math.max(most, c.last), 0);
   useEffect(() => {
-    if (!scene || version === 0 || version === handledVersion.current) return;
-    const lastKnownNode = scene.graph.cards.reduce((most, c) => Math.max(most, c.last), 0);
-    const isFirstVersion = handledVersion.current === 0;
-    handledVersion.current = version;
-    if (version > lastKnownNode || (!isFirstVersion && version !== lastKnownNode)) read.reload();
-  }, [scene, version]);
+    if (scene && version && version !== knownVersion) read.reload();
+  }, [version, scene === undefined]);
 
-  const whole = live?.workflow ?? (workflowRead.stale ? undefined : workflowRead.data?.workflow);
-  useEffect(() => {
-    outOfDate.value = whole?.outOfDate ?? [];
-  }, [whole?.outOfDate?.join()]);
+  const stored = live?.workflow ?? (workflowRead.stale ? undefined : workflowRead.data?.workflow);
+  const whole = stored && { ...stored, jobs: jobsOf(stored) };
   const records = scene?.graph.cards.filter((c) => c.hidden) ?? [];
   const lists = new Set(records.map((c) => scene!.graph.cards[c.box]!.node));
   const workflow = whole && records.length > 0 ? withoutRecords(whole, records.map((c) => reported[c.index]!.value.counts), lists) : whole;

@@ -15,7 +15,7 @@ import { MiniCard, miniColumns, miniExtent, miniSize } from "./cards.tsx";
 import { CARD_H, CARD_W, type Card, type Rect } from "./graph.ts";
 import { hasEnded, type CardStatus } from "./status.ts";
 import { dotAt, dotRect, mosaicOf, paintMosaic, tile, type Mosaic, type Tiling } from "./mosaic.ts";
-import { MAX_CARDS } from "./model.ts";
+import { MAX_CARDS } from "../plan.ts";
 import type { Signal } from "@preact/signals";
 import { differences } from "./names.ts";
 import type { Plane } from "./plane.ts";

@@ -14,6 +14,15 @@ test("the times of a path are all of its time", () => {
   ]), [[1, 19, 1], [11, 181, 2], [15, 0, 7]]);
 });
 
+test("a failed attempt is run time, and the wait for a repair is no time at all", () => {
+  deepEqual(times([{ node: 1, releasedAt: at(0), startedAt: at(610), finishedAt: at(611), earlierAttempts: "9s", idle: "600s" }]), [[1, 1, 10]]);
+});
+
+test("a job that a rerun has added keeps its time", () => {
+  const [time] = pathTimes([{ node: 9, releasedAt: at(601), startedAt: at(601), finishedAt: at(605), idle: "600s" }], 0, at(0));
+  deepEqual([time!.before, time!.ran], [1000, 4000]);
+});
+
 test("a dismissed job did not run", () => {
   deepEqual(times([{ node: 1, releasedAt: at(0), finishedAt: at(1320) }, { node: 2, releasedAt: at(1320), startedAt: at(1321), finishedAt: at(1322) }]), [[1, 1320, 0], [2, 1, 1]]);
 });

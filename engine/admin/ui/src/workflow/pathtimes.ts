@@ -1,12 +1,12 @@
 // How the time of a critical path was spent.
-import { millis } from "../format.ts";
+import { durationMillis, millis } from "../format.ts";
 import type { PathStep } from "../gen/api.ts";
 
 export interface PathTime {
   step: PathStep;
-  /** The attempt that ended it, in milliseconds. */
+  /** The run time of its attempts, in milliseconds. */
   ran: number;
-  /** From the end of the step before until that attempt: waits, earlier attempts, and the time until somebody stepped in. */
+  /** The rest of the time since the end of the step before, without waiting for a repair. */
   before: number;
 }
 
@@ -17,14 +17,17 @@ export function blamedFor(time: PathTime, steps: readonly PathStep[]): PathStep 
 }
 
 /** The times of the jobs on a path. They follow one another, so together they are all of its time. */
-export function pathTimes(steps: readonly PathStep[], now: number): PathTime[] {
+export function pathTimes(steps: readonly PathStep[], now: number, runCreatedAt?: string): PathTime[] {
   let previousEnd: number | undefined;
   return steps.filter((s) => !s.isBatch).map((step) => {
-    const began = previousEnd ?? millis(step.releasedAt) ?? millis(step.startedAt) ?? now;
+    // The idle time of the first job counts from the creation of the run.
+    const began = previousEnd ?? millis(step.idle && runCreatedAt) ?? millis(step.releasedAt) ?? millis(step.startedAt) ?? now;
     const started = millis(step.startedAt);
     const end = Math.max(began, millis(step.finishedAt) ?? now);
-    const ran = started === undefined ? 0 : end - Math.min(end, Math.max(began, started));
+    const lastAttempt = started === undefined ? 0 : end - Math.min(end, Math.max(began, started));
+    const total = Math.max(0, end - began - (durationMillis(step.idle) ?? 0));
+    const ran = Math.min(total, lastAttempt + (durationMillis(step.earlierAttempts) ?? 0));
     previousEnd = end;
-    return { step, ran, before: end - began - ran };
+    return { step, ran, before: total - ran };
   });
 }

@@ -48,6 +48,6 @@ function countsOf(sum: CardStatus["counts"]): Counts {
 /** A workflow without the jobs on some cards. The members of the batches around those are then the rows of their stages. */
 export function withoutRecords(w: Workflow, records: readonly CardStatus["counts"][], lists: ReadonlySet<number>): Workflow {
   const batches = w.batches ?? [];
-  const rowsOf = (node: number): Counts => countsOf(sumOf(batches.filter((b) => b.parent === node).map((b) => tally(b.members))));
+  const rowsOf = (node: number): Counts => countsOf(sumOf(batches.filter((b) => b.parent === node).map((b) => tally(b.items ?? b.members))));
   return { ...w, jobs: countsOf(sumOf(records, -1, tally(w.jobs))), batches: batches.map((b) => (lists.has(b.node ?? 0) ? { ...b, members: rowsOf(b.node ?? 0) } : b)) };
 }

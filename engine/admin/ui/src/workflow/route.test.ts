@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { graphOf, type Graph, type Rect } from "./graph.ts";
-import { markAt, pathOf, routeEdges, wayBounds, type Segment } from "./route.ts";
+import { pathOf, placeLabels, routeEdges, wayBounds, type Segment } from "./route.ts";
 import { campaign, grid } from "./samples.ts";
 
 /** Cards that a level of a way crosses. */
@@ -74,6 +74,23 @@ test("marks stand on the way, and its bounds hold it", () => {
   const g = grid([[0, 0], [1, 1]], [[0, 1]]);
   const [way] = routeEdges(g, g.cards);
   const b = wayBounds(way!);
-  const m = markAt(way!);
+  const m = placeLabels([{ ...g.edges[0]!, on: 2 }], [way!])[0]!;
   assert.ok(m.x > b.x && m.x < b.x + b.w && m.y > b.y && m.y < b.y + b.h);
+});
+
+test("the label of a long edge is next to its target, and clear of the edge that it joins", () => {
+  const g = grid([[0, 0], [1, 0], [2, 0]], [[0, 1], [1, 2], [0, 2]]);
+  g.edges[2]!.on = 2;
+  const ways = routeEdges(g, g.cards);
+  const [first, second, label] = placeLabels(g.edges, ways);
+  assert.deepEqual([first, second], [undefined, undefined]);
+  assert.ok(label!.x > g.cards[1]!.x + g.cards[1]!.w && Math.abs(label!.y - ways[1]![0]!.y) > 25);
+});
+
+test("the labels of crossing edges do not overlap", () => {
+  const g = grid([[0, 0], [0, 1], [1, 0], [1, 1]], [[0, 3], [1, 2]]);
+  g.edges[0]!.on = 7;
+  g.edges[1]!.on = 15;
+  const [a, b] = placeLabels(g.edges, routeEdges(g, g.cards));
+  assert.ok(Math.abs(a!.y - b!.y) >= 20);
 });

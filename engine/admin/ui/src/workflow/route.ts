@@ -1,7 +1,7 @@
 // The ways of edges: straight through columns, between the cards, and curved
 // only in the room between columns. An edge avoids cards and the boxes in which
 // neither of its ends lies.
-import { CARD_H, type Graph, type Rect } from "./graph.ts";
+import { CARD_H, SUCCEEDED, type Edge, type Graph, type Rect } from "./graph.ts";
 
 /** A horizontal part of an edge's route. The route curves from each segment to the next. */
 export interface Segment {
@@ -216,10 +216,37 @@ export function headOf(segments: readonly Segment[]): string {
   return `M${n(end.to - 1)} ${n(end.y - 4)}L${n(end.to + ARROW_HEAD_PX)} ${n(end.y)}L${n(end.to - 1)} ${n(end.y + 4)}Z`;
 }
 
-/** Where a mark stands on a way: in the middle of its first curve. */
-export function markAt(segments: readonly Segment[]): { x: number; y: number } {
-  const [a, b] = [segments[0]!, segments[1]!];
-  return { x: (a.to + b.from) / 2, y: (a.y + b.y) / 2 };
+export interface Point {
+  x: number;
+  y: number;
+}
+
+/** The room that a label takes, with its margin. */
+const LABEL_PX = { w: 56, h: 20 };
+/** The heights along a curve at which its label may stand, the preferred one first. */
+const LABEL_SHARES = [0.5, 0.75, 0.25, 1, 0];
+
+/**
+ * Where the label of each edge stands, if it has one. A label is on the last curve of its edge, next to the card whose start it
+ * describes. It avoids the other labels, and the curves of edges with another condition.
+ */
+export function placeLabels(edges: readonly Edge[], ways: readonly Segment[][]): (Point | undefined)[] {
+  const curves = ways.flatMap((way, i) => way.slice(1).map((b, k) => ({ on: edges[i]!.on, a: way[k]!, b })));
+  const placed: Point[] = [];
+  return edges.map((e, i) => {
+    if (e.on <= SUCCEEDED && e.size <= 1) return undefined;
+    const [from, to] = ways[i]!.slice(-2) as [Segment, Segment];
+    const x = Math.max((from.to + to.from) / 2, to.from - LABEL_PX.w / 2);
+    const labels = placed.filter((p) => Math.abs(p.x - x) < LABEL_PX.w);
+    const others = curves.filter((c) => c.on !== e.on && c.a.to < to.from && c.b.from > from.to);
+    const heights = LABEL_SHARES.map((share) => from.y + share * (to.y - from.y));
+    const costs = heights.map((y) => {
+      const overlap = labels.reduce((sum, p) => sum + Math.max(0, LABEL_PX.h - Math.abs(p.y - y)), 0);
+      return others.reduce((sum, { a, b }) => sum + Math.max(0, 1.5 * LABEL_PX.h - Math.abs((a.y + b.y) / 2 - y)), 100 * overlap);
+    });
+    placed.push({ x, y: heights[costs.indexOf(Math.min(...costs))]! });
+    return placed.at(-1);
+  });
 }
 
 /** The rectangle in which a way lies. */

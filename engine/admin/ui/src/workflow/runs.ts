@@ -4,7 +4,7 @@ import type { FlowCall, GraphResponse, TimelineResponse } from "../gen/api.ts";
 import { ended, stateName, tally, type StateName } from "../state.ts";
 import { choiceOf, writeChoice } from "./choice.ts";
 import { graphOf } from "./graph.ts";
-import { cardStatusOf, combinedStatusOf, type CardStatus } from "./status.ts";
+import { combinedStatusOf, durationOfCard, timedStatusOf, type CardStatus } from "./status.ts";
 import { stemOf } from "./names.ts";
 import { hideRecords } from "./records.ts";
 import { cardsInRowOrder } from "./timerows.ts";
@@ -37,7 +37,7 @@ export function cellsOf(answer: GraphResponse, timeline: TimelineResponse, run: 
   };
   return cardsInRowOrder(g).filter(({ group }) => !g.cards[group]!.isBox).map(({ group }) => ({
     name: nameOf(group),
-    status: cardStatusOf(g.cards[group]!, answer.cards?.[group]?.counts, answer.cards?.[group]?.state),
+    status: timedStatusOf(g.cards[group]!, answer.cards?.[group]),
     from: millis(times.get(group)?.firstStart),
     to: millis(times.get(group)?.lastEnd),
     runTime: durationMillis(times.get(group)?.runTime),
@@ -75,13 +75,15 @@ export function needsRetries(cell: Cell): boolean {
 
 /** The state and the duration of a whole run. An open one has no duration yet, and is waiting while none of its jobs is running. */
 export function summaryOfRun(state: StateName, cells: readonly Cell[], timeline: TimelineResponse): { state: StateName; took: number | undefined } {
-  if (ended(state)) return { state, took: (millis(timeline.to) ?? 0) - (millis(timeline.from) ?? 0) };
+  if (ended(state)) return { state, took: durationMillis(timeline.current?.duration) ?? (millis(timeline.to) ?? 0) - (millis(timeline.from) ?? 0) };
   const isBusy = cells.some(({ status }) => status.counts.running > 0 || (!status.own && status.state === "running"));
   return { state: isBusy ? "running" : "scheduled", took: undefined };
 }
 
 export function durationOfCell(cell: Cell | undefined): number | undefined {
-  return cell?.from === undefined || cell.to === undefined || !ended(cell.status.state) ? undefined : cell.runTime ?? cell.to - cell.from;
+  if (!cell || !ended(cell.status.state)) return undefined;
+  const elapsed = cell.from === undefined || cell.to === undefined ? undefined : cell.to - cell.from;
+  return cell.runTime ?? durationOfCard(cell.status, Date.now) ?? elapsed;
 }
 
 export interface Row {

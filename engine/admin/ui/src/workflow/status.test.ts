@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { graphOf } from "./graph.ts";
-import { allSucceeded, describeCard, countEnded, hasEnded, dominantState, cardStatusOf, combinedStatusOf, stateShares, contentsText, durationOfCard, foldStatusOf, markOf, statusNotes, timedStatusOf, toleratedStatusOf } from "./status.ts";
+import { describeCard, countEnded, hasEnded, dominantState, cardStatusOf, combinedStatusOf, stateShares, contentsText, durationOfCard, foldStatusOf, markOf, needsRepair, statusNotes, timedStatusOf, toleratedStatusOf } from "./status.ts";
 import { campaign } from "./samples.ts";
 import { tally } from "../state.ts";
 
@@ -53,7 +53,7 @@ test("tolerated failures are a success with a count, also in a fold", () => {
   const batch = cardStatusOf(emails, counts, "STATE_SUCCEEDED");
   const tolerated = toleratedStatusOf(members);
   for (const status of [batch, tolerated, foldStatusOf([tolerated], [batch], batch), foldStatusOf([tolerated], [batch])]) {
-    assert.deepEqual([markOf(status), statusNotes(send, status)], ["succeeded", ["8 failed"]]);
+    assert.deepEqual([markOf(status), statusNotes(send, status)], ["succeeded", ["8 tolerated"]]);
   }
   assert.equal(foldStatusOf([tolerated, members], [batch]).state, "failed");
   assert.equal(toleratedStatusOf(cardStatusOf(letter, { total: "1", failed: "1" }, "STATE_FAILED")).state, "failed");
@@ -76,17 +76,29 @@ test("a duration runs from the first start to the last end, or until now", () =>
   assert.deepEqual(durations, [2000, 15_000, 50_000, undefined]);
 });
 
+test("only a failure that is neither tolerated nor resolved needs a repair", () => {
+  const jobs = { total: "9", succeeded: "4", failed: "5" };
+  const statuses = [{ tolerated: "5" }, { resolved: "5" }, { resolved: "2" }].map((marks) => timedStatusOf(send, { current: { jobs, ...marks } }));
+  assert.deepEqual(statuses.map((s) => [needsRepair(s), ...statusNotes(send, s)]), [[false, "5 tolerated"], [false, "5 resolved"], [true, "3 failed", "2 resolved"]]);
+});
+
+test("the duration of a fold omits the wait for a repair", () => {
+  const at = (seconds: number): string => new Date(1000 * seconds).toISOString();
+  const cards = [10, 900].map((start) => timedStatusOf(letter, { state: "STATE_SUCCEEDED", current: { startedAt: at(start), duration: "2s" } }));
+  assert.equal(durationOfCard(foldStatusOf(cards, [], undefined, [{ from: at(13), to: at(900) }]), Date.now), 5000);
+});
+
 test("a card described in words", () => {
   const status = cardStatusOf(send, { total: "100", succeeded: "40", running: "60" }, undefined);
   assert.equal(describeCard(send, status, ["letter"]), "send, 100 jobs: 40 succeeded, 60 running; after letter");
   assert.equal(describeCard(letter, cardStatusOf(letter, { total: "1", failed: "1" }, "STATE_FAILED"), ["a", "b", "c", "d"]), "letter, job, kind render: failed; after a, b, c and 1 more");
 });
 
-test("over, and all succeeded", () => {
+test("a card has ended when all its nodes have", () => {
   const done = cardStatusOf(send, { total: "2", succeeded: "2" }, undefined);
-  assert.ok(allSucceeded(done) && hasEnded(done) && countEnded(done.counts) === 2);
+  assert.ok(hasEnded(done) && countEnded(done.counts) === 2);
   const tolerated = cardStatusOf(emails, { total: "2", succeeded: "1", failed: "1" }, "STATE_SUCCEEDED");
-  assert.ok(!allSucceeded(tolerated) && hasEnded(tolerated));
+  assert.ok(hasEnded(tolerated));
   assert.ok(!hasEnded(cardStatusOf(send, { total: "2", succeeded: "1", blocked: "1" }, undefined)));
 });
 

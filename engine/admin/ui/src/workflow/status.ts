@@ -1,7 +1,7 @@
 // The state and the counts of a card, and the texts that the page makes of them.
-import type { CardCounts, Counts, State } from "../gen/api.ts";
+import type { CardCounts, Counts, Period, State } from "../gen/api.ts";
 import { countsByWord, ended, openStates, stateName, states, tally, wordOf, type StateName } from "../state.ts";
-import { kindLabel, millis, number, short } from "../format.ts";
+import { durationMillis, kindLabel, millis, number, short } from "../format.ts";
 import type { Card } from "./graph.ts";
 
 export interface CardStatus {
@@ -12,6 +12,11 @@ export interface CardStatus {
   own: StateName | undefined;
   /** A batch around the card has succeeded, so the card's failures were tolerated. */
   tolerated?: boolean;
+  /** How many of the failed jobs are tolerated, and how many others were resolved. */
+  toleratedJobs?: number;
+  resolvedJobs?: number;
+  /** The time between the start and the end that was spent waiting for a repair. */
+  idleMs?: number | undefined;
   /** One of its nodes has a result from before a repair. */
   isOutOfDate?: boolean;
   /** When the first node started, and when the last one finished so far, in milliseconds. */
@@ -26,8 +31,29 @@ export function cardStatusOf(card: Card, counts: Counts | undefined, state: Stat
 }
 
 /** The status of a card with its times, from a card of the graph, a node of a lineage, or live data. */
-export function timedStatusOf(card: Card, c: Pick<CardCounts, "counts" | "state" | "startedAt" | "finishedAt"> = {}): CardStatus {
-  return { ...cardStatusOf(card, c.counts, c.state), startedAt: millis(c.startedAt), finishedAt: millis(c.finishedAt) };
+export function timedStatusOf(card: Card, c: Pick<CardCounts, "counts" | "state" | "startedAt" | "finishedAt" | "current"> = {}): CardStatus {
+  const { jobs = c.counts, tolerated = 0, resolved = 0, outOfDate, idle, duration } = c.current ?? {};
+  const [startedAt, idleMs = 0, tookMs] = [millis((c.current ?? c).startedAt), durationMillis(idle), durationMillis(duration)];
+  // A card of several batches counts the batches.
+  const countsBatches = card.isBatch && card.node === 0 && !card.isBox;
+  const status = {
+    ...cardStatusOf(card, countsBatches ? c.counts : jobs, c.state), isOutOfDate: Boolean(outOfDate),
+    ...(countsBatches ? {} : { toleratedJobs: Number(tolerated), resolvedJobs: Number(resolved) }),
+    startedAt, idleMs, finishedAt: startedAt === undefined || tookMs === undefined ? millis(c.finishedAt) : startedAt + idleMs + tookMs,
+  };
+  return tolerated && !card.isBatch && failuresOf(status).open === 0 ? toleratedStatusOf(status) : status;
+}
+
+/** The failed jobs of a card: those that need a repair, and those that do not. */
+function failuresOf({ counts, own, tolerated, toleratedJobs = 0, resolvedJobs = 0 }: CardStatus): Record<"open" | "tolerated" | "resolved", number> {
+  const unresolved = counts.failed - resolvedJobs;
+  const open = tolerated || own === "succeeded" ? 0 : Math.max(0, unresolved - toleratedJobs);
+  return { open, tolerated: unresolved - open, resolved: resolvedJobs };
+}
+
+/** Whether a card has a failure that is neither tolerated nor resolved. */
+export function needsRepair(status: CardStatus): boolean {
+  return status.counts.failed > 0 ? failuresOf(status).open > 0 : status.state === "failed" && !status.tolerated;
 }
 
 /** The status of a card in a batch that has succeeded. If only some of its jobs have failed, it is a success with a count of failures. */
@@ -36,8 +62,8 @@ export function toleratedStatusOf(status: CardStatus): CardStatus {
   return { ...status, tolerated: true, state: isPartial ? "succeeded" : status.state };
 }
 
-/** The status of a fold, from those of its cards and of the boxes around them. A collapsed batch passes its own status too. */
-export function foldStatusOf(cards: readonly CardStatus[], boxes: readonly CardStatus[], batch?: CardStatus): CardStatus {
+/** The status of a fold, from those of its cards and of the boxes around them. A collapsed batch passes its own status, and keeps its figures. */
+export function foldStatusOf(cards: readonly CardStatus[], boxes: readonly CardStatus[], batch?: CardStatus, idlePeriods: readonly Period[] = []): CardStatus {
   const { counts } = combinedStatusOf(cards);
   const all = [...cards, ...boxes];
   const hasFailed = all.some((s) => !s.tolerated && (s.own ? s.own === "failed" : s.state === "failed" || s.counts.failed > 0));
@@ -47,7 +73,14 @@ export function foldStatusOf(cards: readonly CardStatus[], boxes: readonly CardS
   const state = batch && hasEnded(batch) ? batch.state : openBox?.state ?? ofCards;
   const starts = all.flatMap((s) => s.startedAt ?? []);
   const ends = all.flatMap((s) => s.finishedAt ?? []);
-  return { state, counts, own: batch?.own, isOutOfDate: [...all, batch].some((s) => s?.isOutOfDate), startedAt: starts.length > 0 ? Math.min(...starts) : undefined, finishedAt: ends.length > 0 ? Math.max(...ends) : undefined };
+  const [from, to] = [Math.min(...starts), Math.max(...ends)];
+  const idleMs = idlePeriods.reduce((sum, p) => sum + Math.max(0, Math.min(ended(state) ? to : Infinity, millis(p.to)!) - Math.max(from, millis(p.from)!)), 0);
+  const sumOf = (kind: "tolerated" | "resolved"): number => cards.reduce((sum, s) => sum + failuresOf(s)[kind], 0);
+  return {
+    counts, own: undefined, isOutOfDate: all.some((s) => s.isOutOfDate), toleratedJobs: sumOf("tolerated"), resolvedJobs: sumOf("resolved"),
+    startedAt: starts.length > 0 ? from : undefined, finishedAt: ends.length > 0 ? to : undefined, idleMs,
+    ...batch, state,
+  };
 }
 
 /** The counts of several cards together. A card without counts is one node, and so is a batch that has failed although no member has. */
@@ -84,8 +117,9 @@ export function markOf(status: CardStatus): StateName {
 }
 
 /** What a card stands for, if its label does not say it. */
-export function contentsText(card: Card): string {
-  if (card.folded) return `${card.isBatch ? "batch of " : ""}${short(card.size)} ${card.size === 1 ? "job" : "jobs"}`;
+export function contentsText(card: Card, status?: CardStatus): string {
+  const jobs = status?.counts.total ?? card.size;
+  if (card.folded) return `${card.isBatch ? "batch of " : ""}${short(jobs)} ${jobs === 1 ? "job" : "jobs"}`;
   const kind = kindLabel(card.kind);
   return [card.size > 1 ? `×${short(card.size)}` : "", card.isBatch ? (card.size > 1 ? "batches" : "batch") : kind === card.label ? "" : kind].filter(Boolean).join(" · ");
 }
@@ -97,17 +131,20 @@ export function statusNotes(card: Card, status: CardStatus): string[] {
 
 function stateNotes(card: Card, status: CardStatus): string[] {
   const t = status.counts;
-  if ((card.node !== 0 && !card.isBatch) || t.total === 0) return status.state === "succeeded" ? [] : [wordOf(status.state)];
-  const counted = (["failed", "cancelled", "skipped", "retryable"] as const).filter((s) => t[s] > 0).map((s) => `${short(t[s])} ${wordOf(s)}`);
+  const { open, tolerated, resolved } = failuresOf(status);
+  if ((card.node !== 0 && !card.isBatch) || t.total === 0) return status.state === "succeeded" ? [] : [resolved ? "resolved" : tolerated ? "tolerated" : wordOf(status.state)];
+  const byWord = { failed: open, resolved, tolerated, cancelled: t.cancelled, skipped: t.skipped, retrying: t.retryable };
+  const counted = Object.entries(byWord).filter(([, n]) => n > 0).map(([word, n]) => `${short(n)} ${word}`);
   if (countEnded(t) < t.total) return counted.toSpliced(t.failed > 0 ? 1 : 0, 0, `${short(countEnded(t))} of ${short(t.total)}`);
   return status.state === "succeeded" || t[status.state] > 0 ? counted : [wordOf(status.state), ...counted];
 }
 
-/** How long the nodes of a card took, from the first start to the last end. It calls now only while they are running. */
+/** How long the nodes of a card took, from the first start to the last end, without waiting for a repair. It calls now only while they are running. */
 export function durationOfCard(status: CardStatus, now: () => number): number | undefined {
   if (status.startedAt === undefined) return undefined;
-  if (status.state === "running") return Math.max(0, Math.floor((now() - status.startedAt) / 1000) * 1000) || undefined;
-  return hasEnded(status) && status.finishedAt !== undefined ? Math.max(0, status.finishedAt - status.startedAt) : undefined;
+  const from = status.startedAt + (status.idleMs ?? 0);
+  if (status.state === "running") return Math.max(0, Math.floor((now() - from) / 1000) * 1000) || undefined;
+  return hasEnded(status) && status.finishedAt !== undefined ? Math.max(0, status.finishedAt - from) : undefined;
 }
 
 /** All there is to say of a card, for screen readers and titles. */
@@ -118,14 +155,8 @@ export function describeCard(card: Card, status: CardStatus, before: readonly st
   const own = status.own && card.isBatch ? `${wordOf(status.own)}, ` : "";
   const after = before.length === 0 ? "" : `; after ${before.slice(0, 3).join(", ")}${before.length > 3 ? ` and ${before.length - 3} more` : ""}`;
   const fold = card.folded ? (card.isBatch ? "collapsed batch of " : "fold of ") : "";
-  const tolerated = status.state === "succeeded" && status.counts.failed > 0 ? " (tolerated)" : "";
+  const tolerated = status.counts.failed === 0 || needsRepair(status) ? "" : status.resolvedJobs ? " (resolved)" : " (tolerated)";
   return `${card.fullName ?? card.label}, ${fold}${card.size > 1 || card.folded ? number(card.size) + " " : ""}${what}: ${own}${counts}${tolerated}${status.isOutOfDate ? ", out of date" : ""}${after}`;
-}
-
-/** Whether all nodes of a card have succeeded. */
-export function allSucceeded(status: CardStatus): boolean {
-  if (status.own && status.own !== "succeeded") return false;
-  return status.counts.total > 0 ? status.counts.succeeded === status.counts.total : status.state === "succeeded";
 }
 
 export function hasEnded(status: CardStatus): boolean {

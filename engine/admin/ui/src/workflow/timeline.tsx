@@ -7,7 +7,7 @@ import { Icon } from "../components/icon.tsx";
 import { Failure } from "../components/notice.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { dateTime, duration, millis, number, plural } from "../format.ts";
-import type { TimelineJob, TimelineResponse } from "../gen/api.ts";
+import type { Period, TimelineJob, TimelineResponse, Workflow } from "../gen/api.ts";
 import { useKeys } from "../keyboard.ts";
 import { useLoad } from "../load.ts";
 import { param, setQuery, withQuery } from "../router.ts";
@@ -16,7 +16,8 @@ import { states, type StateName } from "../state.ts";
 import { cardOf, choiceOf, choose, chosen, toggleNumber, writeChoice } from "./choice.ts";
 import { Finder } from "./find.tsx";
 import { hasEnded } from "./status.ts";
-import { MAX_CARDS, type Model, type Scene } from "./model.ts";
+import { MAX_CARDS } from "../plan.ts";
+import type { Model, Scene } from "./model.ts";
 import { redrawOnThemeChange } from "./redraw.ts";
 import { DIAMOND_RADIUS_PX, paintRows, type TimelineColours } from "./timepaint.ts";
 import { cutToWidth, measureText } from "./text.ts";
@@ -30,7 +31,12 @@ const ZOOMED_BUCKETS = 600;
 
 export function TimelineView({ id, model }: { id: string; model: Model }): JSX.Element {
   const scene = model.scene;
-  const read = useLoad(scene ? `timeline ${id}` : "", (s) => call("WorkflowService/Timeline", { workflowId: id, maxCards: MAX_CARDS, buckets: BUCKETS }, s), model.running ? 2000 : undefined);
+  const periods = activePeriods(model.workflow);
+  const period = periods[Number(param("period")) - 1] ?? periods.at(-1);
+  const read = useLoad(scene && model.workflow ? `timeline ${id} ${period?.from} ${scene.graph.cards.length}` : "", async (s) => {
+    // The response has the times of the whole run, but its buckets divide the period.
+    return { ...await call("WorkflowService/Timeline", { workflowId: id, maxCards: MAX_CARDS, buckets: BUCKETS, ...period }, s), ...period };
+  }, model.running ? 2000 : undefined);
   const wasRunning = useRef(model.running);
   useEffect(() => {
     if (wasRunning.current && !model.running) read.reload();
@@ -42,9 +48,24 @@ export function TimelineView({ id, model }: { id: string; model: Model }): JSX.E
     <div class="wf-view">
       {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
       {Number(read.data.leftOut ?? 0) > 0 ? <div class="wf-note" role="note"><Icon name="info" /><span>The timeline omits {plural(Number(read.data.leftOut), "job")}: reading all of them would take too long.</span></div> : null}
+      {periods.length > 1 ? (
+        <nav class="row" aria-label="Periods">
+          <span class="segments">
+            {periods.map((p, i) => <a key={p.from} href={withQuery({ period: i + 1, time: null })} aria-current={p === period ? "true" : undefined}>{i === 0 ? "Before the repair" : `After repair ${i}`}</a>)}
+          </span>
+        </nav>
+      ) : null}
       <Chart id={id} model={model} scene={scene} answer={read.data} />
     </div>
   );
+}
+
+/** The periods in which the current execution of a repaired run was active. The last one has no end. */
+function activePeriods(w: Workflow | undefined): Period[] {
+  const { startedAt, idlePeriods = [] } = w?.current ?? {};
+  if (!w?.lastRepair || !startedAt) return [];
+  const starts = [startedAt, ...idlePeriods.map((idle) => idle.to!)];
+  return starts.map((from, i): Period => (idlePeriods[i] ? { from, to: idlePeriods[i].from! } : { from })).filter((p) => !p.to || millis(p.to)! > millis(p.from)! + 1);
 }
 
 function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: Scene; answer: TimelineResponse }): JSX.Element {
@@ -334,7 +355,7 @@ function tooltipLines(r: TimeRow, time: number, markReach: number, from: number,
     const what = p.what === "waiting" ? "waited" : p.what === "delayed" ? "not due yet" : `attempt ${p.how || "runs"}`;
     return [`${r.label} · ${what}`, `${length}${p.worker ? ` on ${p.worker}` : ""}`, when];
   }
-  if (r.isBox) return r.from === undefined ? [] : [r.label, `ran ${duration((r.to ?? to) - r.from)}`, when];
+  if (r.isBox) return r.from === undefined ? [] : [r.label, `ran ${duration(Math.max(0, Math.min(to, r.to ?? to) - Math.max(from, r.from)))}`, when];
   const s = r.strip;
   if (!s) return [];
   const i = Math.floor(((time - s.from) / (s.to - s.from)) * s.running.length);

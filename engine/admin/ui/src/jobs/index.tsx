@@ -52,7 +52,7 @@ function Meaning({ state }: { state: string }): JSX.Element {
   );
 }
 
-export function JobsPage(): JSX.Element {
+export function Page(): JSX.Element {
   const [q, state, by] = [param("q"), param("state"), param("by")];
   const tokens = parseTokens(q);
   const { states, wrong } = statesOf(state);
@@ -122,7 +122,7 @@ function Jobs({ filter, state, q, tokens }: { filter: JobFilter; state: string; 
       <NewRowsButton list={list} word="job" over />
       <Loading of={list.read}>
         {() => (list.rows.length === 0 && !list.next
-          ? filtered || param("page") ? <NoHits tokens={tokens} state={state} /> : <FirstJob />
+          ? filtered || param("page") ? <NoHits filter={filter} tokens={tokens} state={state} /> : <FirstJob />
           : (
             <div class="panel">
               <Table
@@ -140,7 +140,10 @@ function Jobs({ filter, state, q, tokens }: { filter: JobFilter; state: string; 
 }
 
 /** A filter without hits shows what it was. */
-function NoHits({ tokens, state }: { tokens: Token[]; state: string }): JSX.Element {
+function NoHits({ filter, tokens, state }: { filter: JobFilter; tokens: Token[]; state: string }): JSX.Element {
+  const kind = `flow:${filter.kind}`;
+  const q = writeTokens(withToken(tokens, { name: "kind", value: kind }));
+  const flows = useLoad(filter.kind ? `${q} ${state}` : "", (signal) => call("JobService/List", { filter: { ...filter, kind }, pageSize: 1 }, signal));
   return (
     <div class="panel empty">
       <h2>No job matches</h2>
@@ -150,6 +153,7 @@ function NoHits({ tokens, state }: { tokens: Token[]; state: string }): JSX.Elem
       </ul>
       <p class="muted">A job must match all of these. The text of error: and args: may be anywhere; everything else must match exactly.</p>
       <div class="row">
+        {flows.data?.jobs?.length && !flows.stale ? <a class="button" href={withQuery({ q, page: null })}>Search for kind:{kind}</a> : null}
         {tokens.length > 0 && state ? <a class="button" href={withQuery({ state: null, page: null, ticks: null })}>In all states</a> : null}
         {tokens.length === 1 && /^(kind|tag|unique)$/.test(tokens[0]!.name) ? <a class="button" href={href("/find", { q: `"${tokens[0]!.value}"` })}>Search everywhere</a> : null}
         <a class="button" href={href("/jobs")}>All jobs</a>
@@ -163,7 +167,7 @@ const MAX_GROUPS = 100;
 
 /** Reads the groups without those of jobs that a list leaves out too, unless the search asks for them. */
 async function readGroups(filter: JobFilter, by: string, signal: AbortSignal): Promise<JobServiceGroupsResponse> {
-  const answer = await call("JobService/Groups", { filter, by, limit: MAX_GROUPS + 1 }, signal);
+  const answer = await call("JobService/Groups", { filter, by, limit: MAX_GROUPS + 1, hideReplaced: true }, signal);
   if ((by !== "kind" && by !== "call") || filter.kind || filter.states?.length || filter.stuck || filter.mailboxFilling) return answer;
   const kindOf = (g: JobGroup): string | undefined => (by === "kind" ? g.key : g.kind);
   const groups = (answer.groups ?? []).filter((g) => !isLockKind(kindOf(g)));
