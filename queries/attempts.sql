@@ -18,4 +18,4 @@ INSERT INTO attempts (workflow_id, started_at, finished_at, node, turn, attempt,
 SELECT f.workflow_id, f.started_at, f.finished_at, f.node, f.turn, f.attempt, 10 + f.outcome, f.worker, f.error, f.error_codes, now()
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN finished_jobs f ON f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
- WHERE f.started_at IS NOT NULL OR f.outcome = 2;
+ WHERE f.started_at IS NOT NULL OR f.outcome = OutcomeFailed();

@@ -9,14 +9,14 @@ WITH RECURSIVE inside AS (
     SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
         SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
 ), g AS MATERIALIZED (
-    SELECT j.route, j.key, count(*) AS open, count(*) FILTER (WHERE j.state = 0) AS blocked,
-           count(*) FILTER (WHERE j.state = 1 AND j.run_at <= @now::timestamptz) AS due,
-           count(*) FILTER (WHERE j.state = 1 AND j.run_at <= @now::timestamptz AND j.node IN (SELECT unnest(@leased::int4[]))) AS running,
-           max(j.run_at) FILTER (WHERE j.state = 1) AS last_due,
+    SELECT j.route, j.key, count(*) AS open, count(*) FILTER (WHERE j.state = StateBlocked()) AS blocked,
+           count(*) FILTER (WHERE j.state = StateReleased() AND j.run_at <= @now::timestamptz) AS due,
+           count(*) FILTER (WHERE j.state = StateReleased() AND j.run_at <= @now::timestamptz AND j.node IN (SELECT unnest(@leased::int4[]))) AS running,
+           max(j.run_at) FILTER (WHERE j.state = StateReleased()) AS last_due,
            count(*) FILTER (WHERE j.flags & @parked_flag::int4 <> 0) AS parked,
            max(j.node) FILTER (WHERE j.flags & @parked_flag::int4 <> 0) AS parked_node,
-           max(j.node) FILTER (WHERE j.state = 1 AND j.run_at <= @now::timestamptz AND j.node NOT IN (SELECT unnest(@leased::int4[]))) AS due_node,
-           max(j.node) FILTER (WHERE j.state = 1 AND j.run_at > @now::timestamptz) AS later_node
+           max(j.node) FILTER (WHERE j.state = StateReleased() AND j.run_at <= @now::timestamptz AND j.node NOT IN (SELECT unnest(@leased::int4[]))) AS due_node,
+           max(j.node) FILTER (WHERE j.state = StateReleased() AND j.run_at > @now::timestamptz) AS later_node
       FROM jobs j
      WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND (@batch::int4 = 0 OR j.batch IN (SELECT inside.node FROM inside))
      GROUP BY 1, 2
@@ -42,20 +42,20 @@ SELECT f.route, count(*) AS jobs, min(f.started_at)::timestamptz AS first,
  GROUP BY 1;
 
 -- name: HasOpenBatch :one
-SELECT EXISTS (SELECT FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.state <> 2 AND b.flags & FlagOpen() <> 0);
+SELECT EXISTS (SELECT FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.state <> StateEnded() AND b.flags & FlagOpen() <> 0);
 
 -- name: DueByStream :many
 -- Due jobs by stream, leased ones among them: of @most_streams streams, and up to @max_rows of each.
 WITH RECURSIVE streams AS (
-    (SELECT j.route, j.key, j.priority FROM jobs j WHERE j.state = 1 AND j.route >= 0 ORDER BY j.route, j.key, j.priority LIMIT 1)
+    (SELECT j.route, j.key, j.priority FROM jobs j WHERE j.state = StateReleased() AND j.route >= 0 ORDER BY j.route, j.key, j.priority LIMIT 1)
     UNION ALL
     SELECT n.route, n.key, n.priority FROM streams s CROSS JOIN LATERAL (
         SELECT j.route, j.key, j.priority FROM jobs j
-         WHERE j.state = 1 AND (j.route, j.key, j.priority) > (s.route, s.key, s.priority)
+         WHERE j.state = StateReleased() AND (j.route, j.key, j.priority) > (s.route, s.key, s.priority)
          ORDER BY j.route, j.key, j.priority LIMIT 1) n
 ), known AS MATERIALIZED (SELECT * FROM streams LIMIT @most_streams::int4)
 SELECT s.route, s.key,
        (SELECT count(*) FROM (
-            SELECT FROM jobs j WHERE j.state = 1 AND j.route = s.route AND j.key = s.key AND j.priority = s.priority AND j.run_at <= @now::timestamptz
+            SELECT FROM jobs j WHERE j.state = StateReleased() AND j.route = s.route AND j.key = s.key AND j.priority = s.priority AND j.run_at <= @now::timestamptz
              ORDER BY j.run_at DESC, j.workflow_id DESC, j.node >> 6 DESC LIMIT @max_rows::int4) d) AS due
   FROM known s;

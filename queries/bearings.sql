@@ -27,7 +27,7 @@ RETURNING seen_at;
 -- time a little later, hence the minute.
 -- name: TakeBackJobs :execrows
 UPDATE jobs j SET entered = coalesce(j.entered, j.xmin), run_at = least(j.run_at, sqlc.arg(was)::timestamptz) - (sqlc.arg(was)::timestamptz - now())
- WHERE j.run_at > now() AND (j.state + 0 = 0 OR j.route >= 0)
+ WHERE j.run_at > now() AND (j.state + 0 = StateBlocked() OR j.route >= 0)
    AND CASE WHEN j.turn = 0 AND coalesce(j.flags, 0) & FlagTimed() <> 0
             THEN j.run_at <= sqlc.arg(truly_was)::timestamptz AND age(j.xmin) > age(((sqlc.arg(seen_xid)::int8) & 4294967295)::text::xid)
             WHEN age(j.xmin) > age(((sqlc.arg(seen_xid)::int8) & 4294967295)::text::xid) THEN j.run_at <= sqlc.arg(was)::timestamptz
@@ -51,7 +51,7 @@ WITH q AS (
 ), h AS (
     INSERT INTO held_limits (workflow_id, node, since, deadline_at)
     SELECT j.workflow_id, j.node, (SELECT least(b.seen_at, now()) FROM bearings b WHERE b.one), j.deadline_at FROM jobs j
-     WHERE j.flags & FlagFlow() <> 0 AND (j.state = 1 OR j.expires_at IS NOT NULL) OR j.route IN (-1, -3, -4) AND j.expires_at IS NOT NULL
+     WHERE j.flags & FlagFlow() <> 0 AND (j.state = StateReleased() OR j.expires_at IS NOT NULL) OR j.route IN (-1, -3, -4) AND j.expires_at IS NOT NULL
      ORDER BY j.workflow_id, j.node
     ON CONFLICT DO NOTHING
 ), f AS (

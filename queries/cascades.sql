@@ -27,7 +27,7 @@ SELECT m.node FROM (
       ORDER BY j.node LIMIT @lim)
     UNION ALL
     (SELECT b.node FROM batches b
-      WHERE b.workflow_id = @id AND b.node BETWEEN @low AND @high AND b.parent = @batch::int4 AND b.state <> 2
+      WHERE b.workflow_id = @id AND b.node BETWEEN @low AND @high AND b.parent = @batch::int4 AND b.state <> StateEnded()
       ORDER BY b.node LIMIT @lim)
 ) m ORDER BY m.node LIMIT @lim;
 
@@ -43,7 +43,7 @@ SELECT m.node FROM (
       ORDER BY f.node LIMIT @lim)
     UNION ALL
     (SELECT b.node FROM batches b
-      WHERE b.workflow_id = @id AND b.node BETWEEN @low AND @high AND b.parent = @batch::int4 AND (b.state <> 2 OR b.flags & FlagBatchStopped() <> 0)
+      WHERE b.workflow_id = @id AND b.node BETWEEN @low AND @high AND b.parent = @batch::int4 AND (b.state <> StateEnded() OR b.flags & FlagBatchStopped() <> 0)
       ORDER BY b.node LIMIT @lim)
 ) m ORDER BY m.node LIMIT @lim;
 

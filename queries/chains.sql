@@ -86,15 +86,15 @@ SELECT (r.id)::uuid AS id, n.node, n.holder, n.is_batch, n.flags, n.error
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@sizes::int4[]) AS size, unnest(@ends::timestamptz[]) AS ended_at) r
  CROSS JOIN LATERAL (
     (SELECT b.node, b.parent AS holder, true AS is_batch, b.flags, ''::text AS error, b.finished_at
-       FROM batches b WHERE b.workflow_id = r.id AND b.outcome = 2 ORDER BY b.node LIMIT @max_rows::int4)
+       FROM batches b WHERE b.workflow_id = r.id AND b.outcome = OutcomeFailed() ORDER BY b.node LIMIT @max_rows::int4)
     UNION ALL
     (SELECT f.node, coalesce(f.batch, 0)::int4, false, coalesce(f.flags, 0)::int4, left(coalesce(f.error, ''), 2000)::text, f.finished_at
-       FROM (SELECT i.node, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node <= @max_read::int4 AND i.outcome + 0 = 2
+       FROM (SELECT i.node, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node <= @max_read::int4 AND i.outcome + 0 = OutcomeFailed()
                 AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
              UNION
              SELECT o.node, o.finished_at
                FROM (SELECT i.workflow_id, i.node, i.finished_at FROM finished_jobs i
-                      WHERE r.size > @max_read::int4 AND i.outcome = 2 AND i.outcome <> 1 AND i.finished_at <= r.ended_at
+                      WHERE r.size > @max_read::int4 AND i.outcome = OutcomeFailed() AND i.outcome <> OutcomeSucceeded() AND i.finished_at <= r.ended_at
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
                       ORDER BY i.finished_at DESC LIMIT @max_read::int4) o
               WHERE o.workflow_id = r.id) failed

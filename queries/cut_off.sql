@@ -9,7 +9,7 @@ UNION ALL
 SELECT f.workflow_id, f.node FROM finished_jobs f
  WHERE (f.workflow_id, f.node) < (@workflow_id, @node::int4) AND (f.workflow_id, f.node) >= (@low_workflow_id, @low_node::int4)
    AND f.workflow_id BETWEEN @low_workflow_id AND @workflow_id
-   AND (f.turn > 1 OR f.outcome <> 1 OR f.flags & FlagFlow() <> 0);
+   AND (f.turn > 1 OR f.outcome <> OutcomeSucceeded() OR f.flags & FlagFlow() <> 0);
 
 -- name: CutOffAttempts :many
 -- The attempts of some jobs that were cut off. ord counts from 1. A flow keeps no flag, so it also counts a round that

@@ -25,7 +25,7 @@ SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS du
        COALESCE((SELECT min(e.finished_at)
                    FROM (SELECT i.finished_at, i.error FROM attempts i WHERE j.attempt > 1 AND i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 30) e
                   WHERE translate(left(e.error, 200), '0123456789abcdef', '') = translate(left(a.error, 200), '0123456789abcdef', '')), a.finished_at)::timestamptz AS since
-  FROM (SELECT * FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
+  FROM (SELECT * FROM jobs i WHERE i.state = StateReleased() AND i.attempt > 0 AND (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) j
  CROSS JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
  WHERE (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
@@ -35,16 +35,16 @@ SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS du
 -- name: Containers :many
 -- Batches and flows, with those around them but the root. The state of a job that has ended is 2.
 WITH RECURSIVE up AS (
-    SELECT r.id, 0::int4 AS node, r.node AS holder, 0::int4 AS flags, 0::int2 AS state, 0::int2 AS outcome
+    SELECT r.id, 0::int4 AS node, r.node AS holder, 0::int4 AS flags, StateBlocked()::int2 AS state, OutcomeNone()::int2 AS outcome
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
     UNION
     SELECT up.id, up.holder, n.holder, n.flags, n.state, n.outcome
       FROM up CROSS JOIN LATERAL (
                SELECT b.parent AS holder, b.flags, b.state, b.outcome FROM batches b WHERE b.workflow_id = up.id AND b.node = up.holder
                UNION ALL
-               SELECT coalesce(j.batch, 0), coalesce(j.flags, 0), j.state, 0::int2 FROM jobs j WHERE j.workflow_id = ANY(ARRAY[up.id]) AND j.node = up.holder
+               SELECT coalesce(j.batch, 0), coalesce(j.flags, 0), j.state, OutcomeNone()::int2 FROM jobs j WHERE j.workflow_id = ANY(ARRAY[up.id]) AND j.node = up.holder
                UNION ALL
-               SELECT coalesce(f.batch, 0), coalesce(f.flags, 0), 2::int2, f.outcome FROM finished_jobs f WHERE f.workflow_id = up.id AND f.node = up.holder
+               SELECT coalesce(f.batch, 0), coalesce(f.flags, 0), StateEnded()::int2, f.outcome FROM finished_jobs f WHERE f.workflow_id = up.id AND f.node = up.holder
                   AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
                LIMIT 1) n
      WHERE up.holder > 0
@@ -59,9 +59,9 @@ SELECT (r.id)::uuid AS id, (r.node)::int4 AS node
  CROSS JOIN LATERAL (
     SELECT FROM calls c
      WHERE c.workflow_id = r.id AND c.node = r.node AND c.child IS NOT NULL
-       AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2
+       AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = OutcomeFailed()
                        AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND f.flags & FlagUsed() = 0 OFFSET 0)
-         OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 AND b.failed > 0 AND b.flags & FlagUsed() = 0 OFFSET 0))
+         OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = OutcomeFailed() AND b.failed > 0 AND b.flags & FlagUsed() = 0 OFFSET 0))
      ORDER BY c.place DESC LIMIT 1) cause;
 
 -- name: OwingFlows :many
@@ -74,21 +74,21 @@ SELECT (r.id)::uuid AS id FROM unnest(@ids::uuid[]) r (id)
  WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') OFFSET 0);
 
 -- name: SucceededWorkflowsAmong :many
-SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 = 2 AND w.outcome + 0 = 1;
+SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 = StateEnded() AND w.outcome + 0 = OutcomeSucceeded();
 
 -- name: GivenUpRuns :many
 -- Those of some runs in which somebody has given up, and no job has failed since.
 SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
  CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' ORDER BY i.at DESC LIMIT 1) a
- WHERE NOT EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.outcome + 0 = 2 AND f.finished_at > a.at
+ WHERE NOT EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.outcome + 0 = OutcomeFailed() AND f.finished_at > a.at
                       AND f.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0);
 
 -- name: OpenWorkflowsAmong :many
-SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 <> 2;
+SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 <> StateEnded();
 
 -- name: UndoneFlowsAmong :many
 -- The flows of some workflows that have the mark "undone".
-SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY(@ids::uuid[]) AND x.mark + 0 = 1;
+SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY(@ids::uuid[]) AND x.mark + 0 = MarkUndone();
 
 -- name: ResolvedAmong :many
 -- Those of some jobs whose failure or cancel a person has resolved. This is the one definition of that. It holds if, for the job or for
@@ -100,7 +100,7 @@ WITH RECURSIVE job AS (
       FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
      CROSS JOIN LATERAL (SELECT i.batch, i.outcome, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node
                             AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f
-     WHERE f.outcome & 6 <> 0
+     WHERE f.outcome & (OutcomeFailed() | OutcomeCancelled()) <> 0
        AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') OFFSET 0)
 ), around AS (
     SELECT DISTINCT j.id, j.batch, j.batch AS node FROM job j
@@ -124,7 +124,7 @@ SELECT j.id::uuid AS id, j.node::int4 AS node FROM job j JOIN chain c ON c.id = 
       FROM audit a
      WHERE a.workflow_id = j.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel', 'retry', 'rerun') AND a.node = ANY(c.nodes || j.node)) d
  WHERE d.settled_at > j.finished_at
-    OR CASE WHEN j.outcome = 4 THEN d.cancelled_at >= coalesce(d.retried_at, '-infinity') ELSE d.cancelled_at > j.finished_at END;
+    OR CASE WHEN j.outcome = OutcomeCancelled() THEN d.cancelled_at >= coalesce(d.retried_at, '-infinity') ELSE d.cancelled_at > j.finished_at END;
 
 -- name: MembersWithDecisions :many
 -- The members of a large batch that may be resolved: those that the audit names, and the first with each of some outcomes.

@@ -4,9 +4,9 @@
 -- name: FlowTroubles :many
 -- Those of some flows that are stuck or have a mark. ord counts from 1. error: that of the last failed round.
 -- undoing: the notes of the call that begins the undoing.
-SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_reason, '')::text AS mark_reason, coalesce(x.mark_open, false)::bool AS mark_open,
+SELECT r.ord::int4 AS ord, coalesce(x.mark, MarkUnspecified())::int2 AS mark, coalesce(x.mark_reason, '')::text AS mark_reason, coalesce(x.mark_open, false)::bool AS mark_open,
        j.stuck_at, coalesce(j.flags, 0)::int4 AS flags, coalesce(x.undos, 0)::int4 AS undos, x.undos_at_failure, coalesce(x.waived, false)::bool AS waived,
-       coalesce(x.earlier_mark <> 0 AND x.mark_reason = x.earlier_reason, false)::bool AS mark_is_earlier,
+       coalesce(x.earlier_mark <> MarkUnspecified() AND x.mark_reason = x.earlier_reason, false)::bool AS mark_is_earlier,
        coalesce(left(a.error, 2000), '')::text AS error, a.error_codes,
        (SELECT c.notes FROM calls c WHERE j.stuck_at IS NOT NULL AND c.workflow_id = r.id AND c.node = r.node AND c.name IS NULL AND c.notes <> ''
          ORDER BY c.place DESC LIMIT 1)::bytea AS undoing
@@ -16,7 +16,7 @@ SELECT r.ord::int4 AS ord, coalesce(x.mark, 0)::int2 AS mark, coalesce(x.mark_re
          ON j.stuck_at IS NOT NULL AND j.flags & FlagCancelled() = 0
   LEFT JOIN LATERAL (SELECT i.error, i.error_codes FROM attempts i WHERE j.stuck_at IS NOT NULL AND i.workflow_id = r.id AND i.node = r.node AND i.how = 1
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid ORDER BY i.turn DESC LIMIT 1) a ON true
- WHERE x.mark <> 0 OR j.stuck_at IS NOT NULL;
+ WHERE x.mark <> MarkUnspecified() OR j.stuck_at IS NOT NULL;
 
 -- name: TroublesOfWorkflows :many
 -- How many flows of each workflow are stuck, and how many have an open mark. ord counts from 1.
@@ -38,7 +38,7 @@ SELECT x.workflow_id, x.node FROM flows x
 
 -- name: MarkKeys :many
 SELECT x.workflow_id, x.node FROM flows x
- WHERE x.mark <> 0 AND x.mark = @mark AND (x.workflow_id, x.node) < (@workflow_id, @node::int4) AND (x.workflow_id, x.node) >= (@low_workflow_id, @low_node::int4)
+ WHERE x.mark <> MarkUnspecified() AND x.mark = @mark AND (x.workflow_id, x.node) < (@workflow_id, @node::int4) AND (x.workflow_id, x.node) >= (@low_workflow_id, @low_node::int4)
  ORDER BY x.workflow_id DESC, x.node DESC LIMIT @max_rows;
 
 -- name: StuckFlows :many
@@ -78,7 +78,7 @@ SELECT j.workflow_id, j.node, coalesce(j.name, '')::text AS name
 SELECT count(*) FROM flows x WHERE x.mark_open AND x.workflow_id = ANY(@ids::uuid[]);
 
 -- name: CloseMarks :many
-UPDATE flows x SET mark_open = false, earlier_mark = 0, earlier_reason = ''
+UPDATE flows x SET mark_open = false, earlier_mark = MarkUnspecified(), earlier_reason = ''
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  WHERE x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node AND coalesce(x.mark_open, false)
 RETURNING x.workflow_id, x.node;

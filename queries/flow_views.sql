@@ -84,7 +84,7 @@ SELECT coalesce(j.need, 0)::int4 AS need, j.listens, coalesce(j.run_at >= j.expi
 SELECT n.node, n.name FROM calls c
  CROSS JOIN LATERAL (SELECT j.node, coalesce(j.name, '')::text AS name FROM jobs j WHERE j.workflow_id = @id AND j.node = c.child
                      UNION ALL
-                     SELECT b.node, coalesce(b.name, '')::text FROM batches b WHERE b.workflow_id = @id AND b.node = c.child AND b.state <> 2
+                     SELECT b.node, coalesce(b.name, '')::text FROM batches b WHERE b.workflow_id = @id AND b.node = c.child AND b.state <> StateEnded()
                      LIMIT 1) n
  WHERE c.workflow_id = @id AND c.node = @node AND c.child IS NOT NULL AND (@child::int4 <= 0 OR c.child = @child::int4)
    AND (cardinality(@names::text[]) = 0 OR n.name = ANY(@names::text[]))

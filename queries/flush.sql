@@ -21,7 +21,7 @@ WITH d AS (
                    unnest(@counted::int2[]) AS counted, unnest(@flags::int4[]) AS flags, unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran,
                    unnest(@workers::text[]) AS worker, unnest(@results::bytea[]) AS result, unnest(@errors::text[]) AS error,
                    unnest(@error_codes::text[]) AS error_codes) r
-     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NULL
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = StateReleased() AND j.batch IS NULL
     RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.flags, j.life, j.priority, j.attempt, j.max_attempts, j.key, j.name, j.args, j.opts,
               (r.outcome)::int2 AS o, (r.counted)::int2 AS c, (r.flags)::int4 AS f, (r.ago)::int8 AS ago, (r.ran)::int8 AS ran,
               (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error, (r.error_codes)::text AS error_codes
@@ -29,7 +29,7 @@ WITH d AS (
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, flags, life, outcome, priority, attempt, max_attempts,
                            key, name, worker, args, opts, result, error, error_codes)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
-       nullif(coalesce(d.flags, 0) | d.f, 0), d.life, CASE WHEN d.o <> 1 AND d.flags & FlagCancelled() <> 0 THEN 4 ELSE d.o END, d.priority, least(d.attempt::int4 + d.c, 32767),
+       nullif(coalesce(d.flags, 0) | d.f, 0), d.life, CASE WHEN d.o <> OutcomeSucceeded() AND d.flags & FlagCancelled() <> 0 THEN OutcomeCancelled() ELSE d.o END, d.priority, least(d.attempt::int4 + d.c, 32767),
        d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), CASE WHEN d.error <> '' OR d.error_codes <> '' THEN coalesce(d.error_codes, '') END
   FROM d;
 
@@ -41,7 +41,7 @@ WITH d AS (
                    unnest(@counted::int2[]) AS counted, unnest(@flags::int4[]) AS flags, unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran,
                    unnest(@workers::text[]) AS worker, unnest(@results::bytea[]) AS result, unnest(@errors::text[]) AS error,
                    unnest(@error_codes::text[]) AS error_codes) r
-     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NOT NULL
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = StateReleased() AND j.batch IS NOT NULL
     RETURNING j.workflow_id, j.run_at, j.node, j.route, j.turn, j.batch, j.released_by, j.flags, j.join_k, j.life, j.priority, j.attempt, j.max_attempts,
               j.key, j.name, j.args, j.opts, j.order_flags, (r.outcome)::int2 AS o, (r.counted)::int2 AS c, (r.flags)::int4 AS f, (r.ago)::int8 AS ago,
               (r.ran)::int8 AS ran, (r.worker)::text AS worker, (r.result)::bytea AS result, (r.error)::text AS error, (r.error_codes)::text AS error_codes
@@ -49,7 +49,7 @@ WITH d AS (
 INSERT INTO finished_jobs (workflow_id, run_at, started_at, finished_at, node, route, turn, batch, released_by, flags, join_k, life, outcome, priority,
                            attempt, max_attempts, key, name, worker, args, opts, result, error, error_codes, order_flags)
 SELECT d.workflow_id, d.run_at, CASE WHEN d.ran >= 0 THEN now() - (d.ago + d.ran) * interval '1 microsecond' END, now() - d.ago * interval '1 microsecond', d.node, d.route, d.turn + 1,
-       d.batch, d.released_by, coalesce(d.flags, 0) | d.f | FlagReleased(), d.join_k, d.life, CASE WHEN d.o <> 1 AND d.flags & FlagCancelled() <> 0 THEN 4 ELSE d.o END,
+       d.batch, d.released_by, coalesce(d.flags, 0) | d.f | FlagReleased(), d.join_k, d.life, CASE WHEN d.o <> OutcomeSucceeded() AND d.flags & FlagCancelled() <> 0 THEN OutcomeCancelled() ELSE d.o END,
        d.priority, least(d.attempt::int4 + d.c, 32767), d.max_attempts, d.key, d.name, nullif(d.worker, ''), d.args, d.opts, d.result, nullif(d.error, ''), CASE WHEN d.error <> '' OR d.error_codes <> '' THEN coalesce(d.error_codes, '') END,
        d.order_flags
   FROM d
@@ -58,10 +58,10 @@ RETURNING workflow_id, node, batch, outcome, (flags | CASE WHEN route < 0 THEN F
 
 -- What FinishNodes will return if these jobs succeed with results that fit into their rows.
 -- name: NodesAfterSuccess :many
-SELECT j.workflow_id, j.node, j.batch, 1::int2 AS outcome, (coalesce(j.flags, 0) | FlagReleased() | CASE WHEN j.route < 0 THEN FlagWait() ELSE 0 END)::int4 AS flags,
+SELECT j.workflow_id, j.node, j.batch, OutcomeSucceeded()::int2 AS outcome, (coalesce(j.flags, 0) | FlagReleased() | CASE WHEN j.route < 0 THEN FlagWait() ELSE 0 END)::int4 AS flags,
        j.join_k, j.life, j.released_by, (j.turn + 1)::int4 AS turn, coalesce(j.order_flags, 0)::int2 AS order_flags, NULL::bytea AS opts
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn) r
-  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND j.batch IS NOT NULL;
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = StateReleased() AND j.batch IS NOT NULL;
 
 -- Attempts that did not finish their job: it waits again, and the attempt is
 -- kept. A job with one of the bits of FlagNoFurtherAttempt is left alone;
@@ -81,7 +81,7 @@ WITH u AS (
                    unnest(@counted::int2[]) AS counted, unnest(@hows::int2[]) AS how, unnest(@delays::int8[]) AS delay, unnest(@waits::int8[]) AS wait,
                    unnest(@agos::int8[]) AS ago, unnest(@rans::int8[]) AS ran, unnest(@workers::text[]) AS worker, unnest(@errors::text[]) AS error,
                    unnest(@cut_offs::bool[]) AS cut_off, unnest(@delayeds::bool[]) AS delayed, unnest(@error_codes::text[]) AS error_codes) r
-     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1 AND (j.batch IS NULL) = r.lone
+     WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = StateReleased() AND (j.batch IS NULL) = r.lone
        AND coalesce(j.flags, 0) & FlagNoFurtherAttempt() = 0
     RETURNING j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
               j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts, (r.counted)::int2 AS counted, (r.how)::int2 AS how,

@@ -29,7 +29,7 @@ SELECT * FROM group_ranges WHERE workflow_id = @workflow_id;
 -- 10 + outcome for ended ones. The times are those of the ended jobs that have run. Those are also
 -- grouped by how many of the sorted repair_times precede their start.
 SELECT width_bucket(j.node, @los::int4[]) AS range,
-       (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY(@leased::int4[]) THEN 4 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
+       (CASE WHEN j.state = StateBlocked() THEN APIStateBlocked() WHEN j.node = ANY(@leased::int4[]) THEN APIStateRunning() WHEN j.run_at <= @now::timestamptz THEN APIStateAvailable() WHEN j.attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state,
        (coalesce(j.flags, 0) & FlagProducer() <> 0)::bool AS is_producer, 0::int4 AS repairs_before,
        count(*) AS jobs, NULL::timestamptz AS first_start, NULL::timestamptz AS last_end
   FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node <= @last_node::int4 GROUP BY 1, 2, 3

@@ -26,7 +26,7 @@ SELECT DISTINCT (x.id)::uuid AS id FROM (
     UNION ALL
     (SELECT j.workflow_id FROM jobs j ORDER BY j.workflow_id DESC LIMIT @max_read::int4)
     UNION ALL
-    (SELECT f.workflow_id FROM finished_jobs f WHERE f.outcome = 2 AND f.outcome <> 1 ORDER BY f.finished_at DESC LIMIT @max_read::int4)
+    (SELECT f.workflow_id FROM finished_jobs f WHERE f.outcome = OutcomeFailed() AND f.outcome <> OutcomeSucceeded() ORDER BY f.finished_at DESC LIMIT @max_read::int4)
     UNION ALL
     (SELECT f.workflow_id FROM finished_jobs f ORDER BY f.workflow_id DESC LIMIT @max_read::int4)) x
  WHERE substring(uuid_send(x.id) FROM 13) = @ending::bytea

@@ -9,7 +9,7 @@ SELECT (l.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, 
                unnest(@nodes::int4[]) AS node, unnest(@lims::int4[]) AS lim) l
  CROSS JOIN LATERAL (
        SELECT * FROM jobs i
-        WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority
+        WHERE i.state = StateReleased() AND i.route = l.route AND i.key = l.key AND i.priority = l.priority
           AND (i.run_at, i.workflow_id, i.node >> 6) >= (l.run_at, l.id, l.node >> 6)
           AND (i.run_at, i.workflow_id, i.node) > (l.run_at, l.id, l.node)
         ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST (l.lim) ROWS WITH TIES) j;
@@ -22,11 +22,11 @@ SELECT (l.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, 
                unnest(@priorities::int2[]) AS priority, unnest(@untils::timestamptz[]) AS until, unnest(@lims::int4[]) AS lim) l
  CROSS JOIN LATERAL (
        (SELECT * FROM jobs i
-         WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at <= l.until
+         WHERE i.state = StateReleased() AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at <= l.until
          ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST (l.lim) ROWS WITH TIES)
        UNION ALL
        (SELECT * FROM (SELECT * FROM jobs i
-                        WHERE i.state = 1 AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at > l.until
+                        WHERE i.state = StateReleased() AND i.route = l.route AND i.key = l.key AND i.priority = l.priority AND i.run_at > l.until
                         ORDER BY i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST 1 ROWS WITH TIES) later
          ORDER BY later.node LIMIT 1)) j;
 
@@ -35,7 +35,7 @@ SELECT (l.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, 
 SELECT 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
        j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts
   FROM (SELECT * FROM jobs i
-         WHERE i.state = 1 AND (i.route, i.key, i.priority) > (@route::int4, @key::text, @priority::int2)
+         WHERE i.state = StateReleased() AND (i.route, i.key, i.priority) > (@route::int4, @key::text, @priority::int2)
          ORDER BY i.route, i.key, i.priority, i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST (@lim::int4) ROWS WITH TIES) j
  ORDER BY j.route, j.key, j.priority, j.run_at, j.workflow_id, j.node LIMIT @lim;
 
@@ -44,7 +44,7 @@ SELECT 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_
 SELECT 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
        j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts
   FROM (SELECT * FROM jobs i
-         WHERE i.state = 1
+         WHERE i.state = StateReleased()
            AND (i.route, i.key, i.priority, i.run_at, i.workflow_id, i.node >> 6) >= (@route::int4, @key::text, @priority::int2, @run_at::timestamptz, @id::uuid, @node::int4 >> 6)
            AND (i.route, i.key, i.priority, i.run_at, i.workflow_id, i.node) > (@route, @key, @priority, @run_at, @id, @node)
          ORDER BY i.route, i.key, i.priority, i.run_at, i.workflow_id, i.node >> 6 FETCH FIRST (@lim::int4) ROWS WITH TIES) j
@@ -54,12 +54,12 @@ SELECT 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_
 -- name: FindStreams :many
 WITH RECURSIVE l AS (
     (SELECT j.route, j.key, j.priority FROM jobs j
-      WHERE j.state = 1 AND (j.route, j.key, j.priority) > (@route::int4, @key::text, @priority::int2)
+      WHERE j.state = StateReleased() AND (j.route, j.key, j.priority) > (@route::int4, @key::text, @priority::int2)
       ORDER BY j.route, j.key, j.priority LIMIT 1)
     UNION ALL
     SELECT n.route, n.key, n.priority FROM l CROSS JOIN LATERAL (
         SELECT j.route, j.key, j.priority FROM jobs j
-         WHERE j.state = 1 AND (j.route, j.key, j.priority) > (l.route, l.key, l.priority)
+         WHERE j.state = StateReleased() AND (j.route, j.key, j.priority) > (l.route, l.key, l.priority)
          ORDER BY j.route, j.key, j.priority LIMIT 1) n
 )
 SELECT l.route, l.key, l.priority FROM l LIMIT @lim;
@@ -68,11 +68,11 @@ SELECT l.route, l.key, l.priority FROM l LIMIT @lim;
 -- each stream, at most @max_streams of them.
 -- name: DueRoutes :many
 WITH RECURSIVE l AS (
-    (SELECT j.route, j.key, j.priority, j.run_at FROM jobs j WHERE j.state = 1 ORDER BY j.route, j.key, j.priority, j.run_at LIMIT 1)
+    (SELECT j.route, j.key, j.priority, j.run_at FROM jobs j WHERE j.state = StateReleased() ORDER BY j.route, j.key, j.priority, j.run_at LIMIT 1)
     UNION ALL
     SELECT n.route, n.key, n.priority, n.run_at FROM l CROSS JOIN LATERAL (
         SELECT j.route, j.key, j.priority, j.run_at FROM jobs j
-         WHERE j.state = 1 AND (j.route, j.key, j.priority) > (l.route, l.key, l.priority)
+         WHERE j.state = StateReleased() AND (j.route, j.key, j.priority) > (l.route, l.key, l.priority)
          ORDER BY j.route, j.key, j.priority, j.run_at LIMIT 1) n
 )
 SELECT r.id, r.queue, r.kind FROM routes r LEFT JOIN queues q ON q.name = r.queue
@@ -84,7 +84,7 @@ SELECT (r.ord)::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, 
        j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
- WHERE j.state + 0 = 1;
+ WHERE j.state + 0 = StateReleased();
 
 -- name: ArgsOf :many
 SELECT (r.ord)::int4 AS ord, found.body
@@ -109,7 +109,7 @@ SELECT j.expires_at, now()::timestamptz AS now FROM jobs j
 -- name: ExpiredJobs :many
 SELECT j.workflow_id, j.node, j.route, j.turn, j.batch, j.flags, j.key, j.priority, (j.deadline_at IS NOT NULL AND j.deadline_at <= now())::bool AS deadline
   FROM jobs j
- WHERE j.expires_at BETWEEN @first::timestamptz AND now() AND (j.state + 0 = 1 OR j.flags & FlagParked() <> 0)
+ WHERE j.expires_at BETWEEN @first::timestamptz AND now() AND (j.state + 0 = StateReleased() OR j.flags & FlagParked() <> 0)
    AND (j.deadline_at <= now() OR j.flags & FlagParked() <> 0 OR NOT EXISTS (SELECT 1 FROM workflows w WHERE w.id = j.workflow_id AND w.flags & FlagPaused() <> 0))
    AND NOT EXISTS (SELECT FROM held_limits h WHERE h.workflow_id = j.workflow_id AND h.node = j.node OFFSET 0)
  ORDER BY j.expires_at LIMIT @lim;

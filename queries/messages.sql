@@ -163,7 +163,7 @@ SELECT (r.id)::uuid AS id, previous.workflow_id AS failed
  CROSS JOIN LATERAL (SELECT sum(b.messages) AS messages, sum(b.bytes) AS bytes
                        FROM mailboxes b WHERE b.workflow_id = heddle_mailbox(previous.workflow_id, 1) AND b.node = 1) unread
  WHERE previous.work = own.work AND unread.messages < @max_messages::int8 AND unread.bytes < @max_bytes::int8
-   AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = previous.workflow_id AND f.node = 1 AND f.outcome + 0 = 2 AND f.flags & FlagOverdue() = 0 OFFSET 0);
+   AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = previous.workflow_id AND f.node = 1 AND f.outcome + 0 = OutcomeFailed() AND f.flags & FlagOverdue() = 0 OFFSET 0);
 
 -- name: ReadMail :many
 -- For each flow, the oldest unread messages of each signal, in their order. Beyond the first of a signal and so many bytes, they come without a body.

@@ -28,9 +28,9 @@ SELECT o.* FROM operations o
    AND (o.stop OR o.changed > coalesce(cardinality(o.tried_ids), 0) OR NOT EXISTS (
         SELECT FROM (SELECT unnest(o.tried_ids) AS id, unnest(o.tried_nodes) AS node) r
          CROSS JOIN LATERAL (SELECT j.state, j.flags FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node LIMIT 1) x
-         WHERE x.state = 1 OR x.flags & FlagParked() <> 0
+         WHERE x.state = StateReleased() OR x.flags & FlagParked() <> 0
             OR x.flags & FlagQueued() <> 0 AND (EXISTS (SELECT FROM cascades c WHERE c.workflow_id = r.id OFFSET 0)
-                                                OR EXISTS (SELECT FROM jobs i WHERE i.workflow_id = r.id AND i.state + 0 = 1 OFFSET 0))))
+                                                OR EXISTS (SELECT FROM jobs i WHERE i.workflow_id = r.id AND i.state + 0 = StateReleased() OFFSET 0))))
    AND (o.stop OR o.cursor <> 'in turn' OR EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = o.id AND t.schedule = 0 OFFSET 0)
                OR EXISTS (SELECT FROM due_turns t WHERE t.operation_id = o.id OFFSET 0))
  ORDER BY o.id LIMIT @max_rows;
@@ -46,7 +46,7 @@ SELECT f.workflow_id, f.node, coalesce(f.error, 'it was cancelled')::text AS err
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.outcome, i.error FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f
- WHERE f.outcome & 6 <> 0 ORDER BY 1, 2;
+ WHERE f.outcome & (OutcomeFailed() | OutcomeCancelled()) <> 0 ORDER BY 1, 2;
 
 -- name: FailTrial :exec
 UPDATE operations SET stop = true, error = @why::text WHERE id = @id AND finished_at IS NULL;
@@ -145,7 +145,7 @@ UPDATE jobs j
        expires_at = least(CASE WHEN r.wait > 0 THEN now() + r.wait * interval '1 microsecond' END,
                           CASE WHEN r.deadline > 0 THEN least(j.deadline_at, now() + r.deadline * interval '1 microsecond') ELSE j.deadline_at END)
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@waits::int8[]) AS wait, unnest(@deadlines::int8[]) AS deadline) r
- WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3, -4)
+ WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.state + 0 = StateReleased() AND j.run_at > now() AND j.route NOT IN (-1, -3, -4)
 RETURNING 0::int4 AS ord, j.workflow_id, j.node, j.route, j.key, j.priority, j.run_at, j.expires_at, j.deadline_at, j.turn, j.attempt,
           j.losses, j.max_attempts, j.batch, j.flags, j.name, j.args, j.opts;
 
@@ -177,4 +177,4 @@ SELECT (up.id)::uuid AS id, (up.asked)::int4 AS node FROM up WHERE up.cleanup;
 SELECT w.id, (w.next_node - 1 - b.batches)::int8 AS jobs
   FROM workflows w CROSS JOIN LATERAL (
     SELECT count(*) AS batches FROM batches i WHERE i.workflow_id = w.id) b
- WHERE w.id = ANY(@ids::uuid[]) AND w.state = 2;
+ WHERE w.id = ANY(@ids::uuid[]) AND w.state = StateEnded();

@@ -64,12 +64,12 @@ SELECT (r.ord)::int4 AS ord, (n.node)::int4 AS node
         (SELECT j.node FROM jobs j
           WHERE j.workflow_id = r.id AND j.node BETWEEN r.lo AND r.hi AND j.batch + 0 = r.batch
             AND CASE WHEN j.flags & FlagQueued() <> 0 THEN @with_queued::bool
-                     WHEN j.state = 1 THEN j.route > 0
+                     WHEN j.state = StateReleased() THEN j.route > 0
                      ELSE coalesce(j.need, 0) <= 0 OR j.flags & FlagParked() <> 0 END
           ORDER BY j.node DESC LIMIT r.lim)
         UNION ALL
         (SELECT b.node FROM batches b
-          WHERE b.workflow_id = r.id AND b.node BETWEEN r.lo AND r.hi AND b.parent + 0 = r.batch AND b.state + 0 <> 2
+          WHERE b.workflow_id = r.id AND b.node BETWEEN r.lo AND r.hi AND b.parent + 0 = r.batch AND b.state + 0 <> StateEnded()
             AND (@with_queued::bool OR b.flags & FlagBatchQueued() = 0)
           ORDER BY b.node DESC LIMIT r.lim)) m
      ORDER BY m.node DESC LIMIT r.lim) n;

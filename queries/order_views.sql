@@ -3,12 +3,12 @@
 -- name: OrderAncestry :many
 -- A node and the batches and flows around it, the innermost first. blocker is 0 unless the node is a waiter.
 WITH RECURSIVE up AS (
-    SELECT 0::int4 AS node, @node::int4 AS parent, false AS is_batch, 0::int2 AS outcome, 0::int4 AS flags, 0::int2 AS order_flags, 0 AS depth
+    SELECT 0::int4 AS node, @node::int4 AS parent, false AS is_batch, OutcomeNone()::int2 AS outcome, 0::int4 AS flags, 0::int2 AS order_flags, 0 AS depth
     UNION ALL
     SELECT up.parent, coalesce(n.parent, 0), n.is_batch, n.outcome, coalesce(n.flags, 0), coalesce(n.order_flags, 0::int2), up.depth + 1 FROM up CROSS JOIN LATERAL (
         SELECT b.parent, true AS is_batch, b.outcome, b.flags, b.order_flags FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = up.parent
         UNION ALL
-        SELECT j.batch, false, 0::int2, j.flags, j.order_flags FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = up.parent
+        SELECT j.batch, false, OutcomeNone()::int2, j.flags, j.order_flags FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = up.parent
         UNION ALL
         SELECT f.batch, false, f.outcome, f.flags, f.order_flags FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = up.parent
         LIMIT 1) n
@@ -30,7 +30,7 @@ WITH incoming AS (
         UNION ALL
         SELECT b.outcome, b.flags FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = e.parent
         LIMIT 1) p
-     WHERE p.outcome <> 0 AND p.outcome & e.on_set = 0 AND NOT (p.outcome = 2 AND coalesce(p.flags, 0) & FlagHold() <> 0)
+     WHERE p.outcome <> OutcomeNone() AND p.outcome & e.on_set = 0 AND NOT (p.outcome = OutcomeFailed() AND coalesce(p.flags, 0) & FlagHold() <> 0)
 ), own AS (
     SELECT f.join_k FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = @node
     UNION ALL
@@ -72,7 +72,7 @@ SELECT DISTINCT o.top::int4 AS node FROM inside o
  WHERE o.succeeded > 0 OR EXISTS (
     SELECT FROM (SELECT s.node, true AS has_step FROM steps s WHERE s.workflow_id = @workflow_id AND s.node BETWEEN o.lo AND o.hi AND ascii(s.name) <> 21
                  UNION ALL
-                 SELECT x.node, false FROM flows x WHERE x.workflow_id = @workflow_id AND x.node BETWEEN o.lo AND o.hi AND x.mark <> 1) stored
+                 SELECT x.node, false FROM flows x WHERE x.workflow_id = @workflow_id AND x.node BETWEEN o.lo AND o.hi AND x.mark <> MarkUndone()) stored
      CROSS JOIN LATERAL (
         SELECT j.batch, j.flags FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = stored.node
         UNION ALL
@@ -91,7 +91,7 @@ SELECT e.child::int4 AS node
     SELECT f.batch, f.order_flags FROM finished_jobs f
      WHERE f.workflow_id = @workflow_id AND f.node = e.child AND coalesce(f.flags, 0) & (FlagReplaced() | FlagLeftOut()) = 0
     UNION ALL
-    SELECT b.parent, b.order_flags FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = e.child AND b.state + 0 = 2 AND b.flags & FlagBatchReplaced() = 0
+    SELECT b.parent, b.order_flags FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = e.child AND b.state + 0 = StateEnded() AND b.flags & FlagBatchReplaced() = 0
     LIMIT 1) n
  WHERE n.order_flags & FlagObsolete() <> 0
    AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = @workflow_id AND o.node = n.batch AND o.order_flags & FlagObsolete() <> 0 OFFSET 0);
@@ -100,10 +100,10 @@ SELECT e.child::int4 AS node
 -- The cleanup nodes that have failed and that nobody has given up since, without the members of cleanup batches.
 SELECT n.node::int4 AS node FROM (
     SELECT f.node, f.batch, f.finished_at FROM finished_jobs f
-     WHERE f.workflow_id = @workflow_id AND f.outcome = 2 AND f.flags & FlagCleanup() <> 0 AND f.flags & (FlagReplaced() | FlagCall()) = 0
+     WHERE f.workflow_id = @workflow_id AND f.outcome = OutcomeFailed() AND f.flags & FlagCleanup() <> 0 AND f.flags & (FlagReplaced() | FlagCall()) = 0
     UNION ALL
     SELECT b.node, b.parent, b.finished_at FROM batches b
-     WHERE b.workflow_id = @workflow_id AND b.outcome = 2 AND b.flags & FlagCleanup() <> 0 AND b.flags & (FlagBatchReplaced() | FlagCall()) = 0) n
+     WHERE b.workflow_id = @workflow_id AND b.outcome = OutcomeFailed() AND b.flags & FlagCleanup() <> 0 AND b.flags & (FlagBatchReplaced() | FlagCall()) = 0) n
  WHERE NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = @workflow_id AND o.node = n.batch AND o.flags & FlagCleanup() <> 0 OFFSET 0)
    AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = @workflow_id AND a.action = 'give up' AND a.node IN (0, n.batch, n.node) AND a.at > n.finished_at OFFSET 0)
  ORDER BY 1 LIMIT @max_rows;

@@ -50,10 +50,10 @@ WITH RECURSIVE reached AS (
     SELECT p.source, e.child, c.is_wait, c.has_result, c.is_open FROM reached p
      CROSS JOIN LATERAL (SELECT i.child FROM edges i WHERE p.passes_on AND i.workflow_id = @id AND i.parent = p.node AND i.on_set & 1 <> 0 OFFSET 0) e
      CROSS JOIN LATERAL (
-        SELECT f.join_k, f.released_by, f.route < 0 AS is_wait, f.outcome = 1 OR coalesce(f.flags, 0) & FlagSelfSkipped() <> 0 AS has_result, false AS is_open
+        SELECT f.join_k, f.released_by, f.route < 0 AS is_wait, f.outcome = OutcomeSucceeded() OR coalesce(f.flags, 0) & FlagSelfSkipped() <> 0 AS has_result, false AS is_open
           FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = e.child AND coalesce(f.flags, 0) & FlagReplaced() = 0
         UNION ALL
-        SELECT b.join_k, b.released_by, false, b.outcome = 1, b.state <> 2
+        SELECT b.join_k, b.released_by, false, b.outcome = OutcomeSucceeded(), b.state <> StateEnded()
           FROM batches b WHERE b.workflow_id = @id AND b.node = e.child AND b.flags & FlagBatchReplaced() = 0
         UNION ALL
         SELECT j.join_k, j.released_by, j.route < 0, false, true FROM jobs j WHERE j.workflow_id = @id AND j.node = e.child
@@ -83,14 +83,14 @@ SELECT o.top::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz A
        (SELECT c.body FROM calls c
          WHERE c.workflow_id = @id AND c.node = w.node AND c.place = 0 AND octet_length(c.body) <= 8192 AND NOT w.is_dismissed)::bytea AS first_call
   FROM inside o CROSS JOIN LATERAL (
-    (SELECT f.node, false AS is_ready, f.outcome = 1 AND f.started_at IS NULL AS is_dismissed,
-            CASE WHEN f.outcome = 1 OR f.flags & FlagSelfSkipped() <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
+    (SELECT f.node, false AS is_ready, f.outcome = OutcomeSucceeded() AND f.started_at IS NULL AS is_dismissed,
+            CASE WHEN f.outcome = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
        FROM finished_jobs f
       WHERE f.workflow_id = @id AND f.node BETWEEN o.lo AND o.hi AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0
-        AND (o.batch IS NULL OR f.batch + 0 = o.batch AND (f.outcome + 0 = 1 OR f.flags & FlagSelfSkipped() <> 0))
+        AND (o.batch IS NULL OR f.batch + 0 = o.batch AND (f.outcome + 0 = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0))
       ORDER BY f.node LIMIT @max_members::int4)
     UNION ALL
-    SELECT j.node, j.state = 1 AND j.run_at <= now(), false, NULL FROM jobs j WHERE o.batch IS NULL AND j.workflow_id = @id AND j.node = o.top) w
+    SELECT j.node, j.state = StateReleased() AND j.run_at <= now(), false, NULL FROM jobs j WHERE o.batch IS NULL AND j.workflow_id = @id AND j.node = o.top) w
  LIMIT @max_rows::int4;
 
 -- name: LastChanges :many
@@ -116,7 +116,7 @@ SELECT o.top::int4 AS node, max(m.finished_at)::timestamptz AS changed_at
                AND i.workflow_id = @id AND i.node BETWEEN o.lo AND o.hi AND i.undone_at IS NOT NULL LIMIT @max_members::int4) a
      CROSS JOIN LATERAL (SELECT i.life, i.outcome, i.flags, i.finished_at FROM finished_jobs i
                           WHERE i.workflow_id = @id AND i.node = a.node AND i.batch + 0 = o.batch LIMIT 1) f) m
- WHERE m.life > 0 AND (m.outcome = 1 OR m.flags & FlagSelfSkipped() <> 0) AND coalesce(m.flags, 0) & FlagReplaced() = 0
+ WHERE m.life > 0 AND (m.outcome = OutcomeSucceeded() OR m.flags & FlagSelfSkipped() <> 0) AND coalesce(m.flags, 0) & FlagReplaced() = 0
  GROUP BY o.top;
 
 -- name: WaitsBeforeRepairs :many
@@ -125,7 +125,7 @@ SELECT w.node, ended.finished_at, w.target::uuid AS target,
        (CASE WHEN w.path = '' THEN w.target_node ELSE coalesce(heddle_node_at(w.target, w.path), -1) END)::int4 AS target_node
   FROM (SELECT i.node, i.target, i.target_node, i.path FROM run_waits i WHERE i.workflow_id = @id LIMIT @max_waits::int4) w
  CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
-                      WHERE f.workflow_id = @id AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (FlagReplaced() | FlagCall()) = 0 LIMIT 1) ended
+                      WHERE f.workflow_id = @id AND f.node = w.node AND f.outcome + 0 = OutcomeSucceeded() AND coalesce(f.flags, 0) & (FlagReplaced() | FlagCall()) = 0 LIMIT 1) ended
  WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > ended.finished_at OFFSET 0)
  LIMIT @max_rows::int4;
 
@@ -176,10 +176,10 @@ WITH RECURSIVE down AS (
      WHERE n.node > 0
 )
 SELECT d.node::int4 AS node, n.is_blocked::bool AS is_blocked FROM down d CROSS JOIN LATERAL (
-    SELECT b.state = 0 AS is_blocked FROM batches b WHERE b.workflow_id = @id AND b.node = d.node
+    SELECT b.state = StateBlocked() AS is_blocked FROM batches b WHERE b.workflow_id = @id AND b.node = d.node
     UNION ALL
     SELECT false FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = d.node AND f.route > 0
     UNION ALL
-    SELECT j.state = 0 FROM jobs j WHERE j.workflow_id = @id AND j.node = d.node AND j.route + 0 > 0
+    SELECT j.state = StateBlocked() FROM jobs j WHERE j.workflow_id = @id AND j.node = d.node AND j.route + 0 > 0
     LIMIT 1) n
  WHERE d.by_edge LIMIT @max_rows::int4;

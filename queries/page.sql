@@ -4,12 +4,12 @@
 -- Numbers and states of the nodes between two numbers, as codes: 1 to 5 as in
 -- heddle.v1.State, 10 + outcome for what has ended.
 SELECT x.node, x.state FROM (
-    SELECT j.node, (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY(@leased::int4[]) THEN 4 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state
+    SELECT j.node, (CASE WHEN j.state = StateBlocked() THEN APIStateBlocked() WHEN j.node = ANY(@leased::int4[]) THEN APIStateRunning() WHEN j.run_at <= @now::timestamptz THEN APIStateAvailable() WHEN j.attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state
       FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4
     UNION ALL
     SELECT f.node, (10 + f.outcome)::int4 FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4
     UNION ALL
-    SELECT b.node, (CASE b.state WHEN 0 THEN 1 WHEN 1 THEN 4 ELSE 10 + b.outcome END)::int4
+    SELECT b.node, (CASE b.state WHEN StateBlocked() THEN APIStateBlocked() WHEN StateReleased() THEN APIStateRunning() ELSE 10 + b.outcome END)::int4
       FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4
 ) x ORDER BY x.node;
 
@@ -18,7 +18,7 @@ SELECT x.node, x.state FROM (
 WITH r AS (SELECT DISTINCT unnest(@nodes::int4[]) AS node)
 SELECT j.node, false AS is_batch, COALESCE(j.batch, 0)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags, j.route,
        COALESCE(j.name, '')::text AS name,
-       (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY(@leased::int4[]) THEN 4 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
+       (CASE WHEN j.state = StateBlocked() THEN APIStateBlocked() WHEN j.node = ANY(@leased::int4[]) THEN APIStateRunning() WHEN j.run_at <= @now::timestamptz THEN APIStateAvailable() WHEN j.attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at
   FROM r CROSS JOIN LATERAL (SELECT * FROM jobs i WHERE i.workflow_id = @workflow_id AND i.node = r.node LIMIT 1) j
 UNION ALL
@@ -27,7 +27,7 @@ SELECT f.node, false, COALESCE(f.batch, 0)::int4, COALESCE(f.released_by, 0)::in
   FROM r CROSS JOIN LATERAL (SELECT * FROM finished_jobs i WHERE i.workflow_id = @workflow_id AND i.node = r.node LIMIT 1) f
 UNION ALL
 SELECT b.node, true, b.parent, COALESCE(b.released_by, 0)::int4, b.flags, 0::int4, COALESCE(b.name, '')::text,
-       (CASE b.state WHEN 0 THEN 1 WHEN 1 THEN 4 ELSE 10 + b.outcome END)::int4, b.started_at, b.finished_at
+       (CASE b.state WHEN StateBlocked() THEN APIStateBlocked() WHEN StateReleased() THEN APIStateRunning() ELSE 10 + b.outcome END)::int4, b.started_at, b.finished_at
   FROM r CROSS JOIN LATERAL (SELECT * FROM batches i WHERE i.workflow_id = @workflow_id AND i.node = r.node LIMIT 1) b;
 
 -- name: ReleaseChain :many
@@ -48,19 +48,19 @@ SELECT chain.node FROM chain ORDER BY chain.step;
 -- The direct member of a batch that ended last. What was skipped ended with the
 -- one because of which it was, and comes only where there is nothing else. A job that has skipped itself did run.
 SELECT x.node FROM (
-    (SELECT f.node, f.finished_at, (f.outcome <> 8 OR coalesce(f.flags, 0) & FlagSelfSkipped() <> 0) AS came FROM finished_jobs f
+    (SELECT f.node, f.finished_at, (f.outcome <> OutcomeSkipped() OR coalesce(f.flags, 0) & FlagSelfSkipped() <> 0) AS came FROM finished_jobs f
       WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND COALESCE(f.batch, 0) = @batch::int4
       ORDER BY came DESC, f.finished_at DESC, f.node DESC LIMIT 1)
     UNION ALL
-    (SELECT b.node, b.finished_at, b.outcome <> 8 AS came FROM batches b
-      WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.parent = @batch::int4 AND b.state = 2 AND b.finished_at IS NOT NULL
-      ORDER BY b.outcome <> 8 DESC, b.finished_at DESC, b.node DESC LIMIT 1)
+    (SELECT b.node, b.finished_at, b.outcome <> OutcomeSkipped() AS came FROM batches b
+      WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.parent = @batch::int4 AND b.state = StateEnded() AND b.finished_at IS NOT NULL
+      ORDER BY b.outcome <> OutcomeSkipped() DESC, b.finished_at DESC, b.node DESC LIMIT 1)
 ) x ORDER BY x.came DESC, x.finished_at DESC, x.node DESC LIMIT 1;
 
 -- name: LastReleased :many
 -- The open job that became due last; one whose time has not come, if there is no
 -- other; a parked flow, if there is none of those.
-SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND (j.state = 1 OR j.flags & FlagParked() <> 0)
+SELECT j.node FROM jobs j WHERE j.workflow_id = @workflow_id AND (j.state = StateReleased() OR j.flags & FlagParked() <> 0)
  ORDER BY j.state DESC, (j.run_at <= @now::timestamptz) DESC, j.run_at DESC, j.node DESC LIMIT 1;
 
 -- name: EdgesUp :many
@@ -81,7 +81,7 @@ SELECT (SELECT count(*) FROM edges e WHERE e.workflow_id = @workflow_id AND e.ch
 -- When ended jobs ran, at most @max_rows of them by number: by card, how many
 -- began in each bucket (ending is false), and how many ended in it. Buckets are
 -- counted from 0; -1 is all before them, @buckets all behind them.
-SELECT (s.card)::int4 AS card, (grouping(s.began) = 1)::bool AS ending, COALESCE(s.began, s.ended)::int4 AS bucket, count(*) AS jobs, count(*) FILTER (WHERE s.outcome = 2) AS failed,
+SELECT (s.card)::int4 AS card, (grouping(s.began) = 1)::bool AS ending, COALESCE(s.began, s.ended)::int4 AS bucket, count(*) AS jobs, count(*) FILTER (WHERE s.outcome = OutcomeFailed()) AS failed,
        min(s.started_at)::timestamptz AS first_start, max(s.finished_at)::timestamptz AS last_end
   FROM (SELECT (@cards::int4[])[width_bucket(f.node, @los::int4[])] AS card, f.outcome, f.started_at, f.finished_at,
                least(greatest(floor(date_part('epoch', f.started_at - @from_at::timestamptz) / @width::float8), -1), @buckets::int4)::int4 AS began,
@@ -114,7 +114,7 @@ SELECT a.node, turn, attempt, how, COALESCE(worker, '')::text AS worker, COALESC
 -- name: EndEvents :many
 -- Ends of jobs of a workflow, the latest first, behind a position; of @one_node alone
 -- unless that is -1. No attempt led to a dismissal.
-SELECT f.node, f.finished_at, f.outcome, (CASE WHEN f.started_at IS NOT NULL OR f.outcome <> 1 THEN f.attempt ELSE 0 END)::int2 AS attempt, f.route, COALESCE(f.name, '')::text AS name, COALESCE(f.worker, '')::text AS worker, left(COALESCE(f.error, ''), 2000)::text AS error
+SELECT f.node, f.finished_at, f.outcome, (CASE WHEN f.started_at IS NOT NULL OR f.outcome <> OutcomeSucceeded() THEN f.attempt ELSE 0 END)::int2 AS attempt, f.route, COALESCE(f.name, '')::text AS name, COALESCE(f.worker, '')::text AS worker, left(COALESCE(f.error, ''), 2000)::text AS error
   FROM finished_jobs f
  WHERE f.workflow_id = @workflow_id AND (@one_node::int4 = -1 OR f.node = @one_node::int4) AND (f.finished_at, f.node) < (@at::timestamptz, @node::int4)
  ORDER BY f.finished_at DESC, f.node DESC LIMIT @max_rows;
@@ -128,7 +128,7 @@ SELECT a.node, a.turn, a.finished_at, a.attempt, a.how, COALESCE(a.worker, '')::
 -- name: BatchEvents :many
 SELECT b.node, b.finished_at, b.outcome, COALESCE(b.name, '')::text AS name
   FROM batches b
- WHERE b.workflow_id = @workflow_id AND b.state = 2 AND (@one_node::int4 = -1 OR b.node = @one_node::int4) AND (b.finished_at, b.node) < (@at::timestamptz, @node::int4)
+ WHERE b.workflow_id = @workflow_id AND b.state = StateEnded() AND (@one_node::int4 = -1 OR b.node = @one_node::int4) AND (b.finished_at, b.node) < (@at::timestamptz, @node::int4)
  ORDER BY b.finished_at DESC, b.node DESC LIMIT @max_rows;
 
 -- name: AuditEvents :many
@@ -166,15 +166,15 @@ SELECT b.workflow_id, b.node FROM batches b WHERE (b.workflow_id, b.node) < (@wo
 SELECT b.* FROM batches b
  WHERE (b.workflow_id, b.node) < (@workflow_id, @node::int4) AND (b.workflow_id, b.node) >= (@low_workflow_id, @low_node::int4)
    AND (@name::text = '' OR b.name = @name::text)
-   AND (b.state = 0 AND @blocked::bool OR b.state = 1 AND @running::bool OR b.state = 2 AND b.outcome & @outcomes::int4 <> 0)
+   AND (b.state = StateBlocked() AND @blocked::bool OR b.state = StateReleased() AND @running::bool OR b.state = StateEnded() AND b.outcome & @outcomes::int4 <> 0)
  ORDER BY b.workflow_id DESC, b.node DESC LIMIT @max_rows;
 
 -- name: RunningBatches :many
 -- Running batches, those of the newest running workflow first, behind a position
 -- and down to a workflow.
-SELECT b.* FROM (SELECT w.id FROM workflows w WHERE w.state = 1 AND w.id <= @workflow_id AND w.id >= @low_workflow_id ORDER BY w.id DESC) w
+SELECT b.* FROM (SELECT w.id FROM workflows w WHERE w.state = StateReleased() AND w.id <= @workflow_id AND w.id >= @low_workflow_id ORDER BY w.id DESC) w
  CROSS JOIN LATERAL (
-    SELECT * FROM batches i WHERE i.workflow_id = w.id AND i.state = 1 AND (i.workflow_id, i.node) < (@workflow_id, @node::int4)
+    SELECT * FROM batches i WHERE i.workflow_id = w.id AND i.state = StateReleased() AND (i.workflow_id, i.node) < (@workflow_id, @node::int4)
        AND (@name::text = '' OR i.name = @name::text) ORDER BY i.node DESC LIMIT @max_rows::int4) b
  LIMIT @max_rows::int4;
 
@@ -202,7 +202,7 @@ SELECT up.workflow_id::uuid AS workflow_id, up.node::int4 AS node, up.parent::in
 
 -- name: MemberCounts :many
 -- Open jobs directly in batches that have few of them, by state.
-SELECT (r.ord)::int4 AS ord, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state, count(*) AS jobs
+SELECT (r.ord)::int4 AS ord, (CASE WHEN j.state = StateBlocked() THEN APIStateBlocked() WHEN j.run_at <= @now::timestamptz THEN APIStateAvailable() WHEN j.attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state, count(*) AS jobs
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node BETWEEN r.lo AND r.hi AND j.batch = r.node
  GROUP BY 1, 2;
@@ -212,11 +212,11 @@ SELECT (r.ord)::int4 AS ord, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at <= @now
 SELECT j.workflow_id, j.batch, count(*) AS jobs
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   CROSS JOIN LATERAL (SELECT i.workflow_id, i.batch, i.state FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) j
- WHERE j.state = 1 AND j.batch > 0 GROUP BY 1, 2;
+ WHERE j.state = StateReleased() AND j.batch > 0 GROUP BY 1, 2;
 
 -- name: BatchJobCounts :many
 -- Open jobs directly in a batch, by state.
-SELECT (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY(@leased::int4[]) THEN 4 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state, count(*) AS jobs
+SELECT (CASE WHEN j.state = StateBlocked() THEN APIStateBlocked() WHEN j.node = ANY(@leased::int4[]) THEN APIStateRunning() WHEN j.run_at <= @now::timestamptz THEN APIStateAvailable() WHEN j.attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state, count(*) AS jobs
   FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND COALESCE(j.batch, 0) = @batch::int4 GROUP BY 1;
 
 -- name: NestedBatches :many
@@ -224,7 +224,7 @@ SELECT * FROM batches WHERE workflow_id = @workflow_id AND node BETWEEN @lo::int
 
 -- name: NestedCounts :many
 SELECT state, count(*) AS batches FROM batches
- WHERE workflow_id = @workflow_id AND node BETWEEN @lo::int4 AND @hi::int4 AND parent = @batch::int4 AND state <> 2 GROUP BY 1;
+ WHERE workflow_id = @workflow_id AND node BETWEEN @lo::int4 AND @hi::int4 AND parent = @batch::int4 AND state <> StateEnded() GROUP BY 1;
 
 -- name: EndedSince :one
 -- Direct members of a batch that ended since.
@@ -242,7 +242,7 @@ WITH RECURSIVE inside AS (
         SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
 )
 SELECT f.node FROM finished_jobs f
- WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND f.outcome = 2
+ WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND f.outcome = OutcomeFailed()
    AND (f.batch = @batch::int4 OR f.batch IN (SELECT inside.node FROM inside))
  ORDER BY f.node LIMIT @max_rows;
 
@@ -255,7 +255,7 @@ WITH RECURSIVE inside AS (
         SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
 )
 SELECT j.node FROM jobs j
- WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND (j.state = 1 OR j.flags & FlagParked() <> 0)
+ WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4 AND (j.state = StateReleased() OR j.flags & FlagParked() <> 0)
    AND (j.batch = @batch::int4 OR j.batch IN (SELECT inside.node FROM inside))
  ORDER BY j.state DESC, j.run_at, j.node LIMIT @max_rows;
 
@@ -276,7 +276,7 @@ SELECT (s.card)::int4 AS card, sum(greatest(date_part('epoch', s.finished_at - g
 WITH RECURSIVE inside AS (
     SELECT @batch::int4 AS node, @lo::int4 AS lo, @hi::int4 AS hi, false AS tolerates
     UNION ALL
-    SELECT n.node, n.lo, n.hi, i.tolerates OR n.outcome = 1 FROM inside i CROSS JOIN LATERAL (
+    SELECT n.node, n.lo, n.hi, i.tolerates OR n.outcome = OutcomeSucceeded() FROM inside i CROSS JOIN LATERAL (
         SELECT b.node, b.lo, b.hi, b.outcome FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
 )
 SELECT (inside.node)::int4 AS node, (inside.tolerates)::bool AS tolerates FROM inside;
@@ -285,7 +285,7 @@ SELECT (inside.node)::int4 AS node, (inside.tolerates)::bool AS tolerates FROM i
 -- The next jobs of a range of nodes in the order of their ranks. By duration, the rank is the negative duration in microseconds.
 -- Otherwise it is 0 for a failed job and 1 for any other. The conditions only spare the caller most rows that do not match.
 SELECT (r.rank)::int8 AS rank, (r.node)::int4 AS node
-  FROM (SELECT f.node, CASE WHEN NOT @by_duration::bool THEN (f.outcome <> 2)::int4::int8
+  FROM (SELECT f.node, CASE WHEN NOT @by_duration::bool THEN (f.outcome <> OutcomeFailed())::int4::int8
                             WHEN coalesce(f.flags, 0) & @flow_flag::int4 <> 0 THEN 0
                             ELSE coalesce((date_part('epoch', f.started_at - f.finished_at) * 1000000)::int8, 0) END AS rank
           FROM finished_jobs f
@@ -298,8 +298,8 @@ SELECT (r.rank)::int8 AS rank, (r.node)::int4 AS node
         SELECT j.node, (NOT @by_duration::bool)::int4::int8
           FROM jobs j
          WHERE j.workflow_id = @workflow_id AND j.node BETWEEN @lo::int4 AND @hi::int4
-           AND (j.state = 0 AND @blocked::bool
-             OR j.state = 1 AND (j.run_at <= @now::timestamptz AND @available::bool
+           AND (j.state = StateBlocked() AND @blocked::bool
+             OR j.state = StateReleased() AND (j.run_at <= @now::timestamptz AND @available::bool
                               OR j.run_at > @now::timestamptz AND j.attempt = 0 AND @scheduled::bool
                               OR j.run_at > @now::timestamptz AND j.attempt > 0 AND @retryable::bool)
              OR j.node IN (SELECT unnest(@leased::int4[])))

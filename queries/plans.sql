@@ -28,7 +28,7 @@ SELECT x.workflow_id, x.node
 -- it is a flow that has begun. Large bodies are left out.
 SELECT (CASE WHEN octet_length(c.body) <= 8192 THEN c.body END)::bytea AS body, coalesce(c.name, '')::text AS name,
        (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child
-                   AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND (f.outcome = 1 OR f.flags & FlagBegun() <> 0) OFFSET 0)
+                   AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND (f.outcome = OutcomeSucceeded() OR f.flags & FlagBegun() <> 0) OFFSET 0)
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.succeeded > 0 OFFSET 0))::bool AS child_has_worked
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.name FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node AND i.place >= r.place ORDER BY i.place) c;
@@ -39,9 +39,9 @@ SELECT (CASE WHEN octet_length(c.body) <= 8192 THEN c.body END)::bytea AS body, 
 SELECT count(*)
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@places::int4[]) AS place) r
   LEFT JOIN flows x ON x.workflow_id = ANY(ARRAY[r.id]) AND x.node = r.node
- WHERE x.mark + 0 <> 1 AND greatest(r.place, 0) < ANY(x.undo_positions)
+ WHERE x.mark + 0 <> MarkUndone() AND greatest(r.place, 0) < ANY(x.undo_positions)
     OR EXISTS (SELECT FROM calls c JOIN flows i ON i.workflow_id = ANY(ARRAY[c.workflow_id]) AND i.node = c.child
-                WHERE c.workflow_id = r.id AND c.node = r.node AND c.place >= r.place AND i.undos > 0 AND i.mark + 0 <> 1 OFFSET 0);
+                WHERE c.workflow_id = r.id AND c.node = r.node AND c.place >= r.place AND i.undos > 0 AND i.mark + 0 <> MarkUndone() OFFSET 0);
 
 -- name: CountStoredSteps :one
 -- The steps of jobs that have succeeded, up to a number. See internal/payload/failedstep for chr(21).
@@ -55,7 +55,7 @@ SELECT count(*) FROM (
 SELECT j.workflow_id, j.node
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
- WHERE j.state + 0 = 1 AND j.run_at > now() AND j.route NOT IN (-1, -3, -4);
+ WHERE j.state + 0 = StateReleased() AND j.run_at > now() AND j.route NOT IN (-1, -3, -4);
 
 -- name: FailingInside :many
 -- The jobs inside flows, at any depth, that wait for another attempt. flow is the one that was asked for.
@@ -70,19 +70,19 @@ WITH RECURSIVE inside AS (
         UNION ALL
         SELECT i.lo, i.hi WHERE i.lo <= i.hi) span
      CROSS JOIN LATERAL (
-        SELECT j.node, coalesce(j.flags, 0) & FlagFlow() <> 0 AS is_flow, 0 AS lo, -1 AS hi, j.state = 1 AND j.attempt > 0 AND j.run_at > now() AS failing
+        SELECT j.node, coalesce(j.flags, 0) & FlagFlow() <> 0 AS is_flow, 0 AS lo, -1 AS hi, j.state = StateReleased() AND j.attempt > 0 AND j.run_at > now() AS failing
           FROM jobs j
          WHERE j.workflow_id = ANY(ARRAY[i.id]) AND j.node BETWEEN span.lo AND span.hi AND j.batch = i.node AND (j.attempt + 0 > 0 OR j.flags & FlagFlow() <> 0)
         UNION ALL
         SELECT b.node, false, b.lo, b.hi, false FROM batches b
-         WHERE b.workflow_id = i.id AND b.node BETWEEN span.lo AND span.hi AND b.parent = i.node AND b.state + 0 = 1) m
+         WHERE b.workflow_id = i.id AND b.node BETWEEN span.lo AND span.hi AND b.parent = i.node AND b.state + 0 = StateReleased()) m
 )
 SELECT (inside.id)::uuid AS id, (inside.flow)::int4 AS flow, (inside.node)::int4 AS node FROM inside WHERE inside.failing LIMIT @max_rows;
 
 -- name: RunsToDelete :one
 -- What a delete of a run, or of its chain, would find. The jobs of a graph are its nodes less its batches.
 -- Its unique key may be all that retention has left of a run.
-SELECT coalesce(bool_or(w.state <> 2 OR w.id IS NULL AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id)), false)::bool AS open,
+SELECT coalesce(bool_or(w.state <> StateEnded() OR w.id IS NULL AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id)), false)::bool AS open,
        coalesce(bool_or(w.id IS NOT NULL OR lone.jobs > 0 OR EXISTS (SELECT FROM unique_keys k WHERE k.workflow_id = r.id)), false)::bool AS known,
        coalesce(sum(coalesce(w.next_node - 1 - (SELECT count(*) FROM batches b WHERE b.workflow_id = w.id), lone.jobs)), 0)::int8 AS jobs,
        coalesce(sum((SELECT count(*) FROM flows x WHERE x.workflow_id = r.id AND x.mark_open)), 0)::int8 AS open_marks,
@@ -100,9 +100,9 @@ SELECT r.ord::int4 AS ord, c.body, (c.child IS NOT NULL)::bool AS has_node
   FROM (SELECT generate_subscripts(@nodes::int4[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  CROSS JOIN LATERAL (SELECT i.child, i.body, i.place FROM calls i WHERE i.workflow_id = r.id AND i.node = r.node ORDER BY i.place DESC LIMIT 1000) c
  WHERE c.child IS NULL AND octet_length(c.body) <= 32768
-    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = 2
+    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = c.child AND f.outcome + 0 = OutcomeFailed()
                                              AND f.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0)
-    OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = 2 OFFSET 0)
+    OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = c.child AND b.outcome = OutcomeFailed() OFFSET 0)
  ORDER BY r.ord, c.place DESC;
 
 -- name: ContinuationsOf :many
@@ -112,12 +112,12 @@ SELECT DISTINCT e.workflow_id, e.child AS node, n.name::text AS name, n.is_block
  CROSS JOIN LATERAL (SELECT i.workflow_id, i.child FROM edges i WHERE i.workflow_id = r.id AND i.parent = r.node
                         AND i.workflow_id BETWEEN @first::uuid AND @last::uuid AND i.on_set & @outcomes::int2 <> 0 LIMIT @max_rows) e
  CROSS JOIN LATERAL (
-       SELECT coalesce(j.name, (SELECT t.kind FROM routes t WHERE t.id = j.route)) AS name, j.state = 0 AS is_blocked FROM jobs j WHERE j.workflow_id = r.id AND j.node = e.child
+       SELECT coalesce(j.name, (SELECT t.kind FROM routes t WHERE t.id = j.route)) AS name, j.state = StateBlocked() AS is_blocked FROM jobs j WHERE j.workflow_id = r.id AND j.node = e.child
        UNION ALL
        SELECT coalesce(f.name, (SELECT t.kind FROM routes t WHERE t.id = f.route)), false FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = e.child
                                    AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
        UNION ALL
-       SELECT coalesce(b.name, ''), b.state = 0 FROM batches b WHERE b.workflow_id = r.id AND b.node = e.child
+       SELECT coalesce(b.name, ''), b.state = StateBlocked() FROM batches b WHERE b.workflow_id = r.id AND b.node = e.child
        LIMIT 1) n
  ORDER BY 1, 2;
 

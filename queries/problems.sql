@@ -11,11 +11,11 @@ SELECT a.at, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS
 -- name: StreamEnds :many
 -- Streams, and when the last job of each is due.
 WITH RECURSIVE streams AS (
-    (SELECT j.route, j.key, j.priority, j.run_at FROM jobs j WHERE j.state = 1 ORDER BY j.route DESC, j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1)
+    (SELECT j.route, j.key, j.priority, j.run_at FROM jobs j WHERE j.state = StateReleased() ORDER BY j.route DESC, j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1)
     UNION ALL
     SELECT n.route, n.key, n.priority, n.run_at FROM streams s CROSS JOIN LATERAL (
         SELECT j.route, j.key, j.priority, j.run_at FROM jobs j
-         WHERE j.state = 1 AND (j.route, j.key, j.priority) < (s.route, s.key, s.priority)
+         WHERE j.state = StateReleased() AND (j.route, j.key, j.priority) < (s.route, s.key, s.priority)
          ORDER BY j.route DESC, j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1) n
      WHERE s.route > 0
 )
@@ -42,7 +42,7 @@ SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error, l.held, l.codec_fai
            first_value(heddle_has_code(a.error_codes, a.error, 'heddle.held')) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::bool AS held,
            first_value(heddle_has_code(a.error_codes, a.error, 'heddle.codec')) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::bool AS codec_failed
       FROM (SELECT n.workflow_id, n.node, n.turn, n.attempt FROM jobs n
-             WHERE n.state = 1 AND n.route = s.route AND n.key = s.key AND n.priority = s.priority AND n.run_at >= COALESCE(s.low, statement_timestamp())
+             WHERE n.state = StateReleased() AND n.route = s.route AND n.key = s.key AND n.priority = s.priority AND n.run_at >= COALESCE(s.low, statement_timestamp())
              ORDER BY n.run_at LIMIT @max_rows::int4) j
      CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.error_codes, i.finished_at, (i.how = 3 AND heddle_has_code(i.error_codes, i.error, 'heddle.declined'))::bool AS declined FROM attempts i
                           WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
@@ -69,7 +69,7 @@ SELECT r.route::int4 AS route, w.jobs, w.oldest
   FROM unnest(@routes::int4[]) AS r (route)
  CROSS JOIN LATERAL (
     SELECT count(*) AS jobs, min(d.run_at)::timestamptz AS oldest
-      FROM (SELECT j.run_at FROM jobs j WHERE j.state = 1 AND j.route = r.route AND j.run_at <= now() AND j.key IS DISTINCT FROM sqlc.narg(but)::text LIMIT @max_rows) d) w
+      FROM (SELECT j.run_at FROM jobs j WHERE j.state = StateReleased() AND j.route = r.route AND j.run_at <= now() AND j.key IS DISTINCT FROM sqlc.narg(but)::text LIMIT @max_rows) d) w
  WHERE w.jobs > 0;
 
 -- name: ActiveSchedules :many
@@ -95,7 +95,7 @@ DELETE FROM problems WHERE ended_at < @before;
 SELECT j.workflow_id, j.node FROM jobs j
  CROSS JOIN LATERAL (SELECT i.how, i.error, i.error_codes, i.finished_at FROM attempts i
                       WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
- WHERE j.state = 1 AND j.route = ANY(ARRAY(SELECT r.id FROM routes r WHERE r.kind = @kind::text)) AND j.run_at > now() AND j.turn > j.attempt
+ WHERE j.state = StateReleased() AND j.route = ANY(ARRAY(SELECT r.id FROM routes r WHERE r.kind = @kind::text)) AND j.run_at > now() AND j.turn > j.attempt
    AND a.how IN (3, 8) AND heddle_has_code(a.error_codes, a.error, 'heddle.held') AND a.finished_at < @before::timestamptz
  LIMIT @max_rows::int4;
 
@@ -128,7 +128,7 @@ SELECT DISTINCT r.queue FROM stats_minutely m JOIN routes r ON r.id = m.route WH
 -- Among the first jobs of each of these routes, those that have been due since a time.
 SELECT r.route::int4 AS route, d.workflow_id, d.node, d.run_at
   FROM unnest(@routes::int4[]) AS r (route)
- CROSS JOIN LATERAL (SELECT j.workflow_id, j.node, j.run_at FROM jobs j WHERE j.state = 1 AND j.route = r.route AND j.run_at <= now() LIMIT @max_rows) d
+ CROSS JOIN LATERAL (SELECT j.workflow_id, j.node, j.run_at FROM jobs j WHERE j.state = StateReleased() AND j.route = r.route AND j.run_at <= now() LIMIT @max_rows) d
  WHERE d.run_at <= @since::timestamptz
  ORDER BY d.run_at;
 

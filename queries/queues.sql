@@ -11,7 +11,7 @@ SELECT r.route::int4 AS route, w.jobs, w.oldest
   FROM unnest(@routes::int4[]) AS r (route)
  CROSS JOIN LATERAL (
     SELECT count(*) AS jobs, min(d.run_at)::timestamptz AS oldest
-      FROM (SELECT j.run_at FROM jobs j WHERE j.state = 1 AND j.route = r.route AND j.run_at <= @now::timestamptz
+      FROM (SELECT j.run_at FROM jobs j WHERE j.state = StateReleased() AND j.route = r.route AND j.run_at <= @now::timestamptz
                AND (j.workflow_id, j.node) NOT IN (SELECT unnest(@leased_ids::uuid[]), unnest(@leased_nodes::int4[])) LIMIT @max_rows) d) w;
 
 -- name: PauseQueue :exec

@@ -30,7 +30,7 @@ SELECT n.node, n.batch FROM r CROSS JOIN LATERAL (
 -- under_way is one of those that is released, or 0.
 SELECT n.batch::int4 AS batch, n.outcome::int2 AS outcome, count(*)::int4 AS jobs, coalesce(min(n.node) FILTER (WHERE n.is_under_way), 0)::int4 AS under_way
   FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r CROSS JOIN LATERAL (
-    SELECT j.node, j.batch, 0::int2 AS outcome, j.route + 0 > 0 AND (j.state + 0 = 1 OR coalesce(j.flags, 0) & (FlagReleased() | FlagParked()) <> 0) AS is_under_way
+    SELECT j.node, j.batch, OutcomeNone()::int2 AS outcome, j.route + 0 > 0 AND (j.state + 0 = StateReleased() OR coalesce(j.flags, 0) & (FlagReleased() | FlagParked()) <> 0) AS is_under_way
       FROM jobs j WHERE j.workflow_id = @id AND j.node BETWEEN r.lo AND r.hi
     UNION ALL
     SELECT f.node, f.batch, f.outcome, false FROM finished_jobs f
@@ -60,8 +60,8 @@ SELECT m.node::int4 AS node, m.is_due::bool AS is_due, (
   FROM (
     (SELECT d.node, d.flags, d.is_due FROM (
         SELECT f.node, coalesce(f.flags, 0) AS flags,
-               f.node BETWEEN @restart_from::int4 AND @restart_to::int4 OR f.outcome + 0 = 8 OR coalesce(f.flags, 0) & FlagStopped() <> 0
-                   OR f.outcome + 0 <> 1 AND coalesce(f.finished_at <= (SELECT c.retried_at FROM c), false) AS is_due
+               f.node BETWEEN @restart_from::int4 AND @restart_to::int4 OR f.outcome + 0 = OutcomeSkipped() OR coalesce(f.flags, 0) & FlagStopped() <> 0
+                   OR f.outcome + 0 <> OutcomeSucceeded() AND coalesce(f.finished_at <= (SELECT c.retried_at FROM c), false) AS is_due
           FROM finished_jobs f
          WHERE f.workflow_id = @id AND f.node BETWEEN @low::int4 AND @high::int4 AND f.batch = @batch::int4 AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0) d
       WHERE d.node <= @last_replaced::int4 OR d.is_due ORDER BY d.node LIMIT @lim)
@@ -109,7 +109,7 @@ WITH RECURSIVE inside AS (
     SELECT f.route, count(DISTINCT f.node) AS jobs FROM ranges r CROSS JOIN LATERAL (
         SELECT i.node, i.route FROM finished_jobs i
          WHERE i.workflow_id = @id AND i.node BETWEEN r.lo AND r.hi AND (r.batch IS NULL OR i.batch = r.batch)
-           AND i.outcome + 0 = 1 AND i.route > 0 AND coalesce(i.flags, 0) & (FlagLeftOut() | FlagReplaced() | FlagFlow()) = 0 OFFSET 0) f
+           AND i.outcome + 0 = OutcomeSucceeded() AND i.route > 0 AND coalesce(i.flags, 0) & (FlagLeftOut() | FlagReplaced() | FlagFlow()) = 0 OFFSET 0) f
      GROUP BY f.route
 )
 SELECT (SELECT t.kind FROM routes t WHERE t.id = c.route)::text AS kind, c.jobs::int8 AS jobs FROM counted c;
@@ -122,7 +122,7 @@ SELECT b.workflow_id, b.node, b.lo, b.hi
  CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = r.id AND i.node = c.child LIMIT 1) b;
 
 -- name: OpenRepairs :many
-SELECT node FROM batches WHERE workflow_id = @id AND flags & FlagBatchDetached() <> 0 AND state + 0 <> 2;
+SELECT node FROM batches WHERE workflow_id = @id AND flags & FlagBatchDetached() <> 0 AND state + 0 <> StateEnded();
 
 -- name: SetAnswer :exec
 UPDATE calls SET answer = @answer WHERE workflow_id = @id AND node = @flow AND child = @batch::int4;

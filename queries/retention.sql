@@ -15,7 +15,7 @@ SELECT c.relname::text AS name, (i.inhrelid IS NOT NULL AND NOT i.inhdetachpendi
 SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id >= @first::uuid AND j.workflow_id < @last::uuid)
      OR EXISTS (SELECT FROM (SELECT heddle_runs_with_last_results() AS id) l WHERE l.id >= @first::uuid AND l.id < @last::uuid)
      OR EXISTS (SELECT FROM flows x WHERE x.workflow_id >= @first::uuid AND x.workflow_id < @last::uuid AND x.mark_open)
-     OR EXISTS (SELECT FROM workflows w WHERE w.id >= @first::uuid AND w.id < @last::uuid AND (w.state <> 2 OR w.finished_at >= @cutoff))
+     OR EXISTS (SELECT FROM workflows w WHERE w.id >= @first::uuid AND w.id < @last::uuid AND (w.state <> StateEnded() OR w.finished_at >= @cutoff))
      OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id >= @first::uuid AND f.workflow_id < @last::uuid AND f.batch IS NULL AND f.finished_at >= @cutoff)
      OR heddle_any_awaited(@first::uuid, @last::uuid))::bool AS pinned;
 
@@ -27,7 +27,7 @@ SELECT count(*) FROM finished_jobs f WHERE f.workflow_id >= @first::uuid AND f.w
 
 -- name: TakeEndedWorkflows :many
 -- Locked, so that no retry and no append brings them back.
-SELECT w.id, w.next_node FROM workflows w WHERE w.id >= @first::uuid AND w.id < @last::uuid AND w.state = 2 AND w.finished_at < @cutoff
+SELECT w.id, w.next_node FROM workflows w WHERE w.id >= @first::uuid AND w.id < @last::uuid AND w.state = StateEnded() AND w.finished_at < @cutoff
    AND w.id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.mark_open)
    AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(w.id))

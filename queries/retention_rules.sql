@@ -5,7 +5,7 @@
 SELECT w.id, w.outcome, w.finished_at,
        ARRAY(SELECT DISTINCT f.route FROM finished_jobs f WHERE f.workflow_id = w.id AND f.route > 0)::int4[] AS routes
   FROM (SELECT i.id, i.outcome, i.finished_at, sum(i.next_node) OVER (ORDER BY i.id) - i.next_node AS nodes_before
-          FROM workflows i WHERE i.id > @after::uuid AND i.id < @last::uuid AND i.state = 2 AND i.finished_at < @cutoff
+          FROM workflows i WHERE i.id > @after::uuid AND i.id < @last::uuid AND i.state = StateEnded() AND i.finished_at < @cutoff
          ORDER BY i.id LIMIT @max_rows) w
  WHERE w.nodes_before < @max_nodes::int8 ORDER BY w.id;
 
@@ -29,7 +29,7 @@ SELECT d.workflow_id FROM keyed d
 
 -- name: TakeEndedWorkflowsAmong :many
 -- Like TakeEndedWorkflows. One that was retried meanwhile has not ended before the cutoff.
-SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state = 2 AND w.finished_at < @cutoff
+SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state = StateEnded() AND w.finished_at < @cutoff
    AND w.id NOT IN (SELECT heddle_runs_with_last_results())
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.mark_open)
    AND NOT (EXISTS (SELECT FROM run_waits a WHERE a.open) AND heddle_is_awaited(w.id))

@@ -7,12 +7,12 @@ SELECT r.id::uuid AS id, a.nodes::int4[] AS nodes, a.batches::int4[] AS batches,
   FROM unnest(@ids::uuid[]) r (id) CROSS JOIN LATERAL (
     SELECT array_agg(f.node) AS nodes, array_agg(coalesce(f.batch, 0)) AS batches, array_agg(coalesce(f.flags, 0)) AS flags, array_agg(f.outcome) AS outcomes,
            array_agg(EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child = f.node AND e.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0)) AS have_parents,
-           array_agg(coalesce(x.mark, 0)) AS marks, array_agg(coalesce(x.mark_open, false)) AS marks_open
+           array_agg(coalesce(x.mark, MarkUnspecified())) AS marks, array_agg(coalesce(x.mark_open, false)) AS marks_open
       FROM finished_jobs f
       LEFT JOIN LATERAL (SELECT i.mark, i.mark_open FROM flows i
                           WHERE f.flags & FlagFlow() <> 0 AND i.workflow_id = ANY(ARRAY[r.id]) AND i.node = f.node
-                            AND NOT coalesce(i.earlier_mark <> 0 AND i.mark_reason = i.earlier_reason, false) LIMIT 1) x ON true
-     WHERE f.workflow_id = r.id AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND f.outcome & 6 <> 0) a;
+                            AND NOT coalesce(i.earlier_mark <> MarkUnspecified() AND i.mark_reason = i.earlier_reason, false) LIMIT 1) x ON true
+     WHERE f.workflow_id = r.id AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND f.outcome & (OutcomeFailed() | OutcomeCancelled()) <> 0) a;
 
 -- name: NodesWithDecisions :many
 -- The nodes of some runs that a person has given up or cancelled. Only these, and the jobs inside them, can be resolved.
@@ -41,14 +41,14 @@ WITH r AS (
 SELECT s.id::uuid AS id, array_agg(DISTINCT s.node)::int4[] AS nodes FROM suspect s
  CROSS JOIN LATERAL (SELECT i.outcome, i.route, i.flags FROM finished_jobs i
                       WHERE i.workflow_id = s.id AND i.node = s.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) j
- WHERE j.outcome & 6 <> 0 AND j.route > 0
+ WHERE j.outcome & (OutcomeFailed() | OutcomeCancelled()) <> 0 AND j.route > 0
    AND (s.has_phrase OR (SELECT t.kind FROM routes t WHERE t.id = j.route) = 'smtp')
    AND (coalesce(j.flags, 0) & FlagFlow() = 0 OR s.is_last
-        AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = ANY(ARRAY[s.id]) AND x.node = s.node AND x.mark + 0 <> 0 OFFSET 0)
+        AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = ANY(ARRAY[s.id]) AND x.node = s.node AND x.mark + 0 <> MarkUnspecified() OFFSET 0)
         AND NOT EXISTS (SELECT FROM calls c WHERE c.workflow_id = s.id AND c.node = s.node AND (
-                EXISTS (SELECT FROM finished_jobs i WHERE i.workflow_id = s.id AND i.node = c.child AND i.outcome + 0 = 2
+                EXISTS (SELECT FROM finished_jobs i WHERE i.workflow_id = s.id AND i.node = c.child AND i.outcome + 0 = OutcomeFailed()
                            AND i.workflow_id BETWEEN @first::uuid AND @last::uuid AND i.flags & FlagUsed() = 0 OFFSET 0)
-             OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = s.id AND b.node = c.child AND b.outcome = 2 AND b.flags & FlagUsed() = 0 OFFSET 0)) OFFSET 0))
+             OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = s.id AND b.node = c.child AND b.outcome = OutcomeFailed() AND b.flags & FlagUsed() = 0 OFFSET 0)) OFFSET 0))
  GROUP BY s.id ORDER BY s.id;
 
 -- name: UpstreamLinks :many

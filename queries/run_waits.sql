@@ -20,7 +20,7 @@ DELETE FROM run_waits WHERE workflow_id = ANY(@ids::uuid[]);
 -- An operation whose remaining runs take turns counts only if the target is one of them, since the others may need the wait to end.
 SELECT w.workflow_id, w.node, w.life, w.open, w.found, coalesce(w.target, '00000000-0000-0000-0000-000000000000')::uuid AS target,
        w.target_node, w.unique_key, w.path, w.reach, w.due_at, w.sought_since, now()::timestamptz AS now,
-       coalesce(job.state, 2)::int2 AS state, coalesce(job.run_at < '9999-01-01', false)::bool AS has_limit,
+       coalesce(job.state, StateEnded())::int2 AS state, coalesce(job.run_at < '9999-01-01', false)::bool AS has_limit,
        EXISTS (SELECT FROM operations o
                 WHERE o.finished_at IS NULL AND o.changed > coalesce(cardinality(o.tried_ids), 0)
                   AND (o.cursor <> 'in turn' OR EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = o.id AND t.workflow_id = w.target OFFSET 0))
@@ -76,11 +76,11 @@ SELECT c.anchor, c.live, n.node,
        (CASE WHEN w.state IS NULL AND coalesce(lone.flags, FlagRefused()) & FlagRefused() <> 0
              THEN EXISTS (SELECT FROM submissions s WHERE s.workflow_id = c.live OFFSET 0) OR EXISTS (SELECT FROM unique_keys k WHERE k.next_id = c.live OFFSET 0)
              ELSE false END)::bool AS is_coming,
-       coalesce(w.state = 2, lone.state = 2, false)::bool AS run_has_ended,
+       coalesce(w.state = StateEnded(), lone.state = StateEnded(), false)::bool AS run_has_ended,
        (n.node = 0 OR b.outcome IS NOT NULL OR f.outcome IS NOT NULL
         OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = c.live AND j.node = n.node OFFSET 0))::bool AS has_node,
-       coalesce(CASE WHEN n.node = 0 AND w.outcome = 1 AND f.flags & FlagSelfSkipped() <> 0 THEN f.outcome WHEN n.node = 0 THEN w.outcome END, b.outcome, f.outcome, 0)::int2 AS outcome,
-       coalesce(f.outcome, 0)::int2 AS job_outcome,
+       coalesce(CASE WHEN n.node = 0 AND w.outcome = OutcomeSucceeded() AND f.flags & FlagSelfSkipped() <> 0 THEN f.outcome WHEN n.node = 0 THEN w.outcome END, b.outcome, f.outcome, OutcomeNone())::int2 AS outcome,
+       coalesce(f.outcome, OutcomeNone())::int2 AS job_outcome,
        coalesce(f.error, '')::text AS error, coalesce(f.error_codes, '')::text AS error_codes,
        coalesce(octet_length(p.body), octet_length(f.result), 0)::int4 AS result_size,
        (CASE WHEN @with_results::bool THEN coalesce(p.body, f.result) END)::bytea AS result
@@ -90,20 +90,20 @@ SELECT c.anchor, c.live, n.node,
  CROSS JOIN LATERAL (SELECT (CASE WHEN named.follows THEN heddle_first_run(named.run) ELSE named.run END)::uuid AS anchor,
                             (CASE WHEN named.follows THEN heddle_last_run(named.run) ELSE named.run END)::uuid AS live OFFSET 0) c
  CROSS JOIN LATERAL (SELECT (CASE WHEN r.path = '' THEN r.node ELSE coalesce(heddle_node_at(c.live, r.path), -1) END)::int4 AS node OFFSET 0) n
-  LEFT JOIN LATERAL (SELECT i.state, CASE WHEN i.state = 2 THEN i.outcome ELSE 0 END AS outcome, i.digest FROM workflows i WHERE i.id = c.live OFFSET 0) w ON true
+  LEFT JOIN LATERAL (SELECT i.state, CASE WHEN i.state = StateEnded() THEN i.outcome ELSE OutcomeNone() END AS outcome, i.digest FROM workflows i WHERE i.id = c.live OFFSET 0) w ON true
   LEFT JOIN LATERAL (SELECT j.state, coalesce(j.flags, 0) AS flags FROM jobs j WHERE w.state IS NULL AND j.workflow_id = c.live AND j.node = 1
                      UNION ALL
-                     SELECT 2::int2, coalesce(e.flags, 0) FROM finished_jobs e WHERE w.state IS NULL AND e.workflow_id = c.live AND e.node = 1
+                     SELECT StateEnded()::int2, coalesce(e.flags, 0) FROM finished_jobs e WHERE w.state IS NULL AND e.workflow_id = c.live AND e.node = 1
                         AND e.workflow_id BETWEEN @first::uuid AND @last::uuid AND e.batch IS NULL
                      LIMIT 1) lone ON true
-  LEFT JOIN LATERAL (SELECT CASE WHEN i.state = 2 THEN i.outcome ELSE 0 END AS outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = n.node OFFSET 0) b ON true
+  LEFT JOIN LATERAL (SELECT CASE WHEN i.state = StateEnded() THEN i.outcome ELSE OutcomeNone() END AS outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = n.node OFFSET 0) b ON true
  CROSS JOIN LATERAL (SELECT (CASE WHEN n.node <> 0 THEN n.node WHEN w.digest IS NULL THEN 1
-                                  WHEN w.state = 2 AND heddle_is_job_after_run(c.live) -- if its job was skipped, the wait says why
-                                  THEN (SELECT CASE WHEN e.outcome = 8 AND coalesce(e.flags, 0) & FlagSelfSkipped() = 0 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1
+                                  WHEN w.state = StateEnded() AND heddle_is_job_after_run(c.live) -- if its job was skipped, the wait says why
+                                  THEN (SELECT CASE WHEN e.outcome = OutcomeSkipped() AND coalesce(e.flags, 0) & FlagSelfSkipped() = 0 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1
                                            AND e.workflow_id BETWEEN @first::uuid AND @last::uuid)
-                                  WHEN w.outcome = 2 AND @with_results::bool -- the first failure that no flow has handled and no batch has tolerated
+                                  WHEN w.outcome = OutcomeFailed() AND @with_results::bool -- the first failure that no flow has handled and no batch has tolerated
                                   THEN (SELECT e.node FROM finished_jobs e
-                                         WHERE e.workflow_id = c.live AND e.node <= 10000 AND e.outcome + 0 = 2
+                                         WHERE e.workflow_id = c.live AND e.node <= 10000 AND e.outcome + 0 = OutcomeFailed()
                                            AND e.workflow_id BETWEEN @first::uuid AND @last::uuid
                                            AND (e.batch = 0 OR (SELECT i.outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = e.batch) = 2)
                                          ORDER BY e.node LIMIT 1)
@@ -128,13 +128,13 @@ SELECT w.workflow_id, w.node, w.target_node, w.unique_key, w.path, j.state, coal
 
 -- name: ReleasedRunWaitsIn :many
 SELECT w.node FROM run_waits w
- WHERE w.open AND w.workflow_id = @id AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = w.workflow_id AND j.node = w.node AND j.state + 0 = 1 OFFSET 0)
+ WHERE w.open AND w.workflow_id = @id AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = w.workflow_id AND j.node = w.node AND j.state + 0 = StateReleased() OFFSET 0)
  ORDER BY w.node LIMIT @max_rows;
 
 -- name: IsBlocked :one
 -- A parked flow is blocked too, but has begun.
-SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = @node AND j.state + 0 = 0 AND coalesce(j.flags, 0) & FlagParked() = 0)
-     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = @id AND b.node = @node AND b.state = 0))::bool;
+SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = @node AND j.state + 0 = StateBlocked() AND coalesce(j.flags, 0) & FlagParked() = 0)
+     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = @id AND b.node = @node AND b.state = StateBlocked()))::bool;
 
 -- name: ProgressOfTargetSchedules :many
 -- Those of some pairs of a waiting run and its target in which schedules have started both, with the schedule of the target. ord counts from 1.
@@ -142,17 +142,17 @@ SELECT (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @id AND j.node = @node 
 SELECT r.ord::int4 AS ord, own.fire_at AS own_time, mine.spec AS own_spec, mine.created_at AS own_created_at,
        s.id AS schedule, s.spec, s.created_at, s.changed_at, s.decided_to, (s.paused_at IS NOT NULL)::bool AS is_paused,
        ran.fire_at::timestamptz AS ran_time, coalesce(ran.times = 0, false)::bool AS ran_by_trigger, coalesce(heddle_last_run(ran.run), r.target)::uuid AS ran_run,
-       (SELECT max(f.fire_at) FROM schedule_fires f WHERE f.schedule = s.id AND f.fate = 2 AND f.fire_at <= own.fire_at)::timestamptz AS waiting_time,
+       (SELECT max(f.fire_at) FROM schedule_fires f WHERE f.schedule = s.id AND f.fate = FateWaiting() AND f.fire_at <= own.fire_at)::timestamptz AS waiting_time,
        (SELECT max(least(f.fire_at, own.fire_at)) FROM schedule_fires f
-         WHERE f.schedule = s.id AND f.fate IN (3, 5, 6) AND f.fire_at > coalesce(ran.fire_at, '-infinity')
+         WHERE f.schedule = s.id AND f.fate IN (FateSkipped(), FateMissed(), FateFailed()) AND f.fire_at > coalesce(ran.fire_at, '-infinity')
            AND coalesce(f.since, f.fire_at) <= own.fire_at)::timestamptz AS lost_time
   FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@targets::uuid[]) AS target, unnest(@unique_keys::text[]) AS unique_key) r
- CROSS JOIN LATERAL (SELECT f.schedule, f.fire_at FROM schedule_fires f WHERE f.run = r.id AND f.fate = 1 LIMIT 1) own
- CROSS JOIN LATERAL (SELECT f.schedule FROM schedule_fires f WHERE f.run = r.target AND f.fate = 1 LIMIT 1) other
+ CROSS JOIN LATERAL (SELECT f.schedule, f.fire_at FROM schedule_fires f WHERE f.run = r.id AND f.fate = FateStarted() LIMIT 1) own
+ CROSS JOIN LATERAL (SELECT f.schedule FROM schedule_fires f WHERE f.run = r.target AND f.fate = FateStarted() LIMIT 1) other
   JOIN schedules s ON s.id = other.schedule
   LEFT JOIN schedules mine ON mine.id = own.schedule
   LEFT JOIN LATERAL (SELECT f.fire_at, f.times, f.run FROM schedule_fires f
-                      WHERE f.schedule = s.id AND f.fate IN (1, 4) AND f.fire_at <= own.fire_at
+                      WHERE f.schedule = s.id AND f.fate IN (FateStarted(), FateJoined()) AND f.fire_at <= own.fire_at
                         AND (f.run = r.target OR EXISTS (SELECT FROM keyed d WHERE d.workflow_id = ANY(ARRAY[f.run, heddle_first_run(f.run)])
                                                             AND d.key = r.unique_key COLLATE "C" OFFSET 0))
                       ORDER BY f.fire_at DESC LIMIT 1) ran ON true;
@@ -166,7 +166,7 @@ SELECT r.ord::int4 AS ord, heddle_last_run(later.run)::uuid AS run
                unnest(@own_times::timestamptz[]) AS own_time, unnest(@limit_times::timestamptz[]) AS limit_time) r
   JOIN schedules s ON s.id = r.schedule
  CROSS JOIN LATERAL (SELECT f.run FROM schedule_fires f
-                      WHERE f.schedule = s.id AND f.fate IN (1, 4) AND f.fire_at > r.own_time
+                      WHERE f.schedule = s.id AND f.fate IN (FateStarted(), FateJoined()) AND f.fire_at > r.own_time
                         AND (f.times = 0
                              OR f.filled = 0 AND f.fire_at = date_trunc('second', s.created_at) AND f.fire_at <= r.own_time + interval '1 minute'
                              OR f.fire_at < r.limit_time AND (f.fire_at > s.changed_at OR EXISTS (
@@ -184,9 +184,9 @@ SELECT r.ord::int4 AS ord, heddle_last_run(later.run)::uuid AS run
 SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
   FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node LIMIT @max_rows) w
  CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.flags, i.batch FROM jobs i WHERE i.workflow_id = w.workflow_id AND i.node = w.node OFFSET 0) j
- WHERE w.found AND j.state = 1 AND j.run_at >= '9999-01-01'
+ WHERE w.found AND j.state = StateReleased() AND j.run_at >= '9999-01-01'
    AND (coalesce(j.flags, 0) & FlagCall() = 0 OR EXISTS (
-        SELECT FROM jobs f WHERE f.workflow_id = w.workflow_id AND f.node = j.batch AND f.state + 0 = 0 AND f.expires_at IS NULL
+        SELECT FROM jobs f WHERE f.workflow_id = w.workflow_id AND f.node = j.batch AND f.state + 0 = StateBlocked() AND f.expires_at IS NULL
            AND (f.need = w.node AND coalesce(length(f.listens), 0) = 0
                 OR f.members = 1 AND f.stand_since < now() - interval '1 minute'
                    AND f.route IN (SELECT r.id FROM routes r WHERE r.kind IN ('flow:sdklock.acquire', 'flow:sdklock.keeper')))
@@ -200,7 +200,7 @@ SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
     SELECT FROM (SELECT i.node, i.target FROM run_waits i WHERE i.workflow_id = r.id LIMIT @max_waits::int4) w
      CROSS JOIN LATERAL (SELECT i.finished_at FROM finished_jobs i
                           WHERE i.workflow_id = r.id AND i.node = w.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
-                            AND i.outcome + 0 = 4 AND i.error IS NOT NULL LIMIT 1) f
-     WHERE EXISTS (SELECT FROM workflows t WHERE t.id = w.target AND t.outcome + 0 = 2 OFFSET 0)
+                            AND i.outcome + 0 = OutcomeCancelled() AND i.error IS NOT NULL LIMIT 1) f
+     WHERE EXISTS (SELECT FROM workflows t WHERE t.id = w.target AND t.outcome + 0 = OutcomeFailed() OFFSET 0)
         OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > f.finished_at OFFSET 0)
     OFFSET 0);

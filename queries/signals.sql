@@ -7,9 +7,9 @@ SELECT w.state FROM workflows w WHERE w.id = @id FOR UPDATE;
 
 -- The node that a signal is for. State 2: it has ended.
 -- name: WaitingNode :many
-SELECT j.route, j.state, 0::int2 AS outcome, j.args, ''::text AS error, 0::int4 AS flags FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
+SELECT j.route, j.state, OutcomeNone()::int2 AS outcome, j.args, ''::text AS error, 0::int4 AS flags FROM jobs j WHERE j.workflow_id = @id AND j.node = @node
 UNION ALL
-SELECT f.route, 2::int2, f.outcome, f.args, COALESCE(f.error, '')::text, COALESCE(f.flags, 0)::int4 FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = @node;
+SELECT f.route, StateEnded()::int2, f.outcome, f.args, COALESCE(f.error, '')::text, COALESCE(f.flags, 0)::int4 FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = @node;
 
 -- name: KeepSignals :exec
 INSERT INTO signals (rejected, workflow_id, node, body, sent_by)
@@ -59,12 +59,12 @@ UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = @error
 -- Kept signals of some workflows whose nodes wait now.
 -- name: SignalsWaitedFor :many
 SELECT s.workflow_id, s.node FROM signals s JOIN jobs j ON j.workflow_id = ANY(ARRAY[s.workflow_id]) AND j.node = s.node
- WHERE s.workflow_id = ANY(@ids::uuid[]) AND j.state + 0 = 1;
+ WHERE s.workflow_id = ANY(@ids::uuid[]) AND j.state + 0 = StateReleased();
 
 -- The same of all workflows, from one on.
 -- name: AllSignalsWaitedFor :many
 SELECT s.workflow_id, s.node FROM signals s JOIN jobs j ON j.workflow_id = ANY(ARRAY[s.workflow_id]) AND j.node = s.node
- WHERE (s.workflow_id, s.node) > (@id::uuid, @node::int4) AND j.state + 0 = 1
+ WHERE (s.workflow_id, s.node) > (@id::uuid, @node::int4) AND j.state + 0 = StateReleased()
  ORDER BY s.workflow_id, s.node LIMIT @max_rows;
 
 -- name: AddLink :exec
@@ -81,7 +81,7 @@ UPDATE links SET used = true WHERE workflow_id = @id AND node = @node AND hash =
 -- name: OpenApprovals :many
 SELECT j.workflow_id, j.node, j.run_at, COALESCE(j.flags, 0)::int4 AS flags, j.args, COALESCE(j.name, '')::text AS name, COALESCE(w.name, '')::text AS workflow
   FROM jobs j CROSS JOIN LATERAL (SELECT i.name FROM workflows i WHERE i.id = j.workflow_id LIMIT 1) w
- WHERE j.state = 1 AND j.route = -3 AND j.key = '' AND j.priority = 1
+ WHERE j.state = StateReleased() AND j.route = -3 AND j.key = '' AND j.priority = 1
    AND (j.run_at, j.workflow_id, j.node >> 6) >= (@run_at::timestamptz, @id::uuid, @node::int4 >> 6)
    AND (j.run_at, j.workflow_id, j.node) > (@run_at, @id, @node)
  ORDER BY j.run_at, j.workflow_id, j.node >> 6, j.node LIMIT @max_rows;

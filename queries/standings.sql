@@ -23,10 +23,10 @@ SELECT (r.ord)::int4 AS ord, coalesce(c.child, 0)::int4 AS child, c.body::bytea 
          WHERE r.child > 0 AND o.child = r.child LIMIT 1)) c;
 
 -- name: FlowsWithoutStanding :many
-SELECT j.workflow_id, j.node, j.turn, coalesce(j.writes, 0)::int4 AS writes, (j.state = 0)::bool AS parked, coalesce(j.need, 0)::int4 AS need, j.listens
+SELECT j.workflow_id, j.node, j.turn, coalesce(j.writes, 0)::int4 AS writes, (j.state = StateBlocked())::bool AS parked, coalesce(j.need, 0)::int4 AS need, j.listens
   FROM routes r
  CROSS JOIN LATERAL (SELECT s.workflow_id, s.node FROM standings s
-                      WHERE s.route = r.id AND s.stand_group = '0' AND (s.state = 0 OR s.attempt > 0) ORDER BY s.stand_since LIMIT @max_rows::int4) f
+                      WHERE s.route = r.id AND s.stand_group = '0' AND (s.state = StateBlocked() OR s.attempt > 0) ORDER BY s.stand_since LIMIT @max_rows::int4) f
   JOIN jobs j ON j.workflow_id = ANY(ARRAY[f.workflow_id]) AND j.node = f.node
  WHERE r.kind LIKE 'flow:%' LIMIT @max_rows::int4;
 
@@ -62,13 +62,13 @@ WITH RECURSIVE found AS (
       FROM (SELECT unnest(@routes::int4[]) AS route) r
      CROSS JOIN (SELECT generate_series(0, 9) AS digit) d
      CROSS JOIN LATERAL (SELECT s.stand_group FROM standings s
-                          WHERE s.route = r.route AND s.stand_group >= d.digit::text AND s.stand_group < chr(ascii('1') + d.digit) AND (s.state = 0 OR s.attempt > 0)
+                          WHERE s.route = r.route AND s.stand_group >= d.digit::text AND s.stand_group < chr(ascii('1') + d.digit) AND (s.state = StateBlocked() OR s.attempt > 0)
                           ORDER BY s.stand_group LIMIT 1) n
     UNION ALL
     SELECT f.route, f.digit, n.stand_group::text, f.nth + 1
       FROM found f
      CROSS JOIN LATERAL (SELECT s.stand_group FROM standings s
-                          WHERE s.route = f.route AND s.stand_group > f.name AND s.stand_group < chr(ascii('1') + f.digit) AND (s.state = 0 OR s.attempt > 0)
+                          WHERE s.route = f.route AND s.stand_group > f.name AND s.stand_group < chr(ascii('1') + f.digit) AND (s.state = StateBlocked() OR s.attempt > 0)
                           ORDER BY s.stand_group LIMIT 1) n
      WHERE f.nth <= @most::int4
 )
@@ -83,10 +83,10 @@ SELECT g.ord::int4 AS ord, n.call::text AS call, n.undoing::bool AS undoing, n.w
  CROSS JOIN LATERAL (
        SELECT f.call, f.undoing, f.waiting_for, count(*) AS flows, min(f.since) AS oldest, array_agg(f.workflow_id) AS ids, array_agg(f.node) AS nodes
          FROM ((SELECT s.workflow_id, s.node, s.call, s.undoing, s.waiting_for, s.since FROM standings s
-                 WHERE g.name <> '' AND s.route = g.route AND s.stand_group = g.name AND (s.state = 0 OR s.attempt > 0) ORDER BY s.stand_since LIMIT @max_rows::int4)
+                 WHERE g.name <> '' AND s.route = g.route AND s.stand_group = g.name AND (s.state = StateBlocked() OR s.attempt > 0) ORDER BY s.stand_since LIMIT @max_rows::int4)
                UNION ALL
                (SELECT s.workflow_id, s.node, s.call, s.undoing, s.waiting_for, s.since FROM standings s
-                 WHERE g.name = '' AND s.route = g.route AND s.state = 1 AND s.attempt = 0 LIMIT @max_rows::int4)) f
+                 WHERE g.name = '' AND s.route = g.route AND s.state = StateReleased() AND s.attempt = 0 LIMIT @max_rows::int4)) f
         GROUP BY f.call, f.undoing, f.waiting_for) n;
 
 -- name: KeysOfStandGroups :many
@@ -95,22 +95,22 @@ SELECT f.workflow_id, f.node
   FROM (SELECT unnest(@routes::int4[]) AS route, unnest(@names::text[]) AS name) g
  CROSS JOIN LATERAL (
        (SELECT s.workflow_id, s.node FROM standings s
-         WHERE g.name <> '' AND (g.name = '0' OR NOT @timed::bool) AND s.route = g.route AND s.stand_group = g.name AND (s.state = 0 OR s.attempt > 0)
+         WHERE g.name <> '' AND (g.name = '0' OR NOT @timed::bool) AND s.route = g.route AND s.stand_group = g.name AND (s.state = StateBlocked() OR s.attempt > 0)
          ORDER BY s.stand_since LIMIT @max_rows::int4)
        UNION ALL
        (SELECT s.workflow_id, s.node FROM standings s
-         WHERE g.name > '0' AND @timed::bool AND s.route = g.route AND s.stand_group = g.name AND (s.state = 0 OR s.attempt > 0)
+         WHERE g.name > '0' AND @timed::bool AND s.route = g.route AND s.stand_group = g.name AND (s.state = StateBlocked() OR s.attempt > 0)
            AND s.stand_since >= @since_from::timestamptz AND s.stand_since < @since_to::timestamptz
          ORDER BY s.stand_since LIMIT @max_rows::int4)
        UNION ALL
-       (SELECT s.workflow_id, s.node FROM standings s WHERE g.name = '' AND s.route = g.route AND s.state = 1 AND s.attempt = 0 LIMIT @max_rows::int4)) f
+       (SELECT s.workflow_id, s.node FROM standings s WHERE g.name = '' AND s.route = g.route AND s.state = StateReleased() AND s.attempt = 0 LIMIT @max_rows::int4)) f
  LIMIT @max_rows::int4;
 
 -- name: CallersOfFailingJobs :many
 -- The flows that have called the newest jobs which have failed and will be tried again, or batches with such jobs.
 -- The last row has the node 0 if there are more such jobs.
 WITH RECURSIVE failing AS MATERIALIZED (
-    SELECT j.workflow_id, j.batch, j.flags FROM jobs j WHERE j.state = 1 AND j.attempt > 0 ORDER BY j.workflow_id DESC, j.node DESC LIMIT @max_rows::int4
+    SELECT j.workflow_id, j.batch, j.flags FROM jobs j WHERE j.state = StateReleased() AND j.attempt > 0 ORDER BY j.workflow_id DESC, j.node DESC LIMIT @max_rows::int4
 ), up AS (
     SELECT f.workflow_id, f.batch AS holder, coalesce(f.flags, 0) & FlagCall() <> 0 AS is_call FROM failing f WHERE f.batch > 0
     UNION
@@ -129,7 +129,7 @@ SELECT '00000000-0000-0000-0000-000000000000'::uuid, 0, 0, '', NULL::timestamptz
 -- the names, as in CountStandGroups.
 SELECT s.workflow_id, s.node FROM standings s
  WHERE (s.workflow_id, s.node) < (@workflow_id, @node::int4) AND (s.workflow_id, s.node) >= (@low_workflow_id, @low_node::int4)
-   AND s.route = ANY(@routes::int4[]) AND (@any_group::bool OR CASE WHEN s.state = 1 AND s.attempt = 0 THEN '' ELSE s.stand_group END = ANY(@names::text[]))
+   AND s.route = ANY(@routes::int4[]) AND (@any_group::bool OR CASE WHEN s.state = StateReleased() AND s.attempt = 0 THEN '' ELSE s.stand_group END = ANY(@names::text[]))
  ORDER BY s.workflow_id DESC, s.node DESC LIMIT @max_rows;
 
 -- name: LatestEndedFlows :many

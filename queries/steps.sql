@@ -10,7 +10,7 @@
 WITH held AS (
     SELECT r.job, j.workflow_id, j.node, j.turn
       FROM (SELECT unnest(@jobs::int4[]) AS job, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn) r
-      JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1
+      JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = StateReleased()
        FOR SHARE OF j SKIP LOCKED
 )
 INSERT INTO steps AS s (workflow_id, node, turn, name, ran_us, result)
@@ -26,7 +26,7 @@ RETURNING workflow_id, node, name;
 -- Why steps were not stored: whether their attempts go on, and what is there instead.
 SELECT (r.ord)::int4 AS ord, (j.turn IS NOT NULL)::bool AS running, s.result
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn, unnest(@names::text[]) AS name) r
-  LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1
+  LEFT JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = StateReleased()
   LEFT JOIN steps s ON s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node AND s.name = r.name;
 
 -- name: StepTotals :many
@@ -64,7 +64,7 @@ SELECT s.name, s.stored_at, s.ran_us, substr(s.result, 1, @bytes::int4)::bytea A
 UPDATE steps s SET result = NULL
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn) r
  CROSS JOIN LATERAL (SELECT f.turn, f.outcome FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = r.node LIMIT 1) ended
- WHERE ended.turn = r.turn + 1 AND ended.outcome = 1 AND s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node;
+ WHERE ended.turn = r.turn + 1 AND ended.outcome = OutcomeSucceeded() AND s.workflow_id = ANY(ARRAY[r.id]) AND s.node = r.node;
 
 -- name: ForgetSteps :exec
 -- Of jobs that begin anew.

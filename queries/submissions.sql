@@ -27,7 +27,7 @@ SELECT part FROM submissions WHERE workflow_id = @workflow_id AND part = 0 FOR K
 -- As lone jobs that have failed: outcome 2, with FlagRefused. An id that is taken keeps
 -- what is there, unless that is a refusal, too.
 INSERT INTO finished_jobs (workflow_id, run_at, finished_at, node, route, turn, flags, outcome, priority, attempt, max_attempts, key, error)
-SELECT r.id, now(), now(), 1, @route::int4, 0, FlagRefused(), 2, 2, 0, 1, '', r.error
+SELECT r.id, now(), now(), 1, @route::int4, 0, FlagRefused(), OutcomeFailed(), 2, 0, 1, '', r.error
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@errors::text[]) AS error) r
  WHERE NOT EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0) AND NOT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = r.id AND j.node = 1 OFFSET 0)
 ON CONFLICT (workflow_id, node) DO UPDATE SET error = excluded.error, finished_at = excluded.finished_at WHERE finished_jobs.flags & FlagRefused() <> 0;

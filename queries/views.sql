@@ -3,24 +3,24 @@
 
 -- name: ViewJob :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
-       j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
+       j.state, OutcomeNone()::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = @node
 UNION ALL
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
-       2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
+       StateEnded()::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = @node;
 
 -- name: ViewJobs :many
 -- The same for several.
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
-       j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
+       j.state, OutcomeNone()::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node) u JOIN jobs j ON j.workflow_id = ANY(ARRAY[u.workflow_id]) AND j.node = u.node
 UNION ALL
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
-       2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
+       StateEnded()::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node) u
  CROSS JOIN LATERAL (SELECT i.* FROM finished_jobs i WHERE i.workflow_id = u.workflow_id AND i.node = u.node
@@ -53,15 +53,15 @@ SELECT r.node::int4 AS node, t.attempts, t.error_bytes
 -- Jobs of one workflow by number, up to @until; of batch @batch only, unless
 -- that is -1. A leased job runs.
 (SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
-       j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
+       j.state, OutcomeNone()::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node > @after::int4 AND j.node <= @until::int4 AND (@batch::int4 = -1 OR j.batch = @batch::int4)
-   AND CASE WHEN j.state = 0 THEN @blocked::bool WHEN j.node = ANY(@leased::int4[]) THEN @running::bool WHEN j.run_at <= @now::timestamptz THEN @available::bool
+   AND CASE WHEN j.state = StateBlocked() THEN @blocked::bool WHEN j.node = ANY(@leased::int4[]) THEN @running::bool WHEN j.run_at <= @now::timestamptz THEN @available::bool
             WHEN j.attempt = 0 THEN @scheduled::bool ELSE @retryable::bool END
   ORDER BY j.node LIMIT @max_rows)
 UNION ALL
 (SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4, COALESCE(f.released_by, 0)::int4, COALESCE(f.flags, 0)::int4,
-       2::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
+       StateEnded()::int2, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text, COALESCE(f.error, '')::text, f.error_codes, f.opts
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node > @after::int4 AND f.node <= @until::int4 AND (@batch::int4 = -1 OR f.batch = @batch::int4) AND f.outcome & @outcomes::int4 <> 0
   ORDER BY f.node LIMIT @max_rows)
@@ -70,7 +70,7 @@ ORDER BY 2 LIMIT @max_rows;
 -- name: NodeBatches :many
 -- Batches of one workflow by number; direct members of @parent only, unless that is -1.
 SELECT * FROM batches b WHERE b.workflow_id = @workflow_id AND b.node > @after::int4 AND b.node <= @until::int4 AND (@parent::int4 = -1 OR b.parent = @parent::int4)
-   AND (b.state = 0 AND @blocked::bool OR b.state = 1 AND @running::bool OR b.state = 2 AND b.outcome & @outcomes::int4 <> 0)
+   AND (b.state = StateBlocked() AND @blocked::bool OR b.state = StateReleased() AND @running::bool OR b.state = StateEnded() AND b.outcome & @outcomes::int4 <> 0)
  ORDER BY b.node LIMIT @max_rows;
 
 -- name: OpenJobsBound :many
@@ -82,7 +82,7 @@ SELECT j.workflow_id, j.node FROM jobs j WHERE (j.workflow_id, j.node) < (@workf
 -- A row comparison ends an index scan only by its first column, so the scan would continue to the first node of the run.
 -- The inner LIMIT prevents that. No chunk has more rows than that, if its bound was read in the same snapshot.
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
-       j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
+       j.state, OutcomeNone()::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
   FROM (SELECT * FROM jobs i WHERE (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) j
@@ -91,22 +91,22 @@ SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COA
    AND (@name::text = '' OR j.name = @name::text) AND (@tag::bytea = ''::bytea OR position(@tag::bytea IN j.opts) > 0)
    AND (@lane::text = '' OR strpos(j.key, @lane::text) > 0)
    AND (@args::text = '' OR j.flags & FlagArgsInPayloads() <> 0 OR strpos(lower(encode(j.args, 'escape') COLLATE "C"), @args::text) > 0)
-   AND (j.state = 0 AND @blocked::bool
-     OR j.state = 1 AND (j.run_at <= @now::timestamptz AND @available::bool
+   AND (j.state = StateBlocked() AND @blocked::bool
+     OR j.state = StateReleased() AND (j.run_at <= @now::timestamptz AND @available::bool
                       OR j.run_at > @now::timestamptz AND j.attempt = 0 AND @scheduled::bool
                       OR j.run_at > @now::timestamptz AND j.attempt > 0 AND @retryable::bool))
  ORDER BY j.workflow_id DESC, j.node DESC LIMIT @max_rows;
 
 -- name: JobsAgainBound :many
 -- The same two of the released jobs that have had an attempt.
-SELECT j.workflow_id, j.node FROM jobs j WHERE j.state = 1 AND j.attempt > 0 AND (j.workflow_id, j.node) < (@workflow_id, @node::int4)
+SELECT j.workflow_id, j.node FROM jobs j WHERE j.state = StateReleased() AND j.attempt > 0 AND (j.workflow_id, j.node) < (@workflow_id, @node::int4)
  ORDER BY j.workflow_id DESC, j.node DESC OFFSET @rows LIMIT 1;
 
 -- name: JobsAgainBetween :many
 SELECT j.workflow_id, j.node, j.route, COALESCE(j.batch, -1)::int4 AS batch, COALESCE(j.released_by, 0)::int4 AS released_by, COALESCE(j.flags, 0)::int4 AS flags,
-       j.state, 0::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
+       j.state, OutcomeNone()::int2 AS outcome, j.priority, j.run_at, j.attempt, j.max_attempts, j.key, COALESCE(j.name, '')::text AS name,
        NULL::timestamptz AS started_at, NULL::timestamptz AS finished_at, ''::text AS worker, ''::text AS error, NULL::text AS error_codes, j.opts
-  FROM (SELECT * FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
+  FROM (SELECT * FROM jobs i WHERE i.state = StateReleased() AND i.attempt > 0 AND (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) j
  WHERE (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
    AND (@any_route::bool OR j.route = ANY(@routes::int4[])) AND (@any_batch::bool OR COALESCE(j.batch, 0) = @batch::int4)
@@ -122,7 +122,7 @@ SELECT f.workflow_id, f.node FROM finished_jobs f WHERE f.workflow_id <= @workfl
 
 -- name: FinishedJobsBetween :many
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
-       2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
+       StateEnded()::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.error_codes, f.opts
   FROM (SELECT * FROM finished_jobs i WHERE i.workflow_id <= @workflow_id AND i.workflow_id >= @low_workflow_id AND (i.workflow_id, i.node) < (@workflow_id, @node::int4)
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) f
@@ -139,16 +139,16 @@ SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COA
 -- Where a search of what ended in one way other than success stands after @rows
 -- rows: the latest end comes first.
 SELECT f.finished_at, f.workflow_id, f.node FROM finished_jobs f
- WHERE f.outcome = @outcome AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < (@finished_at::timestamptz, @workflow_id::uuid, @node::int4)
+ WHERE f.outcome = @outcome AND f.outcome <> OutcomeSucceeded() AND (f.finished_at, f.workflow_id, f.node) < (@finished_at::timestamptz, @workflow_id::uuid, @node::int4)
    AND f.workflow_id >= @first_id::uuid AND f.workflow_id < @last_id::uuid
  ORDER BY f.finished_at DESC, f.workflow_id DESC, f.node DESC OFFSET @rows LIMIT 1;
 
 -- name: EndedOtherBetween :many
 SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COALESCE(f.released_by, 0)::int4 AS released_by, COALESCE(f.flags, 0)::int4 AS flags,
-       2::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
+       StateEnded()::int2 AS state, f.outcome, f.priority, f.run_at, f.attempt, f.max_attempts, f.key, COALESCE(f.name, '')::text AS name,
        f.started_at, f.finished_at, COALESCE(f.worker, '')::text AS worker, COALESCE(f.error, '')::text AS error, f.error_codes, f.opts
   FROM finished_jobs f
- WHERE f.outcome = @outcome AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < (@finished_at::timestamptz, @workflow_id::uuid, @node::int4)
+ WHERE f.outcome = @outcome AND f.outcome <> OutcomeSucceeded() AND (f.finished_at, f.workflow_id, f.node) < (@finished_at::timestamptz, @workflow_id::uuid, @node::int4)
    AND (f.finished_at, f.workflow_id, f.node) >= (@low_finished_at::timestamptz, @low_workflow_id::uuid, @low_node::int4)
    AND f.workflow_id >= @first_id::uuid AND f.workflow_id < @last_id::uuid
    AND (@any_route::bool OR f.route = ANY(@routes::int4[])) AND (@name::text = '' OR f.name = @name::text)
@@ -161,17 +161,17 @@ SELECT f.workflow_id, f.node, f.route, COALESCE(f.batch, -1)::int4 AS batch, COA
 -- Released open jobs, at most @max_rows, in the order of the ready index, which
 -- is how few among many blocked ones are found.
 SELECT j.workflow_id, j.node, j.run_at, j.attempt, j.route FROM jobs j
- WHERE j.state = 1 ORDER BY j.route, j.key, j.priority, j.run_at, j.workflow_id, j.node >> 6 LIMIT @max_rows;
+ WHERE j.state = StateReleased() ORDER BY j.route, j.key, j.priority, j.run_at, j.workflow_id, j.node >> 6 LIMIT @max_rows;
 
 -- name: LaterKeys :many
 -- Released open jobs whose time has not come, at most @max_rows, of the last
 -- @most_streams streams; one of number 0 if there are none.
 WITH RECURSIVE streams AS (
-    (SELECT j.route, j.key, j.priority FROM jobs j WHERE j.state = 1 ORDER BY j.route DESC, j.key DESC, j.priority DESC LIMIT 1)
+    (SELECT j.route, j.key, j.priority FROM jobs j WHERE j.state = StateReleased() ORDER BY j.route DESC, j.key DESC, j.priority DESC LIMIT 1)
     UNION ALL
     SELECT n.route, n.key, n.priority FROM streams s CROSS JOIN LATERAL (
         SELECT j.route, j.key, j.priority FROM jobs j
-         WHERE j.state = 1 AND (j.route, j.key, j.priority) < (s.route, s.key, s.priority)
+         WHERE j.state = StateReleased() AND (j.route, j.key, j.priority) < (s.route, s.key, s.priority)
          ORDER BY j.route DESC, j.key DESC, j.priority DESC LIMIT 1) n
 ), known AS MATERIALIZED (SELECT * FROM streams LIMIT @most_streams)
 SELECT COALESCE(l.workflow_id, '00000000-0000-0000-0000-000000000000')::uuid AS workflow_id, COALESCE(l.node, 0)::int4 AS node, COALESCE(l.run_at, @now)::timestamptz AS run_at,
@@ -180,7 +180,7 @@ SELECT COALESCE(l.workflow_id, '00000000-0000-0000-0000-000000000000')::uuid AS 
   LEFT JOIN (
     SELECT i.workflow_id, i.node, i.run_at, i.attempt, s.route FROM known s CROSS JOIN LATERAL (
         SELECT j.workflow_id, j.node, j.run_at, j.attempt FROM jobs j
-         WHERE j.state = 1 AND j.route = s.route AND j.key = s.key AND j.priority = s.priority AND j.run_at > @now::timestamptz
+         WHERE j.state = StateReleased() AND j.route = s.route AND j.key = s.key AND j.priority = s.priority AND j.run_at > @now::timestamptz
          ORDER BY j.run_at DESC, j.workflow_id DESC, j.node >> 6 DESC LIMIT @max_rows::int4) i
      WHERE @any_route::bool OR s.route = ANY(@routes::int4[])
      LIMIT @max_rows::int4) l ON true;
@@ -200,7 +200,7 @@ SELECT id FROM workflows WHERE id < @id ORDER BY id DESC OFFSET @rows LIMIT 1;
 -- name: WorkflowsBetween :many
 SELECT * FROM workflows
  WHERE id < @id AND id >= @low_id AND (@start::text = '' OR starts_with(lower(name COLLATE "C"), @start::text))
-   AND (state = 1 AND @running::bool OR state = 2 AND outcome & @outcomes::int4 <> 0)
+   AND (state = StateReleased() AND @running::bool OR state = StateEnded() AND outcome & @outcomes::int4 <> 0)
  ORDER BY id DESC LIMIT @max_rows;
 
 -- name: NamedWorkflowsBound :many
@@ -208,22 +208,22 @@ SELECT id FROM workflows WHERE name = @name::text AND id < @id ORDER BY id DESC 
 
 -- name: NamedWorkflowsBetween :many
 SELECT * FROM workflows
- WHERE name = @name::text AND id < @id AND id >= @low_id AND (state = 1 AND @running::bool OR state = 2 AND outcome & @outcomes::int4 <> 0)
+ WHERE name = @name::text AND id < @id AND id >= @low_id AND (state = StateReleased() AND @running::bool OR state = StateEnded() AND outcome & @outcomes::int4 <> 0)
  ORDER BY id DESC LIMIT @max_rows;
 
 -- name: OtherWorkflows :many
 -- Workflows that ended in one way other than success.
-SELECT * FROM workflows WHERE outcome = @outcome AND outcome > 1 AND id < @id ORDER BY id DESC LIMIT @max_rows;
+SELECT * FROM workflows WHERE outcome = @outcome AND outcome > OutcomeSucceeded() AND id < @id ORDER BY id DESC LIMIT @max_rows;
 
 -- name: RunningWorkflows :many
-SELECT * FROM workflows WHERE state = 1 AND id < @id ORDER BY id DESC LIMIT @max_rows;
+SELECT * FROM workflows WHERE state = StateReleased() AND id < @id ORDER BY id DESC LIMIT @max_rows;
 
 -- name: RunningWorkflowsBound :many
-SELECT id FROM workflows WHERE state = 1 AND id <= @id ORDER BY id DESC OFFSET @rows LIMIT 1;
+SELECT id FROM workflows WHERE state = StateReleased() AND id <= @id ORDER BY id DESC OFFSET @rows LIMIT 1;
 
 -- name: SomeOpenJobCounts :many
 -- Open jobs by state and batch, of workflows that have few of them, without calls.
-SELECT (w.id)::uuid AS workflow_id, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at <= @now::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
+SELECT (w.id)::uuid AS workflow_id, (CASE WHEN j.state = StateBlocked() THEN APIStateBlocked() WHEN j.run_at <= @now::timestamptz THEN APIStateAvailable() WHEN j.attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state,
        COALESCE(j.batch, 0)::int4 AS batch, count(*) AS jobs
   FROM (SELECT unnest(@ids::uuid[]) AS id) w
  CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.attempt, i.batch, i.flags FROM jobs i WHERE i.workflow_id = w.id ORDER BY i.node LIMIT @max_rows) j
@@ -234,8 +234,8 @@ SELECT (w.id)::uuid AS workflow_id, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at 
 -- Counters of all batches of workflows, and how the batches themselves ended:
 -- less these, they count jobs. No history is read.
 SELECT workflow_id, count(*) AS batches, sum(total)::int8 AS total, sum(succeeded)::int8 AS succeeded, sum(failed)::int8 AS failed, sum(cancelled)::int8 AS cancelled, sum(skipped)::int8 AS skipped,
-       count(*) FILTER (WHERE outcome = 1) AS batches_succeeded, count(*) FILTER (WHERE outcome = 2) AS batches_failed,
-       count(*) FILTER (WHERE outcome = 4) AS batches_cancelled, count(*) FILTER (WHERE outcome = 8) AS batches_skipped
+       count(*) FILTER (WHERE outcome = OutcomeSucceeded()) AS batches_succeeded, count(*) FILTER (WHERE outcome = OutcomeFailed()) AS batches_failed,
+       count(*) FILTER (WHERE outcome = OutcomeCancelled()) AS batches_cancelled, count(*) FILTER (WHERE outcome = OutcomeSkipped()) AS batches_skipped
   FROM batches WHERE workflow_id = ANY(@ids::uuid[]) GROUP BY workflow_id;
 
 -- name: RecordCounts :many
@@ -243,8 +243,8 @@ SELECT workflow_id, count(*) AS batches, sum(total)::int8 AS total, sum(succeede
 -- of a list and its first stage.
 SELECT s.workflow_id, n.outcome, count(*) AS jobs
   FROM batches s CROSS JOIN LATERAL (
-       SELECT 0::int2 AS outcome, j.route, j.name FROM jobs j
-        WHERE j.workflow_id = s.workflow_id AND j.node > s.parent AND j.node < least(s.node, s.parent + 1000) AND j.state + 0 = 0
+       SELECT OutcomeNone()::int2 AS outcome, j.route, j.name FROM jobs j
+        WHERE j.workflow_id = s.workflow_id AND j.node > s.parent AND j.node < least(s.node, s.parent + 1000) AND j.state + 0 = StateBlocked()
        UNION ALL
        SELECT f.outcome, f.route, f.name FROM finished_jobs f
         WHERE f.workflow_id = s.workflow_id AND f.node > s.parent
@@ -257,14 +257,14 @@ SELECT s.workflow_id, n.outcome, count(*) AS jobs
 -- Open jobs of one workflow by batch (-1: any below the root, unless @each) and
 -- state; those in @leased run. Calls are not members of a batch.
 SELECT (CASE WHEN @each::bool OR batch = 0 THEN COALESCE(batch, 0) ELSE -1 END)::int4 AS in_batch,
-       (CASE WHEN state = 0 THEN 1 WHEN node = ANY(@leased::int4[]) THEN 4 WHEN run_at <= @now::timestamptz THEN 3 WHEN attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
+       (CASE WHEN state = StateBlocked() THEN APIStateBlocked() WHEN node = ANY(@leased::int4[]) THEN APIStateRunning() WHEN run_at <= @now::timestamptz THEN APIStateAvailable() WHEN attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state,
        count(*) AS jobs
   FROM jobs WHERE workflow_id = @workflow_id AND COALESCE(flags, 0) & FlagCall() = 0 GROUP BY 1, 2;
 
 -- name: OpenBatchCounts :many
 SELECT (CASE WHEN @each::bool OR parent = 0 THEN parent ELSE -1 END)::int4 AS in_batch,
-       (CASE WHEN state = 0 THEN 1 ELSE 4 END)::int4 AS state, count(*) AS batches
-  FROM batches WHERE workflow_id = @workflow_id AND state <> 2 AND flags & FlagCall() = 0 GROUP BY 1, 2;
+       (CASE WHEN state = StateBlocked() THEN APIStateBlocked() ELSE APIStateRunning() END)::int4 AS state, count(*) AS batches
+  FROM batches WHERE workflow_id = @workflow_id AND state <> StateEnded() AND flags & FlagCall() = 0 GROUP BY 1, 2;
 
 -- name: ListBatches :many
 SELECT * FROM batches WHERE workflow_id = @workflow_id ORDER BY node LIMIT @max_rows;
@@ -280,14 +280,14 @@ SELECT b.* FROM (SELECT DISTINCT unnest(@nodes::int4[]) AS node ORDER BY 1) r
 -- name: BatchAncestry :many
 -- A batch or flow and those around it, the innermost first. single: it is a flow that was submitted alone.
 WITH RECURSIVE up AS (
-    SELECT 0::int4 AS node, @node::int4 AS parent, ''::text AS name, 0::int2 AS state, 0::int2 AS outcome, 0::int4 AS flags, 0 AS depth
+    SELECT 0::int4 AS node, @node::int4 AS parent, ''::text AS name, StateBlocked()::int2 AS state, OutcomeNone()::int2 AS outcome, 0::int4 AS flags, 0 AS depth
     UNION ALL
     SELECT up.parent, n.parent, COALESCE(n.name, ''), n.state, n.outcome, n.flags, up.depth + 1 FROM up CROSS JOIN LATERAL (
         SELECT b.parent, b.name, b.state, b.outcome, b.flags FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = up.parent
         UNION ALL
-        SELECT COALESCE(j.batch, 0), j.name, 1::int2, 0::int2, COALESCE(j.flags, 0) FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = up.parent
+        SELECT COALESCE(j.batch, 0), j.name, StateReleased()::int2, OutcomeNone()::int2, COALESCE(j.flags, 0) FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = up.parent
         UNION ALL
-        SELECT COALESCE(f.batch, 0), f.name, 2::int2, f.outcome, COALESCE(f.flags, 0) FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = up.parent
+        SELECT COALESCE(f.batch, 0), f.name, StateEnded()::int2, f.outcome, COALESCE(f.flags, 0) FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = up.parent
         LIMIT 1) n
      WHERE up.parent <> 0
 )
@@ -340,11 +340,11 @@ SELECT s.ord::int4 AS ord, s.result::bytea AS result
                                ELSE (SELECT p.body FROM payloads p WHERE p.workflow_id = r.id AND p.node = r.node AND p.slot = @payload_slot::int2
                                         AND p.workflow_id BETWEEN @first::uuid AND @last::uuid) END AS result, f.outcome
                      FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = r.node AND f.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) e
-         WHERE e.outcome = 1) s
+         WHERE e.outcome = OutcomeSucceeded()) s
  WHERE coalesce(s.before, 0) < @max_bytes::int8;
 
 -- name: EndedWorkflows :many
-SELECT id, outcome FROM workflows WHERE id = ANY(@ids::uuid[]) AND state = 2
+SELECT id, outcome FROM workflows WHERE id = ANY(@ids::uuid[]) AND state = StateEnded()
 UNION ALL
 SELECT workflow_id, outcome FROM finished_jobs WHERE workflow_id = ANY(@ids::uuid[]) AND node = 1 AND batch IS NULL
    AND workflow_id BETWEEN @first::uuid AND @last::uuid;
@@ -387,15 +387,15 @@ SELECT p.node, p.slot, p.body FROM (SELECT DISTINCT unnest(@nodes::int4[]) AS no
 SELECT e.parent FROM edges e
  WHERE e.workflow_id = @workflow_id AND e.child = @node
    AND (EXISTS (SELECT FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = e.parent)
-     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = e.workflow_id AND b.node = e.parent AND b.state <> 2))
+     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = e.workflow_id AND b.node = e.parent AND b.state <> StateEnded()))
  ORDER BY e.parent LIMIT @max_rows;
 
 -- name: HeldParents :many
 -- Parents that failed and hold their edges open.
 SELECT e.parent FROM edges e
  WHERE e.workflow_id = @workflow_id AND e.child = @node AND e.on_set & 2 = 0
-   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = e.parent AND f.outcome + 0 = 2 AND f.flags & FlagHold() <> 0 OFFSET 0)
-     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = e.workflow_id AND b.node = e.parent AND b.outcome = 2 AND b.flags & FlagHold() <> 0))
+   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = e.parent AND f.outcome + 0 = OutcomeFailed() AND f.flags & FlagHold() <> 0 OFFSET 0)
+     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = e.workflow_id AND b.node = e.parent AND b.outcome = OutcomeFailed() AND b.flags & FlagHold() <> 0))
  ORDER BY e.parent LIMIT @max_rows;
 
 -- name: JobsAhead :many
@@ -404,7 +404,7 @@ SELECT a.workflow_id, a.node
   FROM unnest('{1,2,3,4}'::int2[]) p(priority)
  CROSS JOIN LATERAL (
        SELECT j.workflow_id, j.node FROM jobs j
-        WHERE j.state = 1 AND j.route = @route::int4 AND j.key = @key::text AND j.priority = p.priority
+        WHERE j.state = StateReleased() AND j.route = @route::int4 AND j.key = @key::text AND j.priority = p.priority
           AND (j.run_at, j.workflow_id, j.node >> 6) <= (CASE WHEN p.priority = @priority::int2 THEN @run_at::timestamptz ELSE now() END, @id::uuid, @node::int4 >> 6)
           AND (j.workflow_id <> @id OR j.node < @node OR j.priority < @priority OR j.run_at < @run_at)
         ORDER BY j.run_at, j.workflow_id, j.node >> 6 LIMIT @lim) a

@@ -1,31 +1,23 @@
-// Command sqlflags replaces the names of flags with their values in the SQL that sqlc has generated.
+// Command sqlflags replaces the names of flags, states and outcomes with their values in the SQL that sqlc has generated.
 // Run it in the repository's root. Its only argument is the directory of sqlc's output.
 //
-// A query in queries/ refers to a constant of engine/tables/flags.go as if it were a function:
+// A query in queries/ refers to a Go constant (see sources) as if it were a function:
 //
-//	WHERE j.flags & (FlagStopping() | FlagCancelled()) = FlagStopping()
+//	WHERE j.flags & (FlagStopping() | FlagCancelled()) = FlagStopping() AND j.state = StateReleased()
 //
 // Postgres receives plain numbers. Parameters would not do, because a generic plan can use a partial index only if the
 // query has the same constant as the index. FlagCutOff is the sign bit, and HasFlagCutOff(j.flags) becomes j.flags < 0.
 //
-// The command fails if a query uses an unknown name, or combines flags with a bare number.
+// The command fails if a query uses an unknown name, or compares such a column with a bare number.
 package main
 
 import (
 	"fmt"
-	"go/ast"
-	"go/constant"
-	"go/parser"
-	"go/token"
-	"go/types"
 	"log"
 	"os"
 	"path/filepath"
 	"strings"
 )
-
-// flagFiles define the flags. Package tables takes a few of them from package model.
-var flagFiles = []string{"engine/tables/flags.go", "engine/model/flow.go"}
 
 func main() {
 	log.SetFlags(0)
@@ -39,7 +31,7 @@ func main() {
 }
 
 func run(dir string) error {
-	values, err := readFlags(".")
+	values, err := readConstants(".")
 	if err != nil {
 		return err
 	}
@@ -61,26 +53,4 @@ func run(dir string) error {
 		}
 	}
 	return nil
-}
-
-// readFlags returns the values of the Flag constants by name. It evaluates each file alone and ignores type errors, because
-// the packages import generated code, which may not compile yet.
-func readFlags(root string) (map[string]int64, error) {
-	values := map[string]int64{}
-	for _, path := range flagFiles {
-		positions := token.NewFileSet()
-		file, err := parser.ParseFile(positions, filepath.Join(root, path), nil, 0)
-		if err != nil {
-			return nil, err
-		}
-		config := types.Config{Error: func(error) {}}
-		checked, _ := config.Check(path, positions, []*ast.File{file}, nil)
-		for _, name := range checked.Scope().Names() {
-			flag, isConstant := checked.Scope().Lookup(name).(*types.Const)
-			if isConstant && strings.HasPrefix(name, "Flag") && flag.Val().Kind() == constant.Int {
-				values[name], _ = constant.Int64Val(flag.Val())
-			}
-		}
-	}
-	return values, nil
 }
