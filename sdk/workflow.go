@@ -210,6 +210,8 @@ func (g *Group) AddFrom(producer Job) {
 // all in memory. The sequence is read when the graph is submitted, and again if
 // the submission has to be repeated, so it must yield the same jobs every time.
 // If one of the jobs is invalid, Submit fails and nothing is stored.
+//
+// With [Then], the sequence is read after the handler has returned, so open and close files and queries inside it.
 func (g *Group) AddAll(jobs iter.Seq[Job]) {
 	if jobs == nil {
 		g.AddSeq(nil)

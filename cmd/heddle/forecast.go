@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"connectrpc.com/connect"
@@ -34,6 +35,18 @@ func timeLeftText(f *heddlev1.BatchServiceForecastResponse) string {
 		return "at least " + when.Span(least) + "; " + f.GetUnknown()
 	case f.GetUnknown() != "":
 		return "not known; " + f.GetUnknown()
+	}
+	return ""
+}
+
+// postponedText explains the largest group of jobs that are due later, such as the emails of a held campaign.
+func postponedText(f *heddlev1.BatchServiceForecastResponse) string {
+	for _, group := range f.GetWaiting() {
+		for _, reason := range group.GetReasons() {
+			if reason.GetCode() == "time" && hasSideEffects(group.GetKind()) {
+				return fmt.Sprintf("%s of the kind %s; for example, %s", howMany(group.GetJobs(), "job"), group.GetKind(), reason.GetText())
+			}
+		}
 	}
 	return ""
 }

@@ -115,6 +115,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"being added", countUnlessZero(w.GetIncoming(), "more")},
 		{"being updated", countUnlessZero(w.GetMembersToUpdate(), "or fewer")},
 		{"left", timeLeftText(forecast)},
+		{"postponed", postponedText(forecast)},
 		{"progress", p.reportedProgress(cmd.Context(), e, id, 0)},
 	}); err != nil {
 		return err
@@ -297,6 +298,7 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 		{"concurrency", concurrencyText(b)},
 		{"fail fast", failFastText(b)},
 		{"left", left},
+		{"postponed", postponedText(forecast)},
 		{"progress", p.reportedProgress(cmd.Context(), e, n.workflow, n.number)},
 	}); err != nil {
 		return err

@@ -115,7 +115,8 @@ func (s *Stuck) skipped() string {
 }
 
 // DeployNewerCode is the first way out for a declined job or flow.
-const DeployNewerCode = "deploy code that knows the new field or f.Since name (if you removed the field or f.Since on purpose, pass its name to Versioned)"
+const DeployNewerCode = "deploy code that knows the new field or f.Since name (if you removed the field or f.Since on purpose, pass its name to Versioned; " +
+	"a renamed field must instead keep its old name in a JSON tag)"
 
 // WaysOut says what somebody can do about the flow.
 func (s *Stuck) WaysOut() string {

@@ -11,7 +11,9 @@ import (
 
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
+	sdk "github.com/heddle-io/heddle/sdk"
 )
 
 // Each command that shows a mail says why it is held back, whether the mail names its provider or not.
@@ -59,4 +61,26 @@ func TestAnEngineThatIsStartingIsPassedOver(t *testing.T) {
 	defer starting.Close()
 	wantSaid(t, starting.URL+","+at, "submit smtp", exitDone)
 	wantSaid(t, starting.URL+","+starting.URL, "list", exitNoAnswer, "the engine is not running")
+}
+
+func TestShowSaysWhyTheJobsOfARunArePostponed(t *testing.T) {
+	t.Parallel()
+	at, c := startEngine(t, func(*engine.Config) {})
+	c.Work(1, map[string]Handler{"offer": func(context.Context, *heddlev1.Lease) *heddlev1.AttemptReport {
+		return &heddlev1.AttemptReport{Ending: heddlev1.Ending_ENDING_SNOOZED, After: durationpb.New(time.Hour), Error: "554 5.7.1 looks like spam"}
+	}})
+	client, err := sdk.NewClient(sdk.ClientConfig{Addrs: []string{"http://" + strings.TrimPrefix(at, "http://")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	wf := sdk.NewWorkflow("spring")
+	wf.Batch("offers").Add(sdk.NewKind[int, int]("offer").Job(1))
+	run, err := client.Submit(t.Context(), wf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []string{run.ID(), run.ID() + "/offers"} {
+		await.Until(t, "show has the reply", func() bool { return strings.Contains(wantSaid(t, at, "show "+id, exitDone).out, "looks like spam") })
+	}
 }
