@@ -215,7 +215,7 @@ func pages(t *testing.T) []string {
 // pagesForContributors returns the files that describe the code.
 func pagesForContributors(t *testing.T) []string {
 	t.Helper()
-	found := []string{"../ARCHITECTURE.md", "../CONTRIBUTING.md"}
+	found := []string{"../ARCHITECTURE.md", "../CONTRIBUTING.md", "../schema/README.md", "../sdk/typescript/DESIGN.md"}
 	for _, dir := range []string{"../dag", "../engine", "../internal", "../raftsched", "../test"} {
 		err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 			switch {
