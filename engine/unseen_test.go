@@ -40,7 +40,7 @@ const (
 // outside the tables. An entry says that the wait passes or is intended, or names the scenes in which it is a problem.
 var waitsOfWork = map[string]string{
 	"ended": "failure", "continued": passes, "running": passes, "dispatching": passes, "ahead": passes,
-	"parents": "hold", "batch": passes + ", with its parents", "flow": passes + ", with its calls", "run": passes + ", with the other run",
+	"parents": "hold", "held": "hold", "batch": passes + ", with its parents", "flow": passes + ", with its calls", "run": passes + ", with the other run",
 	"time": "failure", "signal": intended, "approval": intended, "workflow paused": intended, "queue paused": intended,
 	"no worker for this queue": "no worker", "no worker for this kind": "no worker",
 	"no free slot": "hung slots", "limit": "hung places", "overdue": "hung places", "deadlock": "hung places",

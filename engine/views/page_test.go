@@ -12,7 +12,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/heddle-io/heddle/dag/dagtest"
@@ -84,18 +83,6 @@ func allStates(t testing.TB, s *opened, id uid.Workflow) map[int32]heddlev1.Stat
 		if req.PageToken == "" {
 			return states
 		}
-	}
-}
-
-func addCounts(to, c *heddlev1.Counts) {
-	to.Total += c.GetTotal()
-	for state := heddlev1.State_STATE_BLOCKED; state <= heddlev1.State_STATE_SKIPPED; state++ {
-		one := &heddlev1.Counts{}
-		tables.AddToCounts(one, state, 1)
-		one.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
-			tables.AddToCounts(to, state, c.ProtoReflect().Get(f).Int())
-			return true
-		})
 	}
 }
 
