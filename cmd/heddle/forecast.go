@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -39,16 +40,17 @@ func timeLeftText(f *heddlev1.BatchServiceForecastResponse) string {
 	return ""
 }
 
-// postponedText explains the largest group of jobs that are due later, such as the emails of a held campaign.
+// postponedText explains the groups of jobs that are due later, such as the emails of a held campaign.
 func postponedText(f *heddlev1.BatchServiceForecastResponse) string {
+	var texts []string
 	for _, group := range f.GetWaiting() {
 		for _, reason := range group.GetReasons() {
 			if reason.GetCode() == "time" && hasSideEffects(group.GetKind()) {
-				return fmt.Sprintf("%s of the kind %s; for example, %s", howMany(group.GetJobs(), "job"), group.GetKind(), reason.GetText())
+				texts = append(texts, fmt.Sprintf("%s of the kind %s (for example, %s)", howMany(group.GetJobs(), "job"), group.GetKind(), reason.GetText()))
 			}
 		}
 	}
-	return ""
+	return strings.Join(texts, "; ")
 }
 
 // printHolds prints the resources that hold jobs back, below other results.

@@ -15,7 +15,7 @@ var (
 	// bareNumber matches a column or a flag that is combined with a number, and a test of the sign bit.
 	bareNumber = regexp.MustCompile(`(flags(, 0)?|\bFlag[A-Z]\w*\(\))\)* *([&|#]|=|<>) *[~(]*[1-9]\d*|flags(, 0\))? *(<|>=) *0`)
 	// bareValue matches a state, outcome, mark or fate that is compared with a number, set to one, or selected as one.
-	bareValue = regexp.MustCompile(`(\b|_)(state|outcome|mark|fate)( \+ 0)? *([&=<>]+|(NOT )?IN|WHEN) *\(?(\w+\(\), )*\d+|\b\d+::int2 AS (state|outcome)\b`)
+	bareValue = regexp.MustCompile(`(\b|_)(state|outcome|mark|fate)( \+ 0|, \w+(\(\))?\))? *([&=<>!]+|(NOT )?IN|WHEN) *\(?(\w+\(\), )*\d+|\b\d+::int2 AS (state|outcome)\b`)
 )
 
 const whereNamesAre = "see tools/sqlflags/constants.go"

@@ -31,6 +31,7 @@ func TestExpand(t *testing.T) {
 		"f.flags < 0":                                 "by number",
 		"flags & FlagFlwo() = 0":                      "FlagFlwo is not a known constant",
 		"w.state + 0 <> 2":                            "by number",
+		"coalesce(outcome, OutcomeNone()) != 2":       "by number",
 		"r.job_outcome = 4":                           "by number",
 		"fate IN (FateStarted(), 4)":                  "by number",
 		"0::int2 AS outcome":                          "by number",
