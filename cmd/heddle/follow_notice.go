@@ -108,7 +108,7 @@ func (f *follower) sayIfHeld(ctx context.Context, b *heddlev1.Batch) {
 		return
 	}
 	lines := []string{
-		fmt.Sprintf("%s has failed, and is blocking downstream jobs; jobs %s", cmp.Or(b.GetPath(), id), countsText(b.GetMembers())),
+		fmt.Sprintf("%s has failed, and is blocking downstream jobs; jobs %s", cmp.Or(b.GetPath(), id), countsText(itemsOf(b))),
 		"  to see why:                    " + f.p.commandLine("show", id),
 		"  to run the failed jobs again:  " + f.p.retryOffer(ctx, f.e, node{f.last.node.workflow, b.GetNode()}, b.GetState()),
 		"  to continue without them:      " + f.p.commandLine("dismiss", id),

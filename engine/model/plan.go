@@ -249,11 +249,11 @@ func (p *Plan) Notes() []string {
 		notes = append(notes, "Jobs keep their idempotency keys in a retry, so a service that deduplicates by key will ignore the repeated request. To get new keys, rerun the jobs instead.")
 	}
 	if p.RestartsFlowBatches {
-		notes = append(notes, "The total counts a restarted flow as one job. It does not include the jobs of the batches that the flow would start again.")
+		notes = append(notes, "A restarted flow counts as one job. That does not include the jobs of the batches that the flow would start again.")
 	}
-	noteCount(p.SkippedAfterSuccess, "job", "The total includes %s in failure branches, which will be skipped if the upstream work succeeds.")
+	noteCount(p.SkippedAfterSuccess, "job", "This also resets %s in failure branches, which will be skipped if the upstream work succeeds.")
 	if p.ReplacesAdditions {
-		notes = append(notes, "Jobs that were added by other jobs would be replaced with new ones. The total does not include the new jobs.")
+		notes = append(notes, "Jobs that were added by other jobs would be replaced with new ones.")
 	}
 	noteCount(p.KeptSteps, "stored step", "The job would keep %s from its old arguments. To start over, rerun it with the new arguments.")
 	noteCount(p.KeptAdditions, "node", "The job would keep %s that it added to the workflow with its old arguments. To replace those nodes, rerun the job with the new arguments.")

@@ -128,6 +128,10 @@ func (v *Views) readBacklog(ctx context.Context, id uid.Workflow, node int32) (*
 
 // addHoldsToBacklog adds the nodes that have failed with HoldOnFailure, and whose continuations are waiting for a decision.
 func (v *Views) addHoldsToBacklog(ctx context.Context, b *forecast.Backlog, batch *db.Batch) error {
+	sums, err := v.readDB.BatchSums(ctx, []uid.Workflow{batch.WorkflowID})
+	if err != nil || batch.Failed == 0 && sumOf(sums, batch.WorkflowID).Failed == 0 { // spares the scan of the finished jobs
+		return err
+	}
 	nodes, err := v.readDB.HoldingNodes(ctx, db.HoldingNodesParams{ID: batch.WorkflowID, Lo: batch.Lo, Hi: batch.Hi, MaxRows: maxHoldingNodes})
 	for _, n := range nodes {
 		path, err := v.readDB.NodePath(ctx, db.NodePathParams{WorkflowID: batch.WorkflowID, Node: n.Node})

@@ -34,7 +34,11 @@ func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1
 		return nil, err
 	}
 	defer done()
-	walk := pathWalk{v: v, workflow: w, summaries: map[int32]*nodeSummary{}, seen: map[int32]bool{}}
+	run, err := v.readWorkflow(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	walk := pathWalk{v: v, run: run, workflow: w, summaries: map[int32]*nodeSummary{}, seen: map[int32]bool{}}
 	if err := walk.walkBack(ctx); err != nil {
 		return nil, fmt.Errorf("compute the critical path of workflow %s: %w", id, err)
 	}
@@ -63,6 +67,7 @@ func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1
 // pathWalk is the state of a walk backwards along the critical path.
 type pathWalk struct {
 	v         *Views
+	run       *heddlev1.Workflow
 	workflow  *shownWorkflow
 	summaries map[int32]*nodeSummary
 	seen      map[int32]bool
@@ -129,6 +134,11 @@ func (p *pathWalk) walkBack(ctx context.Context) error {
 // around it. It returns 0 at the start of the path.
 func (p *pathWalk) predecessor(ctx context.Context, node int32) (int32, error) {
 	summary := p.summaries[node]
+	if summary.ReleasedBy == 0 && p.run.GetLastRepair() != nil {
+		if err := p.restoreReleasedBy(ctx, summary); err != nil {
+			return 0, err
+		}
+	}
 	if summary.ReleasedBy != 0 {
 		if p.seen[summary.ReleasedBy] {
 			return 0, nil
@@ -139,6 +149,30 @@ func (p *pathWalk) predecessor(ctx context.Context, node int32) (int32, error) {
 		return 0, nil
 	}
 	return summary.Batch, p.loadSummaries(ctx, []int32{summary.Batch})
+}
+
+// restoreReleasedBy sets ReleasedBy, which a rerun clears, to the last parent that finished before the node started.
+func (p *pathWalk) restoreReleasedBy(ctx context.Context, summary *nodeSummary) error {
+	edges, err := p.v.readDB.EdgesUp(ctx, db.EdgesUpParams{WorkflowID: p.workflow.id, Nodes: []int32{summary.Node}, MaxRows: maxEdgesOnPage})
+	if err != nil {
+		return err
+	}
+	parents := make([]int32, len(edges))
+	for i, edge := range edges {
+		parents[i] = edge.Parent
+	}
+	err = p.loadSummaries(ctx, parents)
+	var latest time.Time
+	for _, node := range parents {
+		parent := p.summaries[node]
+		if parent == nil {
+			continue
+		}
+		if end := parent.FinishedAt.Time; end.After(latest) && (!summary.StartedAt.Valid || !end.After(summary.StartedAt.Time)) {
+			summary.ReleasedBy, latest = node, end
+		}
+	}
+	return err
 }
 
 // loadSummaries reads the summaries of those nodes that the walk has not read yet.
@@ -221,12 +255,8 @@ func (p *pathWalk) releasedAt(summary *nodeSummary) *timestamppb.Timestamp {
 
 // showLostTime sets the time that each job on the path spent in earlier attempts, and waiting for a repair.
 func (p *pathWalk) showLostTime(ctx context.Context, steps []*heddlev1.PathStep) error {
-	run, err := p.v.readWorkflow(ctx, p.workflow.id)
-	if err != nil {
-		return err
-	}
 	attempts, err := p.v.readDB.AttemptsOf(ctx, db.AttemptsOfParams{WorkflowID: p.workflow.id, Nodes: p.path, MaxRows: maxTimelineAttempts})
-	idle := idlePeriodsOf(run)
+	idle := idlePeriodsOf(p.run)
 	earlier := map[int32]time.Duration{}
 	for _, a := range attempts {
 		if a.How == takenBackEndOffset+int16(dag.Succeeded) {
@@ -235,7 +265,7 @@ func (p *pathWalk) showLostTime(ctx context.Context, steps []*heddlev1.PathStep)
 			earlier[a.Node] += a.FinishedAt.Time.Sub(a.StartedAt.Time) - idle.overlap(period{a.StartedAt.Time, a.FinishedAt.Time})
 		}
 	}
-	previousEnd := run.GetCreatedAt().AsTime()
+	previousEnd := p.run.GetCreatedAt().AsTime()
 	for _, step := range steps {
 		if step.GetIsBatch() {
 			continue

@@ -19,7 +19,7 @@ const maxFailedRunNames = 10
 
 // runFailures summarizes the failures of one run that need a person.
 type runFailures struct {
-	first, last *failure
+	first, last *failure // for first, those that hold the run take precedence
 	jobs        int64
 	isOnHold    bool
 }
@@ -36,7 +36,7 @@ func (fs *failures) byRun() map[uid.Workflow]*runFailures {
 			run = &runFailures{first: f, last: f}
 			runs[f.job.Workflow] = run
 		}
-		if f.last.Before(run.first.last) {
+		if f.isOnHold && !run.first.isOnHold || f.isOnHold == run.first.isOnHold && f.last.Before(run.first.last) {
 			run.first = f
 		}
 		if f.last.After(run.last.last) {

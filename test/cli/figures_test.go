@@ -146,6 +146,9 @@ func TestFiguresDescribeTheCurrentExecution(t *testing.T) {
 				t.Errorf("after a rerun of %s, the run is %v, want a duration of %v", path, current, want)
 			}
 		}
+		if steps := responseTo(t, s.api.CriticalPath, &heddlev1.CriticalPathRequest{WorkflowId: id}).GetSteps(); steps[0].GetName() != "prepare" {
+			t.Errorf("after a rerun of %s, the critical path is cut: %v", path, steps)
+		}
 		nodes := 0
 		for _, card := range s.cards(id) {
 			nodes += int(card.GetSize())

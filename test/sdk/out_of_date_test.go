@@ -243,7 +243,7 @@ func TestOutOfDateResults(t *testing.T) {
 			s.wantListed(run, "")
 			s.repair(run, "region")
 			s.wantListed(run, "region from total")
-			s.planSays(&heddlev1.RetryRequest{WorkflowId: run.ID(), FromCall: "region"}, "counts a restarted flow as one job")
+			s.planSays(&heddlev1.RetryRequest{WorkflowId: run.ID(), FromCall: "region"}, "restarted flow counts as one job")
 			s.retry(run, heddle.RetryOptions{Path: "total", Downstream: true})
 			s.wantListed(run, "")
 		},
@@ -283,7 +283,7 @@ func TestPlansExplainTheirTotals(t *testing.T) {
 			s := beginOutOfDate(host)
 			wf := heddle.NewWorkflow(s.name)
 			wf.Add(s.working("alert")).After(wf.Add(s.failing("load")).On(heddle.Failed))
-			s.planSays(&heddlev1.RerunRequest{WorkflowId: s.runToEnd(wf).ID(), Path: "load"}, "includes 1 job in failure branches")
+			s.planSays(&heddlev1.RerunRequest{WorkflowId: s.runToEnd(wf).ID(), Path: "load"}, "resets 1 job in failure branches")
 		},
 		"a rerun that resumes a batch": func(host *scene) {
 			s := beginOutOfDate(host)
