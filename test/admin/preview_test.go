@@ -131,3 +131,20 @@ func TestTheGraphPreviewsARerunAndThenShowsTheCurrentExecution(t *testing.T) {
 	p.click("Overview")
 	p.misses("Rerun all of")
 }
+
+func TestARerunAsksAgainIfItWouldRepeatMoreThanItSaid(t *testing.T) {
+	t.Parallel()
+	s := newRepairSite(t)
+	run := s.finishBatch("spring", heddle.Failed, 0, "offer", "broken")
+	p := open(t, s.url, "/workflows/"+run.ID(), laptop)
+	p.sees("Retry failed")
+	p.act("Rerun")
+	p.sees("Repeat 1 succeeded job")
+	if _, err := run.Retry(t.Context(), heddle.RetryOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	s.ended(run, heddle.Succeeded)
+	p.submits()
+	p.sees("confirm again", "Repeat 2 succeeded jobs")
+	s.repeated("broken")
+}

@@ -1,5 +1,6 @@
 // The live data, with one stream for each visible tab. A browser opens few connections to one host, so the tabs share
 // three slots for streams. A tab without a slot polls once a second.
+import { namesField } from "./errtext.ts";
 import { batch, effect, signal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { noteDatabaseTime } from "./clock.ts";
@@ -49,6 +50,7 @@ const REFUSED_PAUSE_MS = 10_000;
 const wantedView = signal<View>({});
 const enabled = signal(false);
 const visible = signal(true);
+let wantedKey = "";
 let cursor = "0";
 let lookOnce: AbortController | undefined;
 
@@ -56,9 +58,10 @@ let lookOnce: AbortController | undefined;
 export function useView(view: View): void {
   const key = JSON.stringify(view);
   useEffect(() => {
+    wantedKey = key;
     wantedView.value = JSON.parse(key) as View;
     return () => {
-      if (JSON.stringify(wantedView.peek()) === key) wantedView.value = {};
+      if (wantedKey === key) wantedView.value = {};
     };
   }, [key]);
 }
@@ -121,6 +124,11 @@ async function follow(stop: AbortSignal): Promise<void> {
       if (silentStreams >= 2 || !(await inSlot(stop, watch))) await poll(stop);
     } catch (e) {
       if (stop.aborted || isAbort(e)) return;
+      const { hideReplaced, ...olderView } = wantedView.peek();
+      if (hideReplaced && e instanceof RpcError && namesField(e.message, "hideReplaced")) {
+        wantedView.value = olderView; // an older engine has responded; this restarts the stream
+        return;
+      }
       const watchedId = wantedView.peek().workflowId;
       if (watchedId && missingWorkflowId.peek() !== watchedId && e instanceof RpcError && (e.code === "not_found" || e.code === "invalid_argument")) {
         missingWorkflowId.value = watchedId;

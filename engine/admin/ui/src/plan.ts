@@ -4,7 +4,10 @@ import type { Plan, PlannedCommand, StartedRun, StartedRuns } from "./gen/api.ts
 import { call } from "./rpc.ts";
 
 /** How many cards the page asks for. Every call that names a group must send the same number. */
-export const MAX_CARDS = 1000; // JobFilter.card assumes this number
+const MAX_CARDS = 1000; // JobFilter.card assumes this number
+
+/** Every request about a graph's cards needs the same options, because they decide the numbers of the cards. */
+export const CARD_OPTIONS = { maxCards: MAX_CARDS, hideReplaced: true };
 
 /** The plans of at most 10 commands, in their order. */
 export async function plansOf(commands: PlannedCommand[], signal?: AbortSignal, withCards = false): Promise<Plan[]> {
@@ -33,7 +36,8 @@ export function repeatedJobs(plan: Plan): string {
 
 /** The label of the button that confirms a retry or rerun, if the plan has a number for it. */
 export function confirmationOf(plan: Plan, isRerun = false): string | undefined {
-  if (plan.repeats || (isRerun && plan.more)) return `Repeat ${repeatedJobs(plan)}`;
+  const hasSteps = plan.cards && plan.cards.reduce((sum, card) => sum + Number(card.repeats ?? 0), 0) < Number(plan.repeats);
+  if (plan.repeats || (isRerun && plan.more)) return `Repeat ${repeatedJobs(plan)}${hasSteps ? " and steps" : ""}`;
   const jobs = plan.cards?.reduce((sum, card) => sum + (card.onlyAfterFailure ? 0 : Number(card.jobs ?? 0)), 0) ?? Number(plan.jobs ?? 0);
   return jobs > 1 ? `Run ${plan.more ? "at least " : ""}${plural(jobs, "job")}` : undefined;
 }

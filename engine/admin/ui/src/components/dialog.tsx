@@ -6,6 +6,7 @@ import type { Plan } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { confirmationOf } from "../plan.ts";
 import { Field } from "./field.tsx";
+import { toast } from "./toast.tsx";
 
 /** A question before something is done. */
 export interface Question {
@@ -110,14 +111,22 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
   // The button waits for the plan of the options as they are, so that nobody confirms what they have not been told.
   const isWaitingForPlan = question.plan !== undefined && !planned.error && (planned.data === undefined || planned.stale);
   const canConfirm = areInputsValid && !isWaitingForPlan && !plan.refused && (!question.typed || typed.replace(/[\s,.]/g, "") === question.typed);
-  const counted = question.repairs && confirmationOf(plan, question.danger);
+  const counted = question.repairs && confirmationOf(plan, question.danger || options.downstream);
+  const submit = async (): Promise<void> => {
+    // More jobs may have succeeded since the plan was made.
+    const latest = question.repairs ? await question.plan?.(options, new AbortController().signal).catch(() => plan) : plan;
+    if (openQuestion.peek()?.question !== question) return;
+    if (Number(latest?.repeats ?? 0) <= Number(plan.repeats ?? 0)) return answerQuestion({ note: note.trim(), field: field.trim(), inputs, options });
+    toast("More jobs would now be repeated; confirm again", "error");
+    planned.reload();
+  };
   useEffect(() => {
     previewedPlan.value = isDocked && !planned.error ? planned.data : undefined;
     return () => { previewedPlan.value = undefined; };
   }, [planned.data, planned.error]);
   return (
     <Dialog isDocked={isDocked} title={question.title} close={() => answerQuestion()}>
-      <form method="dialog" class={question.plan ? "stack planned" : "stack"} onSubmit={(e) => { e.preventDefault(); if (canConfirm) answerQuestion({ note: note.trim(), field: field.trim(), inputs, options }); }}>
+      <form method="dialog" class={question.plan ? "stack planned" : "stack"} onSubmit={(e) => { e.preventDefault(); if (canConfirm) void submit(); }}>
         {text ? <div>{text}</div> : null}
         {question.field ? (
           <label class="field">{question.field}
@@ -151,7 +160,7 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
         ) : null}
         <div class="row actions">
           <button type="button" onClick={() => answerQuestion()}>Back</button>
-          <button type="submit" disabled={!canConfirm} class={question.danger || plan.repeats ? "primary danger" : "primary"} autoFocus={!question.note && !question.field && !question.inputs}>{counted || action}</button>
+          <button type="submit" disabled={!canConfirm} class={question.danger || options.downstream || plan.repeats ? "primary danger" : "primary"} autoFocus={!question.note && !question.field && !question.inputs}>{counted || action}</button>
         </div>
       </form>
     </Dialog>

@@ -1206,6 +1206,11 @@ export interface GraphRequest {
   workflowId?: string;
   /** The maximum number of cards to return, 1 to 2000. If 0, the default of 400 is used. */
   maxCards?: number;
+  /**
+   * If true, replaced nodes (see Job.replaced) are on no card. Like `max_cards`, this affects the numbers of the cards,
+   * so use the same value in related requests. Engines up to 0.7.0 reject this field in JSON.
+   */
+  hideReplaced?: boolean;
 }
 
 export interface Card {
@@ -1238,7 +1243,7 @@ export interface Card {
   finishedAt?: Timestamp;
   /** The awaited run, if the card shows a single wait for another run. */
   target?: Target;
-  /** The card's counts and duration, as they are shown to people. */
+  /** The card's counts and duration, as they are shown to people. Use it with GraphRequest.hide_replaced. */
   current?: Execution;
 }
 
@@ -1270,6 +1275,8 @@ export interface MosaicRequest {
   /** The same value as in the GraphRequest that returned the card. */
   maxCards?: number;
   group?: number;
+  /** As in GraphRequest. */
+  hideReplaced?: boolean;
 }
 
 export interface MosaicResponse {
@@ -1322,6 +1329,8 @@ export interface CriticalPathRequest {
   workflowId?: string;
   /** As in GraphRequest. It determines the values of PathStep.group. */
   maxCards?: number;
+  /** As in GraphRequest. */
+  hideReplaced?: boolean;
 }
 
 export interface PathStep {
@@ -1372,6 +1381,8 @@ export interface TimelineRequest {
   to?: Timestamp;
   /** Also set TimelineRow.run_time. */
   withRunTimes?: boolean;
+  /** As in GraphRequest. */
+  hideReplaced?: boolean;
 }
 
 export interface TimelineRow {
@@ -2040,7 +2051,7 @@ export interface ResultsResponse {
    * join. The value is the number of unfinished jobs in the batch, and can be 0 if the batch is open.
    * 
    * A batch cannot finish before a reader inside it. For such a reader, only producers and other jobs of `kind` count,
-   * and the field is unset if there are none.
+   * unless there are no results. The field is unset if no job counts.
    */
   unfinishedJobs?: Int64;
 }
@@ -2425,6 +2436,8 @@ export interface MembersRequest {
   /** The maximum number of results to return, 1 to 500. If 0, the default of 50 is used. */
   pageSize?: number;
   pageToken?: string;
+  /** As in GraphRequest. */
+  hideReplaced?: boolean;
 }
 
 export interface MembersResponse {
@@ -2446,6 +2459,8 @@ export interface View {
   maxCards?: number;
   /** The cursor from the previous response. Only cards that have changed since then are sent. If 0, all cards are sent. */
   since?: Int64;
+  /** As in GraphRequest. */
+  hideReplaced?: boolean;
 }
 
 export interface LiveServiceWatchRequest {
@@ -4774,8 +4789,8 @@ export interface OperationServicePlanRequest {
   /** 1 to 10 commands. Each is planned independently of the others. */
   commands?: PlannedCommand[];
   /**
-   * If not 0, the plans of retries and reruns have `cards`. Use the same value as in GraphRequest. Engines up to 0.7.0
-   * reject this field in JSON.
+   * If not 0, the plans of retries and reruns have `cards`. They match a GraphRequest with this value and `hide_replaced`.
+   * Engines up to 0.7.0 reject this field in JSON.
    */
   maxCards?: number;
 }

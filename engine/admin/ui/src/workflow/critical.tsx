@@ -3,14 +3,14 @@ import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import { thisInstant } from "../clock.ts";
 import { duration, nodeLabel, plural } from "../format.ts";
-import type { PathStep } from "../gen/api.ts";
+import type { PathStep, Workflow } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { choose } from "./choice.ts";
 import type { Edge, Graph } from "./graph.ts";
 import { isInBox } from "./graph.ts";
 import type { Level } from "./level.ts";
-import { MAX_CARDS } from "../plan.ts";
+import { CARD_OPTIONS } from "../plan.ts";
 import type { Model } from "./model.ts";
 import { withoutShared } from "./names.ts";
 import { blamedFor, pathTimes } from "./pathtimes.ts";
@@ -24,7 +24,7 @@ export interface CriticalPath {
 const nothing: CriticalPath = { groups: new Set(), edges: new Set(), summary: null };
 
 export function useCriticalPath(id: string, level: Level, on: boolean, { running, workflow }: Model): CriticalPath {
-  const read = useLoad(on ? `critical ${id}` : "", (s) => call("WorkflowService/CriticalPath", { workflowId: id, maxCards: MAX_CARDS }, s), running ? 3000 : undefined);
+  const read = useLoad(on ? `critical ${id}` : "", (s) => call("WorkflowService/CriticalPath", { workflowId: id, ...CARD_OPTIONS }, s), running ? 3000 : undefined);
   const answer = on ? read.data : undefined;
   return useMemo((): CriticalPath => {
     if (!on) return nothing;
@@ -32,8 +32,8 @@ export function useCriticalPath(id: string, level: Level, on: boolean, { running
     if (!answer) return nothing;
     const steps = answer.steps ?? [];
     const cards = steps.map((s) => level.groupsByCard.findIndex((groups) => groups.includes(s.group ?? 0))).filter((n) => n >= 0);
-    return { groups: new Set(cards), edges: edgesAlong(level.graph, cards), summary: <Summary createdAt={workflow?.createdAt} steps={steps} more={answer.more ?? false} /> };
-  }, [on, level, answer, read.error, workflow?.createdAt]);
+    return { groups: new Set(cards), edges: edgesAlong(level.graph, cards), summary: <Summary run={workflow} steps={steps} more={answer.more ?? false} /> };
+  }, [on, level, answer, read.error, workflow?.lastRepair?.at]);
 }
 
 /** The edges that lead from step to step: between the cards, or the boxes around them. */
@@ -47,8 +47,8 @@ function edgesAlong(g: Graph, steps: readonly number[]): Set<Edge> {
   return out;
 }
 
-function Summary({ createdAt, steps, more }: { createdAt: string | undefined; steps: readonly PathStep[]; more: boolean }): JSX.Element {
-  const all = pathTimes(steps, thisInstant(), createdAt);
+function Summary({ run, steps, more }: { run: Workflow | undefined; steps: readonly PathStep[]; more: boolean }): JSX.Element {
+  const all = pathTimes(steps, thisInstant(), run);
   const [ran, before] = [all.reduce((n, s) => n + s.ran, 0), all.reduce((n, s) => n + s.before, 0)];
   const longest = [...all].sort((a, b) => b.ran + b.before - a.ran - a.before).slice(0, 3).filter((s) => s.ran + s.before > 0);
   const blamed = longest.map((s) => blamedFor(s, steps));

@@ -12,7 +12,7 @@ import { call } from "../rpc.ts";
 import { stateName, type StateName } from "../state.ts";
 import { cardOf, choiceOf, choose, chosen, writeChoice, type Choice } from "./choice.ts";
 import type { Graph } from "./graph.ts";
-import { MAX_CARDS } from "../plan.ts";
+import { CARD_OPTIONS } from "../plan.ts";
 import type { Scene } from "./model.ts";
 import { mosaicOf } from "./mosaic.ts";
 import { partsOf, trimmed, withoutShared } from "./names.ts";
@@ -150,7 +150,7 @@ export function useCardOfChosen(id: string, g: Graph | undefined): void {
     const candidates = g!.cards.filter((c) => c.node === 0 && !c.isBox && c.first <= node! && node! <= c.last && (c.kind === "" || c.kind === job?.kind));
     const isLikely = (label: string): number => Number(job?.name?.startsWith(label.split("…")[0]!) ?? false);
     for (const card of candidates.sort((a, b) => isLikely(b.label) - isLikely(a.label))) {
-      const members = await call("WorkflowService/Mosaic", { workflowId: id, maxCards: MAX_CARDS, group: card.index }, signal);
+      const members = await call("WorkflowService/Mosaic", { workflowId: id, ...CARD_OPTIONS, group: card.index }, signal);
       if (mosaicOf(members).place(node!) >= 0) return { card: card.first, node: node! };
     }
     return undefined;

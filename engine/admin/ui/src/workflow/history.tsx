@@ -9,7 +9,7 @@ import { useLoad } from "../load.ts";
 import { href } from "../router.ts";
 import { call, RpcError } from "../rpc.ts";
 import { ended, stateName, wordOf, type StateName } from "../state.ts";
-import { MAX_CARDS } from "../plan.ts";
+import { CARD_OPTIONS } from "../plan.ts";
 import { withoutShared } from "./names.ts";
 import { cellsOf, cellsOfCalls, changeOf, needsRetries, rowsOfRuns, stateOfCell, durationOfCell, summaryOfRun, type Cell, type Change, type Result } from "./runs.ts";
 
@@ -107,13 +107,13 @@ async function readRuns(of: Source, known: Map<string, Run>, signal: AbortSignal
 
 async function readRun(run: Run, signal: AbortSignal): Promise<Run> {
   const began = performance.now();
-  const request = { workflowId: run.id, maxCards: MAX_CARDS };
+  const request = { workflowId: run.id, ...CARD_OPTIONS };
   const [graph, timeline] = await Promise.all([call("WorkflowService/Graph", request, signal), call("WorkflowService/Timeline", { ...request, buckets: 10, withRunTimes: true }, signal)]);
   const isFlow = graph.cards?.length === 1 && graph.cards[0]!.node === 1 && graph.cards[0]!.kind?.startsWith("flow:");
   const calls = isFlow ? (await call("FlowService/Get", { id: `${run.id}/1`, maxCalls: MAX_CALLS, maxMessages: 1 }, signal)).calls : undefined;
   const cells = cellsOf(graph, timeline, run.state);
   const rereadAt = ended(run.state) ? Infinity : began + REREAD_DELAY_FACTOR * (performance.now() - began);
-  return { ...run, ...summaryOfRun(run.state, cells, timeline), cells: calls ? cellsOfCalls(calls) : cells, rereadAt, isInParts: Boolean(timeline.current?.idlePeriods) };
+  return { ...run, ...summaryOfRun(run.state, cells, timeline), cells: calls ? cellsOfCalls(calls) : cells, rereadAt, isInParts: (millis(timeline.lastRepair?.at) ?? 0) > (millis(timeline.current?.startedAt) ?? 0) };
 }
 
 /** What the grid shows of a card, or of a whole run, in one run. */

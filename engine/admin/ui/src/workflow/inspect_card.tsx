@@ -12,7 +12,7 @@ import { canOpen } from "./graphview.tsx";
 import { InspectorSection } from "./inspect_parts.tsx";
 import { FirstJobs } from "./jobs.tsx";
 import { countEnded } from "./status.ts";
-import { MAX_CARDS } from "../plan.ts";
+import { CARD_OPTIONS } from "../plan.ts";
 import type { Model, Scene } from "./model.ts";
 import { chosenStates, toggleState } from "./opened.tsx";
 
@@ -51,7 +51,7 @@ const MAX_BATCHES_SHOWN = 100;
 /** The batches on a card of several, in the chosen states. */
 function Batches({ id, card, ended }: { id: string; card: Card; ended: number }): JSX.Element {
   const wanted = [...chosenStates()].flatMap((s) => stateOf(s) ?? []);
-  const request = { workflowId: id, maxCards: MAX_CARDS, group: card.index, states: wanted, pageSize: MAX_BATCHES_SHOWN };
+  const request = { workflowId: id, ...CARD_OPTIONS, group: card.index, states: wanted, pageSize: MAX_BATCHES_SHOWN };
   const read = useLoad(`batches ${JSON.stringify(request)} ${ended === card.size}`, (signal) => call("WorkflowService/Members", request, signal), ended < card.size ? 2500 : undefined);
   return (
     <InspectorSection title="Batches">

@@ -4,7 +4,7 @@ import { useEffect, useMemo, useRef } from "preact/hooks";
 import type { Batch, CardCounts, Workflow } from "../gen/api.ts";
 import { useLoad, type Loaded } from "../load.ts";
 import { useView, workflowLive } from "../live.ts";
-import { MAX_CARDS } from "../plan.ts";
+import { CARD_OPTIONS } from "../plan.ts";
 import { call } from "../rpc.ts";
 import { stateName, type StateName } from "../state.ts";
 import { jobsOf } from "../workflowrow.tsx";
@@ -46,10 +46,10 @@ function withTolerance(graph: Graph, statuses: readonly ReadonlySignal<CardStatu
 }
 
 export function useModel(id: string): Model {
-  useView({ workflowId: id, maxCards: MAX_CARDS });
+  useView({ workflowId: id, ...CARD_OPTIONS });
   const live = workflowLive.value?.id === id ? workflowLive.value : undefined;
   const workflowRead = useLoad(`workflow ${id}`, (s) => call("WorkflowService/Get", { workflowId: id }, s));
-  const read = useLoad(`graph ${id}`, (s) => call("WorkflowService/Graph", { workflowId: id, maxCards: MAX_CARDS }, s));
+  const read = useLoad(`graph ${id}`, (s) => call("WorkflowService/Graph", { workflowId: id, ...CARD_OPTIONS }, s));
   const answer = read.stale ? undefined : read.data;
 
   const { scene, told: reported } = useMemo((): { scene?: Scene; told: Signal<CardStatus>[] } => {

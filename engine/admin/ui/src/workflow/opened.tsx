@@ -15,7 +15,7 @@ import { MiniCard, miniColumns, miniExtent, miniSize } from "./cards.tsx";
 import { CARD_H, CARD_W, type Card, type Rect } from "./graph.ts";
 import { hasEnded, type CardStatus } from "./status.ts";
 import { dotAt, dotRect, mosaicOf, paintMosaic, tile, type Mosaic, type Tiling } from "./mosaic.ts";
-import { MAX_CARDS } from "../plan.ts";
+import { CARD_OPTIONS } from "../plan.ts";
 import type { Signal } from "@preact/signals";
 import { differences } from "./names.ts";
 import type { Plane } from "./plane.ts";
@@ -54,7 +54,7 @@ export function toggleState(s: StateName): void {
 
 /** The members of a card that has few. */
 export function useMembers(id: string, card: Card, cardHasEnded: boolean): Loaded<MembersResponse> {
-  return useLoad(`members ${id} ${card.index} ${card.first}`, (s) => call("WorkflowService/Members", { workflowId: id, maxCards: MAX_CARDS, group: card.index, pageSize: MAX_MINI_CARDS }, s), cardHasEnded ? undefined : 1500);
+  return useLoad(`members ${id} ${card.index} ${card.first}`, (s) => call("WorkflowService/Members", { workflowId: id, ...CARD_OPTIONS, group: card.index, pageSize: MAX_MINI_CARDS }, s), cardHasEnded ? undefined : 1500);
 }
 
 /** The members of an open card as cards, as SVG. */
@@ -100,7 +100,7 @@ export function MosaicPanel({ id, card, rect, status, plane }: { id: string; car
   const cardHasEnded = hasEnded(status.value);
   // When the card ends, this changes, and so useLoad reads once more.
   const refreshMs = cardHasEnded ? undefined : card.size > 20_000 ? 4000 : 1500;
-  const read = useLoad(`mosaic ${id} ${card.index} ${card.first}`, (s) => call("WorkflowService/Mosaic", { workflowId: id, maxCards: MAX_CARDS, group: card.index }, s), refreshMs);
+  const read = useLoad(`mosaic ${id} ${card.index} ${card.first}`, (s) => call("WorkflowService/Mosaic", { workflowId: id, ...CARD_OPTIONS, group: card.index }, s), refreshMs);
   const t = tilingOf(card.size);
   const shown = chosenStates();
   const box = useRef<HTMLDivElement>(null);

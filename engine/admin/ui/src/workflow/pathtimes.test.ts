@@ -19,7 +19,12 @@ test("a failed attempt is run time, and the wait for a repair is no time at all"
 });
 
 test("a job that a rerun has added keeps its time", () => {
-  const [time] = pathTimes([{ node: 9, releasedAt: at(601), startedAt: at(601), finishedAt: at(605), idle: "600s" }], 0, at(0));
+  const [time] = pathTimes([{ node: 9, releasedAt: at(601), startedAt: at(601), finishedAt: at(605), idle: "600s" }], 0, { createdAt: at(0) });
+  deepEqual([time!.before, time!.ran], [1000, 4000]);
+});
+
+test("a rerun job at the start of a path is not blamed for the work before it", () => {
+  const [time] = pathTimes([{ node: 9, releasedAt: at(0), startedAt: at(601), finishedAt: at(605), idle: "500s" }], 0, { createdAt: at(0), lastRepair: { at: at(600) } });
   deepEqual([time!.before, time!.ran], [1000, 4000]);
 });
 

@@ -1,6 +1,6 @@
 // How the time of a critical path was spent.
 import { durationMillis, millis } from "../format.ts";
-import type { PathStep } from "../gen/api.ts";
+import type { PathStep, Workflow } from "../gen/api.ts";
 
 export interface PathTime {
   step: PathStep;
@@ -17,15 +17,18 @@ export function blamedFor(time: PathTime, steps: readonly PathStep[]): PathStep 
 }
 
 /** The times of the jobs on a path. They follow one another, so together they are all of its time. */
-export function pathTimes(steps: readonly PathStep[], now: number, runCreatedAt?: string): PathTime[] {
+export function pathTimes(steps: readonly PathStep[], now: number, run: Workflow = {}): PathTime[] {
+  const repairedAt = millis(run.lastRepair?.at) ?? Infinity;
   let previousEnd: number | undefined;
   return steps.filter((s) => !s.isBatch).map((step) => {
-    // The idle time of the first job counts from the creation of the run.
-    const began = previousEnd ?? millis(step.idle && runCreatedAt) ?? millis(step.releasedAt) ?? millis(step.startedAt) ?? now;
     const started = millis(step.startedAt);
+    // A path may start at the repaired job, which has then waited only since the repair. Otherwise, the first job's idle time counts from the run's creation.
+    const startsAtRepair = previousEnd === undefined && repairedAt <= (started ?? now);
+    const idle = startsAtRepair ? 0 : durationMillis(step.idle) ?? 0;
+    const began = startsAtRepair ? repairedAt : previousEnd ?? (idle > 0 ? millis(run.createdAt) : undefined) ?? millis(step.releasedAt) ?? started ?? now;
     const end = Math.max(began, millis(step.finishedAt) ?? now);
     const lastAttempt = started === undefined ? 0 : end - Math.min(end, Math.max(began, started));
-    const total = Math.max(0, end - began - (durationMillis(step.idle) ?? 0));
+    const total = Math.max(0, end - began - idle);
     const ran = Math.min(total, lastAttempt + (durationMillis(step.earlierAttempts) ?? 0));
     previousEnd = end;
     return { step, ran, before: total - ran };

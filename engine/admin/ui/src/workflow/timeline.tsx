@@ -16,7 +16,7 @@ import { states, type StateName } from "../state.ts";
 import { cardOf, choiceOf, choose, chosen, toggleNumber, writeChoice } from "./choice.ts";
 import { Finder } from "./find.tsx";
 import { hasEnded } from "./status.ts";
-import { MAX_CARDS } from "../plan.ts";
+import { CARD_OPTIONS } from "../plan.ts";
 import type { Model, Scene } from "./model.ts";
 import { redrawOnThemeChange } from "./redraw.ts";
 import { DIAMOND_RADIUS_PX, paintRows, type TimelineColours } from "./timepaint.ts";
@@ -35,7 +35,7 @@ export function TimelineView({ id, model }: { id: string; model: Model }): JSX.E
   const period = periods[Number(param("period")) - 1] ?? periods.at(-1);
   const read = useLoad(scene && model.workflow ? `timeline ${id} ${period?.from} ${scene.graph.cards.length}` : "", async (s) => {
     // The response has the times of the whole run, but its buckets divide the period.
-    return { ...await call("WorkflowService/Timeline", { workflowId: id, maxCards: MAX_CARDS, buckets: BUCKETS, ...period }, s), ...period };
+    return { ...await call("WorkflowService/Timeline", { workflowId: id, ...CARD_OPTIONS, buckets: BUCKETS, ...period }, s), ...period };
   }, model.running ? 2000 : undefined);
   const wasRunning = useRef(model.running);
   useEffect(() => {
@@ -65,7 +65,7 @@ function activePeriods(w: Workflow | undefined): Period[] {
   const { startedAt, idlePeriods = [] } = w?.current ?? {};
   if (!w?.lastRepair || !startedAt) return [];
   const starts = [startedAt, ...idlePeriods.map((idle) => idle.to!)];
-  return starts.map((from, i): Period => (idlePeriods[i] ? { from, to: idlePeriods[i].from! } : { from })).filter((p) => !p.to || millis(p.to)! > millis(p.from)! + 1);
+  return starts.map((from, i): Period => (idlePeriods[i] ? { from, to: idlePeriods[i].from! } : { from })).filter((p) => (millis(p.to ?? w.finishedAt) ?? Infinity) > millis(p.from)! + 1);
 }
 
 function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: Scene; answer: TimelineResponse }): JSX.Element {
@@ -235,7 +235,7 @@ function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: 
   function more(n: number): void {
     const now = jobs.get(n);
     if (!now?.next) return;
-    call("WorkflowService/Timeline", { workflowId: id, maxCards: MAX_CARDS, group: n, pageSize: JOBS_PER_PAGE, pageToken: now.next }).then(
+    call("WorkflowService/Timeline", { workflowId: id, ...CARD_OPTIONS, group: n, pageSize: JOBS_PER_PAGE, pageToken: now.next }).then(
       (a) => setJobs((m) => new Map(m).set(n, { list: [...now.list, ...(a.jobs ?? [])], next: a.nextPageToken ?? "" })),
       () => {},
     );
@@ -278,7 +278,7 @@ function useZoomedStrips(id: string, running: boolean, view: Span | undefined, a
   }, [wanted?.from, wanted?.to]);
   const read = useLoad(asked ? `strips ${id} ${asked.from} ${asked.to}` : "", async (s) => {
     const answer = await call("WorkflowService/Timeline", {
-      workflowId: id, maxCards: MAX_CARDS, buckets: ZOOMED_BUCKETS, from: new Date(asked!.from).toISOString(), to: new Date(asked!.to).toISOString(),
+      workflowId: id, ...CARD_OPTIONS, buckets: ZOOMED_BUCKETS, from: new Date(asked!.from).toISOString(), to: new Date(asked!.to).toISOString(),
     }, s);
     return { ...asked!, strips: stripsOf(answer.rows ?? [], asked!.from, asked!.to) };
   }, running ? 2000 : undefined);
@@ -301,7 +301,7 @@ function chooseRow(scene: Scene, r: TimeRow): void {
 /** Reads the jobs of an open card, again and again while it runs. */
 function JobLoader({ id, group, cardHasEnded, set, wanted }: { id: string; group: number; cardHasEnded: boolean; set: (list: readonly TimelineJob[], next: string) => void; wanted: number }): null {
   const size = Math.min(500, Math.max(JOBS_PER_PAGE, wanted));
-  const read = useLoad(`timeline ${id} ${group} ${cardHasEnded}`, (s) => call("WorkflowService/Timeline", { workflowId: id, maxCards: MAX_CARDS, group, pageSize: size }, s), cardHasEnded ? undefined : 2000);
+  const read = useLoad(`timeline ${id} ${group} ${cardHasEnded}`, (s) => call("WorkflowService/Timeline", { workflowId: id, ...CARD_OPTIONS, group, pageSize: size }, s), cardHasEnded ? undefined : 2000);
   useEffect(() => {
     if (read.data && !read.stale && (wanted <= 500)) set(read.data.jobs ?? [], read.data.nextPageToken ?? "");
   }, [read.data]);
