@@ -74,8 +74,8 @@ func (r viewReader) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Wo
 }
 
 // Graph implements api.Reader.
-func (r viewReader) Graph(ctx context.Context, id uid.Workflow, maxCards int) (*heddlev1.GraphResponse, error) {
-	return lead.Find(ctx, r.leader, id, func() (*heddlev1.GraphResponse, error) { return r.Views.Graph(ctx, id, maxCards) })
+func (r viewReader) Graph(ctx context.Context, id uid.Workflow, maxCards int, hideReplaced bool) (*heddlev1.GraphResponse, error) {
+	return lead.Find(ctx, r.leader, id, func() (*heddlev1.GraphResponse, error) { return r.Views.Graph(ctx, id, maxCards, hideReplaced) })
 }
 
 // Nodes implements api.Reader.

@@ -112,7 +112,7 @@ func (f *fake) Workflows(_ context.Context, req *heddlev1.ListRequest) (*heddlev
 		{Id: textID, Jobs: &heddlev1.Counts{Total: 3, Available: 3}}}}, f.ask(req)
 }
 
-func (f *fake) Graph(_ context.Context, _ uid.Workflow, maxCards int) (*heddlev1.GraphResponse, error) {
+func (f *fake) Graph(_ context.Context, _ uid.Workflow, maxCards int, _ bool) (*heddlev1.GraphResponse, error) {
 	return f.graph, f.ask(maxCards)
 }
 

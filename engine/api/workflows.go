@@ -82,7 +82,7 @@ func (s *workflowService) Graph(ctx context.Context, req *connect.Request[heddle
 	if err := wire.Between("max_cards", cards, 1, maxCards); err != nil {
 		return nil, err
 	}
-	res, err := s.reader.Graph(ctx, id, int(cards))
+	res, err := s.reader.Graph(ctx, id, int(cards), req.Msg.GetHideReplaced())
 	if err != nil {
 		return nil, err
 	}

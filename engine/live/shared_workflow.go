@@ -16,8 +16,9 @@ import (
 
 // workflowKey identifies the viewers that can share the reads of a workflow.
 type workflowKey struct {
-	id       uid.Workflow
-	maxCards int
+	id           uid.Workflow
+	maxCards     int
+	hideReplaced bool
 }
 
 // sharedWorkflow reads one workflow for all its viewers.
@@ -39,12 +40,12 @@ type workflowState struct {
 
 // sharedWorkflowOf finds or creates the sharedWorkflow of a workflow. It also drops those that nobody has asked for
 // within idleTimeout.
-func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int) *sharedWorkflow {
+func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int, hideReplaced bool) *sharedWorkflow {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
 	maps.DeleteFunc(p.workflows, func(_ workflowKey, shared *sharedWorkflow) bool { return now.Sub(shared.lastUsed) > idleTimeout })
-	k := workflowKey{id, maxCards}
+	k := workflowKey{id, maxCards, hideReplaced}
 	shared := p.workflows[k]
 	if shared == nil {
 		shared = &sharedWorkflow{}
@@ -53,7 +54,7 @@ func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int) *sharedWorkflow 
 		first := rand.Uint64()>>2 + 1
 		var previous *workflowState
 		shared.reading = newReading(p, workflowInterval, func(ctx context.Context) (*workflowState, error) {
-			w, g, err := p.store.WorkflowGraph(ctx, id, maxCards)
+			w, g, err := p.store.WorkflowGraph(ctx, id, maxCards, hideReplaced)
 			if err != nil {
 				return nil, err
 			}

@@ -344,7 +344,7 @@ func (f *big) graphs(add func(string, func(context.Context) (int, error))) {
 		of := func(what string, read func(context.Context) (int, error)) { add("graph/"+name+"/"+what, read) }
 		of("workflow", func(ctx context.Context) (int, error) { _, err := f.Workflow(ctx, id); return 1, err })
 		of("graph", func(ctx context.Context) (int, error) {
-			g, err := f.Graph(ctx, id, 0)
+			g, err := f.Graph(ctx, id, 0, false)
 			return len(g.GetCards()), err
 		})
 		of("mosaic", func(ctx context.Context) (int, error) {

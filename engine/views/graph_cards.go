@@ -280,8 +280,8 @@ type shownWorkflow struct {
 	cardSet *cardSet
 }
 
-// loadCards loads the cards of a workflow. A request names a card by its index, which depends on maxCards.
-func (v *Views) loadCards(ctx context.Context, id uid.Workflow, maxCards int32) (*shownWorkflow, error) {
+// loadCards loads the cards of a workflow. A request names a card by its index, which depends on both options.
+func (v *Views) loadCards(ctx context.Context, id uid.Workflow, maxCards int32, hideReplaced bool) (*shownWorkflow, error) {
 	limit, err := cardLimit(int(maxCards))
 	if err != nil {
 		return nil, err
@@ -295,7 +295,7 @@ func (v *Views) loadCards(ctx context.Context, id uid.Workflow, maxCards int32) 
 		return nil, err
 	}
 	cs, err := v.loadCardSet(ctx, id, limit, nodes)
-	if err == nil {
+	if err == nil && hideReplaced {
 		cs, err = v.withoutReplacedNodes(ctx, id, limit, cs)
 	}
 	if err != nil {

@@ -47,7 +47,7 @@ func spansContain(spans []cardSpan, node int32) bool {
 
 // Mosaic returns the state of every node on a card, in the order of their numbers.
 func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.MosaicRequest) (*heddlev1.MosaicResponse, error) {
-	w, err := v.loadCards(ctx, id, req.GetMaxCards())
+	w, err := v.loadCards(ctx, id, req.GetMaxCards(), req.GetHideReplaced())
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 	if after.ID != id {
 		return nil, tables.Invalid("page_token %q belongs to another workflow", req.GetPageToken())
 	}
-	w, err := v.loadCards(ctx, id, req.GetMaxCards())
+	w, err := v.loadCards(ctx, id, req.GetMaxCards(), req.GetHideReplaced())
 	if err != nil {
 		return nil, err
 	}

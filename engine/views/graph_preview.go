@@ -12,7 +12,8 @@ import (
 
 // PlannedCards counts the jobs of a planned repair by the cards that Graph returns for the same maxCards.
 func (v *Views) PlannedCards(ctx context.Context, preview *model.Preview, maxCards int32) ([]*heddlev1.PlannedCard, error) {
-	shown, err := v.loadCards(ctx, preview.Run, maxCards)
+	const hideReplaced = true
+	shown, err := v.loadCards(ctx, preview.Run, maxCards, hideReplaced)
 	if err != nil {
 		return nil, err
 	}

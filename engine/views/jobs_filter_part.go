@@ -83,7 +83,11 @@ func (f *jobFilter) narrowToBatchesWithin(ctx context.Context, v *Views, batch i
 }
 
 func (f *jobFilter) narrowToCard(ctx context.Context, v *Views, node int32) error {
-	shown, err := v.loadCards(ctx, *f.workflow, cardsOfAdminPage)
+	const hideReplaced = true // as on the admin page, unless the node itself was replaced
+	shown, err := v.loadCards(ctx, *f.workflow, cardsOfAdminPage, hideReplaced)
+	if err == nil && shown.cardSet.cardOf(node) == noCard {
+		shown, err = v.loadCards(ctx, *f.workflow, cardsOfAdminPage, !hideReplaced)
+	}
 	if err != nil {
 		return err
 	}

@@ -200,7 +200,7 @@ func TestTimelineStrips(t *testing.T) {
 	rng := rand.New(rand.NewPCG(13, 14))
 	for range 6 {
 		id := played(t, s, reign, rng, dagtest.Shape{Nodes: 40, Edges: 30, Plain: true}, 5+rng.IntN(60))
-		_, g, err := s.WorkflowGraph(ctx, id, 0)
+		_, g, err := s.WorkflowGraph(ctx, id, 0, false)
 		if err != nil {
 			t.Fatal(err)
 		}

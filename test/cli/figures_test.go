@@ -44,7 +44,7 @@ func (s figuresScene) workflow(id string) *heddlev1.Workflow {
 }
 
 func (s figuresScene) cards(id string) []*heddlev1.Card {
-	return responseTo(s.t, s.api.Graph, &heddlev1.GraphRequest{WorkflowId: id}).GetCards()
+	return responseTo(s.t, s.api.Graph, &heddlev1.GraphRequest{WorkflowId: id, HideReplaced: true}).GetCards()
 }
 
 func (s figuresScene) card(id, label string) *heddlev1.Execution {
@@ -122,7 +122,7 @@ func TestFiguresDescribeTheCurrentExecution(t *testing.T) {
 		t.Errorf("the batch's card does not omit the pause of %v: %v", pause, box)
 	}
 	var idleOnPath time.Duration
-	for _, step := range responseTo(t, s.api.CriticalPath, &heddlev1.CriticalPathRequest{WorkflowId: id}).GetSteps() {
+	for _, step := range responseTo(t, s.api.CriticalPath, &heddlev1.CriticalPathRequest{WorkflowId: id, HideReplaced: true}).GetSteps() {
 		idleOnPath += step.GetIdle().AsDuration()
 	}
 	if idleOnPath != pause {
@@ -140,14 +140,21 @@ func TestFiguresDescribeTheCurrentExecution(t *testing.T) {
 			want += s.api.JobOf(id, 1).GetFinishedAt().AsTime().Sub(run.GetCreatedAt().AsTime())
 		}
 		listed := responseTo(t, s.api.List, &heddlev1.ListRequest{}).GetWorkflows()[0]
-		timeline := responseTo(t, s.api.Timeline, &heddlev1.TimelineRequest{WorkflowId: id})
+		timeline := responseTo(t, s.api.Timeline, &heddlev1.TimelineRequest{WorkflowId: id, HideReplaced: true})
 		for _, current := range []*heddlev1.Execution{run.GetCurrent(), listed.GetCurrent(), timeline.GetCurrent()} {
 			if current.GetDuration().AsDuration() != want || current.GetJobs().GetTotal() != int64(files+4) {
 				t.Errorf("after a rerun of %s, the run is %v, want a duration of %v", path, current, want)
 			}
 		}
-		if steps := responseTo(t, s.api.CriticalPath, &heddlev1.CriticalPathRequest{WorkflowId: id}).GetSteps(); steps[0].GetName() != "prepare" {
+		if steps := responseTo(t, s.api.CriticalPath, &heddlev1.CriticalPathRequest{WorkflowId: id, HideReplaced: true}).GetSteps(); steps[0].GetName() != "prepare" {
 			t.Errorf("after a rerun of %s, the critical path is cut: %v", path, steps)
+		}
+		var stored int32
+		for _, card := range responseTo(t, s.api.Graph, &heddlev1.GraphRequest{WorkflowId: id}).GetCards() {
+			stored += card.GetSize()
+		}
+		if stored != run.GetNodes() {
+			t.Errorf("without hide_replaced, the cards have %d of %d nodes", stored, run.GetNodes())
 		}
 		nodes := 0
 		for _, card := range s.cards(id) {

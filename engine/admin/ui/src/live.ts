@@ -1,9 +1,9 @@
 // The live data, with one stream for each visible tab. A browser opens few connections to one host, so the tabs share
 // three slots for streams. A tab without a slot polls once a second.
-import { namesField } from "./errtext.ts";
 import { batch, effect, signal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { noteDatabaseTime } from "./clock.ts";
+import { namesField } from "./errtext.ts";
 import { millis } from "./format.ts";
 import type { CardCounts, Health, Overview, Sight, Totals, View, Workflow } from "./gen/api.ts";
 import { base, call, explain, isAbort, RpcError, stream } from "./rpc.ts";

@@ -137,7 +137,9 @@ type View struct {
 	// As in GraphRequest. Use the same value in both requests to get the same cards.
 	MaxCards int32 `protobuf:"varint,3,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
 	// The cursor from the previous response. Only cards that have changed since then are sent. If 0, all cards are sent.
-	Since         uint64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
+	Since uint64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
+	// As in GraphRequest.
+	HideReplaced  bool `protobuf:"varint,5,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -198,6 +200,13 @@ func (x *View) GetSince() uint64 {
 		return x.Since
 	}
 	return 0
+}
+
+func (x *View) GetHideReplaced() bool {
+	if x != nil {
+		return x.HideReplaced
+	}
+	return false
 }
 
 type LiveServiceWatchRequest struct {
@@ -1721,13 +1730,14 @@ var File_heddle_v1_live_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_live_proto_rawDesc = "" +
 	"\n" +
-	"\x14heddle/v1/live.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"v\n" +
+	"\x14heddle/v1/live.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"\x9b\x01\n" +
 	"\x04View\x12\x1a\n" +
 	"\boverview\x18\x01 \x01(\bR\boverview\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tmax_cards\x18\x03 \x01(\x05R\bmaxCards\x12\x14\n" +
-	"\x05since\x18\x04 \x01(\x04R\x05since\">\n" +
+	"\x05since\x18\x04 \x01(\x04R\x05since\x12#\n" +
+	"\rhide_replaced\x18\x05 \x01(\bR\fhideReplaced\">\n" +
 	"\x17LiveServiceWatchRequest\x12#\n" +
 	"\x04view\x18\x01 \x01(\v2\x0f.heddle.v1.ViewR\x04view\"B\n" +
 	"\x18LiveServiceWatchResponse\x12&\n" +

@@ -1315,8 +1315,8 @@ type OperationServicePlanRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 10 commands. Each is planned independently of the others.
 	Commands []*PlannedCommand `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
-	// If not 0, the plans of retries and reruns have `cards`. Use the same value as in GraphRequest. Engines up to 0.7.0
-	// reject this field in JSON.
+	// If not 0, the plans of retries and reruns have `cards`. They match a GraphRequest with this value and `hide_replaced`.
+	// Engines up to 0.7.0 reject this field in JSON.
 	MaxCards      int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

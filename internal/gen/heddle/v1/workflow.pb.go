@@ -3540,7 +3540,7 @@ type ResultsResponse struct {
 	// join. The value is the number of unfinished jobs in the batch, and can be 0 if the batch is open.
 	//
 	// A batch cannot finish before a reader inside it. For such a reader, only producers and other jobs of `kind` count,
-	// and the field is unset if there are none.
+	// unless there are no results. The field is unset if no job counts.
 	UnfinishedJobs *int64 `protobuf:"varint,5,opt,name=unfinished_jobs,json=unfinishedJobs,proto3,oneof" json:"unfinished_jobs,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -5779,8 +5779,10 @@ type MembersRequest struct {
 	Group      int32                  `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
 	States     []State                `protobuf:"varint,4,rep,packed,name=states,proto3,enum=heddle.v1.State" json:"states,omitempty"`
 	// The maximum number of results to return, 1 to 500. If 0, the default of 50 is used.
-	PageSize      int32  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageSize  int32  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// As in GraphRequest.
+	HideReplaced  bool `protobuf:"varint,7,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5855,6 +5857,13 @@ func (x *MembersRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *MembersRequest) GetHideReplaced() bool {
+	if x != nil {
+		return x.HideReplaced
+	}
+	return false
 }
 
 type MembersResponse struct {
@@ -6412,7 +6421,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"whole_flow\x18\x02 \x01(\bR\twholeFlow\"$\n" +
 	"\x0eDeleteResponse\x12\x12\n" +
-	"\x04runs\x18\x01 \x01(\x05R\x04runs\"\xca\x01\n" +
+	"\x04runs\x18\x01 \x01(\x05R\x04runs\"\xef\x01\n" +
 	"\x0eMembersRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -6421,7 +6430,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x06states\x18\x04 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x1b\n" +
 	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\"\x89\x01\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\x12#\n" +
+	"\rhide_replaced\x18\a \x01(\bR\fhideReplaced\"\x89\x01\n" +
 	"\x0fMembersResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.heddle.v1.JobR\x04jobs\x12*\n" +
 	"\abatches\x18\x02 \x03(\v2\x10.heddle.v1.BatchR\abatches\x12&\n" +

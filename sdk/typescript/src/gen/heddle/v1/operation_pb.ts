@@ -712,8 +712,8 @@ export type OperationServicePlanRequest = Message<"heddle.v1.OperationServicePla
   commands: PlannedCommand[];
 
   /**
-   * If not 0, the plans of retries and reruns have `cards`. Use the same value as in GraphRequest. Engines up to 0.7.0
-   * reject this field in JSON.
+   * If not 0, the plans of retries and reruns have `cards`. They match a GraphRequest with this value and `hide_replaced`.
+   * Engines up to 0.7.0 reject this field in JSON.
    *
    * @generated from field: int32 max_cards = 2;
    */
