@@ -92,3 +92,12 @@ SELECT width_bucket(s.node, @range_starts::int4[]) AS range, s.after_failure::bo
                AND (r.restarts OR i.outcome + 0 <> OutcomeSucceeded() AND coalesce(i.flags, 0) & FlagSelfSkipped() = 0) OFFSET 0) f
          GROUP BY 1) s
  GROUP BY 1, 2;
+
+-- name: LastJobsWithin :many
+-- The jobs of the current execution that finished last in a period, the latest first.
+SELECT f.node FROM (
+    SELECT i.node, i.finished_at FROM finished_jobs i
+     WHERE i.workflow_id = @id AND (i.started_at IS NOT NULL OR i.route < 0 AND i.outcome + 0 <> OutcomeSkipped())
+       AND coalesce(i.flags, 0) & (FlagReplaced() | FlagCall()) = 0 OFFSET 0) f
+ WHERE f.finished_at > @after::timestamptz AND f.finished_at <= @until::timestamptz
+ ORDER BY f.finished_at DESC, f.node DESC LIMIT @max_rows::int4;

@@ -81,6 +81,14 @@ func (p *pathWalk) walkBack(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := p.walkFrom(ctx, node); err != nil {
+		return err
+	}
+	return p.crossRepairs(ctx)
+}
+
+// walkFrom adds a node and everything that it waited for to the path.
+func (p *pathWalk) walkFrom(ctx context.Context, node int32) (err error) {
 	for node != 0 && !p.more {
 		if p.seen[node] {
 			// The walk entered this batch from its end, and has now reached its first member.

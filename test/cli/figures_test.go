@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -260,4 +261,39 @@ func TestFailedAndHeldRunsAreListedWithTheirCauses(t *testing.T) {
 	s.must("schedule set yearly --cron @yearly part number:=1")
 	s.must("schedule trigger yearly")
 	s.until("schedule runs yearly", "the server is down")
+}
+
+func TestTheCriticalPathKeepsTheSlowBatchAfterASiblingIsRepaired(t *testing.T) {
+	t.Parallel()
+	s := newFiguresScene(t)
+	works(t, s.worker)
+	s.limit.Store(1)
+	wf := heddle.NewWorkflow("night")
+	regions := wf.Batch("regions").After(wf.Add(s.namedPart("extract", 1)))
+	regions.Batch("eu").Add(s.namedPart("fast", 2))
+	regions.Batch("us", heddle.BatchOptions{Open: true})
+	wf.Add(s.namedPart("merge", 1)).After(regions)
+	wf.Add(s.namedPart("alert", 1)).After(regions.On(heddle.Failed))
+	run, err := s.client.Submit(t.Context(), wf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := run.ID()
+	await.Until(t, "the fast job fails", func() bool { return s.workflow(id).GetJobs().GetFailed() == 1 })
+	err = run.Append(t.Context(), "regions/us", func(g *heddle.Group) { g.Add(s.namedPart("slow", 1)) })
+	if err := errors.Join(err, run.Seal(t.Context(), "regions/us")); err != nil {
+		t.Fatal(err)
+	}
+	await.Until(t, "the run fails", func() bool { return s.workflow(id).GetFinishedAt() != nil })
+	s.limit.Store(2)
+	for _, repair := range []string{"retry " + id, "rerun " + id + "/regions/eu"} {
+		s.must(repair + " --wait -y")
+		var names []string
+		for _, step := range responseTo(t, s.api.CriticalPath, &heddlev1.CriticalPathRequest{WorkflowId: id, HideReplaced: true}).GetSteps() {
+			names = append(names, step.GetName())
+		}
+		if got, want := strings.Join(names, " "), "extract slow us fast eu regions merge"; got != want {
+			t.Errorf("after %s, the path is %q, want %q", repair, got, want)
+		}
+	}
 }

@@ -146,6 +146,48 @@ func (q *Queries) KeepRunEnds(ctx context.Context, ids []uid.Workflow) error {
 	return err
 }
 
+const lastJobsWithin = `-- name: LastJobsWithin :many
+SELECT f.node FROM (
+    SELECT i.node, i.finished_at FROM finished_jobs i
+     WHERE i.workflow_id = $1 AND (i.started_at IS NOT NULL OR i.route < 0 AND i.outcome + 0 <> 8)
+       AND coalesce(i.flags, 0) & (16 | 268435456) = 0 OFFSET 0) f
+ WHERE f.finished_at > $2::timestamptz AND f.finished_at <= $3::timestamptz
+ ORDER BY f.finished_at DESC, f.node DESC LIMIT $4::int4
+`
+
+type LastJobsWithinParams struct {
+	ID      uid.Workflow
+	After   pgtype.Timestamptz
+	Until   pgtype.Timestamptz
+	MaxRows int32
+}
+
+// The jobs of the current execution that finished last in a period, the latest first.
+func (q *Queries) LastJobsWithin(ctx context.Context, arg LastJobsWithinParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, lastJobsWithin,
+		arg.ID,
+		arg.After,
+		arg.Until,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var node int32
+		if err := rows.Scan(&node); err != nil {
+			return nil, err
+		}
+		items = append(items, node)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const openProducers = `-- name: OpenProducers :many
 SELECT r.ord::int4 AS ord, j.node, (CASE WHEN j.state = 0 THEN 1 WHEN j.run_at <= $1::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state
   FROM (SELECT unnest($2::int4[]) AS ord, unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node, unnest($5::int4[]) AS producers) r

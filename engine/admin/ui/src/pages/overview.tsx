@@ -88,7 +88,7 @@ function Tiles({ t, o }: { t: Totals; o: Overview }): JSX.Element {
       {tile("scheduled", t.scheduled, "for a time or signal", waiting((s) => s.scheduled))}
       {tile("blocked", t.blocked, "for jobs or calls", waiting((s) => s.blocked))}
       {tile("succeeded", t.succeeded, "in 24 h", ended((m) => m.succeeded))}
-      {tile("failed", t.failed, `in 24 h, ${shortCount(t.unresolved)} in all`, ended((m) => m.failed))}
+      {tile("failed", t.failed, `in 24 h, ${shortCount(t.unresolved)} failed now`, ended((m) => m.failed))}
       {tile("cancelled", t.cancelled, "in 24 h", ended((m) => m.cancelled))}
     </section>
   );

@@ -51,7 +51,7 @@ export function TimelineView({ id, model }: { id: string; model: Model }): JSX.E
       {periods.length > 1 ? (
         <nav class="row" aria-label="Periods">
           <span class="segments">
-            {periods.map((p, i) => <a key={p.from} href={withQuery({ period: i + 1, time: null })} aria-current={p === period ? "true" : undefined}>{i === 0 ? "Before the repair" : `After repair ${i}`}</a>)}
+            {periods.map((p, i) => <a key={p.from} href={withQuery({ period: i + 1, time: null })} aria-current={p === period ? "true" : undefined}>{i === 0 ? "Kept from before the repair" : `After repair ${i}`}</a>)}
           </span>
         </nav>
       ) : null}

@@ -1,0 +1,101 @@
+package views
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+)
+
+const (
+	// maxRepairsCrossed bounds how often a critical path scans the finished jobs of its run.
+	maxRepairsCrossed = 5
+	// maxLastJobs is how many jobs are considered at each repair. The very last ones are often alerts and reports.
+	maxLastJobs = 10
+)
+
+// crossRepairs continues the path, at each repair, with the work that kept the run busy before it. That work counts
+// toward the run's duration, so its time would otherwise be attributed to the repaired job.
+func (p *pathWalk) crossRepairs(ctx context.Context) error {
+	idle := idlePeriodsOf(p.run)
+	for _, pause := range slices.Backward(idle[max(0, len(idle)-maxRepairsCrossed):]) {
+		repaired, busyUntil, err := p.splitAt(ctx, pause)
+		if err != nil || len(repaired) == 0 || p.more {
+			return err
+		}
+		node, err := p.lastWorkBefore(ctx, pause, busyUntil, repaired)
+		if err != nil {
+			return err
+		}
+		if node == 0 {
+			continue
+		}
+		for _, dropped := range p.path[len(repaired):] {
+			delete(p.seen, dropped)
+		}
+		p.path = repaired
+		if err := p.walkFrom(ctx, node); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// splitAt returns the part of the path that follows a pause, and until when the path itself was busy before that pause.
+func (p *pathWalk) splitAt(ctx context.Context, pause period) (repaired []int32, busyUntil time.Time, err error) {
+	busyUntil = p.run.GetCreatedAt().AsTime()
+	for i, node := range p.path {
+		switch step := p.summaries[node]; {
+		case step.IsBatch:
+		case step.FinishedAt.Valid && step.FinishedAt.Time.Before(pause.to):
+			busyUntil = laterOf(busyUntil, step.FinishedAt.Time)
+		default:
+			repaired = p.path[:i+1]
+		}
+	}
+	attempts, err := p.v.readDB.AttemptsOf(ctx, db.AttemptsOfParams{WorkflowID: p.workflow.id, Nodes: repaired[max(0, len(repaired)-1):], MaxRows: maxTimelineAttempts})
+	for _, a := range attempts {
+		if a.How == takenBackEndOffset+int16(dag.Failed) && !a.FinishedAt.Time.After(pause.from) {
+			busyUntil = laterOf(busyUntil, a.FinishedAt.Time)
+		}
+	}
+	return repaired, busyUntil, err
+}
+
+// lastWorkBefore returns the job or batch that finished last between a time and a pause, or 0. It ignores work that one of
+// the repaired nodes has released, such as an alert.
+func (p *pathWalk) lastWorkBefore(ctx context.Context, pause period, after time.Time, repaired []int32) (int32, error) {
+	jobs, err := p.v.readDB.LastJobsWithin(ctx, db.LastJobsWithinParams{
+		ID: p.workflow.id, After: tables.TimeParam(after), Until: tables.TimeParam(pause.from), MaxRows: maxLastJobs,
+	})
+	if err != nil {
+		return 0, err
+	}
+	for _, job := range jobs {
+		work, err := p.outermostFinishedBefore(ctx, job, pause.to)
+		if err != nil || work == nil {
+			return 0, err
+		}
+		upstream, err := p.v.readDB.ReleaseChain(ctx, db.ReleaseChainParams{WorkflowID: p.workflow.id, Node: work.ReleasedBy, MaxSteps: maxPathSteps})
+		if err != nil || !slices.ContainsFunc(upstream, func(node int32) bool { return slices.Contains(repaired, node) }) {
+			return work.Node, err
+		}
+	}
+	return 0, nil
+}
+
+// outermostFinishedBefore returns the outermost batch around a job that finished before a time, or else the job.
+func (p *pathWalk) outermostFinishedBefore(ctx context.Context, node int32, at time.Time) (outermost *nodeSummary, err error) {
+	for ; node != 0; node = outermost.Batch {
+		err = p.loadSummaries(ctx, []int32{node})
+		next := p.summaries[node]
+		if err != nil || next == nil || !next.FinishedAt.Valid || !next.FinishedAt.Time.Before(at) {
+			break
+		}
+		outermost = next
+	}
+	return outermost, err
+}
