@@ -26,7 +26,10 @@ func (p *pathWalk) crossRepairs(ctx context.Context) error {
 		if err != nil || len(repaired) == 0 || p.more {
 			return err
 		}
-		node, err := p.lastWorkBefore(ctx, pause, busyUntil, repaired)
+		if !busyUntil.Before(pause.from) {
+			continue
+		}
+		node, err := p.lastWorkBefore(ctx, pause, busyUntil)
 		if err != nil {
 			return err
 		}
@@ -50,7 +53,7 @@ func (p *pathWalk) splitAt(ctx context.Context, pause period) (repaired []int32,
 	for i, node := range p.path {
 		switch step := p.summaries[node]; {
 		case step.IsBatch:
-		case step.FinishedAt.Valid && step.FinishedAt.Time.Before(pause.to):
+		case step.finishedBefore(pause.to):
 			busyUntil = laterOf(busyUntil, step.FinishedAt.Time)
 		default:
 			repaired = p.path[:i+1]
@@ -65,14 +68,17 @@ func (p *pathWalk) splitAt(ctx context.Context, pause period) (repaired []int32,
 	return repaired, busyUntil, err
 }
 
-// lastWorkBefore returns the job or batch that finished last between a time and a pause, or 0. It ignores work that one of
-// the repaired nodes has released, such as an alert.
-func (p *pathWalk) lastWorkBefore(ctx context.Context, pause period, after time.Time, repaired []int32) (int32, error) {
+// lastWorkBefore returns the job or batch that finished last between a time and a pause, or 0. It ignores work that a
+// repaired node has released, such as an alert.
+func (p *pathWalk) lastWorkBefore(ctx context.Context, pause period, after time.Time) (int32, error) {
 	jobs, err := p.v.readDB.LastJobsWithin(ctx, db.LastJobsWithinParams{
 		ID: p.workflow.id, After: tables.TimeParam(after), Until: tables.TimeParam(pause.from), MaxRows: maxLastJobs,
 	})
 	if err != nil {
 		return 0, err
+	}
+	wasRepaired := func(node int32) bool {
+		return node != 0 && (p.summaries[node] == nil || !p.summaries[node].finishedBefore(pause.to))
 	}
 	for _, job := range jobs {
 		work, err := p.outermostFinishedBefore(ctx, job, pause.to)
@@ -80,7 +86,10 @@ func (p *pathWalk) lastWorkBefore(ctx context.Context, pause period, after time.
 			return 0, err
 		}
 		upstream, err := p.v.readDB.ReleaseChain(ctx, db.ReleaseChainParams{WorkflowID: p.workflow.id, Node: work.ReleasedBy, MaxSteps: maxPathSteps})
-		if err != nil || !slices.ContainsFunc(upstream, func(node int32) bool { return slices.Contains(repaired, node) }) {
+		if err == nil {
+			err = p.loadSummaries(ctx, upstream)
+		}
+		if err != nil || !slices.ContainsFunc(upstream, wasRepaired) {
 			return work.Node, err
 		}
 	}
@@ -92,10 +101,14 @@ func (p *pathWalk) outermostFinishedBefore(ctx context.Context, node int32, at t
 	for ; node != 0; node = outermost.Batch {
 		err = p.loadSummaries(ctx, []int32{node})
 		next := p.summaries[node]
-		if err != nil || next == nil || !next.FinishedAt.Valid || !next.FinishedAt.Time.Before(at) {
+		if err != nil || next == nil || !next.finishedBefore(at) {
 			break
 		}
 		outermost = next
 	}
 	return outermost, err
+}
+
+func (n *nodeSummary) finishedBefore(at time.Time) bool {
+	return n.FinishedAt.Valid && n.FinishedAt.Time.Before(at)
 }

@@ -24,7 +24,7 @@ export interface CriticalPath {
 const nothing: CriticalPath = { groups: new Set(), edges: new Set(), summary: null };
 
 export function useCriticalPath(id: string, level: Level, on: boolean, { running, workflow }: Model): CriticalPath {
-  const read = useLoad(on ? `critical ${id}` : "", (s) => call("WorkflowService/CriticalPath", { workflowId: id, ...CARD_OPTIONS }, s), running ? 3000 : undefined);
+  const read = useLoad(on ? `critical ${id} ${workflow?.lastRepair?.at}` : "", (s) => call("WorkflowService/CriticalPath", { workflowId: id, ...CARD_OPTIONS }, s), running ? 3000 : undefined);
   const answer = on ? read.data : undefined;
   return useMemo((): CriticalPath => {
     if (!on) return nothing;

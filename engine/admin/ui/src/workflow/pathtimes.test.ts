@@ -28,6 +28,12 @@ test("a rerun job at the start of a path is not blamed for the work before it", 
   deepEqual([time!.before, time!.ran], [1000, 4000]);
 });
 
+test("a retried job at the start of a path keeps its failed attempts", () => {
+  const step = { node: 1, releasedAt: at(0), startedAt: at(901), finishedAt: at(905), idle: "300s", earlierAttempts: "600s" };
+  const [time] = pathTimes([step], 0, { createdAt: at(0), lastRepair: { at: at(900), what: "retry" } });
+  deepEqual([time!.before, time!.ran], [1000, 604_000]);
+});
+
 test("a dismissed job did not run", () => {
   deepEqual(times([{ node: 1, releasedAt: at(0), finishedAt: at(1320) }, { node: 2, releasedAt: at(1320), startedAt: at(1321), finishedAt: at(1322) }]), [[1, 1320, 0], [2, 1, 1]]);
 });

@@ -28,8 +28,9 @@ export function pathTimes(steps: readonly PathStep[], now: number, run: Workflow
     const began = startsAtRepair ? repairedAt : previousEnd ?? (idle > 0 ? millis(run.createdAt) : undefined) ?? millis(step.releasedAt) ?? started ?? now;
     const end = Math.max(began, millis(step.finishedAt) ?? now);
     const lastAttempt = started === undefined ? 0 : end - Math.min(end, Math.max(began, started));
-    const total = Math.max(0, end - began - idle);
-    const ran = Math.min(total, lastAttempt + (durationMillis(step.earlierAttempts) ?? 0));
+    const earlier = durationMillis(step.earlierAttempts) ?? 0;
+    const total = Math.max(0, end - began - idle) + (startsAtRepair && run.lastRepair?.what !== "rerun" ? earlier : 0);
+    const ran = Math.min(total, lastAttempt + earlier);
     previousEnd = end;
     return { step, ran, before: total - ran };
   });

@@ -228,17 +228,17 @@ const LABEL_SHARES = [0.5, 0.75, 0.25, 1, 0];
 
 /**
  * Where the label of each edge stands, if it has one. A label is on the last curve of its edge, next to the card whose start it
- * describes. It avoids the other labels, and the curves of edges with another condition.
+ * describes. It avoids the other labels, and the curves of edges with another condition or size.
  */
 export function placeLabels(edges: readonly Edge[], ways: readonly Segment[][]): (Point | undefined)[] {
-  const curves = ways.flatMap((way, i) => way.slice(1).map((b, k) => ({ on: edges[i]!.on, a: way[k]!, b })));
+  const curves = ways.flatMap((way, i) => way.slice(1).map((b, k) => ({ edge: edges[i]!, a: way[k]!, b })));
   const placed: Point[] = [];
   return edges.map((e, i) => {
     if (e.on <= SUCCEEDED && e.size <= 1) return undefined;
     const [from, to] = ways[i]!.slice(-2) as [Segment, Segment];
     const x = Math.max((from.to + to.from) / 2, to.from - LABEL_PX.w / 2);
     const labels = placed.filter((p) => Math.abs(p.x - x) < LABEL_PX.w);
-    const others = curves.filter((c) => c.on !== e.on && c.a.to < to.from && c.b.from > from.to);
+    const others = curves.filter((c) => (c.edge.on !== e.on || c.edge.size !== e.size) && c.a.to < to.from && c.b.from > from.to);
     const heights = LABEL_SHARES.map((share) => from.y + share * (to.y - from.y));
     const costs = heights.map((y) => {
       const overlap = labels.reduce((sum, p) => sum + Math.max(0, LABEL_PX.h - Math.abs(p.y - y)), 0);
