@@ -98,6 +98,7 @@ func (n *planNode) faults(indexes map[string][]string, joins string) (faults []s
 
 // equatedColumns returns the columns of a table that some conditions compare for equality.
 func equatedColumns(conditions, alias string) (columns []string) {
+	conditions = strings.ReplaceAll(conditions, " = (hashed SubPlan", " in (hashed SubPlan") // newer releases print NOT IN like this
 	for _, match := range equatedColumn.FindAllStringSubmatch(strings.ReplaceAll(conditions, " = ", " = = "), -1) {
 		if column, found := strings.CutPrefix(match[1]+match[2], alias+"."); found {
 			columns = append(columns, column)

@@ -1,6 +1,7 @@
 package views
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -19,9 +20,22 @@ const maxFailedRunNames = 10
 
 // runFailures summarizes the failures of one run that need a person.
 type runFailures struct {
-	first, last *failure // for first, those that hold the run take precedence
-	jobs        int64
-	isOnHold    bool
+	all      []*failure
+	last     *failure
+	isOnHold bool
+}
+
+// mainCause returns the earliest failure with the most frequent error. In a held run, only those that hold it count.
+func (run *runFailures) mainCause() *failure {
+	groups, counts := map[*failure]string{}, map[string]int{}
+	candidates := slices.DeleteFunc(slices.Clone(run.all), func(f *failure) bool { return f.isOnHold != run.isOnHold })
+	for _, f := range candidates {
+		groups[f] = tables.ErrorGroup(f.error)
+		counts[groups[f]]++
+	}
+	return slices.MinFunc(candidates, func(a, b *failure) int {
+		return cmp.Or(cmp.Compare(counts[groups[b]], counts[groups[a]]), a.last.Compare(b.last))
+	})
 }
 
 func (fs *failures) byRun() map[uid.Workflow]*runFailures {
@@ -33,16 +47,13 @@ func (fs *failures) byRun() map[uid.Workflow]*runFailures {
 		}
 		run := runs[f.job.Workflow]
 		if run == nil {
-			run = &runFailures{first: f, last: f}
+			run = &runFailures{last: f}
 			runs[f.job.Workflow] = run
-		}
-		if f.isOnHold && !run.first.isOnHold || f.isOnHold == run.first.isOnHold && f.last.Before(run.first.last) {
-			run.first = f
 		}
 		if f.last.After(run.last.last) {
 			run.last = f
 		}
-		run.jobs++
+		run.all = append(run.all, f)
 		run.isOnHold = run.isOnHold || f.isOnHold
 	}
 	return runs
@@ -63,7 +74,7 @@ func (v *Views) addFailedRuns(ctx context.Context, failed *failures, found *mode
 		group := byName[name]
 		if group == nil && len(ids) < maxFailedRunNames {
 			run := runs[row.ID]
-			group = &heddlev1.FailedRuns{Latest: run.workflow(row), FailedJobs: &heddlev1.Count{N: run.jobs, More: failed.failedSearchedTo.After(row.CreatedAt.Time)}}
+			group = &heddlev1.FailedRuns{Latest: run.workflow(row), FailedJobs: &heddlev1.Count{N: int64(len(run.all)), More: failed.failedSearchedTo.After(row.CreatedAt.Time)}}
 			found.FailedRuns = append(found.FailedRuns, group)
 			ids, latest = append(ids, row.ID), append(latest, group.GetLatest())
 			keys.add(row.ID, row.Flags, &group.Latest.Unique)
@@ -101,13 +112,14 @@ func (v *Views) readFailedRuns(ctx context.Context, runs map[uid.Workflow]*runFa
 }
 
 func (run *runFailures) workflow(row *db.Workflow) *heddlev1.Workflow {
+	cause := run.mainCause()
 	return &heddlev1.Workflow{
 		Id:         row.ID.String(),
 		Name:       textOrEmpty(row.Name),
 		State:      tables.BatchState(row.State, row.Outcome),
 		CreatedAt:  tables.ProtoTimeOfColumn(row.CreatedAt),
 		FinishedAt: tables.ProtoTimeOfColumn(row.FinishedAt),
-		Error:      shortError(run.first.error),
-		ErrorJob:   run.first.job.String(),
+		Error:      shortError(cause.error),
+		ErrorJob:   cause.job.String(),
 	}
 }
