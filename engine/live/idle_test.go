@@ -21,6 +21,7 @@ func (s *countingStore) Problems(context.Context, model.ProblemSearch) (*model.P
 	return &model.Problems{}, nil
 }
 
+// The sleeps only advance synctest's simulated clock.
 func TestAnIdleOverviewIsReadRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, _ := newFakePage(t)

@@ -216,8 +216,8 @@ const causeGap = time.Hour
 type cause struct {
 	*heddlev1.FailureGroup
 	began          time.Time             // the first failure after the last long pause
-	earliest       *failure              // the first job since then that has failed for good
-	repeated       bool                  // a job has failed for good, or more than once
+	earliest       *failure              // the first job since then that has failed permanently
+	repeated       bool                  // a job has failed permanently, or more than once
 	waitsForPerson bool                  // one of the failures has left a flow with an open mark, or is on hold
 	heldRuns       map[uid.Workflow]bool // the runs that its failures hold
 	inFailedRuns   int64                 // how many of the jobs are in runs that the overview lists

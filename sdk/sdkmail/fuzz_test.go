@@ -22,7 +22,7 @@ func FuzzReply(f *testing.F) {
 		lines := strings.Split(reply, "\n")
 		for _, line := range lines[:len(lines)-1] {
 			if len(line) < 4 || line[3] != '-' {
-				t.Skip("a second reply would answer the next command")
+				t.Skip("this input is several replies, so the extra ones would answer later commands")
 			}
 		}
 		synctest.Test(t, func(t *testing.T) {
