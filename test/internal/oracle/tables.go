@@ -33,9 +33,13 @@ type Queryer interface {
 // statement sees a snapshot of its own, and what changes in between looks
 // wrong.
 func Check(ctx context.Context, db Queryer, scope Scope) ([]Violation, error) {
+	withWaiters, err := hasWaiters(ctx, db)
+	if err != nil {
+		return nil, fmt.Errorf("look for the table waiters: %w", err)
+	}
 	var found []Violation
 	for _, r := range slices.Concat(tableRules, flowRules) {
-		if r.ended && scope != Ended {
+		if (r.ended && scope != Ended) || (r.invariant == "I13" && !withWaiters) {
 			continue
 		}
 		rows, err := db.Query(ctx, r.sql, scope == Running)
@@ -54,6 +58,15 @@ func Check(ctx context.Context, db Queryer, scope Scope) ([]Violation, error) {
 		}
 	}
 	return found, nil
+}
+
+// hasWaiters reports whether the schema is new enough for I13. An upgrade test starts with an older schema.
+func hasWaiters(ctx context.Context, db Queryer) (bool, error) {
+	rows, err := db.Query(ctx, `SELECT to_regclass('waiters') IS NOT NULL`)
+	if err != nil {
+		return false, err
+	}
+	return pgx.CollectExactlyOneRow(rows, pgx.RowTo[bool])
 }
 
 // tableRule is a statement that finds violations: workflow, node, text. $1
