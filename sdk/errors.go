@@ -24,7 +24,8 @@ var (
 	// ErrRefused means that the current state of the workflow does not allow the call.
 	ErrRefused = dag.ErrRefused
 	// ErrUnavailable means that no engine responded or could serve the request within ClientConfig.RetryFor. If the
-	// context was done first, the error also wraps the context's error.
+	// context was done first, the error also wraps the context's error. A call that is unsafe to repeat, such as
+	// Run.Retry, returns it as soon as its response is lost; that call may have taken effect.
 	ErrUnavailable = callerr.ErrUnavailable
 	// ErrOverloaded means that the engine was too busy to accept the call for as long as the client retried.
 	ErrOverloaded = callerr.ErrOverloaded

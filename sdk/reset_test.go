@@ -2,8 +2,10 @@ package heddle
 
 import (
 	"errors"
+	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"sync/atomic"
 	"syscall"
@@ -57,5 +59,36 @@ func TestResetConnection(t *testing.T) {
 	reset := connect.NewError(connect.CodeCanceled, &net.OpError{Op: "read", Net: "tcp", Err: syscall.ECONNRESET})
 	if rpc.CanRetry(reset, rpc.OnceOnly) {
 		t.Error("a call that may have happened is repeated, though it must happen once only")
+	}
+}
+
+// An engine that dies in the middle of a response is unavailable. A call that is unsafe to repeat is sent only once.
+func TestInterruptedResponse(t *testing.T) {
+	responses := map[int]string{http.StatusOK: "application/proto", http.StatusNotFound: "application/json"}
+	for status, contentType := range responses {
+		for _, http2 := range []bool{false, true} {
+			var requests atomic.Int32
+			server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				requests.Add(1)
+				_, _ = io.Copy(io.Discard, r.Body)
+				w.Header().Set("Content-Type", contentType)
+				w.WriteHeader(status)
+				_, _ = io.WriteString(w, "{")
+				_ = http.NewResponseController(w).Flush()
+				panic(http.ErrAbortHandler)
+			}))
+			server.EnableHTTP2 = http2
+			server.StartTLS()
+			t.Cleanup(server.Close)
+			client, err := NewClient(ClientConfig{Addrs: []string{server.URL}, HTTPClient: server.Client()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			err = client.Run("0199a0b0-0000-7000-8000-000000000001").Delete(t.Context())
+			if !errors.Is(err, ErrUnavailable) || requests.Load() != 1 {
+				t.Errorf("status %d, HTTP/2 %v: %v after %d requests, want ErrUnavailable after one", status, http2, err, requests.Load())
+			}
+			client.Close()
+		}
 	}
 }

@@ -78,7 +78,7 @@ func FromConnect(op string, err error) error {
 	if !errors.As(err, &ce) {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	if rpc.WasReset(err) {
+	if rpc.WasInterrupted(err) {
 		return &engineError{op: op, sentinel: ErrUnavailable, message: ce.Message(), cause: err}
 	}
 	sentinel := sentinels[ce.Code()]

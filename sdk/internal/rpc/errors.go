@@ -4,15 +4,14 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/network/dialer"
 	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
@@ -64,11 +63,8 @@ func CanRetry(err error, s Safety) bool {
 	case connect.CodeResourceExhausted:
 		// An overloaded engine names a delay. Without one, the request is too large.
 		return RetryAfter(err) > 0
-	case connect.CodeUnknown, connect.CodeInternal, connect.CodeCanceled:
-		// Connect uses these codes for a connection that has broken in the middle of a call.
-		return s == Repeatable && !connect.IsWireError(err) && isBrokenConnection(err)
 	}
-	return false
+	return s == Repeatable && WasInterrupted(err)
 }
 
 // mayHaveBeenDone reports whether the engine says that a call may have taken effect in spite of its error.
@@ -77,27 +73,20 @@ func mayHaveBeenDone(err error) bool {
 	return errors.As(err, &ce) && ce.Meta().Get(header.Doubt) != ""
 }
 
-// WasReset reports whether the engine's end of the connection has gone away. Connect
-// gives that the code Canceled, although nobody on this side has cancelled anything.
-func WasReset(err error) bool {
-	return connect.CodeOf(err) == connect.CodeCanceled && !connect.IsWireError(err) && !errors.Is(err, context.Canceled) && isBrokenConnection(err)
+// WasInterrupted reports whether the connection broke in the middle of a call. Connect reports that with one of three
+// codes, depending on how much of the response had arrived.
+func WasInterrupted(err error) bool {
+	switch connect.CodeOf(err) {
+	case connect.CodeUnknown, connect.CodeInternal, connect.CodeCanceled:
+		return !connect.IsWireError(err) && !errors.Is(err, context.Canceled) && dialer.IsBrokenConnection(err)
+	}
+	return false
 }
 
 // wasNeverSent reports whether a call has failed before there was a connection.
 func wasNeverSent(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
-}
-
-// isBrokenConnection reports whether a connection, or a stream of one, has ended in the middle of a call.
-// The errors of HTTP/2 can only be recognized by their text.
-func isBrokenConnection(err error) bool {
-	var op net.Error
-	if errors.As(err, &op) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return true
-	}
-	text := err.Error()
-	return strings.Contains(text, "stream error: stream ID") || strings.Contains(text, "http2: client connection")
 }
 
 // RetryAfter returns how long an overloaded engine asks its callers to wait, or 0 for other errors. An engine that is

@@ -30,12 +30,16 @@ type HTTPClient struct {
 // Do implements connect.HTTPClient.
 func (c *HTTPClient) Do(req *http.Request) (*http.Response, error) {
 	res, err := c.send(req)
+	fromEngine := false
+	if err == nil {
+		fromEngine, err = isFromEngine(res)
+	}
 	switch {
 	case err != nil && req.Context().Err() != nil:
 		return nil, err
 	case err != nil:
 		return nil, newTransportError(err)
-	case isFromEngine(res):
+	case fromEngine:
 		return res, nil
 	}
 	defer res.Body.Close()
@@ -102,17 +106,22 @@ func (e *transportError) As(target any) bool { return errors.As(e.err, target) }
 // ErrNoAPI means that a server responds at an address, but it is not an engine.
 var ErrNoAPI = errors.New("no Heddle API at this address; check the path")
 
-// isFromEngine reports whether a response comes from Heddle's API. It leaves the body readable.
-func isFromEngine(res *http.Response) bool {
+// isFromEngine reports whether a response comes from Heddle's API. It leaves the body readable. If the connection
+// breaks meanwhile, it closes the body and returns the error.
+func isFromEngine(res *http.Response) (bool, error) {
 	contentType := res.Header.Get("Content-Type")
 	if res.StatusCode == http.StatusOK {
-		return strings.HasPrefix(contentType, "application/proto") || strings.HasPrefix(contentType, "application/connect+")
+		return strings.HasPrefix(contentType, "application/proto") || strings.HasPrefix(contentType, "application/connect+"), nil
 	}
 	if !strings.HasPrefix(contentType, "application/json") {
-		return false
+		return false, nil
 	}
 	// Other APIs refuse calls in JSON as well. Only ours names a code.
 	head, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
+	if err != nil {
+		res.Body.Close()
+		return false, err
+	}
 	res.Body = struct {
 		io.Reader
 		io.Closer
@@ -120,7 +129,7 @@ func isFromEngine(res *http.Response) bool {
 	var refusal struct {
 		Code connect.Code `json:"code"`
 	}
-	return err == nil && json.Unmarshal(head, &refusal) == nil && refusal.Code != 0
+	return json.Unmarshal(head, &refusal) == nil && refusal.Code != 0, nil
 }
 
 // foreignResponseError returns the error of a call to which a proxy or another server has responded instead of an engine.

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"slices"
@@ -15,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/network/dialer"
 	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
@@ -48,8 +48,7 @@ func MayHaveArrived(err error) bool {
 
 // broken reports whether the connection broke during a call. Connect gives that codes such as canceled or unknown.
 func broken(err error) bool {
-	var op *net.OpError
-	return !connect.IsWireError(err) && (errors.As(err, &op) || errors.Is(err, io.ErrUnexpectedEOF))
+	return err != nil && !connect.IsWireError(err) && dialer.IsBrokenConnection(err)
 }
 
 // UnknownField returns the field of a request that an engine of an earlier release has refused, or "".
