@@ -78,3 +78,16 @@ func checkTokenIsWrittenAsRead(t *testing.T, token Token) {
 		t.Fatalf("another engine reads %q as %v %v", word, role, scope)
 	}
 }
+
+func FuzzScopeRoundTrip(f *testing.F) {
+	f.Add("queues=shop,shop-* tenant=acme%20ltd")
+	f.Fuzz(func(t *testing.T, text string) {
+		scope, err := ParseScope(text)
+		if err != nil {
+			return
+		}
+		if again, err := ParseScope(scope.String()); err != nil || again != scope {
+			t.Errorf("%q: %q is read back as %q, %v", text, scope, again, err)
+		}
+	})
+}

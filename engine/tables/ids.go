@@ -1,9 +1,10 @@
 package tables
 
 import (
-	"encoding/hex"
 	"strconv"
 	"strings"
+
+	"github.com/google/uuid"
 
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -12,15 +13,11 @@ const uuidTextLen = 36
 
 // ParseWorkflowID parses a UUID in its usual form, with hyphens, in upper or lower case.
 func ParseWorkflowID(text string) (uid.Workflow, error) {
-	var id uid.Workflow
-	digits := strings.ReplaceAll(text, "-", "")
-	n, err := hex.Decode(id[:], []byte(digits))
-	isDecoded := err == nil && n == len(id)
-	hasUsualForm := len(text) == uuidTextLen && id.String() == strings.ToLower(text)
-	if !isDecoded || !hasUsualForm {
+	id, err := uuid.Parse(text)
+	if err != nil || len(text) != uuidTextLen {
 		return uid.Workflow{}, Invalid("workflow id %q is not a UUID", text)
 	}
-	return id, nil
+	return uid.Workflow(id), nil
 }
 
 // ParseJobID parses "<workflow id>/<node>". Without a node, the id is that of a lone job, which is node 1.

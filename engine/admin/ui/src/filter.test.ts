@@ -1,4 +1,4 @@
-import { deepEqual, equal, match } from "node:assert/strict";
+import { deepEqual, doesNotThrow, equal, match } from "node:assert/strict";
 import { test } from "node:test";
 import shared from "../../../../cmd/internal/cli/search/testdata/cases.json" with { type: "json" };
 import { filterOf, runSearchOf, parseTokens, readSpan, readTime, repeatedName, globalSearchOf, statesOf, token, tokensOf, writeTokens } from "./filter.ts";
@@ -101,4 +101,17 @@ test("runs are searched with the terms of the command line", () => {
   deepEqual(runSearchOf("etl: spring campaign"), { name: "etl: spring campaign" });
   deepEqual(runSearchOf('spring campaign created:3d..2d unique:"order 8"'), { name: "spring campaign", created: "3d..2d", unique: "order 8" });
   for (const line of ["created:soon", "queue:bulk", "tag:a tag:b", "tag:"]) equal(typeof runSearchOf(line), "string", line);
+});
+
+test("every short search line survives being written and read again", () => {
+  const pieces = ["error:", "ended:", "undo:", "x", ":", '"', "\\", " ", "..", "2h", "é", id];
+  let lines = [""];
+  for (let length = 1; length <= 4; length++) {
+    lines = lines.flatMap((line) => pieces.map((piece) => line + piece));
+    for (const line of lines) {
+      const tokens = parseTokens(line);
+      deepEqual(parseTokens(writeTokens(tokens)), tokens, line);
+      doesNotThrow(() => filterOf(tokens, [], 0), line);
+    }
+  }
 });
