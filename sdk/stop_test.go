@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
+
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -107,6 +109,23 @@ func TestStopPhases(t *testing.T) {
 			}
 			if d := time.Since(at); d > 20*time.Second {
 				t.Errorf("took %v", d)
+			}
+		})
+	})
+	t.Run("postgres away", func(t *testing.T) {
+		bubble(t, WorkerConfig{}, func(r *rig) {
+			start(r, func(context.Context) error { return nil })
+			r.p.onReport = func(context.Context, *heddlev1.ReportRequest) (*heddlev1.ReportResponse, error) {
+				return nil, connect.NewError(connect.CodeUnavailable, errors.New("postgres cannot be reached"))
+			}
+		}, func(r *rig) {
+			r.p.add(1, "test.noop")
+			<-began
+			if err := r.finished(); err != nil {
+				t.Error(err)
+			}
+			if len(r.p.closed) != 0 {
+				t.Error("the session was closed, so the job runs again without a record of its first attempt")
 			}
 		})
 	})

@@ -212,6 +212,7 @@ class _Session:
         # This lock protects the fields below. A heartbeat must see polls_closed and held as of the same moment.
         self.changed = threading.Condition()
         self.held: dict[tuple[object, ...], Job] = {}
+        self.unreported: set[Job] = set()  # held jobs whose handlers have returned
         self.cancels: set[tuple[object, ...]] = set()  # kept during a poll, because a cancellation can arrive before its lease
         self.last_poll = 0
         self.polls_closed = 0
@@ -251,6 +252,8 @@ class _Session:
                 job._stop("shutdown")
             self.changed.wait_for(lambda: not self.held, 5)
             self.abandon()
+            if self.unreported:
+                return  # The session expires, so these attempts are recorded as lost.
         for _ in range(2):
             if self.call("CloseSession", {"pollsClosed": self.polls_closed}, timeout=4) is not None:
                 return
@@ -325,10 +328,13 @@ class _Session:
         try:
             began = time.monotonic()
             outcome = _run_handler(self.worker.handlers[job.lease["kind"]], job)
+            with self.changed:
+                self.unreported.add(job)
             self.report(job, outcome, ran_us=round((time.monotonic() - began) * 1e6))
         finally:
             with self.changed:
                 del self.held[_lease_key(job.lease)]
+                self.unreported.discard(job)
                 self.changed.notify()
 
     def report(self, job: Job, outcome: Message, ran_us: int) -> None:

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/rules/retry"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
@@ -45,8 +44,8 @@ func (w *worker) stop(ctx context.Context, s *session, mode stopMode) error {
 	case <-timeout:
 		w.log.Warn("worker stopped, but the engine has not acknowledged all reports", "session", s.id)
 	}
-	if s.holdsOnlyAttempt() {
-		w.log.Warn("worker session left to expire, because closing the session would let a single-attempt job run again", "session", s.id)
+	if s.hasUnreportedAttempt() {
+		w.log.Warn("worker session left to expire, so that its unreported attempts are recorded as lost", "session", s.id)
 	} else if err := s.close(context.WithoutCancel(ctx)); err != nil {
 		w.log.Warn("session not closed", "session", s.id, "error", err)
 	}
@@ -57,12 +56,13 @@ func (w *worker) stop(ctx context.Context, s *session, mode stopMode) error {
 	return nil
 }
 
-// holdsOnlyAttempt reports whether the session still has the lease of a job that must not be given back.
-func (s *session) holdsOnlyAttempt() bool {
+// hasUnreportedAttempt reports whether the session still has the lease of a job that has started. Closing the session
+// would return that job to its queue as if it had never run.
+func (s *session) hasUnreportedAttempt() bool {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	for _, j := range s.leased {
-		if j.gotSlot && !j.isRound() && retry.FailsIfInterrupted(j.Lease.GetOptions().GetRetry()) {
+		if j.gotSlot {
 			return true
 		}
 	}

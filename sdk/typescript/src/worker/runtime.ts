@@ -104,8 +104,8 @@ export class Runtime {
 
   async #closeSession(): Promise<void> {
     const { logger } = this.settings;
-    if ([...(this.#session?.leased ?? [])].some((attempt) => attempt.gotSlot && attempt.failsIfInterrupted)) {
-      return logger.warn("worker session left to expire, because closing the session would let a single-attempt job run again");
+    if ([...(this.#session?.leased ?? [])].some((attempt) => attempt.gotSlot)) {
+      return logger.warn("worker session left to expire, so that its unreported attempts are recorded as lost");
     }
     this.tellThread({ type: "close", pollsClosed: this.#session?.pollsClosed ?? 0n });
     const isClosed = await this.changed.until(() => this.#threadIsDone, closeAtStopMs);
