@@ -174,7 +174,8 @@ func (r *Run) describeNodes(w *heddlev1.Workflow) {
 	for _, n := range r.sim.Nodes()[1:] {
 		if n.IsBatch {
 			w.Batches = append(w.Batches, &heddlev1.Batch{
-				Node: int32(n.ID), Parent: int32(n.Batch), Name: r.jobs[n.ID].name, Path: r.path(n.ID), State: r.stateOf(n), Open: n.Open, Members: r.countsOf(r.sim.Members(n.ID)),
+				Node: int32(n.ID), Parent: int32(n.Batch), Name: r.jobs[n.ID].name, Path: r.path(n.ID), State: r.stateOf(n), Open: n.Open,
+				Members: r.countsOf(r.sim.Members(n.ID)), FailedFast: n.FailedFast,
 			})
 		} else if r.parentFlow(n.ID) == dag.Root {
 			jobs = append(jobs, n.ID)

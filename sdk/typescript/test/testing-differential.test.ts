@@ -325,11 +325,12 @@ const scenarios: Record<string, [play: (stage: Stage) => Promise<unknown>, expec
       batch.addAll([Echo.job(1), FailsOnce.job(uniqueName("once"), { name: "bad" }), Echo.job(2), Echo.job(3)]);
       const run = await submit(graph);
       const outcomes = () => collect(Echo.resultsOf(run, "all"), ({ outcome }) => outcome);
-      const before = [await run.wait(), await outcomes()];
+      const hasFailedFast = async () => (await run.status()).batches.some(({ failedFast }) => failedFast);
+      const before = [await run.wait(), await outcomes(), await hasFailedFast()];
       await run.retry({ path: "all/bad" });
-      return [...before, await run.wait(), await outcomes()];
+      return [...before, await run.wait(), await outcomes(), await hasFailedFast()];
     },
-    ["failed", ["succeeded", "failed", "cancelled", "cancelled"], "succeeded", ["succeeded", "succeeded", "succeeded", "succeeded"]],
+    ["failed", ["succeeded", "failed", "cancelled", "cancelled"], true, "succeeded", ["succeeded", "succeeded", "succeeded", "succeeded"], false],
   ],
   "batches and maps with a concurrency": [
     async ({ submit }) => {

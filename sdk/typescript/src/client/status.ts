@@ -17,7 +17,13 @@ export interface RunStatus {
   /** The run's job counts by state. A flow counts as one job. */
   jobs: Counts;
   /** The run's first 1,000 batches, with the counts of their direct members. */
-  batches: { path: string; state: State; members: Counts }[];
+  batches: {
+    path: string;
+    state: State;
+    members: Counts;
+    /** True if the batch stopped its members because of `failFast`, and they have not been resumed. Otherwise absent. */
+    failedFast?: boolean;
+  }[];
   tags: string[];
   unique: string | undefined;
   /** The error that caused the run to fail, possibly truncated. */
@@ -51,7 +57,12 @@ export function statusOf(run: Workflow): RunStatus {
     createdAt: run.createdAt ? timestampDate(run.createdAt) : new Date(0),
     finishedAt: run.finishedAt && timestampDate(run.finishedAt),
     jobs: countsOf(run.jobs),
-    batches: run.batches.map(({ path, state, members }) => ({ path, state: stateOf(state), members: countsOf(members) })),
+    batches: run.batches.map(({ path, state, members, failedFast }) => ({
+      path,
+      state: stateOf(state),
+      members: countsOf(members),
+      ...(failedFast && { failedFast }),
+    })),
     tags: run.tags,
     unique: run.unique || undefined,
     error: run.error || undefined,
