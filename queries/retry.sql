@@ -24,8 +24,9 @@ SELECT r.id::uuid AS id, d.settled::int4[] AS settled, d.cancelled::int4[] AS ca
 
 -- name: EmailsInDoubt :many
 -- The failed and cancelled jobs in some ranges whose email may have been delivered. This is the one definition of that.
--- It holds if one of the job's errors has the phrase. For the built-in kind, it also holds after an attempt that was lost (2)
--- or had succeeded (11). A flow counts only by its last error, and only if a retry would repeat a step of its own.
+-- It holds if one of the job's errors has the phrase. For the built-in kind, and for jobs that use an smtp/ resource (see
+-- resource.Lane), it also holds after an attempt that was lost (2) or had succeeded (11).
+-- A flow counts only by its last error, and only if a retry would repeat a step of its own.
 WITH r AS (
     SELECT unnest(@ids::uuid[]) AS id, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi
 ), suspect AS (
@@ -39,10 +40,10 @@ WITH r AS (
      WHERE e.how IN (2, 11) OR strpos(e.error, @phrase::text) > 0 OR e.error LIKE ANY(@loss_patterns::text[])
 )
 SELECT s.id::uuid AS id, array_agg(DISTINCT s.node)::int4[] AS nodes FROM suspect s
- CROSS JOIN LATERAL (SELECT i.outcome, i.route, i.flags FROM finished_jobs i
+ CROSS JOIN LATERAL (SELECT i.outcome, i.route, i.flags, i.key FROM finished_jobs i
                       WHERE i.workflow_id = s.id AND i.node = s.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) j
  WHERE j.outcome & (OutcomeFailed() | OutcomeCancelled()) <> 0 AND j.route > 0
-   AND (s.has_phrase OR (SELECT t.kind FROM routes t WHERE t.id = j.route) = 'smtp')
+   AND (s.has_phrase OR strpos(j.key, chr(1) || 'smtp/') > 0 OR (SELECT t.kind FROM routes t WHERE t.id = j.route) = 'smtp')
    AND (coalesce(j.flags, 0) & FlagFlow() = 0 OR s.is_last
         AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = ANY(ARRAY[s.id]) AND x.node = s.node AND x.mark + 0 <> MarkUnspecified() OFFSET 0)
         AND NOT EXISTS (SELECT FROM calls c WHERE c.workflow_id = s.id AND c.node = s.node AND (

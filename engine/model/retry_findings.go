@@ -115,7 +115,7 @@ func (f *RetryFindings) selectionNotes() (notes []string) {
 		notes = append(notes, fmt.Sprintf("The restart begins at the call %s.", f.FromCalls))
 	}
 	if f.HasStoredRows {
-		notes = append(notes, "Rows of a list run with their stored values, template and suppression list, even if the files have changed.")
+		notes = append(notes, "Rows of a list run with their stored values, template and suppression list, even if the files have changed. Only recheck reads the current suppression list.")
 	}
 	return notes
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/heddle-io/heddle/dag/dagtest"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -21,7 +23,8 @@ type retryScene struct {
 }
 
 // newRetryScene plays some events. From then on, batches with more than limit failures count as large, unless limit is 0.
-// A job whose name begins with "doubt" fails like an email that may have been delivered.
+// A job whose name begins with "doubt" fails like an email that may have been delivered. The jobs "lost" and
+// "lostemail" fail because their worker was lost, and the second one uses a mail server.
 func newRetryScene(t *testing.T, s *opened, reign model.Reign, graph, events string, limit int32) *retryScene {
 	t.Helper()
 	s.cascadeLimit = 0
@@ -33,6 +36,12 @@ func newRetryScene(t *testing.T, s *opened, reign model.Reign, graph, events str
 	scene.ids = ids
 	_, err = s.mainPool.Exec(t.Context(), `UPDATE finished_jobs SET error = 'it may have been delivered' WHERE workflow_id = $1 AND name LIKE 'doubt%'`, scene.id)
 	scene.ok(err)
+	for name, uses := range map[string][]string{"lostemail": {"db", "smtp/shop"}, "lost": {"db"}} {
+		lane := resource.Lane{Uses: uses}
+		_, err = s.mainPool.Exec(t.Context(), `UPDATE finished_jobs SET error = $3, key = $4 WHERE workflow_id = $1 AND name = $2`,
+			scene.id, name, errtext.LostWorker("w"), lane.Pack())
+		scene.ok(err)
+	}
 	return scene
 }
 
@@ -99,6 +108,7 @@ func TestWhatARetrySelects(t *testing.T) {
 		{"an obsolete refund", "a f<a:f", "a- f- r:a a+", recommended, "", "", ""},
 		{"an obsolete refund by name", "a f<a:f", "a- f- r:a a+", recommended, "f", "", ""},
 		{"emails in doubt", "B%1(a doubt b c) r<B", "a- doubt- b- c-", recommended, "", "a b c, r", "doubt"},
+		{"lost workers", "B(a lost lostemail)", "a- lost- lostemail-", recommended, "", "a lost", "lostemail"},
 		{"resolved and cancelled jobs", "B(a b c d e)", "a- b- c- d- c:e g:a", recommended, "", "b c d", "a"},
 		{"a cancelled run", "a b c!<a:a", "a- c:wf c-", recommended, "", "c", "a"},
 		{"a cancelled batch", "B(a b) c", "a- c:B c-", recommended, "", "c", "a"},

@@ -25,10 +25,10 @@ WITH r AS (
      WHERE e.how IN (2, 11) OR strpos(e.error, $6::text) > 0 OR e.error LIKE ANY($7::text[])
 )
 SELECT s.id::uuid AS id, array_agg(DISTINCT s.node)::int4[] AS nodes FROM suspect s
- CROSS JOIN LATERAL (SELECT i.outcome, i.route, i.flags FROM finished_jobs i
+ CROSS JOIN LATERAL (SELECT i.outcome, i.route, i.flags, i.key FROM finished_jobs i
                       WHERE i.workflow_id = s.id AND i.node = s.node AND i.workflow_id BETWEEN $1::uuid AND $2::uuid LIMIT 1) j
  WHERE j.outcome & 6 <> 0 AND j.route > 0
-   AND (s.has_phrase OR (SELECT t.kind FROM routes t WHERE t.id = j.route) = 'smtp')
+   AND (s.has_phrase OR strpos(j.key, chr(1) || 'smtp/') > 0 OR (SELECT t.kind FROM routes t WHERE t.id = j.route) = 'smtp')
    AND (coalesce(j.flags, 0) & 4096 = 0 OR s.is_last
         AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = ANY(ARRAY[s.id]) AND x.node = s.node AND x.mark + 0 <> 0 OFFSET 0)
         AND NOT EXISTS (SELECT FROM calls c WHERE c.workflow_id = s.id AND c.node = s.node AND (
@@ -54,8 +54,9 @@ type EmailsInDoubtRow struct {
 }
 
 // The failed and cancelled jobs in some ranges whose email may have been delivered. This is the one definition of that.
-// It holds if one of the job's errors has the phrase. For the built-in kind, it also holds after an attempt that was lost (2)
-// or had succeeded (11). A flow counts only by its last error, and only if a retry would repeat a step of its own.
+// It holds if one of the job's errors has the phrase. For the built-in kind, and for jobs that use an smtp/ resource (see
+// resource.Lane), it also holds after an attempt that was lost (2) or had succeeded (11).
+// A flow counts only by its last error, and only if a retry would repeat a step of its own.
 func (q *Queries) EmailsInDoubt(ctx context.Context, arg EmailsInDoubtParams) ([]EmailsInDoubtRow, error) {
 	rows, err := q.db.Query(ctx, emailsInDoubt,
 		arg.First,
