@@ -12,7 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/heddle-io/heddle/internal/campaign/email"
+	"github.com/heddle-io/heddle/internal/rules/idempotency"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkmail"
 )
@@ -93,7 +96,7 @@ var smtpKind = heddle.NewKind[json.RawMessage, sent]("smtp")
 
 // send runs a job of kind smtp.
 func (c config) send(ctx context.Context, args email.Message) (sent, error) {
-	args.Headers = c.withMessageID(heddle.JobInfo(ctx), args)
+	args.Headers = c.withMessageID(ctx, args)
 	msg := sdkmail.Message{
 		From: args.From, To: args.To, Cc: args.Cc, Bcc: args.Bcc, Subject: args.Subject, Text: args.Text, HTML: args.HTML,
 		Headers: args.Headers, BounceTo: args.BounceTo, RepeatIfUnknown: args.RepeatIfUnknown, Only: args.Only,
@@ -113,9 +116,8 @@ func (c config) send(ctx context.Context, args email.Message) (sent, error) {
 	return sent{Receipt: receipt}, err
 }
 
-// withMessageID returns the headers of a job's mail with a Message-ID, unless they have one. It is made of the job's id,
-// as in earlier releases, so that a job which is repeated after an upgrade keeps it.
-func (c config) withMessageID(job heddle.Info, args email.Message) map[string]string {
+// withMessageID returns the headers of a job's mail with a Message-ID, unless they have one.
+func (c config) withMessageID(ctx context.Context, args email.Message) map[string]string {
 	for name := range args.Headers {
 		if strings.EqualFold(name, "Message-ID") {
 			return args.Headers
@@ -125,9 +127,24 @@ func (c config) withMessageID(job heddle.Info, args email.Message) map[string]st
 	if err != nil { // The mailer reports it.
 		return args.Headers
 	}
-	headers := map[string]string{"Message-ID": email.MessageID(fmt.Sprintf("%s.%d", job.WorkflowID, job.Node), from)}
+	headers := map[string]string{"Message-ID": email.MessageID(uniquePartOfMessageID(ctx), from)}
 	maps.Copy(headers, args.Headers)
 	return headers
+}
+
+// uniquePartOfMessageID returns the job's ID, as in earlier releases. If the idempotency key does not follow from that ID,
+// as after a rerun, a part of the key is added. Otherwise, a mailbox would hide the new email as a duplicate.
+func uniquePartOfMessageID(ctx context.Context) string {
+	job := heddle.JobInfo(ctx)
+	id := fmt.Sprintf("%s.%d", job.WorkflowID, job.Node)
+	run, err := uuid.Parse(job.WorkflowID)
+	if err != nil { // outside a job
+		return id
+	}
+	if key := heddle.IdempotencyKey(ctx); key != idempotency.OfJob(run, int32(job.Node), nil).String() {
+		return id + "." + key[:8]
+	}
+	return id
 }
 
 // sendLater adds a job that sends the mail to those whom the server has deferred. It is stored together with the success

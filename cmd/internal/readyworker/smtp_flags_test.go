@@ -125,7 +125,7 @@ func TestMailFlagsSecureTheConnection(t *testing.T) {
 	}
 }
 
-// Earlier releases use the same form, so a job that is repeated after an upgrade keeps its Message-ID.
+// Earlier releases use the same form, so a submitted job that is repeated after an upgrade keeps its Message-ID.
 func TestMessageIDOfAMailJob(t *testing.T) {
 	box := mailtest.ServeInbox(t)
 	c := mailConfig(t, box.Addr)
@@ -143,5 +143,25 @@ func TestMessageIDOfAMailJob(t *testing.T) {
 		if header := mailtest.Read(t, box.Mails[len(box.Mails)-1]).Get("Message-Id"); header != want || result.MessageID != want {
 			t.Errorf("%s: the header is %s and the result has %s, want %s", args, header, result.MessageID, want)
 		}
+	}
+}
+
+func TestARerunEmailHasANewMessageID(t *testing.T) {
+	box := mailtest.ServeInbox(t)
+	c := mailConfig(t, box.Addr)
+	e := sdktest.New(t)
+	smtpKind.Handle(e, strictly(c.maxBody, c.send))
+	run := e.Submit(smtpKind.Job(json.RawMessage(`{"to": "a@b.c", "text": "t"}`)))
+	e.Advance(time.Second)
+	for range 2 {
+		run.Rerun("")
+		e.Advance(time.Second)
+	}
+	ids := map[string]bool{}
+	for _, sent := range box.Mails {
+		ids[mailtest.Read(t, sent).Get("Message-Id")] = true
+	}
+	if len(ids) != 3 {
+		t.Errorf("%d emails have the IDs %v, want three different ones", len(box.Mails), ids)
 	}
 }
