@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -22,7 +23,7 @@ const maxPathSteps = 1000
 
 // CriticalPath returns the chain of nodes that determined how long a workflow took. It starts at
 // the node that ended last, or at the open job that became due last, and goes back from each node
-// to the one that released it. In the response, a batch that has ended comes after its members,
+// to the one that released or added it. In the response, a batch that has ended comes after its members,
 // and any other batch before them.
 func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1.CriticalPathRequest) (*heddlev1.CriticalPathResponse, error) {
 	w, err := v.loadCards(ctx, id, req.GetMaxCards(), req.GetHideReplaced())
@@ -69,6 +70,7 @@ type pathWalk struct {
 	v         *Views
 	run       *heddlev1.Workflow
 	workflow  *shownWorkflow
+	additions []db.AdditionsRow // in the order of their nodes
 	summaries map[int32]*nodeSummary
 	seen      map[int32]bool
 	path      []int32 // the last step first
@@ -78,6 +80,10 @@ type pathWalk struct {
 // walkBack walks from the end of the path to its start, a member of the root that no node has released.
 func (p *pathWalk) walkBack(ctx context.Context) error {
 	node, err := p.lastNode(ctx)
+	if err != nil {
+		return err
+	}
+	p.additions, err = p.v.readDB.Additions(ctx, db.AdditionsParams{ID: p.workflow.id})
 	if err != nil {
 		return err
 	}
@@ -99,11 +105,8 @@ func (p *pathWalk) walkFrom(ctx context.Context, node int32) (err error) {
 			}
 			continue
 		}
-		chain, err := p.v.readDB.ReleaseChain(ctx, db.ReleaseChainParams{WorkflowID: p.workflow.id, Node: node, MaxSteps: maxPathSteps})
+		chain, err := p.releaseChain(ctx, node)
 		if err != nil {
-			return err
-		}
-		if err := p.loadSummaries(ctx, chain); err != nil {
 			return err
 		}
 		for _, n := range chain {
@@ -138,8 +141,38 @@ func (p *pathWalk) walkFrom(ctx context.Context, node int32) (err error) {
 	return nil
 }
 
-// predecessor returns what a node on the path waited for: the node that released it, or else the batch
-// around it. It returns 0 at the start of the path.
+// releaseChain returns a node, the one that released it, and so on. It also loads their summaries.
+func (p *pathWalk) releaseChain(ctx context.Context, node int32) ([]int32, error) {
+	if summary := p.summaries[node]; summary != nil && summary.ReleasedBy == 0 {
+		return []int32{node}, nil
+	}
+	chain, err := p.v.readDB.ReleaseChain(ctx, db.ReleaseChainParams{WorkflowID: p.workflow.id, Node: node, MaxSteps: maxPathSteps})
+	if err != nil {
+		return nil, err
+	}
+	return chain, p.loadSummaries(ctx, chain)
+}
+
+// additionOf returns the addition in which a job added a node. It is the zero value for any other node.
+func (p *pathWalk) additionOf(node int32) db.AdditionsRow {
+	next := sort.Search(len(p.additions), func(i int) bool { return p.additions[i].FirstNode > node })
+	if next == 0 || node >= p.additions[next-1].FirstNode+p.additions[next-1].Nodes {
+		return db.AdditionsRow{}
+	}
+	return p.additions[next-1]
+}
+
+// loadProducers loads the summaries of a job, of the job that added it, and so on. A listing by pages forms a long chain.
+func (p *pathWalk) loadProducers(ctx context.Context, job int32) error {
+	var chain []int32
+	for ; job != 0 && p.summaries[job] == nil && len(chain) < maxPathSteps; job = p.additionOf(job).ByNode {
+		chain = append(chain, job)
+	}
+	return p.loadSummaries(ctx, chain)
+}
+
+// predecessor returns what a node on the path waited for: the node that released it, or else the job that added it,
+// or else the batch around it. It returns 0 at the start of the path.
 func (p *pathWalk) predecessor(ctx context.Context, node int32) (int32, error) {
 	summary := p.summaries[node]
 	if summary.ReleasedBy == 0 && p.run.GetLastRepair() != nil {
@@ -152,6 +185,13 @@ func (p *pathWalk) predecessor(ctx context.Context, node int32) (int32, error) {
 			return 0, nil
 		}
 		return summary.ReleasedBy, nil
+	}
+	// If the node's batch is part of the same addition, that batch comes first.
+	if added := p.additionOf(node); summary.Batch < added.FirstNode && !p.seen[added.ByNode] {
+		if !added.AtOnce {
+			summary.ReleasedBy = added.ByNode
+		}
+		return added.ByNode, p.loadProducers(ctx, added.ByNode)
 	}
 	if summary.Batch == 0 {
 		return 0, nil

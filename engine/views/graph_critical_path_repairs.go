@@ -85,10 +85,7 @@ func (p *pathWalk) lastWorkBefore(ctx context.Context, pause period, after time.
 		if err != nil || work == nil {
 			return 0, err
 		}
-		upstream, err := p.v.readDB.ReleaseChain(ctx, db.ReleaseChainParams{WorkflowID: p.workflow.id, Node: work.ReleasedBy, MaxSteps: maxPathSteps})
-		if err == nil {
-			err = p.loadSummaries(ctx, upstream)
-		}
+		upstream, err := p.releaseChain(ctx, work.ReleasedBy)
 		if err != nil || !slices.ContainsFunc(upstream, wasRepaired) {
 			return work.Node, err
 		}

@@ -244,12 +244,23 @@ func TestRerunOutOfDateJobs(t *testing.T) {
 	s.ended(run, heddle.Succeeded)
 
 	p := open(t, s.url, "/workflows/"+run.ID(), wide)
-	p.click("Rerun out-of-date jobs")
-	p.sees("Repeat 2 succeeded jobs")
+	colleague := open(t, s.url, "/workflows/"+run.ID(), wide)
+	for _, window := range []*page{colleague, p} {
+		window.click("Rerun out-of-date jobs")
+		window.sees("Repeat 2 succeeded jobs")
+	}
 	p.agree("Rerun the out-of-date jobs?")
 	await.Until(t, "both have run again", func() bool {
 		return slices.Equal(done.sorted(), []string{"bill", "bill", "subtotal", "subtotal", "total", "total"})
 	})
+	s.ended(run, heddle.Succeeded)
+
+	colleague.agree("Rerun the out-of-date jobs?")
+	colleague.sees("Nothing was repeated")
+	s.ended(run, heddle.Succeeded)
+	if got := done.sorted(); len(got) != 6 {
+		t.Errorf("a question that was left open has repeated the jobs: %v", got)
+	}
 }
 
 // A backfill shows what is left and can be stopped, and its runs are named by their times.

@@ -245,6 +245,7 @@ func TestOnlyTheExplicitRetryIsOfferedWithAnOlderEngine(t *testing.T) {
 	p.act("Retry only this cause")
 	p.sees("not available until all engines are upgraded")
 	p.act("Retry explicitly")
+	p.sees("retried jobs do not wait for each other")
 	p.agree("Retry everything that failed in spring?")
 	s.repeated("broken 1", "broken 2")
 }

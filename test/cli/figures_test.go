@@ -78,6 +78,15 @@ func (s figuresScene) wantPreview(id string, lastSubmitted int32, command *heddl
 	}
 }
 
+// criticalPath returns the names of the steps, separated by spaces.
+func (s figuresScene) criticalPath(id string) string {
+	var names []string
+	for _, step := range responseTo(s.t, s.api.CriticalPath, &heddlev1.CriticalPathRequest{WorkflowId: id, HideReplaced: true}).GetSteps() {
+		names = append(names, step.GetName())
+	}
+	return strings.Join(names, " ")
+}
+
 func (s figuresScene) namedPart(name string, number int32) heddle.Job {
 	return s.part.Job(partArgs{number}, heddle.JobOptions{Name: name})
 }
@@ -288,12 +297,36 @@ func TestTheCriticalPathKeepsTheSlowBatchAfterASiblingIsRepaired(t *testing.T) {
 	s.limit.Store(2)
 	for _, repair := range []string{"retry " + id, "rerun " + id + "/regions/eu"} {
 		s.must(repair + " --wait -y")
-		var names []string
-		for _, step := range responseTo(t, s.api.CriticalPath, &heddlev1.CriticalPathRequest{WorkflowId: id, HideReplaced: true}).GetSteps() {
-			names = append(names, step.GetName())
-		}
-		if got, want := strings.Join(names, " "), "extract slow us fast eu regions merge"; got != want {
+		if got, want := s.criticalPath(id), "extract slow us fast eu regions merge"; got != want {
 			t.Errorf("after %s, the path is %q, want %q", repair, got, want)
 		}
+	}
+}
+
+func TestTheCriticalPathIncludesProducers(t *testing.T) {
+	t.Parallel()
+	s := newFiguresScene(t)
+	lister := heddle.NewKind[string, heddle.None]("lister")
+	listing := func(name string) heddle.Job { return lister.Job(name, heddle.JobOptions{Name: name}) }
+	lister.Handle(s.worker, func(ctx context.Context, name string) (heddle.None, error) {
+		switch name {
+		case "list":
+			heddle.Then(ctx).Batch("eu").AddFrom(listing("page1"))
+		case "page1":
+			heddle.Then(ctx).AddFrom(listing("page2"))
+		default:
+			heddle.Then(ctx).Add(s.namedPart("load", 1))
+		}
+		return heddle.None{}, nil
+	})
+	works(t, s.worker)
+	s.limit.Store(1)
+	wf := heddle.NewWorkflow("night")
+	wf.Batch("regions").After(wf.Add(s.namedPart("setup", 1))).AddFrom(listing("list"))
+	id := s.runToEnd(wf)
+	first := s.criticalPath(id)
+	s.must("rerun " + id + "/regions --wait -y")
+	if second, want := s.criticalPath(id), "setup list page1 page2 load eu regions"; first != want || second != want {
+		t.Errorf("the path is %q, and %q after a rerun, want %q", first, second, want)
 	}
 }

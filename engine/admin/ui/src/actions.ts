@@ -13,7 +13,7 @@ import { isFlow } from "./jobrow.tsx";
 import { extentOf, forceOption } from "./operations.ts";
 import { actionWithQuestion, nodeAddress, noteIn, perform, type Action, type Warning } from "./perform.ts";
 import { planOf } from "./plan.ts";
-import { downstream, flowRetries, groupRetries, jobRetries, runAnyway } from "./retries.ts";
+import { downstream, flowRetries, groupRetries, jobRetries, requireOutOfDate, runAnyway } from "./retries.ts";
 import { refresh } from "./live.ts";
 import { call, explain } from "./rpc.ts";
 import { go } from "./router.ts";
@@ -193,6 +193,7 @@ export function rerunOutOfDate(workflowId: string, [node = 0, ...otherNodes]: nu
     note: true,
     danger: true,
   }, async (a) => {
+    await requireOutOfDate(workflowId, [node, ...otherNodes]);
     await call("WorkflowService/Rerun", { ...request, ...noteIn(a) });
     return "The rerun has started";
   }, () => ({ rerun: request }));

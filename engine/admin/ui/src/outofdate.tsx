@@ -56,7 +56,7 @@ function RerunOffer({ of }: Pick<Props, "of">): JSX.Element | null {
 }
 
 function Call({ of, hrefOf, call: { node = 0, path, flow = 1, fromCall } }: Props & { call: OutOfDateCall }): JSX.Element {
-  const restart = restartFlow({ workflowId: of.id ?? "", node: flow, label: "the flow" }, fromCall ?? "", Boolean(of.flow) && flow === 1);
+  const restart = restartFlow({ workflowId: of.id ?? "", node: flow, label: "the flow" }, fromCall ?? "", Boolean(of.flow) && flow === 1, node);
   const needsRerunFirst = of.outOfDatePaths?.some((other) => other.startsWith(`${path}/`));
   return (
     <p class="row">

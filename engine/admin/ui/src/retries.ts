@@ -20,6 +20,8 @@ interface RetryQuestion extends Question {
 
 export const EXPLICIT_RETRY = "Retry explicitly";
 
+const UNORDERED = " Until all engines are upgraded, retried jobs do not wait for each other, and a failed alert or refund runs again at once.";
+
 export const downstream = { name: "downstream", label: "Also reset downstream jobs that already ran, including failure branches" };
 
 const skipResolved: Option = { name: "skipResolved", label: "Skip jobs that somebody has resolved", isTicked: true };
@@ -110,8 +112,18 @@ export function finishIncomplete(t: NamedNode): Action {
   });
 }
 
-/** Restarts a flow from one of its calls. A standalone flow has no downstream jobs. */
-export function restartFlow(t: NamedNode, fromCall: string, isStandalone: boolean): Action {
+/** Throws unless the nodes are still out of date. Somebody else may have repeated them while a question was open. */
+export async function requireOutOfDate(workflowId: string, nodes: number[]): Promise<void> {
+  const { outOfDate = [], outOfDateCalls = [] } = (await call("WorkflowService/Get", { workflowId })).workflow ?? {};
+  const listed = new Set([...outOfDate, ...outOfDateCalls.map((c) => c.node)]);
+  if (!nodes.every((node) => listed.has(node))) throw new Error("Nothing was repeated, because the out-of-date work has changed; check the run again");
+}
+
+/**
+ * Restarts a flow from one of its calls. A standalone flow has no downstream jobs. If the reason is an out-of-date batch,
+ * outOfDateNode names it.
+ */
+export function restartFlow(t: NamedNode, fromCall: string, isStandalone: boolean, outOfDateNode?: number): Action {
   const request = (options: Options): RetryRequest => ({ ...nodeAddress(t), fromCall, downstream: options.downstream ?? false });
   const action = actionWithQuestion({ label: "Run again from here" }, {
     title: `Run ${t.label} again from ${fromCall}?`,
@@ -121,6 +133,7 @@ export function restartFlow(t: NamedNode, fromCall: string, isStandalone: boolea
     note: true,
     options: isStandalone ? [] : [{ ...downstream, label: "Also reset the jobs downstream of the flow that already ran" }],
   }, async (a) => {
+    if (outOfDateNode) await requireOutOfDate(t.workflowId, [outOfDateNode]);
     await call("WorkflowService/Retry", { ...request(a.options), ...noteIn(a) });
     return `${t.label} runs again from ${fromCall}`;
   }, (options) => ({ retry: request(options) }));
@@ -152,7 +165,7 @@ function explicitRetry(t: NamedNode, naming: Naming, question: RetryQuestion, sk
     const canOmit = await allHaveLevel(ORDER);
     const request = (options: Options): RetryRequest => ({ ...nodeAddress(t), downstream: options.downstream ?? false, ...(options.skipResolved ? { skipResolved: true } : {}), ...skipInDoubtIn(options) });
     const planned = { ...question, plan: (options: Options, signal: AbortSignal) => planOf({ retry: request(options) }, signal, true) };
-    await confirmAndRetry(t, canOmit ? { ...planned, ...withSkipInDoubt({ ...planned, options: [...(question.options ?? []), ...skips] }) } : planned, request);
+    await confirmAndRetry(t, canOmit ? { ...planned, ...withSkipInDoubt({ ...planned, options: [...(question.options ?? []), ...skips] }) } : { ...planned, text: [question.text, UNORDERED] }, request);
   };
   return {
     ...naming,

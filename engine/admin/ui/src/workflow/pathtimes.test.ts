@@ -50,3 +50,8 @@ test("a batch is blamed for the time in which its last job has waited", () => {
   deepEqual(blamedFor({ step: job, ran: 5500, before: 1 }, [job, batch]), job);
   deepEqual(blamedFor({ step: job, ran: 1, before: 5500 }, [job, root]), job);
 });
+
+test("a producer is not blamed for the time in which its job was already running", () => {
+  const producer = { node: 1, releasedAt: at(0), startedAt: at(0), finishedAt: at(100) };
+  deepEqual(times([producer, { node: 2, startedAt: at(1), finishedAt: at(101) }]), [[1, 0, 1], [2, 0, 100]]);
+});

@@ -20,13 +20,14 @@ export function blamedFor(time: PathTime, steps: readonly PathStep[]): PathStep 
 export function pathTimes(steps: readonly PathStep[], now: number, run: Workflow = {}): PathTime[] {
   const repairedAt = millis(run.lastRepair?.at) ?? Infinity;
   let previousEnd: number | undefined;
-  return steps.filter((s) => !s.isBatch).map((step) => {
+  return steps.filter((s) => !s.isBatch).map((step, i, jobs) => {
     const started = millis(step.startedAt);
     // A path may start at the repaired job, which has then waited only since the repair. Otherwise, the first job's idle time counts from the run's creation.
     const startsAtRepair = previousEnd === undefined && repairedAt <= (started ?? now);
     const idle = startsAtRepair ? 0 : durationMillis(step.idle) ?? 0;
     const began = startsAtRepair ? repairedAt : previousEnd ?? (idle > 0 ? millis(run.createdAt) : undefined) ?? millis(step.releasedAt) ?? started ?? now;
-    const end = Math.max(began, millis(step.finishedAt) ?? now);
+    // A job that calls AddNow holds up the added job only until that one starts.
+    const end = Math.max(began, Math.min(millis(step.finishedAt) ?? now, millis(jobs[i + 1]?.startedAt) ?? Infinity));
     const lastAttempt = started === undefined ? 0 : end - Math.min(end, Math.max(began, started));
     const earlier = durationMillis(step.earlierAttempts) ?? 0;
     const total = Math.max(0, end - began - idle) + (startsAtRepair && run.lastRepair?.what !== "rerun" ? earlier : 0);
