@@ -276,7 +276,7 @@ func (n *Node) lostDataError(fresh []Introduction) error {
 	case len(lostIDs) == 0:
 		return nil
 	case left > voters/2:
-		return fmt.Errorf("the nodes %q lost their data; they can join again once the other nodes have a leader", lostIDs)
+		return fmt.Errorf("the nodes %q lost their data; they can join again once the other nodes have a leader, so start any that are down", lostIDs)
 	default:
 		return fmt.Errorf("the nodes %q lost their data, and the remaining %d of %d voters are not a majority; restore the data directories "+
 			"or, if they are lost permanently, stop all nodes, delete all data directories, start a new cluster and adopt the "+

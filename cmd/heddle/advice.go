@@ -78,11 +78,11 @@ func hasUntoleratedFailures(ctx context.Context, e *dial.Engine, n node) bool {
 // repairOffer returns the command for a repair. If the repair would omit everything, it says what, and what to do next.
 func (p *program) repairOffer(ctx context.Context, e *dial.Engine, r advisedRetry, name string) string {
 	switch {
-	case r.isPlain && (r.plan == nil || r.plan.GetMore() || r.plan.GetResolved() > 0): // it may repeat what somebody has resolved
+	case r.isPlain: // it may repeat what somebody has resolved, and does not keep jobs in order
 		return p.commandLine("retry", name, "--dry-run")
 	case omitsEverything(r.plan):
 		return r.plan.GetRefused() + "; " + p.alternativeToRepair(ctx, e, r.node, name)
-	case r.isPlain || r.plan.GetRefused() != "":
+	case r.plan.GetRefused() != "":
 		return p.commandLine("retry", name)
 	}
 	return p.commandLine("retry", name, "--recommended")

@@ -409,7 +409,9 @@ func (c *change) sayWhatRemains(earlierErrors []error, interruption error, remai
 		return strings.Join(slices.Insert(others, 0, path.Join(s.node.String(), s.callPath)), " ")
 	}
 	if dial.MayHaveArrived(interruption) {
-		c.p.say(fmt.Sprintf("%s may or may not have been %s; to check: %s", idsOf(remaining[0]), c.pastTense, c.p.commandLine("show", remaining[0].node.String())))
+		check := c.p.commandLine("audit", "--run", remaining[0].node.workflow) // a change and its audit entry are committed together
+		c.p.say(fmt.Sprintf("%s may or may not have been %s; to check: %s", idsOf(remaining[0]), c.pastTense, check),
+			"with a scoped token, check the times in: "+c.p.commandLine("show", remaining[0].node.String()))
 		remaining = remaining[1:]
 	}
 	if len(remaining) > 0 {

@@ -42,10 +42,16 @@ func (r *retryChange) stopScriptAtMailsInDoubt(ctx context.Context, pl *changePl
 	return err
 }
 
-// reviewOnOlderEngine requires confirmation for the emails in doubt or, with --skip-delivered, omits them.
+// reviewOnOlderEngine warns about the order of jobs.
+// It requires confirmation for the emails in doubt or, with --skip-delivered, omits them.
 func (r *retryChange) reviewOnOlderEngine(ctx context.Context, pl *changePlan) error {
 	if r.fromCall != "" {
 		return nil
+	}
+	hasSeveralJobs := pl.usesOperations || len(pl.named) > 1 || slices.ContainsFunc(pl.named, snapshot.hasMembers)
+	if hasSeveralJobs && !r.downstream {
+		r.p.say("warning: until all engines are upgraded, retried jobs do not wait for each other, and a failed alert or refund runs again at once; " +
+			"finish the upgrade first, or retry one stage at a time")
 	}
 	inDoubt, err := r.findMailsInDoubt(ctx, pl)
 	if err != nil || len(inDoubt) == 0 {

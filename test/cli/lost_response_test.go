@@ -61,5 +61,5 @@ func TestAnInterruptedListOfIDsSaysWhatRemains(t *testing.T) {
 		ids = append(ids, s.runToEnd(wf))
 	}
 	got := s.line("-e " + losingProxy(t, s.url, "WorkflowService/Retry", 2) + " retry " + strings.Join(ids, " "))
-	s.want(got, exitNoAnswer, ids[1]+" may or may not have been retried", "with only these:\n"+ids[2]+"\n")
+	s.want(got, exitNoAnswer, ids[1]+" may or may not have been retried", "audit --run ", "with only these:\n"+ids[2]+"\n")
 }
