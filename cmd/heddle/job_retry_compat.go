@@ -51,7 +51,7 @@ func (r *retryChange) reviewOnOlderEngine(ctx context.Context, pl *changePlan) e
 	hasSeveralJobs := pl.usesOperations || len(pl.named) > 1 || slices.ContainsFunc(pl.named, snapshot.hasMembers)
 	if hasSeveralJobs && !r.downstream {
 		r.p.say("warning: until all engines are upgraded, retried jobs do not wait for each other, and a failed alert or refund runs again at once; " +
-			"finish the upgrade first, or retry one stage at a time")
+			"if these jobs depend on each other, finish the upgrade first, or retry one stage at a time")
 	}
 	inDoubt, err := r.findMailsInDoubt(ctx, pl)
 	if err != nil || len(inDoubt) == 0 {

@@ -253,7 +253,8 @@ class _Session:
             self.changed.wait_for(lambda: not self.held, 5)
             self.abandon()
             if self.unreported:
-                return  # The session expires, so these attempts are recorded as lost.
+                log.warning("session left to expire, so that its unreported attempts are recorded as lost")
+                return
         for _ in range(2):
             if self.call("CloseSession", {"pollsClosed": self.polls_closed}, timeout=4) is not None:
                 return

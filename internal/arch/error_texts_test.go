@@ -22,7 +22,7 @@ var mayReadErrorTexts = map[string]string{
 	"internal/network/port/identity.go":  "TLS",
 	"internal/postgres/sqlstate/find.go": "Postgres has one code for several refusals of a login",
 	"raftsched/bond.go":                  "Raft",
-	"sdk/internal/rpc/errors.go":         "HTTP/2",
+	"internal/network/dialer/broken.go":  "HTTP/2",
 
 	// These depend on no wording of an error.
 	"cmd/heddle/export_marks.go":      "it reads a column of an export",
