@@ -42,13 +42,3 @@ for (const place of ["flow", "job"]) {
     }
   });
 }
-
-test("a job can return the whole result of a query", async (t) => {
-  const pool = new pg.Pool({ connectionString: (await sharedEngine()).databaseUrl });
-  t.after(() => pool.end());
-  const Query = job<string, pg.QueryResult>("query");
-  const handler = Query.handle((sql) => pool.query(sql));
-  await using engine = await testEngine({ handlers: [handler], client });
-  const { rows, rowCount } = await Query.call(engine.client, "select 7 as id");
-  assert.deepEqual([rows, rowCount], [[{ id: 7 }], 1]);
-});

@@ -3,9 +3,9 @@
 import { messageOf } from "../errors.js";
 import { asBuffer } from "./bytes.js";
 import { shapeOfLost, wasUnfinishedWork } from "./error-text.js";
-import { fieldOf, isContainer } from "./fields.js";
+import { fieldOf, isContainer, isPlain } from "./fields.js";
 import { decodeValue, encodeValue, replaceValue, stringify } from "./json.js";
-import { isDriverState, whyLost } from "./result.js";
+import { whyLost } from "./result.js";
 import { type Schema, settleResult } from "./schema.js";
 
 const placeholderKey = "heddle_no_field";
@@ -41,6 +41,11 @@ function replaceField(this: Record<string, unknown>, key: string, value: unknown
     if (wasUnfinishedWork(messageOf(error))) throw error;
     return { [placeholderKey]: messageOf(error) };
   }
+}
+
+/** Beside its rows, the result of a query has the driver's parsers and its table of types. They are not a part of its API. */
+function isDriverState(owner: Record<string, unknown>, key: string): boolean {
+  return (key.startsWith("_") || typeof owner[key] === "function") && Array.isArray(owner.rows) && !isPlain(owner);
 }
 
 /** Returns the part of a lost result that was kept, if there is one. Reading any other field calls `readLost` with the reason. */

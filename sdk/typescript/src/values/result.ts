@@ -1,9 +1,10 @@
 // A result that cannot be stored is replaced by a stand-in. Failing the job would only repeat work that is done.
+import { types } from "node:util";
 import { messageOf, NoResultError } from "../errors.js";
 import { startsWith } from "./bytes.js";
 import { listMark, notEncoded } from "./error-text.js";
-import { isPlain } from "./fields.js";
-import { decodeValue, encodeValue, replaceValue, stringify } from "./json.js";
+import { fieldOf } from "./fields.js";
+import { decodeValue, encodeValue } from "./json.js";
 import { type Schema, settleResult } from "./schema.js";
 
 /** Returns the stand-in for a result that cannot be stored. */
@@ -20,29 +21,17 @@ export function whyLost(result: Uint8Array): string | undefined {
 /** Returns the payload for a result. If JSON cannot hold it, it calls `onLost` and returns a stand-in. */
 export function encodeResult(value: unknown, onLost?: (why: string) => void): Uint8Array {
   try {
-    return encodeWithoutDriverState(value);
+    return encodeValue(value);
   } catch (error) {
     onLost?.(messageOf(error));
-    return lostResult(notEncoded + messageOf(error) + (Array.isArray(value) ? listMark : ""));
+    return lostResult(notEncoded + messageOf(error) + describeShape(value));
   }
 }
 
-/** A value that JSON can hold is stored whole, even if it looks like the result of a query. */
-function encodeWithoutDriverState(value: unknown): Uint8Array {
-  try {
-    return encodeValue(value);
-  } catch {
-    return Buffer.from(stringify(value, replaceResultField));
-  }
-}
-
-function replaceResultField(this: Record<string, unknown>, key: string, value: unknown): unknown {
-  return isDriverState(this, key) ? undefined : replaceValue.call(this, key, value);
-}
-
-/** Beside its rows, the result of a query has the driver's parsers and its table of types. They are not a part of its API. */
-export function isDriverState(owner: Record<string, unknown>, key: string): boolean {
-  return (key.startsWith("_") || typeof owner[key] === "function") && Array.isArray(owner.rows) && !isPlain(owner);
+function describeShape(value: unknown): string {
+  if (Array.isArray(value)) return listMark;
+  const isOfQuery = !types.isProxy(value) && Array.isArray(fieldOf(value, "rows"));
+  return isOfQuery ? "; for a query result, return its rows" : "";
 }
 
 /** Returns the value of a result, and throws a NoResultError for a stand-in. */
