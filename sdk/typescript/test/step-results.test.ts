@@ -42,3 +42,14 @@ for (const place of ["flow", "job"]) {
     }
   });
 }
+
+test("a job can return a whole query result, if JSON can hold its rows", async (t) => {
+  const pool = new pg.Pool({ connectionString: (await sharedEngine()).databaseUrl });
+  t.after(() => pool.end());
+  const Query = job<string, pg.QueryResult>("query");
+  await using engine = await testEngine({ handlers: [Query.handle((sql) => pool.query(sql))], client });
+  const { rows, rowCount } = await Query.call(engine.client, "select 7 as id");
+  assert.deepEqual([rows, rowCount], [[{ id: 7 }], 1]);
+  await assert.rejects(Query.call(engine.client, withBytes), /succeeded, but its result was lost.*field "photo"/);
+  await assert.rejects(Query.call(engine.client, "select repeat('x', 2000000)"), /succeeded, but its result was lost/);
+});

@@ -5,7 +5,7 @@ import { asBuffer } from "./bytes.js";
 import { shapeOfLost, wasUnfinishedWork } from "./error-text.js";
 import { fieldOf, isContainer, isPlain } from "./fields.js";
 import { decodeValue, encodeValue, replaceValue, stringify } from "./json.js";
-import { whyLost } from "./result.js";
+import { encodeResult, whyLost } from "./result.js";
 import { type Schema, settleResult } from "./schema.js";
 
 const placeholderKey = "heddle_no_field";
@@ -23,6 +23,16 @@ export function encodePartially(value: unknown, encoded: Uint8Array, schema: Sch
   if (!asBuffer(payload).includes(`{"${placeholderKey}":`)) return payload;
   const partial = decodeValue(payload);
   return schema || fieldOf(partial, placeholderKey) ? undefined : encodeValue({ heddle_no_result: why, partial });
+}
+
+/**
+ * Returns the payload for a job's result, without the internal fields of a query result.
+ * If JSON cannot hold any other field, it returns a stand-in for the whole result.
+ */
+export function encodeJobResult(value: unknown): Uint8Array {
+  const encoded = encodeResult(value);
+  const stripped = encodePartially(value, encoded, undefined, "result");
+  return stripped && whyLost(stripped) === undefined ? stripped : encoded;
 }
 
 function encodeWithPlaceholders(value: unknown): Uint8Array | undefined {

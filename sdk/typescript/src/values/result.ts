@@ -1,9 +1,7 @@
 // A result that cannot be stored is replaced by a stand-in. Failing the job would only repeat work that is done.
-import { types } from "node:util";
 import { messageOf, NoResultError } from "../errors.js";
 import { startsWith } from "./bytes.js";
 import { listMark, notEncoded } from "./error-text.js";
-import { fieldOf } from "./fields.js";
 import { decodeValue, encodeValue } from "./json.js";
 import { type Schema, settleResult } from "./schema.js";
 
@@ -18,20 +16,13 @@ export function whyLost(result: Uint8Array): string | undefined {
   return (decodeValue(result) as { heddle_no_result: string }).heddle_no_result;
 }
 
-/** Returns the payload for a result. If JSON cannot hold it, it calls `onLost` and returns a stand-in. */
-export function encodeResult(value: unknown, onLost?: (why: string) => void): Uint8Array {
+/** Returns the payload for a result. If JSON cannot hold it, it returns a stand-in. */
+export function encodeResult(value: unknown): Uint8Array {
   try {
     return encodeValue(value);
   } catch (error) {
-    onLost?.(messageOf(error));
-    return lostResult(notEncoded + messageOf(error) + describeShape(value));
+    return lostResult(notEncoded + messageOf(error) + (Array.isArray(value) ? listMark : ""));
   }
-}
-
-function describeShape(value: unknown): string {
-  if (Array.isArray(value)) return listMark;
-  const isOfQuery = !types.isProxy(value) && Array.isArray(fieldOf(value, "rows"));
-  return isOfQuery ? "; for a query result, return its rows" : "";
 }
 
 /** Returns the value of a result, and throws a NoResultError for a stand-in. */

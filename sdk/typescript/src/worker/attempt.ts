@@ -9,7 +9,8 @@ import { Level, levelOf, needsUpgrade } from "../values/ability.js";
 import { millisOf } from "../values/duration.js";
 import { timedOut } from "../values/error-text.js";
 import { decodeValue } from "../values/json.js";
-import { encodeResult } from "../values/result.js";
+import { encodeJobResult } from "../values/partial-result.js";
+import { whyLost } from "../values/result.js";
 import { isEncoded } from "../values/stored-form.js";
 import { performance, startTimer } from "../values/timers.js";
 import { AttemptCodec } from "./attempt-codec.js";
@@ -284,7 +285,9 @@ export class Attempt implements LeaseHolder, RunningAttempt {
     if (value === undefined) return;
     const mistake = handler.kind.describeSecondTransform(value);
     if (mistake) this.noteMistake(mistake);
-    const result = encodeResult(value, (why) => this.logProblem("warn", "job succeeded, but its result is lost", why));
+    const result = encodeJobResult(value);
+    const why = whyLost(result);
+    if (why !== undefined) this.logProblem("warn", "job succeeded, but its result is lost", why);
     this.#result = handler.kind.settleResult(result);
   }
 
