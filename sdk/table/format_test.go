@@ -73,6 +73,9 @@ var formats = []struct {
 	{`[h]:mm`, "1.5", "36:00", "36:00:00"},
 	{`mm:ss.0`, "0.000712963", "01:01.6", "00:01:01.6"},
 	{`yyyy`, "-1", "-1", ""},
+	// Brackets that only resemble an elapsed time are ignored.
+	{`[[h]h:mm`, "0.5", "12:00", "12:00:00"},
+	{`[ſ]h:mm`, "0.5", "12:00", "12:00:00"},
 }
 
 func TestFormats(t *testing.T) {

@@ -72,7 +72,7 @@ var (
 	// a language, a condition or a width.
 	quoted = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^\]]*\]`)
 	// hours, minutes or seconds that have passed.
-	elapsed = regexp.MustCompile(`(?i)\[(h+|m+|s+)\]`)
+	elapsed = regexp.MustCompile(`\[([hH]+|[mM]+|[sS]+)\]`)
 	// padded digits, with dashes and blanks between them.
 	padded = regexp.MustCompile(`^0[0 -]*0$`)
 )
