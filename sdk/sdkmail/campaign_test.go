@@ -35,24 +35,8 @@ type queuedMail struct {
 func startCampaign(t *testing.T, workers int, answer func(mailtest.Turn) string, extensions ...string) *campaign {
 	ctx, stop := context.WithCancel(context.Background())
 	c := &campaign{server: mailtest.NewScripted(), queue: make(chan queuedMail, 100_000), ctx: ctx, verdicts: map[string]int{}}
-	var running, serving sync.WaitGroup
-	var connections atomic.Int64
-	t.Cleanup(serving.Wait)
-	for range workers {
-		m := mailerFor(t, "localhost:587")
-		m.cfg.User, m.cfg.Password = "shop", "secret"
-		m.dial = func(context.Context, string, string) (net.Conn, error) {
-			near, far := net.Pipe()
-			serving.Go(func() {
-				c.server.Serve(far, int(connections.Add(1)), func(now mailtest.Turn) string {
-					<-time.After(time.Millisecond)
-					return answer(now)
-				}, extensions)
-			})
-			return near, nil
-		}
-		c.workers = append(c.workers, m)
-	}
+	c.workers = mailersOverPipes(t, c.server, workers, answer, extensions...)
+	var running sync.WaitGroup
 	for range 32 {
 		for _, m := range c.workers {
 			running.Go(func() { c.work(m) })
@@ -60,6 +44,30 @@ func startCampaign(t *testing.T, workers int, answer func(mailtest.Turn) string,
 	}
 	t.Cleanup(func() { stop(); running.Wait() })
 	return c
+}
+
+// mailersOverPipes returns n mailers that log in to the server without using the network.
+func mailersOverPipes(t *testing.T, server *mailtest.Scripted, n int, answer func(mailtest.Turn) string, extensions ...string) []*Mailer {
+	var mailers []*Mailer
+	var serving sync.WaitGroup
+	var connections atomic.Int64
+	t.Cleanup(serving.Wait)
+	for range n {
+		m := mailerFor(t, "localhost:587")
+		m.cfg.User, m.cfg.Password = "shop", "secret"
+		m.dial = func(context.Context, string, string) (net.Conn, error) {
+			near, far := net.Pipe()
+			serving.Go(func() {
+				server.Serve(far, int(connections.Add(1)), func(now mailtest.Turn) string {
+					<-time.After(time.Millisecond)
+					return answer(now)
+				}, extensions)
+			})
+			return near, nil
+		}
+		mailers = append(mailers, m)
+	}
+	return mailers
 }
 
 // add queues mails of one workflow to so many people, whose addresses begin with name.

@@ -26,9 +26,10 @@ func FuzzReply(f *testing.F) {
 			}
 		}
 		synctest.Test(t, func(t *testing.T) {
-			c := startCampaign(t, 1, mailtest.At(step, reply))
-			_, err := c.workers[0].Send(t.Context(), hello)
-			transmitted := c.server.Count(".")
+			server := mailtest.NewScripted()
+			mailer := mailersOverPipes(t, server, 1, mailtest.At(step, reply))[0]
+			_, err := mailer.Send(t.Context(), hello)
+			transmitted := server.Count(".")
 			isRejected := step == "." && reply != "" && reply[0] != '2'
 			if transmitted > 1 || err == nil && (transmitted == 0 || isRejected) {
 				t.Errorf("%q at %s: transmitted %d times, and returned %v", reply, step, transmitted, err)
