@@ -212,8 +212,8 @@ type WorkflowServiceClient interface {
 	// Lineage returns a node with its ancestors and descendants, laid out as a
 	// graph.
 	Lineage(context.Context, *connect.Request[v1.LineageRequest]) (*connect.Response[v1.LineageResponse], error)
-	// CriticalPath returns the chain of nodes in which each node unblocked the next. The chain leads to the node that
-	// finished last or, in a running workflow, to the node that was unblocked last.
+	// CriticalPath returns the chain of nodes in which each node unblocked or added the next. The chain leads to the
+	// node that finished last or, in a running workflow, to the node that was unblocked last.
 	CriticalPath(context.Context, *connect.Request[v1.CriticalPathRequest]) (*connect.Response[v1.CriticalPathResponse], error)
 	// Timeline returns the times at which the nodes on each graph card ran.
 	Timeline(context.Context, *connect.Request[v1.TimelineRequest]) (*connect.Response[v1.TimelineResponse], error)
@@ -790,8 +790,8 @@ type WorkflowServiceHandler interface {
 	// Lineage returns a node with its ancestors and descendants, laid out as a
 	// graph.
 	Lineage(context.Context, *connect.Request[v1.LineageRequest]) (*connect.Response[v1.LineageResponse], error)
-	// CriticalPath returns the chain of nodes in which each node unblocked the next. The chain leads to the node that
-	// finished last or, in a running workflow, to the node that was unblocked last.
+	// CriticalPath returns the chain of nodes in which each node unblocked or added the next. The chain leads to the
+	// node that finished last or, in a running workflow, to the node that was unblocked last.
 	CriticalPath(context.Context, *connect.Request[v1.CriticalPathRequest]) (*connect.Response[v1.CriticalPathResponse], error)
 	// Timeline returns the times at which the nodes on each graph card ran.
 	Timeline(context.Context, *connect.Request[v1.TimelineRequest]) (*connect.Response[v1.TimelineResponse], error)

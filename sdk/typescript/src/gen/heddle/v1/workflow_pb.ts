@@ -3639,8 +3639,8 @@ export const WorkflowService: GenService<{
     output: typeof LineageResponseSchema;
   },
   /**
-   * CriticalPath returns the chain of nodes in which each node unblocked the next. The chain leads to the node that
-   * finished last or, in a running workflow, to the node that was unblocked last.
+   * CriticalPath returns the chain of nodes in which each node unblocked or added the next. The chain leads to the
+   * node that finished last or, in a running workflow, to the node that was unblocked last.
    *
    * @generated from rpc heddle.v1.WorkflowService.CriticalPath
    */
