@@ -38,7 +38,7 @@ func (d *decider) attach(call nodeIndex) {
 	d.edit(call).Answer = None
 	if d.nodes[call].State != Ended {
 		d.countRepair(-1)
-		d.edit(flow).Total++
+		d.countReopenedCall(flow, d.nodes[call].ID)
 	}
 }
 

@@ -119,3 +119,13 @@ func (d *decider) reopenCalls() {
 		d.reopenDependents()
 	}
 }
+
+// countReopenedCall makes a flow wait for a call again, and lets membersOf find that call.
+func (d *decider) countReopenedCall(flow nodeIndex, call ID) {
+	f := d.edit(flow)
+	f.Total++
+	if d.reopenedCalls == nil {
+		d.reopenedCalls = map[ID][]ID{}
+	}
+	d.reopenedCalls[f.ID] = append(d.reopenedCalls[f.ID], call)
+}
