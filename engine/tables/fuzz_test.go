@@ -1,7 +1,6 @@
 package tables
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -52,7 +51,7 @@ func FuzzDetailsRoundTrip(f *testing.F) {
 		var first, second dag.Node
 		DecodeDetails(&first, column)
 		DecodeDetails(&second, EncodeDetails(&first))
-		if !bytes.Equal(EncodeDetails(&first), EncodeDetails(&second)) {
+		if first != second {
 			t.Errorf("%+v is read back as %+v", first, second)
 		}
 	})

@@ -3,8 +3,6 @@ package cli
 import (
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,8 +13,7 @@ import (
 // losingProxy returns the URL of a proxy that passes all calls to an engine, but drops the connection instead of returning
 // the response to the nth call of a method.
 func losingProxy(t *testing.T, engineURL, method string, nth int32) string {
-	target, _ := url.Parse(engineURL)
-	engine := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }}
+	engine := proxyTo(engineURL)
 	var calls atomic.Int32
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, method) && calls.Add(1) == nth {

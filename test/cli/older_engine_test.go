@@ -4,8 +4,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"slices"
 	"testing"
 
@@ -21,9 +19,8 @@ func TestARetryBesideAnOlderEngineWarnsAboutTheOrder(t *testing.T) {
 	wf.AddAll(slices.Values(s.parts(2)))
 	id := s.runToEnd(wf)
 
-	target, _ := url.Parse(s.url)
 	mux := http.NewServeMux()
-	mux.Handle("/", &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }})
+	mux.Handle("/", proxyTo(s.url))
 	mux.HandleFunc(heddlev1connect.ClusterServiceStatusProcedure, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = io.WriteString(w, `{"members": [{"id": "old", "version": "v0.7.0"}]}`)

@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -303,21 +301,19 @@ func TestALargeFileIsAddedOnceAndFromOneReading(t *testing.T) {
 	stopAfterAppends := func(batch string, appends int32) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		target, _ := url.Parse(o.url)
 		var taken atomic.Int32
-		proxy := httptest.NewServer(&httputil.ReverseProxy{
-			Rewrite:  func(r *httputil.ProxyRequest) { r.SetURL(target) },
-			ErrorLog: slog.NewLogLogger(slog.DiscardHandler, 0),
-			ModifyResponse: func(res *http.Response) error {
-				res.Header.Del(header.Members) // The worker must not go round the proxy.
-				isAppend := strings.HasSuffix(res.Request.URL.Path, "/Append") && res.StatusCode == http.StatusOK
-				if isAppend && o.heddle("", "show", id+"/"+batch).code == exitDone && taken.Add(1) == appends {
-					stop()
-					<-res.Request.Context().Done()
-				}
-				return nil
-			},
-		})
+		engine := proxyTo(o.url)
+		engine.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
+		engine.ModifyResponse = func(res *http.Response) error {
+			res.Header.Del(header.Members) // The worker must not go round the proxy.
+			isAppend := strings.HasSuffix(res.Request.URL.Path, "/Append") && res.StatusCode == http.StatusOK
+			if isAppend && o.heddle("", "show", id+"/"+batch).code == exitDone && taken.Add(1) == appends {
+				stop()
+				<-res.Request.Context().Done()
+			}
+			return nil
+		}
+		proxy := httptest.NewServer(engine)
 		defer proxy.Close()
 		flags := []string{"--engine", proxy.URL, "--allow-run", o.dir, "--max-body", "4096", "--stop-wait", "0", "--allow-http", "127.0.0.1"}
 		worker := newProcess(t, "worker", nil, flags...).start()

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -56,8 +54,7 @@ func TestRunSurvivesLostAnswers(t *testing.T) {
 		ran.Add(1)
 		return accept(ctx, l)
 	}})
-	to, _ := url.Parse(o.url)
-	engine, lost := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(to) }}, sync.Map{}
+	engine, lost := proxyTo(o.url), sync.Map{}
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, before := lost.LoadOrStore(r.URL.Path, true); before || !beginsWithOne(strings.TrimPrefix(r.URL.Path, "/heddle.v1.WorkflowService/"), "SubmitStream", "Wait", "Nodes") {
 			engine.ServeHTTP(w, r)

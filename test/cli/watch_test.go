@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -67,8 +65,7 @@ func TestWatch(t *testing.T) {
 
 	t.Run("says what it waits for, and outlasts the engine", func(t *testing.T) {
 		var down atomic.Bool
-		to, _ := url.Parse(at)
-		proxy := httputil.NewSingleHostReverseProxy(to)
+		proxy := proxyTo(at)
 		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if down.Load() {
 				panic(http.ErrAbortHandler) // the connection breaks
