@@ -11,7 +11,7 @@ import { type Schema, settleResult } from "./schema.js";
 const placeholderKey = "heddle_no_field";
 
 /**
- * Returns what to store for a step in place of `encoded`, if that is a lost result and a part of the value can be kept.
+ * Returns what to store in place of `encoded`, if that is a lost result and a part of the value can be kept.
  * With a schema, that is only the case if the schema strips all fields that JSON cannot hold.
  */
 export function encodePartially(value: unknown, encoded: Uint8Array, schema: Schema<unknown> | undefined, what: string): Uint8Array | undefined {
