@@ -141,3 +141,50 @@ func TestResetInSteps(t *testing.T) {
 		}
 	})
 }
+
+// The flow stays open until a cascade has cancelled its batch. It must not run or lose its mark in the meantime.
+func TestAnObsoleteFlowWithALargeBatchIsNeverReady(t *testing.T) {
+	const order, refund, firstPayout, payouts = 1, 2, 4, 3
+	s := openStore(t)
+	b := &largeBatch{t: t, s: s, reign: newReign(t, s), id: newID()}
+	graph := dag.Graph{Nodes: []dag.Def{{Children: 1}, {Parents: 1}}, Edges: []dag.Edge{{Parent: order, Child: refund, On: dag.Failed}}}
+	submission := submissionOf(b.id, &graph)
+	submission.Nodes[refund-1].Job.Flow = true
+	submitOne(t, s, submission)
+	b.end(order, model.EndFailed)
+
+	f := &playedFlow{t: t, s: s, reign: b.reign, id: b.id}
+	f.lease = f.due(refund)
+	round := oneChild()
+	call := &round.Nodes[0].Chunk
+	call.Nodes = []model.NewNode{{Name: "payouts", Batch: &model.NewBatch{}}}
+	for range payouts {
+		payout := job("payout")
+		payout.Container = -1 // the first node of the chunk
+		call.Nodes = append(call.Nodes, payout)
+	}
+	f.store(round)
+	for i := range int32(payouts) {
+		b.end(firstPayout+i, model.EndFailed)
+	}
+	f.cancel(refund, true)
+	exec(t, s, `INSERT INTO flows (workflow_id, node, mark) VALUES ($1, $2, 1) ON CONFLICT (workflow_id, node) DO UPDATE SET mark = 1`, b.id, refund)
+	_, err := s.Dismiss(t.Context(), b.reign, b.id, order, nil)
+	b.check(err)
+
+	s.cascadeLimit = payouts - 1
+	_, effects, err := s.Retry(t.Context(), b.reign, b.id, model.Retry{}, nil)
+	b.check(err)
+	f.has(parkedFlows, 1)
+	ready := effects.Ready
+	for more := true; more; {
+		effects, more, err = s.AdvanceCascades(t.Context(), b.reign, func(uid.Workflow) (Leases, error) { return nil, nil })
+		b.check(err)
+		ready = append(ready, effects.Ready...)
+	}
+	if len(ready) > 0 {
+		t.Errorf("%d jobs became ready, beginning with %v", len(ready), ready[0].Job)
+	}
+	b.wantOpen()
+	f.has(`SELECT count(*) FROM flows WHERE mark = 1`, 1)
+}
