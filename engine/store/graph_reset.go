@@ -84,15 +84,18 @@ type laterJobs struct {
 func (g *graph) countJobsResetLater() (jobs laterJobs) {
 	var stale map[dag.ID]*memberCounts // by batch
 	for i := range g.decision.Changes {
-		if change := &g.decision.Changes[i]; change.RetriesLater || change.RestartsLater {
-			if stale == nil {
-				stale = map[dag.ID]*memberCounts{}
-			}
-			was := g.rows[change.Node.ID].before
-			stale[was.ID] = &memberCounts{
-				restarts: change.RestartsLater, succeeded: was.NumSucceeded - was.NumReplaced + was.NumReplacedSkipped,
-				failed: was.NumFailed, cancelled: was.NumCancelled, selfSkipped: was.NumSelfSkipped, stopped: was.NumStopped,
-			}
+		change := &g.decision.Changes[i]
+		if !change.Node.PendingReset.Exists() {
+			continue
+		}
+		if stale == nil {
+			stale = map[dag.ID]*memberCounts{}
+		}
+		was := g.rows[change.Node.ID].before
+		stale[change.Node.ID] = &memberCounts{
+			retries: change.RetriesLater, restarts: change.RestartsLater, revives: was.Obsolete && !change.Node.Obsolete,
+			succeeded: was.NumSucceeded - was.NumReplaced + was.NumReplacedSkipped, skipped: was.NumSkipped - was.NumReplacedSkipped,
+			failed: was.NumFailed, cancelled: was.NumCancelled, selfSkipped: was.NumSelfSkipped, stopped: was.NumStopped,
 		}
 	}
 	if stale == nil {
@@ -100,6 +103,12 @@ func (g *graph) countJobsResetLater() (jobs laterJobs) {
 	}
 	g.subtractHandledMembers(stale)
 	for batch, counts := range stale {
+		if counts.revives {
+			jobs.all += int64(max(counts.skipped-counts.selfSkipped, 0))
+		}
+		if !counts.retries && !counts.restarts {
+			continue
+		}
 		jobs.all += int64(counts.failed + counts.cancelled)
 		if counts.restarts {
 			jobs.all += int64(counts.succeeded + counts.selfSkipped)
@@ -113,8 +122,9 @@ func (g *graph) countJobsResetLater() (jobs laterJobs) {
 
 // memberCounts counts the ended members of a batch that are not replaced.
 type memberCounts struct {
-	restarts                                           bool
-	succeeded, failed, cancelled, selfSkipped, stopped int32
+	retries, restarts                                           bool
+	revives                                                     bool // the batch was obsolete, and its skipped members run again
+	succeeded, failed, cancelled, skipped, selfSkipped, stopped int32
 }
 
 func (c *memberCounts) subtract(outcome dag.Outcome, members int32) {
@@ -125,6 +135,8 @@ func (c *memberCounts) subtract(outcome dag.Outcome, members int32) {
 		c.failed -= members
 	case dag.Cancelled:
 		c.cancelled -= members
+	case dag.Skipped:
+		c.skipped -= members
 	}
 }
 

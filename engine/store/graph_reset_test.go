@@ -188,3 +188,15 @@ func TestAnObsoleteFlowWithALargeBatchIsNeverReady(t *testing.T) {
 	b.wantOpen()
 	f.has(`SELECT count(*) FROM flows WHERE mark = 1`, 1)
 }
+
+func TestARetryCountsTheJobsOfALargeObsoleteBatch(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, limit := range []int32{0, 2} {
+		scene := newRetryScene(t, s, reign, "x B(a b c d)<x:f", "x- a+ b- c- d- r:wf x+", limit)
+		b := &largeBatch{t: t}
+		b.wantJobs(3, func(plan *model.Plan) (int, model.Effects, error) {
+			return s.Retry(model.WithPlan(t.Context(), plan), reign, scene.id, model.Retry{Nodes: scene.nodes("B")}, nil)
+		})
+	}
+}
