@@ -88,12 +88,16 @@ func (g *graph) countJobsResetLater() (jobs laterJobs) {
 		if !change.Node.PendingReset.Exists() {
 			continue
 		}
+		was := g.rows[change.Node.ID].before
+		revives := was.Obsolete && !change.Node.Obsolete
+		if !change.RetriesLater && !change.RestartsLater && !revives {
+			continue
+		}
 		if stale == nil {
 			stale = map[dag.ID]*memberCounts{}
 		}
-		was := g.rows[change.Node.ID].before
 		stale[change.Node.ID] = &memberCounts{
-			retries: change.RetriesLater, restarts: change.RestartsLater, revives: was.Obsolete && !change.Node.Obsolete,
+			retries: change.RetriesLater, restarts: change.RestartsLater, revives: revives,
 			succeeded: was.NumSucceeded - was.NumReplaced + was.NumReplacedSkipped, skipped: was.NumSkipped - was.NumReplacedSkipped,
 			failed: was.NumFailed, cancelled: was.NumCancelled, selfSkipped: was.NumSelfSkipped, stopped: was.NumStopped,
 		}
