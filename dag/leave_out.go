@@ -65,6 +65,12 @@ func (n *Node) skippedAsLeftOut() bool {
 	return n.LeftOut && !n.IsBatch && n.Released && n.SkippedWithoutRunning()
 }
 
+// isEmptiedByLeaveOut reports whether n is a running batch that has left-out members, and can end.
+func (n *Node) isEmptiedByLeaveOut() bool {
+	mayGetWork := n.Open && !n.FailedFast || n.Cascade == CascadeResume
+	return n.IsBatch && n.LeftOut && n.State == Released && !n.Cancelled && !mayGetWork && !n.isWaitingForMembers()
+}
+
 // isEndedLeftOutLeaf reports whether n is a left-out job without children that has succeeded or
 // was skipped. A retry with downstream leaves such a job as it is.
 func (n *Node) isEndedLeftOutLeaf() bool {
