@@ -51,5 +51,5 @@ test("a job can return a whole query result, if JSON can hold its rows", async (
   const { rows, rowCount } = await Query.call(engine.client, "select 7 as id");
   assert.deepEqual([rows, rowCount], [[{ id: 7 }], 1]);
   await assert.rejects(Query.call(engine.client, withBytes), /succeeded, but its result was lost.*field "photo"/);
-  await assert.rejects(Query.call(engine.client, "select repeat('x', 2000000)"), /succeeded, but its result was lost: the result has \d+ bytes/);
+  await assert.rejects(Query.call(engine.client, "select repeat('x', 2000000)"), /succeeded, but its result was lost: result: \d+ bytes are over the limit/);
 });
