@@ -34,11 +34,10 @@ func upheavals() []upheaval {
 		}
 		return w.Postgres.AddStandby(ctx)
 	}
-	var step time.Duration
-	turn := func(by time.Duration) func(context.Context, *World) error {
+	// The offsets are from the real time. They must not add up, because the engine rejects IDs that are over a day off.
+	turn := func(offset time.Duration) func(context.Context, *World) error {
 		return func(_ context.Context, w *World) error {
-			step += by
-			return pgtest.TurnClock(w.Postgres.Direct(), step)
+			return pgtest.TurnClock(w.Postgres.Direct(), offset)
 		}
 	}
 	return []upheaval{
@@ -56,7 +55,7 @@ func upheavals() []upheaval {
 				return errors.Join(errs...)
 			})
 		}},
-		{"set the clock forward, and then back by more", turn(time.Hour), turn(-3 * time.Hour)},
+		{"set the clock forward, and then back by more", turn(time.Hour), turn(-2 * time.Hour)},
 	}
 }
 
