@@ -114,7 +114,7 @@ func (s *section) add(p string) {
 		t.text = p[1:]
 	case p[0] == '_' || p[0] == '*': // they align the cells of a column
 		return
-	case t.kind == timePart || strings.Contains("ymdhs", lower[:1]) || elapsed.FindString(p) == p:
+	case t.kind == timePart || strings.Contains("ymdhs", lower[:1]) || elapsed.MatchString(p):
 		t = token{timePart, lower}
 	case p[0] == '[':
 		t.text = s.bracket(strings.Trim(p, "[]"))

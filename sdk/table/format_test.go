@@ -76,6 +76,11 @@ var formats = []struct {
 	// Brackets that only resemble an elapsed time are ignored.
 	{`[[h]h:mm`, "0.5", "12:00", "12:00:00"},
 	{`[ſ]h:mm`, "0.5", "12:00", "12:00:00"},
+	// Literal text does not turn a number into a date or a time, and does not end a section.
+	{`0.0 "[h]"`, "1.5", "1.5 [h]", ""},
+	{`0 "days; net"`, "30", "30 days; net", ""},
+	{`yyyy-mm-dd"; "hh:mm`, "45413", "2024-05-01; 00:00", "2024-05-01T00:00:00"},
+	{`hh:mm\;\ yyyy-mm-dd`, "45413.5", "12:00; 2024-05-01", "2024-05-01T12:00:00"},
 }
 
 func TestFormats(t *testing.T) {

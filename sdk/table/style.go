@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -68,22 +69,24 @@ func builtin(id int) style {
 }
 
 var (
-	// quoted is the text in a format that stands for itself, or for a colour,
-	// a language, a condition or a width.
-	quoted = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^\]]*\]`)
 	// hours, minutes or seconds that have passed.
-	elapsed = regexp.MustCompile(`\[([hH]+|[mM]+|[sS]+)\]`)
+	elapsed = regexp.MustCompile(`^\[([hH]+|[mM]+|[sS]+)\]$`)
 	// padded digits, with dashes and blanks between them.
 	padded = regexp.MustCompile(`^0[0 -]*0$`)
 )
 
 func parseFormat(code string) (s style) {
-	code, _, _ = strings.Cut(code, ";") // the rest is for negative numbers and text
-	if digits := strings.NewReplacer(`\`, "", `"`, "").Replace(code); padded.MatchString(digits) {
+	pieces := piece.FindAllString(code, -1)
+	if end := slices.Index(pieces, ";"); end >= 0 {
+		pieces = pieces[:end] // the rest is for negative numbers and text
+	}
+	if digits := strings.NewReplacer(`\`, "", `"`, "").Replace(strings.Join(pieces, "")); padded.MatchString(digits) {
 		return style{digits: digits}
 	}
-	s.elapsed = elapsed.MatchString(code)
-	code = strings.ToLower(quoted.ReplaceAllString(code, ""))
+	s.elapsed = slices.ContainsFunc(pieces, elapsed.MatchString)
+	// Literal text, padding, colours, languages and conditions do not affect the type of the value.
+	pieces = slices.DeleteFunc(pieces, func(p string) bool { return strings.ContainsAny(p[:1], `"\_*[`) })
+	code = strings.ToLower(strings.Join(pieces, ""))
 	if strings.Contains(code, "general") {
 		return style{}
 	}
