@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/test/internal/proxytest"
 )
 
 // Who comes without a token is asked for one. A viewer sees, and is offered
@@ -87,18 +86,13 @@ func TestBehindPlainProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newSite(t, func(c *engine.Config) { c.Tokens = file })
-	to, err := url.Parse(s.url)
-	if err != nil {
-		t.Fatal(err)
+	handler := proxytest.New(s.url)
+	handler.ModifyResponse = func(r *http.Response) error {
+		r.Header.Del("Cross-Origin-Opener-Policy") // without TLS, the browser complains of it
+		return nil
 	}
-	proxy := httptest.NewServer(&httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(to) },
-		ModifyResponse: func(r *http.Response) error {
-			r.Header.Del("Cross-Origin-Opener-Policy") // without TLS, the browser complains of it
-			return nil
-		},
-		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError), // of streams that the browser ends
-	})
+	handler.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError) // of streams that the browser ends
+	proxy := httptest.NewServer(handler)
 	t.Cleanup(proxy.Close)
 	p := open(t, strings.Replace(proxy.URL, "127.0.0.1", outside, 1), "/queues", wide)
 	p.logsIn(secret)
@@ -167,13 +161,9 @@ func TestReconnect(t *testing.T) {
 	s := newSite(t)
 	s.crew("mailer", 8)
 	s.ended(s.submit(campaign(5, 0)), heddle.Succeeded)
-	target, err := url.Parse(s.url)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var away atomic.Bool
 	// It names nobody it speaks for: the engine takes it for a caller on loopback.
-	proxy := &httputil.ReverseProxy{FlushInterval: -1, Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }}
+	proxy := proxytest.New(s.url)
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if away.Load() {
 			panic(http.ErrAbortHandler)

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/test/internal/proxytest"
 )
 
 // unbroken is the longest name there may be, without a place to break it.
@@ -219,11 +218,7 @@ func TestManyTicks(t *testing.T) {
 	if _, err := s.client.SubmitAll(t.Context(), all...); err != nil {
 		t.Fatal(err)
 	}
-	target, err := url.Parse(s.url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy := &httputil.ReverseProxy{FlushInterval: -1, Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }}
+	proxy := proxytest.New(s.url)
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if len(r.RequestURI) > 4000 {
 			http.Error(w, "the address is too long", http.StatusRequestURITooLong)

@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/test/internal/proxytest"
 )
 
 // limits puts limits of each sort, one of them full, and closes a resource.
@@ -179,12 +178,8 @@ func TestLimitOfTwoPeople(t *testing.T) {
 func TestLimitsLoadedLater(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	to, err := url.Parse(s.url)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var asked atomic.Int32
-	proxy := &httputil.ReverseProxy{FlushInterval: -1, Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(to) }}
+	proxy := proxytest.New(s.url)
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/limits.js" && asked.Add(1) == 1 {
 			http.Error(w, "not now", http.StatusBadGateway)

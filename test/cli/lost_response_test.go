@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/test/internal/proxytest"
 )
 
 // losingProxy returns the URL of a proxy that passes all calls to an engine, but drops the connection instead of returning
 // the response to the nth call of a method.
 func losingProxy(t *testing.T, engineURL, method string, nth int32) string {
-	engine := proxyTo(engineURL)
+	engine := proxytest.New(engineURL)
 	var calls atomic.Int32
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, method) && calls.Add(1) == nth {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/test/internal/proxytest"
 )
 
 func TestARetryBesideAnOlderEngineWarnsAboutTheOrder(t *testing.T) {
@@ -20,7 +21,7 @@ func TestARetryBesideAnOlderEngineWarnsAboutTheOrder(t *testing.T) {
 	id := s.runToEnd(wf)
 
 	mux := http.NewServeMux()
-	mux.Handle("/", proxyTo(s.url))
+	mux.Handle("/", proxytest.New(s.url))
 	mux.HandleFunc(heddlev1connect.ClusterServiceStatusProcedure, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = io.WriteString(w, `{"members": [{"id": "old", "version": "v0.7.0"}]}`)

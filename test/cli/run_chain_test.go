@@ -18,6 +18,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/test/internal/proxytest"
 )
 
 // chainOffice returns an office whose worker may run the files in its folder.
@@ -302,7 +303,7 @@ func TestALargeFileIsAddedOnceAndFromOneReading(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		var taken atomic.Int32
-		engine := proxyTo(o.url)
+		engine := proxytest.New(o.url)
 		engine.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
 		engine.ModifyResponse = func(res *http.Response) error {
 			res.Header.Del(header.Members) // The worker must not go round the proxy.

@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/test/internal/proxytest"
 )
 
 // bareOffice has no worker.
@@ -54,7 +55,7 @@ func TestRunSurvivesLostAnswers(t *testing.T) {
 		ran.Add(1)
 		return accept(ctx, l)
 	}})
-	engine, lost := proxyTo(o.url), sync.Map{}
+	engine, lost := proxytest.New(o.url), sync.Map{}
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, before := lost.LoadOrStore(r.URL.Path, true); before || !beginsWithOne(strings.TrimPrefix(r.URL.Path, "/heddle.v1.WorkflowService/"), "SubmitStream", "Wait", "Nodes") {
 			engine.ServeHTTP(w, r)

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
+	"github.com/heddle-io/heddle/test/internal/proxytest"
 )
 
 // wantSaid checks the exit code and the output of a command line, whose words are separated by spaces.
@@ -65,7 +66,7 @@ func TestWatch(t *testing.T) {
 
 	t.Run("says what it waits for, and outlasts the engine", func(t *testing.T) {
 		var down atomic.Bool
-		proxy := proxyTo(at)
+		proxy := proxytest.New(at)
 		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if down.Load() {
 				panic(http.ErrAbortHandler) // the connection breaks

@@ -1,4 +1,5 @@
-package cli
+// Package proxytest provides a reverse proxy for tests that intercept calls to an engine.
+package proxytest
 
 import (
 	"bytes"
@@ -8,9 +9,9 @@ import (
 	"net/url"
 )
 
-// proxyTo returns a proxy for an engine. It reads each request in full first: otherwise the start of the response
+// New returns a proxy for an engine. It reads each request in full first: otherwise the start of the response
 // closes the request's body, which breaks the connection to the engine if the transport is still reading that body.
-func proxyTo(engineURL string) *httputil.ReverseProxy {
+func New(engineURL string) *httputil.ReverseProxy {
 	target, _ := url.Parse(engineURL)
 	return &httputil.ReverseProxy{
 		Transport: &http.Transport{DisableKeepAlives: true}, // closing any httptest.Server closes the default transport's idle connections
