@@ -87,13 +87,13 @@ func troubledFlows(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) (f
 // cancelText says what a cancel has done, and what is left to do.
 func (p *program) cancelText(ctx context.Context, e *dial.Engine, s snapshot, answer *heddlev1.CancelResponse) string {
 	id := p.nameOfSnapshot(s)
-	switch n := int64(answer.GetStoppingFlows()); {
+	switch n := answer.GetStoppingFlows(); {
 	case answer.GetWaiting() != "":
 		return fmt.Sprintf("%s; for other ways to recover: %s", answer.GetWaiting(), p.commandLine("explain", id))
 	case n > 0 && s.isFlow:
 		return "asked to stop; it finishes after its undo functions have run; to watch it: " + p.commandLine("watch", id)
 	case n > 0:
-		return fmt.Sprintf("asked to stop; it finishes after the compensation of %s; to watch it: %s", howMany(n, "flow"), p.commandLine("watch", id))
+		return "asked to stop; it finishes after its flows have run any undo functions; to watch it: " + p.commandLine("watch", id)
 	}
 	if s.isFlow { // it may have undone its work in the meantime, or failed to
 		if now, err := readSnapshot(ctx, e, s.node, time.Millisecond); err == nil && now.ended {
