@@ -12,6 +12,9 @@ DELETE FROM cascades c USING (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::
 -- name: OldestCascades :many
 SELECT workflow_id, node FROM cascades ORDER BY created_at, workflow_id, node LIMIT @lim;
 
+-- name: WorkflowsWithCascades :many
+SELECT DISTINCT workflow_id FROM cascades WHERE kind = ANY(@kinds::int2[]);
+
 -- name: Cascades :many
 SELECT node, cursor FROM cascades WHERE workflow_id = @id AND node = ANY(@nodes::int4[]) ORDER BY node;
 

@@ -110,4 +110,7 @@ type Done struct {
 	// Gone are jobs without a lease that the transaction has removed or blocked, such as cancelled, skipped or
 	// expired ones. Each has the turn that it had before.
 	Gone []dispatch.JobTurn
+	// Cancelling are the workflows in which the transaction has begun a cancellation that later transactions complete.
+	// None of their jobs is granted until Node.ReleaseCancelHolds finds that it is complete. See CancelStore.
+	Cancelling []uid.Workflow
 }

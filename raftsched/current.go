@@ -117,6 +117,9 @@ func (c *Current) HoldJob(ctx context.Context, id uid.Job) (release func(), leas
 func (c *Current) HoldWorkflow(ctx context.Context, id uid.Workflow) (release func(), leased []fsm.Lease, err error) {
 	return c.load().HoldWorkflow(ctx, id)
 }
+func (c *Current) ReleaseCancelHolds(ctx context.Context) error {
+	return c.load().ReleaseCancelHolds(ctx)
+}
 func (c *Current) SetLimits(limits []dispatch.Limit) { c.load().SetLimits(limits) }
 func (c *Current) CloseResource(resource string, d time.Duration, job uid.Job) (bool, error) {
 	return c.load().CloseResource(resource, d, job)

@@ -53,6 +53,7 @@ func (n *Node) Done(d Done) {
 		return
 	}
 	r.post(func(l *loop) {
+		l.holdCancelling(d.Cancelling)
 		for _, lease := range d.NotSent {
 			if a := l.running.Find(lease.Job); a != nil && a.leaseID == lease.ID {
 				l.dispatcher.RefundEmail(lease.Job)

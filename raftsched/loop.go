@@ -31,7 +31,8 @@ type loop struct {
 	runningByRoute      map[int32]int // counts the attempts in running
 	runningWithDeadline int           // counts those that have a deadline
 
-	unreported map[uid.Job]unreportedCount
+	unreported  map[uid.Job]unreportedCount
+	cancelHolds map[uid.Workflow]dispatch.HoldID // see CancelStore
 
 	entries entryQueue
 	reads   readState
@@ -50,6 +51,7 @@ func newLoop(r *reign) *loop {
 		routes:         map[int32]dispatch.Route{},
 		sessions:       map[uint64]*session{},
 		runningByRoute: map[int32]int{},
+		cancelHolds:    map[uid.Workflow]dispatch.HoldID{},
 	}
 	l.now = l.clock.base
 	l.entries.awaitingArgs = map[pollKey]int{}

@@ -216,15 +216,22 @@ func (r *reign) closeDeadSessions() error {
 	return nil
 }
 
-// loadReadyJobs gives the dispatcher the pauses, and then the first rows of each stream. The pauses come
-// first, so that no paused job is granted.
+// loadReadyJobs gives the dispatcher the pauses and pending cancellations, and then the first rows of each stream.
+// The rows come last, so that no paused or cancelled job is granted.
 func (r *reign) loadReadyJobs() error {
 	store := r.node.store
 	queues, workflows, err := store.Paused(r.ctx)
 	if err != nil {
 		return fmt.Errorf("read pauses: %w", err)
 	}
-	if err := r.call(func(l *loop) { l.setPauses(queues, workflows) }); err != nil {
+	cancelling, err := r.node.readCancelling(r.ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.call(func(l *loop) {
+		l.setPauses(queues, workflows)
+		l.holdCancelling(cancelling)
+	}); err != nil {
 		return err
 	}
 	var after dispatch.LanePriority

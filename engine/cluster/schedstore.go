@@ -34,8 +34,9 @@ type schedStore struct {
 }
 
 var (
-	_ raftsched.Store      = (*schedStore)(nil)
-	_ raftsched.LimitStore = (*schedStore)(nil)
+	_ raftsched.Store       = (*schedStore)(nil)
+	_ raftsched.CancelStore = (*schedStore)(nil)
+	_ raftsched.LimitStore  = (*schedStore)(nil)
 )
 
 // fenced gives the store's refusal the scheduler's name.
@@ -103,6 +104,12 @@ func (s *schedStore) Routes(ctx context.Context) ([]dispatch.Route, error) {
 func (s *schedStore) Paused(ctx context.Context) ([]string, []uid.Workflow, error) {
 	queues, workflows, err := s.Store.Paused(ctx)
 	return queues, workflows, s.foreign.met(err)
+}
+
+// Cancelling implements raftsched.CancelStore.
+func (s *schedStore) Cancelling(ctx context.Context) ([]uid.Workflow, error) {
+	workflows, err := s.Store.Cancelling(ctx)
+	return workflows, s.foreign.met(err)
 }
 
 // Limits implements raftsched.LimitStore.

@@ -235,7 +235,7 @@ func (f *flusher) afterCommit(group []*item, finishes []model.Finish, flushed []
 			gone = append(gone, dispatch.JobTurn{Job: group[i].lease.Job, Turn: group[i].lease.Turn})
 		}
 	}
-	c.sched.Done(raftsched.Done{Ended: ended, NotSent: notSent, Ready: tables.MarkNew(effects.Ready), Mark: mark, Gone: gone})
+	c.sched.Done(raftsched.Done{Ended: ended, NotSent: notSent, Ready: tables.MarkNew(effects.Ready), Mark: mark, Gone: gone, Cancelling: effects.Cancelling})
 	c.leased.remove(ended)
 	c.finished.Add(int64(len(ended) + len(gone)))
 	c.cfg.OnFlushed(finishes, flushed)

@@ -18,9 +18,10 @@ func (l *Leader) runCascades(ctx context.Context) {
 		var more bool
 		failed, stop := loop.try(ctx, func() error {
 			moreCascades, cascadeErr := l.advanceCascade(ctx)
+			releaseErr := l.node.ReleaseCancelHolds(ctx)
 			moreParts, partErr := l.joinNextPart(ctx)
 			more = moreCascades || moreParts
-			return errors.Join(cascadeErr, partErr)
+			return errors.Join(cascadeErr, releaseErr, partErr)
 		})
 		switch {
 		case stop:

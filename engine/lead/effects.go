@@ -13,12 +13,12 @@ func (l *Leader) afterTx(mark raftsched.Mark, eff *model.Effects, err error) {
 		l.node.End(mark)
 		return
 	}
-	l.node.Done(raftsched.Done{Ready: eff.Ready, Mark: mark, Gone: eff.Gone})
+	l.node.Done(raftsched.Done{Ready: eff.Ready, Mark: mark, Gone: eff.Gone, Cancelling: eff.Cancelling})
 	l.ApplyEffects(eff)
 }
 
 // ApplyEffects passes the effects of a committed transaction to the workers, the watchers and the background work. The
-// caller has already given eff.Ready and eff.Gone to the scheduler.
+// caller has already given eff.Ready, eff.Gone and eff.Cancelling to the scheduler.
 func (l *Leader) ApplyEffects(eff *model.Effects) {
 	if len(eff.Lanes) > 0 {
 		l.node.Hint(eff.Lanes)

@@ -40,6 +40,7 @@ func (e *effectsBuilder) addAll(other model.Effects) {
 	e.Replies = append(e.Replies, other.Replies...)
 	e.Touched = append(e.Touched, other.Touched...)
 	e.Resumed = append(e.Resumed, other.Resumed...)
+	e.Cancelling = append(e.Cancelling, other.Cancelling...)
 	e.Cascades = e.Cascades || other.Cascades
 	e.Deliveries = e.Deliveries || other.Deliveries
 	e.NoteTimer(other.FirstTimerAt)

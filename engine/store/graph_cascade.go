@@ -21,6 +21,14 @@ const (
 	maxCascadesPerTx = 1_000
 )
 
+// cancelCascades are the values of cascades.kind during which no job of the workflow is dispatched.
+var cancelCascades = []int16{int16(dag.CascadeCancel), int16(dag.CascadeForceCancel)}
+
+// Cancelling returns the workflows in which a cascade is cancelling a batch.
+func (s *Store) Cancelling(ctx context.Context) ([]uid.Workflow, error) {
+	return s.urgentQueries.WorkflowsWithCascades(ctx, cancelCascades)
+}
+
 // AdvanceCascades advances the cascade that has waited longest by one chunk. If there is room in the chunk, it also advances the
 // cascades of the same workflow that come next. more is true if there was a cascade, so the caller should call again.
 //

@@ -43,6 +43,11 @@ func (su *suspension) covers(node int32, m Mark) bool {
 	return false
 }
 
+// coversAll reports whether no row of the workflow can be matched, whenever it is read.
+func (su *suspension) coversAll() bool {
+	return su.paused || slices.ContainsFunc(su.holds, func(h *hold) bool { return !h.released && h.lo == 0 && h.hi == math.MaxInt32 })
+}
+
 // noteSkipped remembers that a row has to be read again.
 func (su *suspension) noteSkipped(row *Row) {
 	id := row.streamID()
@@ -153,6 +158,9 @@ func (d *Dispatcher) skipIfSuspended(row *Row, m Mark) bool {
 
 // rereadSkipped has each stream searched from the first row that the suspension has skipped.
 func (d *Dispatcher) rereadSkipped(su *suspension) {
+	if su.coversAll() {
+		return // the search would only skip the rows again, and delay the jobs of other workflows behind them
+	}
 	firstSkipped := su.firstSkipped
 	su.firstSkipped = nil
 	for id, pos := range firstSkipped {

@@ -79,3 +79,21 @@ func TestGoneWhileTheGrantIsOnItsWay(t *testing.T) {
 	r.wait(1, 1)
 	r.wantRows(r.take(1), nil)
 }
+
+// Each chunk of a large cancellation takes and releases a hold, while a longer hold remains.
+func TestRowsAreRereadOnlyAfterTheLastHold(t *testing.T) {
+	r := newRig(t, Config{})
+	row := r.row(1, 0)
+	r.ready(row)
+	long := r.d.HoldWorkflow(row.Job.Workflow)
+	r.wait(1, 1)
+	r.serveAll()
+
+	r.d.ReleaseHold(r.d.HoldWorkflow(row.Job.Workflow))
+	if loads := r.d.Wants(r.now).Loads; len(loads) > 0 {
+		t.Fatalf("the dispatcher reads rows that are still held: %+v", loads)
+	}
+	r.d.ReleaseHold(long)
+	r.serveAll()
+	r.wantRows(r.take(1), []Row{row})
+}

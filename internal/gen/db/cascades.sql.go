@@ -276,3 +276,27 @@ func (q *Queries) PutCascades(ctx context.Context, arg PutCascadesParams) error 
 	)
 	return err
 }
+
+const workflowsWithCascades = `-- name: WorkflowsWithCascades :many
+SELECT DISTINCT workflow_id FROM cascades WHERE kind = ANY($1::int2[])
+`
+
+func (q *Queries) WorkflowsWithCascades(ctx context.Context, kinds []int16) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, workflowsWithCascades, kinds)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var workflow_id uid.Workflow
+		if err := rows.Scan(&workflow_id); err != nil {
+			return nil, err
+		}
+		items = append(items, workflow_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
