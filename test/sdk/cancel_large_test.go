@@ -40,6 +40,7 @@ func checkLargeCancellations(t *testing.T, withTakeover bool) {
 	workflow := func(name string) heddle.Work {
 		wf := heddle.NewWorkflow("campaign")
 		all := wf.Batch("all")
+		wf.Add(send.Job("sibling of " + name))
 		all.AddAll(repeated(send.Job(name), members, nil))
 		wf.Add(send.Job("cleanup of " + name)).After(all.On(heddle.Always)).Cleanup()
 		return wf
@@ -69,7 +70,7 @@ func checkLargeCancellations(t *testing.T, withTakeover bool) {
 	wf.Batch("all").AddAll(repeated(send.Job("two chunks"), chunkSize+1, nil))
 	twoChunks := p.submit(wf)
 	p.until("all members to be ready", func() bool {
-		return number(`SELECT count(*) FROM heddle_jobs WHERE kind = 'send' AND state = 'available'`) == len(cases)*members+chunkSize+1
+		return number(`SELECT count(*) FROM heddle_jobs WHERE kind = 'send' AND state = 'available'`) > len(cases)*members+chunkSize
 	})
 
 	// This trigger makes the last chunk of every cancellation fail.
@@ -77,7 +78,7 @@ func checkLargeCancellations(t *testing.T, withTakeover bool) {
 		CREATE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'stalled by the test'; END $$;
 		CREATE TRIGGER stall BEFORE DELETE ON cascades FOR EACH ROW EXECUTE FUNCTION stall()`))
 	p.ok(twoChunks.Cancel(p.ctx))
-	p.until("the first chunk to commit", func() bool { return number(`SELECT count(*) FROM finished_jobs`) == chunkSize })
+	p.until("the first chunk to commit", func() bool { return number(`SELECT count(*) FROM finished_jobs`) > 0 })
 	for name, c := range cases {
 		c.cancel(runs[name])
 	}
@@ -97,16 +98,20 @@ func checkLargeCancellations(t *testing.T, withTakeover bool) {
 			return nil
 		})
 	})
-	wantStarted := func(when string, want map[string]int) {
-		t.Helper()
+	startedSoFar := func() map[string]int {
 		mu.Lock()
 		defer mu.Unlock()
-		if !maps.Equal(started, want) {
-			t.Fatalf("%s, these jobs have started: %v; want %v", when, started, want)
+		return maps.Clone(started)
+	}
+	wantStarted := func(when string, want map[string]int) {
+		t.Helper()
+		if got := startedSoFar(); !maps.Equal(got, want) {
+			t.Fatalf("%s, these jobs have started: %v; want %v", when, got, want)
 		}
 	}
 	// The unrelated job is behind all members in the queue.
-	must(send.Call(p.ctx, p.c, "unrelated"))
+	p.submit(send.Job("unrelated"))
+	p.until("a job to start", func() bool { return len(startedSoFar()) > 0 })
 	wantStarted("during the cancellations", map[string]int{"unrelated": 1})
 
 	must(db.Exec(p.ctx, `CREATE OR REPLACE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN OLD; END $$`))
@@ -114,5 +119,5 @@ func checkLargeCancellations(t *testing.T, withTakeover bool) {
 	for _, run := range runs {
 		must(run.Wait(p.ctx))
 	}
-	wantStarted("at the end", map[string]int{"unrelated": 1, "cleanup of paused": 1, "cleanup of batch": 1})
+	wantStarted("at the end", map[string]int{"unrelated": 1, "cleanup of paused": 1, "cleanup of batch": 1, "sibling of batch": 1})
 }

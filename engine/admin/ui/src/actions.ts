@@ -219,7 +219,7 @@ function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
 function describeCancel(t: Target, answer: CancelResponse, flow: boolean): string | Warning {
   if (answer.waiting) return { warning: `${t.label} has not ended: ${answer.waiting}` };
   if (!answer.stoppingFlows) return `Cancelled ${t.label}`;
-  return flow ? `${t.label} is stopping, and will finish after its compensation` : `${t.label} is stopping, and will finish after its flows have run any undo functions`;
+  return flow ? `${t.label} is stopping, and will finish after its undo functions have run` : `${t.label} is stopping, and will finish after its flows have run any undo functions`;
 }
 
 function startOver(t: Target): Action {
