@@ -103,7 +103,7 @@ func DecisionOf(ctx context.Context, path string) (Decision, error) {
 // Decision returns the decision of the approval node at path. Unlike [DecisionOf], it also works outside a handler.
 func (r *Run) Decision(ctx context.Context, path string) (Decision, error) {
 	var d Decision
-	err := readResult(ctx, r, path, nil, &d)
+	err := readResult(ctx, runMethodSource{r}, path, nil, &d)
 	return d, err
 }
 

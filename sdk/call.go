@@ -19,10 +19,39 @@ import (
 // much longer, and would otherwise not know why.
 const logOutageAfter = time.Second
 
+// caller says on whose behalf a request is made, which determines how long it is retried.
+type caller uint8
+
+const (
+	// clientCaller gives up after ClientConfig.RetryFor.
+	clientCaller caller = iota
+	// handlerCaller waits for the end of an outage, which would otherwise use up an attempt of the handler's job.
+	// It gives up before its context is done only if the user has set ClientConfig.RetryFor.
+	handlerCaller
+)
+
+// callerOf returns the caller of a result read or an addition. A context that can never be done, such as that of
+// WorkerConfig.OnFailure, does not count as a handler's, because nothing would end the retries.
+func callerOf(ctx context.Context) caller {
+	if ctx.Value(runContextKey{}) != nil && ctx.Done() != nil {
+		return handlerCaller
+	}
+	return clientCaller
+}
+
+// afterProgressError wraps the error of a stream that delivered new data before it broke. Any earlier outage was over by
+// then, so the time for retries starts again.
+type afterProgressError struct{ error }
+
 // call makes a request of the client, and repeats it at one engine after the other as far as safety allows. op names it in errors,
 // and try counts from 0. An error that is the request's own fault ends it at once. ClientConfig.RetryFor
 // counts from the first failure, so a long poll that breaks has used up none of it.
 func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, do func(ctx context.Context, e *rpc.Engine, try int) (T, error)) (T, error) {
+	return callAs(ctx, c, clientCaller, op, safety, do)
+}
+
+// callAs is like call, but for a given caller.
+func callAs[T any](ctx context.Context, c *Client, who caller, op string, safety rpc.Safety, do func(ctx context.Context, e *rpc.Engine, try int) (T, error)) (T, error) {
 	var (
 		zero           T
 		backoff        = rpc.NewBackoff()
@@ -32,6 +61,10 @@ func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, d
 		return zero, fmt.Errorf("%s: %w", op, invalid(errNoContext))
 	}
 	round.NoticeClientCall()
+	retryFor, classify := c.cfg.RetryFor, rpc.TimeoutAsUnavailable
+	if who == handlerCaller {
+		retryFor, classify = c.handlerRetryFor, rpc.AbandonedAsUnavailable
+	}
 	for try := 0; ; try++ {
 		e := c.engines.Current.Load()
 		v, err := do(ctx, e, try)
@@ -43,7 +76,12 @@ func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, d
 		if errors.Is(err, rpc.ErrResendInParts) {
 			continue // the next try goes in parts
 		}
-		err = e.WithAddress(rpc.TimeoutAsUnavailable(ctx, err))
+		if broken, ok := errors.AsType[afterProgressError](err); ok {
+			err = broken.error
+			firstFailureAt = time.Time{}
+			backoff.Reset()
+		}
+		err = e.WithAddress(classify(ctx, err))
 		if firstFailureAt.IsZero() {
 			firstFailureAt = time.Now()
 		}
@@ -51,14 +89,14 @@ func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, d
 		switch {
 		case ctx.Err() != nil && (rpc.CanRetry(err, safety) || !connect.IsWireError(err)):
 			return zero, c.http.ExplainIfNotStarted(callerr.ContextEnded(ctx, op, err))
-		case !rpc.CanRetry(err, safety) || c.cfg.RetryFor < 0 || failingFor >= c.cfg.RetryFor,
+		case !rpc.CanRetry(err, safety) || retryFor < 0 || failingFor >= retryFor,
 			rpc.IsMisconfigured(err) && try+1 >= c.engines.Count():
 			return zero, c.http.ExplainIfNotStarted(callerr.FromConnect(op, err))
 		}
 		c.switchEngine(e, err)
 		// The next engine is asked at once. A pause follows only when each has been asked, or if one is overloaded.
 		if (try+1)%c.engines.Count() == 0 || connect.CodeOf(err) == connect.CodeResourceExhausted {
-			pause := min(max(backoff.Next(), rpc.RetryAfter(err)), max(c.cfg.RetryFor-failingFor, 0))
+			pause := min(max(backoff.Next(), rpc.RetryAfter(err)), max(retryFor-failingFor, 0))
 			if failingFor+pause >= logOutageAfter {
 				c.outage.NoteFailure(e, err, pause)
 			}

@@ -20,7 +20,7 @@ func (r *Run) Live(ctx context.Context) (*Run, error) {
 	if _, err := r.client(); err != nil {
 		return nil, err
 	}
-	return r.liveRun(ctx)
+	return r.liveRun(ctx, clientCaller)
 }
 
 // Runs iterates over the runs of a flow, newest first: the latest run, then the earlier runs that ended with

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net/http"
 	"net/url"
 	"strings"
@@ -56,6 +57,10 @@ type ClientConfig struct {
 	MessageMiddleware []func(next MessageFunc) MessageFunc
 	// RetryFor is how long a request is retried while no engine responds, unless its context is done earlier. The
 	// default is 30 seconds. A negative value disables retries.
+	//
+	// If RetryFor is zero, [AddNow] and a handler's result reads, such as [Kind.Result] and [Kind.AllResultsOf], are
+	// retried until the handler's context is done, so that an outage does not use up an attempt. Any other value limits
+	// them too. The methods of [Client] and [Run] have the same limit inside and outside a handler.
 	RetryFor time.Duration
 	// Logger is used by the client and its workers. If nil, [slog.Default] is used.
 	Logger *slog.Logger
@@ -68,6 +73,7 @@ type ClientConfig struct {
 // process is enough. It starts no goroutine that outlives a call.
 type Client struct {
 	cfg              ClientConfig
+	handlerRetryFor  time.Duration // replaces cfg.RetryFor for handlerCaller
 	codecs           payload.Chain
 	engines          *rpc.Engines
 	submitter        *submitter
@@ -107,7 +113,9 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
+	handlerRetryFor := cfg.RetryFor
 	if cfg.RetryFor == 0 {
+		handlerRetryFor = math.MaxInt64
 		cfg.RetryFor = 30 * time.Second
 	}
 	if cfg.Logger == nil {
@@ -116,7 +124,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if codecs != nil {
 		payload.NoteClientWithCodecs()
 	}
-	c := &Client{cfg: cfg, codecs: codecs, passMessage: passMessage}
+	c := &Client{cfg: cfg, handlerRetryFor: handlerRetryFor, codecs: codecs, passMessage: passMessage}
 	c.outage.Log = cfg.Logger
 	if cfg.HTTPClient == nil {
 		transports, err := rpc.NewRoundTripper(cfg.TLS, cfg.CAFile, len(cfg.Addrs))

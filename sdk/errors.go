@@ -25,7 +25,8 @@ var (
 	ErrRefused = dag.ErrRefused
 	// ErrUnavailable means that no engine responded or could serve the request within ClientConfig.RetryFor. If the
 	// context was done first, the error also wraps the context's error. A call that is unsafe to repeat, such as
-	// Run.Retry, returns it as soon as its response is lost; that call may have taken effect.
+	// Run.Retry, returns it as soon as its response is lost; that call may have taken effect. An interrupted read of
+	// a batch's results returns it if the read cannot continue because the batch has changed.
 	ErrUnavailable = callerr.ErrUnavailable
 	// ErrOverloaded means that the engine was too busy to accept the call for as long as the client retried.
 	ErrOverloaded = callerr.ErrOverloaded

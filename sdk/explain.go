@@ -71,7 +71,7 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 		return nil, err
 	}
 	if w.GetFlow() && stateOf(w.GetState()).Outcome() == Succeeded { // after Again, a later run is the one to explain
-		last, err := r.liveRun(ctx)
+		last, err := r.liveRun(ctx, clientCaller)
 		if err != nil {
 			return nil, err
 		} else if last.id != r.id {

@@ -253,7 +253,7 @@ func readFlowResult(ctx context.Context, run *Run, path string, known *attempt.K
 	_, continued := flow.ContinuedBy(body)
 	mayBeDropped := errors.Is(err, ErrNotFound) && run.c != nil // the flow can outlive retention
 	if continued || mayBeDropped {
-		live, err := run.liveRun(ctx)
+		live, err := run.liveRun(ctx, callerOf(ctx))
 		if err != nil {
 			return err
 		}

@@ -294,8 +294,8 @@ func (r *Run) Published(ctx context.Context, path string, into any) error {
 }
 
 // liveRun returns the last run of the chain that Again has started from a flow. For any other run, it returns r.
-func (r *Run) liveRun(ctx context.Context) (*Run, error) {
-	res, err := call(ctx, r.c, "result", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.WaitResponse, error) {
+func (r *Run) liveRun(ctx context.Context, who caller) (*Run, error) {
+	res, err := callAs(ctx, r.c, who, "result", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.WaitResponse, error) {
 		return messageOf(rpc.API(e).Workflows.Wait(ctx, connect.NewRequest(&heddlev1.WaitRequest{WorkflowId: r.id, Timeout: durationpb.New(1)})))
 	})
 	if err != nil || res.GetContinuedBy() == "" {

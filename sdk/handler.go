@@ -167,6 +167,9 @@ func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Gr
 // are scoped to the job, and are reset when a retry with Downstream reruns the job. In a loop, give each call its own
 // key. If one attempt uses a key again for different jobs, they are not added, and AddNow logs a warning.
 //
+// While the engine or Postgres is unavailable, AddNow keeps trying until ctx is done, unless ClientConfig.RetryFor is
+// set. These retries never add the nodes twice.
+//
 // AddNow returns ErrLeaseLost if the engine has taken the job away from this worker. Unless the nodes are Cleanup
 // nodes, it returns ErrRefused after a cancellation or after the batch has failed fast. A failure handler can still add
 // nodes to a batch that has failed fast. AddNow also returns an error if a retry with Downstream has replaced the job.

@@ -45,7 +45,7 @@ type collectedJob struct {
 	slots attempt.CollectingBackend // nil unless a worker runs the job
 }
 
-// runContextKey is the key under which the context of a handler has the context of Worker.Run.
+// runContextKey is the key under which the context of a handler has the context of Worker.Run. callerOf recognizes a handler by it.
 type runContextKey struct{}
 
 // runContext returns the context of Worker.Run, which ends when the worker is told to stop.
@@ -241,7 +241,7 @@ func (s *sharedCall) run(runCtx context.Context, handler func(context.Context, [
 // newContext returns the context of the call. It ends at the first time limit of a job, or when the contexts of all
 // jobs have ended.
 func (s *sharedCall) newContext(runCtx context.Context) (ctx context.Context, release func()) {
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(runCtx))
+	ctx, cancel := context.WithCancelCause(context.WithValue(context.WithoutCancel(runCtx), runContextKey{}, runCtx))
 	var (
 		earliest  time.Time
 		endedJobs atomic.Int64

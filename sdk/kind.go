@@ -256,6 +256,8 @@ func (k untypedKind) call(ctx context.Context, c *Client, args any, opts []JobOp
 // handler. The path is resolved in the running job's batch first, then in the enclosing batches. Result returns
 // ErrNoResult if the job has not finished or did not succeed, and ErrNotFound if there is no such node.
 //
+// While the engine or Postgres is unavailable, Result keeps trying until ctx is done, unless ClientConfig.RetryFor is set.
+//
 //go:noinline
 func (k Kind[A, R]) Result(ctx context.Context, path string) (R, error) {
 	var result R

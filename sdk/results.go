@@ -7,15 +7,11 @@ import (
 	"iter"
 	"reflect"
 
-	"connectrpc.com/connect"
-
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload/noresult"
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/rules/target"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
-	"github.com/heddle-io/heddle/sdk/internal/callerr"
-	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Member is a finished member of a batch, with its outcome.
@@ -60,40 +56,15 @@ func (r *Run) results(ctx context.Context, path, kind string, each func(*heddlev
 	return c.results(ctx, &heddlev1.ResultsRequest{WorkflowId: r.id, Path: path, Kind: kind}, each)
 }
 
-// results streams results to each. A broken stream is only repeated if each has not been called yet,
-// because a second stream would begin at the start again, and with another snapshot.
-func (c *Client) results(ctx context.Context, req *heddlev1.ResultsRequest, each func(*heddlev1.ResultsResponse) error) error {
-	var (
-		started  bool
-		finalErr error
-	)
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	_, err := call(ctx, c, "results", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
-		stream, err := rpc.API(e).Workflows.Results(ctx, connect.NewRequest(req))
-		if err != nil {
-			return struct{}{}, err
-		}
-		defer stream.Close()
-		for stream.Receive() {
-			started = true
-			finalErr = each(stream.Msg())
-			if finalErr != nil {
-				cancel() // otherwise Close would wait for the rest of the stream
-				return struct{}{}, nil
-			}
-		}
-		err = stream.Err()
-		if err != nil && started {
-			finalErr = callerr.FromConnect("results", err)
-			err = nil // so that call does not repeat it
-		}
-		return struct{}{}, err
-	})
-	if finalErr != nil {
-		return finalErr
+// runMethodSource is the source for a method of Run, which gives up after ClientConfig.RetryFor even inside a handler.
+type runMethodSource struct{ run *Run }
+
+func (s runMethodSource) results(ctx context.Context, path, kind string, each func(*heddlev1.ResultsResponse) error) error {
+	c, err := s.run.client()
+	if err != nil {
+		return err
 	}
-	return err
+	return c.resultsAs(ctx, clientCaller, &heddlev1.ResultsRequest{WorkflowId: s.run.id, Path: path, Kind: kind}, each)
 }
 
 // handlerSource returns the source for the handler whose context this is. Outside a handler, reading from it fails.

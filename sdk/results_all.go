@@ -27,6 +27,9 @@ import (
 // If the kind is [Kind.Versioned], AllResults checks all results before it yields the first one. It reads a batch of
 // more than 1 MiB twice for that.
 //
+// AllResults waits for the end of an outage, as [Kind.Result] does, and then continues after the last job that it
+// yielded. It yields [ErrUnavailable] instead if the batch has changed so that continuing would mix two snapshots.
+//
 // An error ends the iteration. If a successful job's result was lost, for example because it was too large, AllResults
 // yields an error that wraps [ErrNoResult], so that you never aggregate incomplete results unknowingly. It yields
 // [ErrRefused] if the engine is too old to support AllResults.

@@ -541,12 +541,17 @@ func (c *Client) appendPart(ctx context.Context, part *heddlev1.AppendPartReques
 	return err
 }
 
+// appendGraph adds nodes for Run.Append, or for a handler if the request has a lease. The request's key makes it safe to repeat.
 func (c *Client) appendGraph(ctx context.Context, req *heddlev1.AppendRequest) error {
 	if len(req.GetGraph().GetNodes()) == 0 {
 		return nil
 	}
+	who := clientCaller
+	if req.GetLease() != nil {
+		who = callerOf(ctx)
+	}
 	var isTooLarge bool
-	_, err := call(ctx, c, "append", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
+	_, err := callAs(ctx, c, who, "append", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
 		_, err := rpc.API(e).Workflows.Append(ctx, connect.NewRequest(req))
 		isTooLarge = callerr.IsTooLarge(err)
 		return struct{}{}, err

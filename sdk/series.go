@@ -2,6 +2,7 @@ package heddle
 
 import (
 	"context"
+	"errors"
 
 	"connectrpc.com/connect"
 
@@ -16,7 +17,7 @@ type seriesCalls struct{ c *Client }
 
 func (s seriesCalls) FindRows(ctx context.Context, req *heddlev1.FindRowsRequest) (*heddlev1.FindRowsResponse, error) {
 	isUnknown := false
-	res, err := call(ctx, s.c, "find rows", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.FindRowsResponse, error) {
+	res, err := callAs(ctx, s.c, callerOf(ctx), "find rows", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.FindRowsResponse, error) {
 		res, err := messageOf(rpc.API(e).Workflows.FindRows(ctx, connect.NewRequest(req)))
 		isUnknown = rpc.IsUnknownMethod(err)
 		return res, err
@@ -28,7 +29,7 @@ func (s seriesCalls) FindRows(ctx context.Context, req *heddlev1.FindRowsRequest
 }
 
 func (s seriesCalls) HoldRows(ctx context.Context, req *heddlev1.HoldRowsRequest) error {
-	_, err := call(ctx, s.c, "hold rows", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.HoldRowsResponse, error) {
+	_, err := callAs(ctx, s.c, callerOf(ctx), "hold rows", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.HoldRowsResponse, error) {
 		return messageOf(rpc.API(e).Workflows.HoldRows(ctx, connect.NewRequest(req)))
 	})
 	return err
@@ -43,11 +44,19 @@ func (s seriesCalls) Submit(ctx context.Context, runs []*heddlev1.Submission) ([
 			return nil, err
 		}
 	}
-	res, err := call(ctx, s.c, "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, try int) (*heddlev1.SubmitResponse, error) {
+	res, err := callAs(ctx, s.c, callerOf(ctx), "submit", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, try int) (*heddlev1.SubmitResponse, error) {
 		for _, run := range req.GetSubmissions() {
 			run.Repeat = try > 0
 		}
-		return messageOf(rpc.API(e).Workflows.Submit(ctx, connect.NewRequest(req)))
+		res, err := messageOf(rpc.API(e).Workflows.Submit(ctx, connect.NewRequest(req)))
+		// An outage may affect only some of the runs. Their IDs make it safe to submit all of them again.
+		for _, result := range res.GetResults() {
+			switch result.GetCode() {
+			case connect.CodeUnavailable.String(), connect.CodeResourceExhausted.String(), connect.CodeDeadlineExceeded.String():
+				return nil, connect.NewWireError(connect.CodeUnavailable, errors.New(result.GetMessage()))
+			}
+		}
+		return res, err
 	})
 	return res.GetResults(), err
 }

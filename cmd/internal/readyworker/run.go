@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/limittext"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/program/workerhook"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -130,7 +131,7 @@ func (r fileRunner) checkLimits(ctx context.Context, wanted []*heddlev1.Limit) e
 	if len(wanted) == 0 {
 		return nil
 	}
-	existing, err := r.client.Limits(ctx)
+	existing, err := r.readLimits(ctx)
 	if errors.Is(err, heddle.ErrDenied) {
 		return heddle.NoRetry(fmt.Errorf("this worker cannot read the engine's rate and concurrency limits; upgrade the engines, or move the limits to the parent workflow file: %w", err))
 	}
@@ -154,6 +155,21 @@ func (r fileRunner) checkLimits(ctx context.Context, wanted []*heddlev1.Limit) e
 		return heddle.NoRetry(errors.Join(faults...))
 	}
 	return nil
+}
+
+// readLimits returns the engine's limits. Unlike a handler's other reads, Client.Limits gives up during an outage, which
+// would use up an attempt. readLimits therefore repeats it until ctx is done.
+func (r fileRunner) readLimits(ctx context.Context) ([]heddle.Limit, error) {
+	for {
+		limits, err := r.client.Limits(ctx)
+		isOutage := errors.Is(err, heddle.ErrUnavailable) || errors.Is(err, heddle.ErrOverloaded) || errors.Is(err, context.DeadlineExceeded)
+		if !isOutage {
+			return limits, err
+		}
+		if pace.Sleep(ctx, time.Second) != nil {
+			return nil, fmt.Errorf("%w: %w", ctx.Err(), err)
+		}
+	}
 }
 
 func limitMessage(l heddle.Limit) *heddlev1.Limit {

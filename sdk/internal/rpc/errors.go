@@ -36,6 +36,23 @@ func TimeoutAsUnavailable(ctx context.Context, err error) error {
 	if ctx.Err() != nil || (hasDeadline && connect.IsWireError(err)) {
 		return err
 	}
+	return asUnavailable(err)
+}
+
+// AbandonedAsUnavailable is like TimeoutAsUnavailable, for a call that is repeated until ctx is done. Until then, it
+// converts every timeout, even if ctx has a deadline, because the engine may have timed out waiting for Postgres. It
+// also converts the error of a call that the engine cancelled while it shut down.
+func AbandonedAsUnavailable(ctx context.Context, err error) error {
+	code := connect.CodeOf(err)
+	isAbandoned := code == connect.CodeDeadlineExceeded || (code == connect.CodeCanceled && connect.IsWireError(err))
+	if !isAbandoned || ctx.Err() != nil {
+		return err
+	}
+	return asUnavailable(err)
+}
+
+// asUnavailable returns an error with the code Unavailable, and with the engine's message if err has one.
+func asUnavailable(err error) error {
 	text := "no answer in time"
 	var ce *connect.Error
 	if connect.IsWireError(err) && errors.As(err, &ce) {

@@ -155,7 +155,7 @@ func callWithRetries[T any](ctx context.Context, w *worker, op string, do func(c
 		case rpc.IsUnknownMethod(err):
 			return nil, fmt.Errorf("%w: the engine does not support steps; upgrade it", dag.ErrRefused)
 		}
-		err = rpc.TimeoutAsUnavailable(ctx, err)
+		err = rpc.AbandonedAsUnavailable(ctx, err)
 		if !rpc.CanRetry(err, rpc.Repeatable) {
 			return nil, callerr.FromConnect(op, err)
 		}
