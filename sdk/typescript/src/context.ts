@@ -40,7 +40,10 @@ export interface JobContext {
    * throws, the job fails permanently. If an iterable passed to `addAll` throws, only the attempt fails.
    */
   readonly continueWith: (build: (group: Group) => unknown) => void;
-  /** Adds nodes to the job's batch immediately. If a later attempt uses the same key, nothing is added again. */
+  /**
+   * Adds nodes to the job's batch immediately. If a later attempt uses the same key, nothing is added again. During an
+   * outage, it keeps trying until `signal` aborts, unless the client's `retryFor` is set.
+   */
   readonly addNow: (key: string, build: (group: Group) => unknown) => Promise<void>;
   // This is a method, so that a context in a user's test may declare its parameter as a Kind.
   /** Returns the result that the job of this kind had in the schedule's last successful run, or undefined if there is none yet. */

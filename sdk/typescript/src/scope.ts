@@ -44,8 +44,14 @@ export interface Decliner {
   decline(reason: Error): void;
 }
 
+/** A job's handler or a flow's step, whose result reads and additions wait for the end of an outage. */
+export interface RunningHandler {
+  /** Is true until the handler is aborted or has finished. It is undefined for the step of a job. */
+  readonly isActive?: boolean;
+}
+
 /** What code without a context can learn from, and tell to, the job in whose handler it runs. */
-export interface RunningJob extends Decliner {
+export interface RunningJob extends Decliner, RunningHandler {
   readonly runId: string;
   readonly log: Logger;
   /** Logs a mistake that does not stop the job. It fails a test. */
@@ -56,10 +62,16 @@ export interface RunningJob extends Decliner {
 export const runningJob = sharedState("runningJob", () => new AsyncLocalStorage<RunningJob>());
 
 /** A step of a job or a flow whose function is running. */
-export interface RunningStep {
+export interface RunningStep extends RunningHandler {
   /** It has been given the error of a decline. It may have caught that, so its outcome must not be stored. */
   hasSeenDecline: boolean;
 }
 
 /** Has the innermost step that is running. */
 export const runningStep = sharedState("runningStep", () => new AsyncLocalStorage<RunningStep>());
+
+/** Returns the running step of a flow, which has its own time limits, or else the running job. */
+export function runningHandler(): RunningHandler | undefined {
+  const step = runningStep.getStore();
+  return step?.isActive === undefined ? runningJob.getStore() : step;
+}

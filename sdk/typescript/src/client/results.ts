@@ -5,14 +5,15 @@ import { Outcome as OutcomeProto } from "../gen/heddle/v1/common_pb.js";
 import { type Result, type ResultsResponse, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
 import type { KindDefinition } from "../jobs/kind-definition.js";
 import type { Connection } from "../rpc/connection.js";
-import { toHeddleError } from "../rpc/failures.js";
-import type { Decliner } from "../scope.js";
+import { canRetryForHandler, toHeddleError } from "../rpc/failures.js";
+import type { Decliner, RunningHandler } from "../scope.js";
 import { needsUpgrade } from "../values/ability.js";
 import { startsWith } from "../values/bytes.js";
 import { durationProto } from "../values/duration.js";
 import type { Logger } from "../values/logger.js";
 import { type Outcome, outcomeOf } from "../values/outcome.js";
 import { warnOnce } from "../values/warnings.js";
+import { ResultCursor } from "./result-cursor.js";
 
 /** A finished member of a batch. It has either a `value` or an `error`. */
 export type Member<A, R> = {
@@ -44,6 +45,8 @@ export interface ResultSource {
   runId: string;
   node: number;
   signal: AbortSignal | undefined;
+  /** @internal The handler that reads, if any. */
+  handler?: RunningHandler;
 }
 
 // The path of a job that was submitted alone, even after nodes were added to its run.
@@ -73,10 +76,10 @@ export async function readOneResult(source: ResultSource, path: string): Promise
 }
 
 /** Returns the source for the live run of a flow, if that is another run than the source's. */
-async function sourceOfLaterRun({ client, runId, signal }: ResultSource): Promise<ResultSource | undefined> {
+async function sourceOfLaterRun({ client, runId, signal, handler }: ResultSource): Promise<ResultSource | undefined> {
   const request = { workflowId: runId, timeout: durationProto(0.001) };
-  const { continuedBy } = await client.connection.ask("result", WorkflowService.method.wait, request, { signal });
-  return continuedBy ? { client, runId: continuedBy, node: 0, signal } : undefined;
+  const { continuedBy } = await client.connection.ask("result", WorkflowService.method.wait, request, { signal, handler });
+  return continuedBy ? { client, runId: continuedBy, node: 0, signal, handler } : undefined;
 }
 
 async function findResult(source: ResultSource, path: string): Promise<Result | undefined> {
@@ -155,23 +158,28 @@ async function valueOrError<A, R>({ client, runId }: ResultSource, result: Resul
   }
 }
 
-// A stream is only repeated until its first page has come, because a second one would begin at the start again.
-async function* readPages({ client, runId, node, signal }: ResultSource, path: string, kind = ""): AsyncGenerator<ResultsResponse> {
+// If a stream breaks, the next one continues after the last result. Each call lasts until its stream has a new page, so
+// `retryFor` starts again only after progress.
+async function* readPages({ client, runId, node, signal, handler }: ResultSource, path: string, kind = ""): AsyncGenerator<ResultsResponse> {
   const operation = `results of "${path}"`;
+  const cursor = new ResultCursor(operation);
   async function* request() {
     yield { workflowId: runId, fromNode: node, path, kind };
   }
-  const { pages, first } = await client.connection.call(operation, async ({ transport }, { timeoutMs }) => {
-    const { message } = await transport.stream(WorkflowService.method.results, signal, timeoutMs, undefined, request());
-    const pages = message[Symbol.asyncIterator]();
-    return { pages, first: await pages.next() };
-  }, { signal });
-  try {
-    for (let page = first; !page.done; page = await pages.next()) yield page.value;
-  } catch (error) {
-    signal?.throwIfAborted();
-    throw toHeddleError(operation, error);
-  } finally {
-    await pages.return?.();
+  for (;;) {
+    const { pages, first } = await client.connection.call(operation, async ({ transport }, { timeoutMs }) => {
+      const { message } = await transport.stream(WorkflowService.method.results, signal, timeoutMs, undefined, request());
+      const pages = cursor.newPagesOf(message);
+      return { pages, first: await pages.next() };
+    }, { signal, handler });
+    try {
+      for (let page = first; !page.done; page = await pages.next()) yield page.value;
+      return;
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (!canRetryForHandler(error) || client.connection.settings.retryForMs === 0) throw toHeddleError(operation, error);
+    } finally {
+      await pages.return();
+    }
   }
 }

@@ -121,6 +121,10 @@ export class StepTry implements RunningStep {
     this.#controller?.abort(reason);
   }
 
+  get isActive(): boolean {
+    return !this.#abortReason && !this.#hasEnded;
+  }
+
   get signal(): AbortSignal {
     this.#controller ??= new AbortController();
     if (this.#abortReason) this.#controller.abort(this.#abortReason);

@@ -97,7 +97,8 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
 
   /**
    * In a handler, returns the result of another job of its workflow. The path is looked up in the handler's batch first, and
-   * then in the enclosing batches. It throws a NoResultError unless that job has succeeded.
+   * then in the enclosing batches. It throws a NoResultError unless that job has succeeded. During an outage, it keeps
+   * trying until the context's signal aborts, unless the client's `retryFor` is set.
    */
   async result(context: JobContext, path: string): Promise<R> {
     return this.readResult(await readOneResult(sourceOfHandler(context), path), readerOf(context));
@@ -106,7 +107,8 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
   /**
    * In a handler, iterates over the finished jobs of this kind in a batch and its nested batches, regardless of outcome. It
    * omits producers, replaced jobs and the children of flows. It throws a NoResultError if a job's result could not be
-   * stored.
+   * stored. After an outage, it continues with the next job. It throws an UnavailableError instead if the batch has changed
+   * so that continuing would mix two snapshots.
    */
   allResults(context: JobContext, path: string): AsyncIterable<MemberWithPath<A, R>> {
     return readMembersOfKind(sourceOfHandler(context), path, this, readerOf(context));

@@ -1,12 +1,12 @@
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { InvalidError, messageOf, NotFoundError } from "../errors.js";
-import { refuseInFlow } from "../scope.js";
+import { refuseInFlow, type RunningHandler } from "../scope.js";
 import type { Logger } from "../values/logger.js";
 import { clearTimeout, setTimeout } from "../values/timers.js";
 import { unlessAborted } from "./abort.js";
 import type { Engine, WrapTransport } from "./engine.js";
 import { Engines } from "./engines.js";
-import { canRetry, isMisconfigured, toHeddleError } from "./failures.js";
+import { canRetry, canRetryForHandler, isMisconfigured, toHeddleError } from "./failures.js";
 import { Retries } from "./retries.js";
 import type { ConnectionSettings } from "./settings.js";
 
@@ -28,6 +28,8 @@ export interface CallSettings {
   timeoutMs?: number;
   /** Replaces the client's `retryFor`. */
   retryForMs?: number;
+  /** The handler on whose behalf a repeatable call is made. While it is active, the default of `retryFor` does not apply. */
+  handler?: RunningHandler;
 }
 
 /** Makes one try of a call. It passes `options` on to the method of the service. */
@@ -51,7 +53,7 @@ export class Connection {
     refuseInFlow(operation);
     // The settings are often the caller's options. A call that ignored their transaction would take effect despite a rollback.
     if ("tx" in settings && settings.tx !== undefined) throw new InvalidError(`${operation}: does not support "tx"; call it after the commit`);
-    const { signal, onceOnly, timeoutMs = defaultTimeoutMs, retryForMs = this.settings.retryForMs } = settings;
+    const { signal, onceOnly, handler, timeoutMs = defaultTimeoutMs } = settings;
     const retries = new Retries();
     const misconfigured = new Set<Engine>();
     let firstFailureAt: number | undefined;
@@ -63,15 +65,17 @@ export class Connection {
         return answer;
       } catch (error) {
         signal?.throwIfAborted();
-        if (canRetry(error)) {
+        const isTemporary = handler ? canRetryForHandler(error) : canRetry(error);
+        if (isTemporary) {
           this.engines.avoidUnreached(engine, error);
           this.engines.switchFrom(engine);
         }
         if (isMisconfigured(error)) misconfigured.add(engine);
         firstFailureAt ??= performance.now();
         const failingMs = performance.now() - firstFailureAt;
+        const retryForMs = settings.retryForMs ?? (handler?.isActive ? this.settings.handlerRetryForMs : this.settings.retryForMs);
         const isHopeless = failingMs >= retryForMs || misconfigured.size >= this.engines.count;
-        if (isHopeless || !canRetry(error, onceOnly)) throw toHeddleError(operation, error);
+        if (isHopeless || !isTemporary || (onceOnly && !canRetry(error, true))) throw toHeddleError(operation, error);
         if (failingMs >= logOutageAfterMs) this.#noteOutage(error);
         await pause(Math.min(retries.nextPause(this.engines.count, error), retryForMs - failingMs), signal);
       }

@@ -68,6 +68,11 @@ export function canRetry(error: unknown, onceOnly = false): boolean {
   return failed.code === Code.Unavailable && failed.origin === "engine" && !failed.metadata.has("Heddle-Doubt");
 }
 
+/** Is {@link canRetry} for a handler's repeatable call. That is also repeated if an engine cancelled it while shutting down. */
+export function canRetryForHandler(error: unknown): boolean {
+  return canRetry(error) || (isEngineError(error) && asFailure(error)?.code === Code.Canceled);
+}
+
 const classByCode: Partial<Record<Code, typeof errors.HeddleError>> = {
   [Code.NotFound]: errors.NotFoundError,
   [Code.AlreadyExists]: errors.AlreadyExistsError,

@@ -23,7 +23,11 @@ export interface ConnectionOptions {
   /** The bearer token sent with each request. Default: HEDDLE_TOKEN. */
   token?: string;
   tls?: TlsOptions;
-  /** How long a call is retried while no engine responds. Default 30 seconds; 0 disables retries. */
+  /**
+   * How long a call is retried while no engine responds. Default 30 seconds; 0 disables retries. Unless you set this option,
+   * `addNow` and a handler's result reads are retried until the handler's signal aborts, so that an outage does not use up
+   * an attempt.
+   */
   retryFor?: Duration;
 }
 
@@ -33,6 +37,8 @@ export interface ConnectionSettings {
   token: string;
   tls: Partial<Record<keyof TlsOptions, string>>;
   retryForMs: number;
+  /** Replaces `retryForMs` for the result reads and additions of a running handler. */
+  handlerRetryForMs: number;
 }
 
 /** Checks the options, and takes what they leave out from the environment. */
@@ -42,7 +48,9 @@ export function connectionSettings(options: ConnectionOptions): ConnectionSettin
   const addresses = String(engine).split(",").map((address) => checkedAddress(field, address.trim()));
   const token = String(options.token ?? process.env.HEDDLE_TOKEN ?? "").trim();
   if (/[^ -~]/.test(token)) throw new InvalidError("token: contains a line break or a character that is not ASCII; copy it again");
-  return { addresses, token, tls: tlsSettings(options.tls ?? {}), retryForMs: toMillis(options.retryFor ?? "30s", "retryFor") };
+  const retryForMs = toMillis(options.retryFor ?? "30s", "retryFor");
+  const handlerRetryForMs = options.retryFor === undefined ? Infinity : retryForMs;
+  return { addresses, token, tls: tlsSettings(options.tls ?? {}), retryForMs, handlerRetryForMs };
 }
 
 /** Reports whether a text can be the address of an engine. */

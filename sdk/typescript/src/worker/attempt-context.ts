@@ -80,6 +80,10 @@ export class AttemptContext implements JobContext {
     return this.#signal;
   }
 
+  get isActive(): boolean {
+    return !this.#attempt.abortReason && !this.#attempt.hasEnded;
+  }
+
   /** What names the job in the worker's log. */
   get logFields(): Record<string, unknown> {
     const { kind, id, attempt } = this.job;
@@ -221,7 +225,7 @@ export class AttemptContext implements JobContext {
     if (!plain) return;
     const graph = await this.client.codecs.encodeMessage(GraphSchema, plain);
     const request = { workflowId: this.runId, graph, key, lease: this.#leaseRef };
-    await appendGraph(this.client.connection, "addNow", request, { signal: this.signal });
+    await appendGraph(this.client.connection, "addNow", request, { signal: this.signal, handler: this });
   }
 
   async #readLastResult<A, R>(kind: KindDefinition<A, R, never>): Promise<R | undefined> {

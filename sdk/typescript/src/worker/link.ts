@@ -2,7 +2,7 @@ import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } fro
 import { Code, ConnectError } from "@connectrpc/connect";
 import { ShutdownError } from "../errors.js";
 import type { Engine, Engines } from "../rpc/engines.js";
-import { canRetry, toHeddleError } from "../rpc/failures.js";
+import { canRetryForHandler, toHeddleError } from "../rpc/failures.js";
 import { Retries } from "../rpc/retries.js";
 import { Wakeup } from "../values/timers.js";
 
@@ -77,7 +77,7 @@ export class Link {
       try {
         return await this.send(method, input, storeTimeoutMs);
       } catch (error) {
-        if (!canRetry(error)) throw toHeddleError(operation, error);
+        if (!canRetryForHandler(error)) throw toHeddleError(operation, error);
         await this.pause(retries, error);
       }
     }

@@ -18,7 +18,7 @@ export interface SeenRequest {
 }
 
 /** What the proxy does with a request: pass it on, pass it on and lose the answer, never answer, or answer by itself. */
-export type Treatment = "pass" | "lose" | "hang" | { status: number; headers?: Record<string, string>; body?: string };
+export type Treatment = "pass" | "lose" | "hang" | { status: number; headers?: Record<string, string>; body?: string | Buffer };
 
 // In binary protobuf, the last value of a field counts.
 async function announce(revision: number, answer: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
