@@ -22,8 +22,9 @@ type class struct {
 	polls        []*waitingPoll // in the order of their arrival
 	unfilled     []*waitingPoll // during Match, the polls that can take another job
 	draining     *session       // it gets no jobs, so that it becomes free for an isolated one
-	// lastWasIsolated is set if one of its sessions has started an isolated job since the class last got an ordinary one.
-	lastWasIsolated bool
+	// owedSince is the start of the time that a new session owes to ordinary jobs. It is 0 unless the last job that
+	// any session of the class started was isolated, and so may have killed that session.
+	owedSince int64
 }
 
 // classQueue is a queue as a class serves it.
@@ -107,7 +108,7 @@ func classKey(queues []Queue, kinds []string) []byte {
 
 func (d *Dispatcher) createClass(key string, queues []Queue, kinds []string) *class {
 	c := &class{key: key, kinds: make(map[string]struct{}, len(kinds)), lastPolledAt: d.now}
-	c.lastWasIsolated = d.leftAfterIsolated[key]
+	c.owedSince = d.leftAfterIsolated[key]
 	delete(d.leftAfterIsolated, key)
 	for _, kind := range kinds {
 		c.kinds[kind] = struct{}{}
@@ -150,7 +151,7 @@ func (d *Dispatcher) leaveClass(s *session, m *membership) {
 	if c.numSessions == 0 {
 		d.deactivateClass(c)
 		c.eachRoute(func(r *route) { r.numClasses-- })
-		d.rememberLastWasIsolated(c)
+		d.rememberOwedTime(c)
 		delete(d.classByKey, c.key)
 		d.classes = slices.DeleteFunc(d.classes, func(other *class) bool { return other == c })
 	}

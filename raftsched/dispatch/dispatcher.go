@@ -78,8 +78,8 @@ type Dispatcher struct {
 	numPolls      int    // that are waiting
 	pollsArrived  uint64 // since the Reset
 	lastSessions  lastSessions
-	// leftAfterIsolated has the keys of the classes that had lastWasIsolated set when their last session left.
-	leftAfterIsolated map[string]bool
+	// leftAfterIsolated has class.owedSince, by class key, for the classes whose last session has left.
+	leftAfterIsolated map[string]int64
 
 	// The current or last call of Match.
 	matchOrder    []*class // the classes with polls, by their oldest poll

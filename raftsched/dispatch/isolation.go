@@ -12,8 +12,9 @@ import (
 // So it is isolated: it waits outside the windows, and goes to a session without jobs, which gets no
 // other job until this one has ended. If no session is empty, one is drained: it gets no new jobs.
 //
-// A session is held back like this for at most HoldBackTime. The jobs that it still has then are
-// long-running, and an isolated job may start beside them.
+// A drain or an isolated job holds a session back for at most HoldBackTime. The jobs that it still has then are
+// long-running, and an isolated job may start beside them. An isolationBudget keeps half of each session's
+// time for ordinary jobs.
 //
 // Isolated jobs return one at a time, which is too slow for a worker full of long jobs that is killed from outside.
 // A job whose lost attempt was long gets a random delay instead: see DelayAfterLoss.
@@ -21,6 +22,10 @@ import (
 // HoldBackTime is how long a session gets no other jobs while it is drained for a job that runs alone, and again
 // while it runs that job.
 const HoldBackTime = 30 * time.Second
+
+// MaxHoldBackTime is the longest that ordinary jobs wait for a session that is held back. It covers the drain, the
+// period in which isolated jobs start one after another, and the last of those jobs.
+const MaxHoldBackTime = 3 * HoldBackTime
 
 const (
 	// isolateFromLosses is the number of losses from which a job is isolated.
@@ -31,8 +36,6 @@ const (
 	// it, at most maxDoublings times.
 	thirdLossWait = 5 * time.Minute
 	maxDoublings  = 8
-	// newSessionTime is how long a new session may need to send all its polls and have its streams read.
-	newSessionTime = time.Second
 
 	// minAttemptsForDelay is how many attempts a job must be allowed to get a random delay. Delays take several losses to
 	// separate a job that kills its workers from the others, which would use up fewer attempts.
@@ -139,7 +142,10 @@ func (d *Dispatcher) evictIsolatedFor(own *route) bool {
 // matchIsolated gives due isolated jobs to the empty sessions of a class, until into has maxLen elements.
 // If a job finds no session, one session of the class is drained.
 func (d *Dispatcher) matchIsolated(c *class, maxLen int, into []Match) []Match {
-	d.endOverdueHoldBacks(c)
+	for _, p := range c.polls {
+		p.session.endOverdueHoldBack(d.now)
+		p.session.updateBudget(d.now)
+	}
 	needsDrain := false      // a job has found no session
 	drainAllowsLong := false // that job may start beside long-running jobs
 	for i := 0; i < len(d.isolated) && len(into) < maxLen; {
@@ -183,36 +189,39 @@ func (d *Dispatcher) assignIsolated(j *job, p *waitingPoll, r *route) Match {
 	d.countAsStarted(j, d.laneFor(j.row.Lane))
 	s := p.session
 	s.runsIsolated = true
-	for _, m := range s.memberships() {
-		if m.class != nil {
-			m.class.lastWasIsolated = true
-		}
-	}
 	s.heldBackSince = d.now
 	s.endDrain()
 	return d.assign(j, p, leaseBytes(&j.row, r))
 }
 
-// endOverdueHoldBacks lets the sessions take jobs again that have been held back for HoldBackTime.
-// The jobs that they have count as long-running from then on. It also ends the drains that keep
-// ordinary jobs from their turn.
-func (d *Dispatcher) endOverdueHoldBacks(c *class) {
-	for _, p := range c.polls {
-		s := p.session
-		if !s.isHeldBack() {
-			continue
+// noteStartForIsolation records that the session has been given a job, which may be isolated or ordinary.
+func (s *session) noteStartForIsolation(now int64) {
+	s.updateBudget(now)
+	var owedSince int64
+	if s.runsIsolated {
+		owedSince = now - s.budget.ordinaryLeft.Microseconds()
+	}
+	for _, m := range s.memberships() {
+		if m.class != nil {
+			m.class.owedSince = owedSince
 		}
-		if s.heldBackSince == 0 { // its job was found at the takeover, without the time of its grant
-			s.heldBackSince = d.now
-		}
-		if differByMoreThan(d.now, s.heldBackSince, HoldBackTime.Microseconds()) {
-			s.generation++
-			s.recentJobs = 0
-			s.runsIsolated = false
-			s.endDrain()
-		} else if !s.runsIsolated && d.mustServeOrdinaryJobs(s) {
-			s.endDrain()
-		}
+	}
+}
+
+// endOverdueHoldBack lets the session take jobs again if its drain or its isolated job has lasted for HoldBackTime.
+// The jobs that it has count as long-running from then on.
+func (s *session) endOverdueHoldBack(now int64) {
+	if !s.isHeldBack() {
+		return
+	}
+	if s.heldBackSince == 0 { // its job was found at the takeover, without the time of its grant
+		s.heldBackSince = now
+	}
+	if differByMoreThan(now, s.heldBackSince, HoldBackTime.Microseconds()) {
+		s.generation++
+		s.recentJobs = 0
+		s.runsIsolated = false
+		s.endDrain()
 	}
 }
 
@@ -235,7 +244,7 @@ func (d *Dispatcher) findPollForIsolated(c *class, allowLong bool) *waitingPoll 
 		if s.numJobs > 0 && (!allowLong || withLongJobs != nil) {
 			continue
 		}
-		if c.lastWasIsolated && d.isNewSession(s) || d.mustServeOrdinaryJobs(s) {
+		if d.mustServeOrdinaryJobs(s) {
 			continue
 		}
 		if s.numJobs == 0 {
@@ -246,38 +255,32 @@ func (d *Dispatcher) findPollForIsolated(c *class, allowLong bool) *waitingPoll 
 	return withLongJobs
 }
 
-// isNewSession reports whether it is too early to know which ordinary jobs wait for a session. Its other poll may
-// not have arrived, and the streams of its routes may not have been read.
-func (d *Dispatcher) isNewSession(s *session) bool {
-	if s.hasHadJob {
+// mustServeOrdinaryJobs reports whether a session that is free for an isolated job is kept for ordinary jobs and
+// rounds instead. An idle session is not kept, regardless of its budget.
+func (d *Dispatcher) mustServeOrdinaryJobs(s *session) bool {
+	if s.budget.ordinaryLeft == 0 || s.budget.isolatedLeft > 0 {
 		return false
 	}
-	if s.newSince == 0 {
-		s.newSince = d.now
+	if s.budget.idleIn > 0 {
+		return true
 	}
-	return !differByMoreThan(d.now, s.newSince, newSessionTime.Microseconds())
-}
-
-// mustServeOrdinaryJobs reports whether an ordinary job or round has to start before the session is held back again.
-// This keeps a long line of isolated jobs from starving other work.
-func (d *Dispatcher) mustServeOrdinaryJobs(s *session) bool {
 	for _, m := range s.memberships() {
-		if c := m.class; c != nil && c.active && c.lastWasIsolated && d.hasOrdinaryJobFor(c) {
+		if c := m.class; c != nil && c.active && d.hasOrdinaryJobFor(c) {
 			return true
 		}
 	}
 	return false
 }
 
-// rememberLastWasIsolated keeps lastWasIsolated of a class whose last session has left, for the worker that replaces it.
-func (d *Dispatcher) rememberLastWasIsolated(c *class) {
-	if !c.lastWasIsolated {
+// rememberOwedTime keeps owedSince of a class whose last session has left, for the worker that replaces it.
+func (d *Dispatcher) rememberOwedTime(c *class) {
+	if c.owedSince == 0 {
 		return
 	}
 	if d.leftAfterIsolated == nil || len(d.leftAfterIsolated) >= maxIsolated {
-		d.leftAfterIsolated = map[string]bool{}
+		d.leftAfterIsolated = map[string]int64{}
 	}
-	d.leftAfterIsolated[c.key] = true
+	d.leftAfterIsolated[c.key] = c.owedSince
 }
 
 // hasOrdinaryJobFor reports whether a job that is not isolated could start in the class now.
@@ -290,24 +293,38 @@ func (d *Dispatcher) hasOrdinaryJobFor(c *class) bool {
 	return false
 }
 
-// beginDrain stops giving jobs to the session of a class that has the fewest recent ones.
-// A session with long-running jobs is chosen only if allowLong is set.
+// beginDrain stops giving jobs to the session of a class that has the fewest recent ones, among those that owe
+// ordinary jobs no time. A session with long-running jobs is chosen only if allowLong is set.
 func (d *Dispatcher) beginDrain(c *class, allowLong bool) {
 	var emptiest *session
 	for _, p := range c.polls {
 		s := p.session
 		hasLongJobs := s.numJobs > s.recentJobs
-		if s.runsIsolated || hasLongJobs && !allowLong || d.mustServeOrdinaryJobs(s) {
+		if s.isHeldBack() || hasLongJobs && !allowLong || s.budget.ordinaryLeft > 0 {
 			continue
 		}
 		if emptiest == nil || s.recentJobs < emptiest.recentJobs {
 			emptiest = s
 		}
 	}
-	if emptiest != nil && !emptiest.isHeldBack() { // its other class may be draining it already
-		emptiest.heldBackSince = d.now
+	if emptiest == nil || !c.canSpareSession() {
+		return
 	}
 	c.draining = emptiest
+	emptiest.heldBackSince = d.now
+	emptiest.updateBudget(d.now)
+}
+
+// canSpareSession reports whether at least half of the class's sessions would still take ordinary jobs if another
+// one were held back. A class can always spare one session, even its only one.
+func (c *class) canSpareSession() bool {
+	heldBack := map[*session]bool{}
+	for _, p := range c.polls {
+		if p.session.isHeldBack() {
+			heldBack[p.session] = true
+		}
+	}
+	return len(heldBack) < max(c.numSessions/2, 1)
 }
 
 // Isolation says how jobs that run alone affect a waiting job.

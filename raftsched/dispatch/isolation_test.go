@@ -47,11 +47,33 @@ func TestLostJobHoldsNoSessionForLong(t *testing.T) {
 	r.wantRows(r.takeAfter(HoldBackTime), nil)
 	r.wantRows(r.takeAfter(time.Second), []Row{first}) // the lost job is a long one too
 	r.finished(first)
-	r.wantRows(r.takeAfter(0), []Row{next}) // it does not wait for the long jobs again
+	r.wantRows(r.takeAfter(0), nil)
+	r.wantRows(r.takeAfter(idleTime), []Row{next}) // it does not wait for the long jobs again
 	r.ready(second)
 	r.wantRows(r.takeAfter(0), nil)
 	r.finished(next)
 	r.wantRows(r.takeAfter(0), []Row{second})
+}
+
+// The scheduler may not call Match for a long time, and the database's clock may be changed.
+func TestTimeJumpDelaysIsolatedJobsOnlyBriefly(t *testing.T) {
+	for _, jump := range []time.Duration{time.Hour, -time.Hour} {
+		t.Run(jump.String(), func(t *testing.T) {
+			r := newRig(t, Config{})
+			age := (2 * time.Hour).Microseconds()
+			lost, next, first, last := r.row(1, age+3), r.row(1, age+2), r.row(1, age+1), r.row(1, age)
+			lost.Losses, next.Losses = 2, 2
+			r.wait(1, 9)
+			r.ready(lost, next, first)
+			r.wantRows(r.take(9), []Row{lost})
+			r.wantRows(r.takeAfter(time.Second), nil)
+			r.finished(lost)
+			r.wantRows(r.takeAfter(jump), []Row{first})
+			r.finished(first)
+			r.ready(last)
+			r.wantRows(r.takeAfter(MaxHoldBackTime), []Row{next})
+		})
+	}
 }
 
 func TestJobLostThriceSparesLongJobsForAWhile(t *testing.T) {
@@ -66,7 +88,8 @@ func TestJobLostThriceSparesLongJobsForAWhile(t *testing.T) {
 	r.finished(first)
 	r.finished(second)
 	r.ready(twice)
-	r.wantRows(r.takeAfter(0), []Row{twice})
+	r.wantRows(r.takeAfter(0), nil)
+	r.wantRows(r.takeAfter(idleTime), []Row{twice})
 	r.finished(twice)
 	if got := r.d.Isolation(thrice.Job, 1); got.Losses != 3 || got.BesideLongIn <= 0 {
 		t.Errorf("of the job that waits: %+v", got)

@@ -124,7 +124,6 @@ func (d *Dispatcher) matchOneJobPerPoll(c *class, maxPriority int16, maxLen int,
 		chosen.class.chargeQueue(cq)
 		j := d.startFirstJob(s)
 		into = append(into, d.assign(j, chosen, size))
-		chosen.class.lastWasIsolated = false
 		if p.matchedJobs < p.maxJobs {
 			c.unfilled[numUnfilled] = p
 			numUnfilled++
@@ -158,6 +157,9 @@ func (d *Dispatcher) assign(j *job, p *waitingPoll, sizeBytes int) Match {
 	j.stream = nil
 	d.numGranting++
 	p.session.addJob(j)
+	if p.matchedJobs == 0 {
+		p.session.noteStartForIsolation(d.now)
+	}
 	p.matchedJobs++
 	p.matchedBytes += sizeBytes
 	d.matchedBytes += sizeBytes

@@ -65,11 +65,10 @@ type session struct {
 
 	// These fields serve jobs that must run alone; see isolation.go.
 	runsIsolated  bool   // it has such a job, and gets no other
-	hasHadJob     bool   // of any sort
-	newSince      int64  // when isNewSession first saw it; 0 before that
 	heldBackSince int64  // since when it drains or runs such a job; 0 if that is not noted yet
 	generation    uint32 // rises after HoldBackTime; the jobs of earlier generations are long-running
 	recentJobs    int    // how many of numJobs are of this generation
+	budget        isolationBudget
 }
 
 // membership is the place of a session in a class.
@@ -90,7 +89,6 @@ func (s *session) memberships() [2]*membership { return [2]*membership{&s.forOth
 func (s *session) addJob(j *job) {
 	j.session = s
 	j.generation = s.generation
-	s.hasHadJob = true
 	s.numJobs++
 	s.recentJobs++
 }
@@ -141,6 +139,9 @@ func (d *Dispatcher) Poll(p Poll) {
 		// The polls of a membership must ask for the same queues and kinds. The newest decides.
 		d.leaveClass(s, m)
 		d.joinClass(m, p)
+		if m.class.owedSince != 0 {
+			s.budget.inherit(m.class.owedSince)
+		}
 	}
 	d.pollsArrived++
 	w := &waitingPoll{session: s, class: m.class, number: p.Poll, maxJobs: p.Max, arrival: d.pollsArrived}

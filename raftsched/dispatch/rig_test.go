@@ -35,7 +35,7 @@ func newRig(t *testing.T, c Config) *rig {
 func (r *rig) row(route int32, n int64) Row {
 	r.jobs++
 	var id uid.Workflow
-	id[0], id[1] = byte(r.jobs>>8), byte(r.jobs)
+	id[0], id[1], id[2] = byte(r.jobs>>8), byte(r.jobs), byte(r.jobs>>16)
 	return Row{Job: uid.Job{Workflow: id, Node: loneNode}, Lane: Lane{Route: route}, Priority: 2, RunAt: r.now - n, Batch: -1}
 }
 

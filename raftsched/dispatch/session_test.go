@@ -112,6 +112,7 @@ func TestPoisonAndOrdinaryJobsAlternate(t *testing.T) {
 				beside++
 			}
 		}
+		r.now += second // all jobs take equally long
 		for _, row := range rows {
 			r.finished(row)
 		}
