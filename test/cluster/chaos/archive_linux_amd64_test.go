@@ -90,7 +90,7 @@ ANALYZE heddle.%[1]s`, table, run, columns))
 
 func (a archive) inTransaction(t *testing.T, do func(exec func(sql string, args ...any))) {
 	t.Helper()
-	conn := connect(t, a.postgres)
+	conn := connectPostgres(t, a.postgres)
 	defer conn.Close(t.Context())
 	err := pgx.BeginTxFunc(t.Context(), conn, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {
 		do(func(sql string, args ...any) {
@@ -105,7 +105,7 @@ func (a archive) inTransaction(t *testing.T, do func(exec func(sql string, args 
 	}
 }
 
-func connect(t *testing.T, postgres *rig.Postgres) *pgx.Conn {
+func connectPostgres(t *testing.T, postgres *rig.Postgres) *pgx.Conn {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), postgres.Direct())
 	if err != nil {
@@ -117,7 +117,7 @@ func connect(t *testing.T, postgres *rig.Postgres) *pgx.Conn {
 // queryRow uses a connection of its own, since faults end every connection sooner or later.
 func queryRow(t *testing.T, postgres *rig.Postgres, sql string, args []any, into ...any) {
 	t.Helper()
-	conn := connect(t, postgres)
+	conn := connectPostgres(t, postgres)
 	defer conn.Close(t.Context())
 	if err := conn.QueryRow(t.Context(), sql, args...).Scan(into...); err != nil {
 		t.Fatalf("%s: %v", sql, err)

@@ -141,11 +141,16 @@ func hurt(t *testing.T, lasting time.Duration, discover bool) {
 	t.Logf("seed %d, %v", *seed, lasting)
 	shop := w.openShop(t, 1)
 	stopCrews := w.startCrews(t, 1)
+	finishPipelines := func() {}
+	if *minutes > 0 || rounds.All() {
+		finishPipelines = w.startPipelines(t)
+	}
 	if err := w.Run(t.Context(), testWriter{t}, lasting); err != nil {
 		t.Fatal(err)
 	}
 	shop.close()
 	stopCrews()
+	finishPipelines()
 	v := w.judge(t, 2*time.Minute)
 	shop.audit(t)
 	w.auditCrews(t)

@@ -311,6 +311,11 @@ func failOver(ctx context.Context, w *World, r *rand.Rand) (func(context.Context
 // restart ends a node in order and starts it again, and waits until it is in
 // the cluster.
 func (w *World) restart(ctx context.Context, n *rig.Node) error {
+	return w.restartWith(ctx, n, func() {})
+}
+
+// restartWith is like restart, but calls whileDown before it starts the node again.
+func (w *World) restartWith(ctx context.Context, n *rig.Node, whileDown func()) error {
 	w.Fault("restart", n.ID)
 	defer w.Healed("restart", n.ID)
 	p := n.Process()
@@ -322,6 +327,7 @@ func (w *World) restart(ctx context.Context, n *rig.Node) error {
 	if code != 0 {
 		return fmt.Errorf("%s ended with code %d when it was asked to end", n.ID, code)
 	}
+	whileDown()
 	if err := w.Cluster.Start(n); err != nil {
 		return err
 	}

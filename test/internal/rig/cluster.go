@@ -152,6 +152,16 @@ func (c *Cluster) Status(ctx context.Context, n *Node) (*heddlev1.ClusterService
 	return c.statusWithin(ctx, n, quickStatus)
 }
 
+// Trouble returns the problem that a node reports, or why its status cannot be read. Unlike Status, it waits long enough
+// for a node that cannot reach Postgres.
+func (c *Cluster) Trouble(ctx context.Context, n *Node) string {
+	status, err := c.statusWithin(ctx, n, patientStatus)
+	if err != nil {
+		return err.Error()
+	}
+	return status.GetTrouble()
+}
+
 // A node asks Postgres before it tells its status, which may take it two seconds. Most questions do not wait that
 // long, because a frozen node would hold them up.
 const (
