@@ -274,6 +274,9 @@ func reportSize(r *model.Report) int {
 	if r.Then == nil {
 		return size
 	}
+	// Counting the graph's structure also keeps large additions in separate transactions.
+	const bytesPerNode, bytesPerEdge = 300, 50
+	size += bytesPerNode*len(r.Then.Nodes) + bytesPerEdge*len(r.Then.Edges)
 	for i := range r.Then.Nodes {
 		if j := r.Then.Nodes[i].Job; j != nil {
 			size += len(j.Args) + len(j.Opts)

@@ -101,7 +101,10 @@ func (c commander) Append(ctx context.Context, req api.Append) (first dag.ID, n 
 		return 0, 0, false, err
 	}
 	defer unlock()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
+	// A handler repeats an addition that has timed out, so even a slow engine must have enough time for a large one.
+	const perRow = 2 * time.Millisecond
+	timeout := commandTimeout + time.Duration(len(req.Chunk.Nodes)+len(req.Chunk.Edges))*perRow
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	reign, leading := l.cfg.Reign()
 	if !leading {

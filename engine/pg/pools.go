@@ -1,6 +1,7 @@
 package pg
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -42,7 +43,7 @@ func flushSettings() map[string]string {
 		// A node that is cut off leaves its transaction open, and whoever repeats its
 		// submissions waits for it: their ids are taken or not. None of these
 		// transactions waits for a caller.
-		"idle_in_transaction_session_timeout": Millis(UnkeptFor),
+		"idle_in_transaction_session_timeout": Millis(IdleTimeout),
 	}
 }
 
@@ -63,3 +64,6 @@ func readSettings(timeout time.Duration) map[string]string {
 		"work_mem":          "16MB", // the strips of a timeline are counted without a sort
 	}
 }
+
+// Millis is a duration as a setting of the server.
+func Millis(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }

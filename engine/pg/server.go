@@ -146,6 +146,7 @@ func Open(ctx context.Context, config Config) (*Server, error) {
 func (s *Server) openPool(ctx context.Context, conns, needs int32, settings map[string]string) (pool *pgxpool.Pool, err error) {
 	c := s.source.Pool()
 	c.MaxConns = conns
+	isReadOnly := settings["default_transaction_read_only"] == "on"
 	c.BeforeConnect = func(ctx context.Context, config *pgx.ConnConfig) error {
 		next, err := s.next(ctx)
 		if err != nil {
@@ -156,6 +157,9 @@ func (s *Server) openPool(ctx context.Context, conns, needs int32, settings map[
 		}
 		next.DialFunc = s.line.through(next.DialFunc)
 		s.require(next, settings, pool.Reset)
+		if !isReadOnly { // a reader may wait for a stalled client, so it relies on its longer idle timeout
+			keepTransactionsAlive(next)
+		}
 		*config = *next
 		return nil
 	}

@@ -42,7 +42,7 @@ func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Subm
 	}
 	defer tx.Rollback(context.WithoutCancel(ctx))
 	q := db.New(tx)
-	if err := errors.Join(q.UseIndexes(ctx), q.SetIdleTimeout(ctx, pg.Millis(pg.UnkeptFor))); err != nil {
+	if err := errors.Join(q.UseIndexes(ctx), q.SetIdleTimeout(ctx, pg.Millis(pg.IdleTimeout))); err != nil {
 		return nil, wrap(err)
 	}
 	rows, err := q.TakeSubmissions(ctx, db.TakeSubmissionsParams{First: first[0], MaxRows: int32(limit)})
@@ -60,7 +60,6 @@ func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Subm
 	}
 
 	// The submissions are written over other connections, while this transaction keeps their rows locked.
-	stopKeepAlive := pg.Keep(ctx, tx.Conn(), senderTimeout)
 	writtenAt := func(id uid.Workflow) time.Time { return batch.writtenAt[id] }
 	for i, result := range s.submit(ctx, batch.submissions, writtenAt) {
 		if isDataException(result.Err) {
@@ -70,7 +69,6 @@ func (s *Store) Import(ctx context.Context, decode func(body []byte) (model.Subm
 		s.auditImport(&batch.submissions[i], &result)
 	}
 	refusals, err := s.prepareRefusals(ctx, batch.results, batch.writtenAt)
-	stopKeepAlive()
 	if err != nil {
 		return batch.results, wrap(err)
 	}

@@ -20,7 +20,7 @@ func TestSlowSender(t *testing.T) {
 	s := openStore(t)
 	nodes, edges := tower(5)
 	rest := chunks(announced(nodes, edges), edges, len(nodes), io.EOF)
-	slow := time.NewTimer(pg.UnkeptFor + time.Second/2)
+	slow := time.NewTimer(pg.IdleTimeout + time.Second/2)
 	defer slow.Stop()
 	sub := model.Submission{ID: newID(), Name: "graph"}
 	got, err := s.SubmitStream(t.Context(), sub, func() (*model.Chunk, error) {

@@ -209,7 +209,7 @@ func (s *Store) operateDelete(ctx context.Context, reign model.Reign, op *model.
 		return effects, wrapIfFenced(err)
 	}
 	// A takeover waits for this transaction, so Postgres must end it soon if this engine dies.
-	if err := q.SetIdleTimeout(ctx, pg.Millis(pg.UnkeptFor)); err != nil {
+	if err := q.SetIdleTimeout(ctx, pg.Millis(pg.IdleTimeout)); err != nil {
 		return effects, err
 	}
 	selectedJobs := map[uid.Workflow]int64{}

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 
@@ -49,7 +48,7 @@ func (st *streamedSubmission) sendBuffers(ctx context.Context, thresholdBytes in
 // sendJobs sends the jobs in the background, so that Postgres inserts them while the next ones are planned.
 // With sendEverything, it waits for the COPY.
 func (st *streamedSubmission) sendJobs(ctx context.Context, thresholdBytes int) error {
-	postgresIsIdle := st.jobsCopy == nil || st.jobsCopy.sent.Load()
+	postgresIsIdle := st.jobsCopy == nil || len(st.jobsCopy.done) > 0
 	if postgresIsIdle {
 		thresholdBytes = min(thresholdBytes, idleCopyThresholdBytes)
 	}
@@ -98,23 +97,14 @@ func (st *streamedSubmission) copyNow(ctx context.Context, buffer *create.CopyBu
 
 // backgroundCopy is a COPY of jobs in a goroutine of its own.
 type backgroundCopy struct {
-	rows       create.CopyBuffer
-	sent       atomic.Bool   // the COPY is over, but the goroutine still has the connection
-	connWanted chan struct{} // awaitJobsCopy closes it to get the connection back
-	done       chan error    // the goroutine sends the error of the COPY when it has let go of the connection
+	rows create.CopyBuffer
+	done chan error // gets the result of the COPY
 }
 
-// startBackgroundCopy starts a goroutine that copies jobs, and then keeps the transaction alive until awaitJobsCopy.
+// startBackgroundCopy starts a goroutine that copies jobs. The connection is busy until awaitJobsCopy.
 func startBackgroundCopy(ctx context.Context, tx pgx.Tx, rows create.CopyBuffer) *backgroundCopy {
-	c := &backgroundCopy{rows: rows, connWanted: make(chan struct{}), done: make(chan error, 1)}
-	go func() {
-		err := c.rows.Send(ctx, tx, "jobs", create.JobColumns)
-		c.sent.Store(true)
-		stopKeepAlive := pg.Keep(ctx, tx.Conn(), senderTimeout)
-		<-c.connWanted
-		stopKeepAlive()
-		c.done <- err
-	}()
+	c := &backgroundCopy{rows: rows, done: make(chan error, 1)}
+	go func() { c.done <- c.rows.Send(ctx, tx, "jobs", create.JobColumns) }()
 	return c
 }
 
@@ -123,7 +113,6 @@ func (st *streamedSubmission) awaitJobsCopy() error {
 	if st.jobsCopy == nil {
 		return nil
 	}
-	close(st.jobsCopy.connWanted)
 	err := <-st.jobsCopy.done
 	st.spareJobs = st.jobsCopy.rows
 	st.jobsCopy = nil

@@ -480,6 +480,7 @@ func TestSubmitBehindAnAbandonedTransaction(t *testing.T) {
 	if _, err := cutOff.Exec(ctx, `INSERT INTO workflows (id, created_at, next_node, total, state) VALUES ($1, now(), 2, 1, 1)`, sub.ID); err != nil {
 		t.Fatal(err)
 	}
+	pg.KeepAliveOf(cutOff.Conn()).Limit(0) // no ping arrives from now on
 	began := time.Now()
 	if out := submitOne(t, s, sub); !out.Created {
 		t.Errorf("submitted: %+v", out)

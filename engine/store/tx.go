@@ -24,10 +24,6 @@ const (
 	rollbackSQL = "ROLLBACK"
 )
 
-// keepAliveFromRows is the number of rows from which a transaction is kept alive between its round trips. Deciding
-// about a million rows takes seconds. Postgres would end the transaction as idle meanwhile, each time it is tried.
-const keepAliveFromRows = 20_000
-
 // rollbackTimeout bounds how long close waits for a ROLLBACK.
 const rollbackTimeout = 5 * time.Second
 
@@ -54,9 +50,6 @@ type pipelinedTx struct {
 	lockedRuns []uid.Workflow
 	hop        *hop
 
-	// stopKeepAlive stops the goroutine that keeps the transaction alive. It is nil if none is running.
-	stopKeepAlive func()
-
 	// commits is nil if the transaction cannot be committed.
 	commits *takeover.CommitWatch
 
@@ -69,7 +62,6 @@ type pipelinedTx struct {
 // batchSender is a connection, or a transaction on one.
 type batchSender interface {
 	SendBatch(ctx context.Context, batch *pgx.Batch) pgx.BatchResults
-	Conn() *pgx.Conn
 }
 
 // begin takes a connection and queues BEGIN; it sends nothing yet. The caller must close the transaction.
@@ -93,7 +85,7 @@ func (s *Store) begin(ctx context.Context, reign *model.Reign) (*pipelinedTx, er
 }
 
 // joinTx returns a pipelinedTx that sends its statements inside a transaction of the caller. It cannot be committed
-// or closed. The caller must call endKeepAlive before it uses its own transaction again.
+// or closed.
 func joinTx(outer pgx.Tx) *pipelinedTx { return &pipelinedTx{sender: outer, batch: &pgx.Batch{}} }
 
 // queue queues a statement that writes or locks. A dry run leaves it out.
@@ -147,42 +139,10 @@ func (q queuedQuery[V]) forEach(read func(V)) {
 	}
 }
 
-// send runs the queued statements and reads their rows. If the transaction has read many rows, a goroutine then keeps
-// it alive until the next round trip.
+// send runs the queued statements in one round trip, and reads their rows.
 func (tx *pipelinedTx) send(ctx context.Context) error {
-	if tx.batch.Len() > 0 && tx.needsKeepAlive() {
-		// roundTrip raises the idle timeout. This lowers it again, so that the locks of a dead engine are soon free.
-		tx.queue(db.SetIdleTimeoutSQL, pg.Millis(pg.UnkeptFor))
-	}
-	err := tx.roundTrip(ctx)
-	if err == nil && tx.needsKeepAlive() {
-		tx.stopKeepAlive = pg.Keep(context.WithoutCancel(ctx), tx.sender.Conn(), decisionTimeout)
-	}
-	return err
-}
-
-func (tx *pipelinedTx) needsKeepAlive() bool { return tx.rowsRead >= keepAliveFromRows }
-
-// endKeepAlive stops the goroutine that keeps the transaction alive, if there is one. Nobody else may use the
-// connection before that.
-func (tx *pipelinedTx) endKeepAlive() {
-	if tx.stopKeepAlive != nil {
-		tx.stopKeepAlive()
-		tx.stopKeepAlive = nil
-	}
-}
-
-// roundTrip is send without starting the keep-alive afterwards.
-func (tx *pipelinedTx) roundTrip(ctx context.Context) error {
-	tx.endKeepAlive()
 	if tx.batch.Len() == 0 {
 		return nil
-	}
-	if tx.needsKeepAlive() {
-		// Encoding a large batch takes long, and nothing can keep the connection alive meanwhile.
-		if _, err := tx.sender.Conn().Exec(ctx, db.SetIdleTimeoutSQL, pg.Millis(encodeTimeout)); err != nil {
-			return err
-		}
 	}
 	batch := tx.batch
 	tx.batch = &pgx.Batch{}
@@ -212,10 +172,9 @@ func (tx *pipelinedTx) commit(ctx context.Context) error {
 		tag = t
 		return nil
 	})
-	tx.endKeepAlive()
 	conn := tx.conn.Conn().PgConn()
 	pg.TakeWarning(conn) // drops an earlier warning, which would make this COMMIT look doubtful
-	err := tx.roundTrip(context.WithoutCancel(ctx))
+	err := tx.send(context.WithoutCancel(ctx))
 	if err == nil && tag.String() != commitSQL { // Postgres answers ROLLBACK if the transaction has failed before
 		return fmt.Errorf("commit answered %q", tag)
 	}
@@ -236,7 +195,7 @@ func (tx *pipelinedTx) runCommitChecks(ctx context.Context) error {
 	if len(tx.commitChecks) == 0 {
 		return nil
 	}
-	if err := tx.roundTrip(ctx); err != nil {
+	if err := tx.send(ctx); err != nil {
 		return err
 	}
 	for _, check := range tx.commitChecks {
@@ -249,7 +208,6 @@ func (tx *pipelinedTx) runCommitChecks(ctx context.Context) error {
 
 // close rolls the transaction back unless it has ended, and returns the connection to its pool.
 func (tx *pipelinedTx) close() {
-	tx.endKeepAlive()
 	conn := tx.conn.Conn().PgConn()
 	if !conn.IsClosed() && conn.TxStatus() != txStatusIdle {
 		ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)

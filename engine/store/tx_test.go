@@ -11,16 +11,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// readMuch has a transaction lock a workflow and read so much that it gives signs
-// of life while it is decided about.
-func readMuch(t *testing.T, tx *pipelinedTx, id uid.Workflow) {
+// lockRun starts a transaction by locking a workflow.
+func lockRun(t *testing.T, tx *pipelinedTx, id uid.Workflow) {
 	t.Helper()
-	rows := 0
 	tx.queue(db.LockWorkflowsSQL, []uid.Workflow{id})
-	const numbers db.Query[db.OpenMembersView] = `SELECT generate_series(1, $1::int4)`
-	queueQuery(tx, numbers, int32(keepAliveFromRows)).forEach(func(db.OpenMembersView) { rows++ })
-	if err := tx.send(context.Background()); err != nil || rows != keepAliveFromRows {
-		t.Fatalf("%d rows, %v", rows, err)
+	if err := tx.send(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -31,8 +27,7 @@ func lastSign(t *testing.T, s *opened) int64 {
 	return queryInt(t, s, `SELECT coalesce(max((extract(epoch FROM state_change) * 1000000)::int8), 0) FROM pg_stat_activity WHERE datname = current_database() AND state = 'idle in transaction'`)
 }
 
-// A transaction that has read much gives signs of life while it is decided about:
-// the server would end it as idle, and it would meet the same end each time.
+// A transaction is kept alive between its round trips, however little it has read.
 func TestTimeToThink(t *testing.T) {
 	s := openStore(t)
 	ctx := context.Background()
@@ -42,23 +37,17 @@ func TestTimeToThink(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tx.close()
-	readMuch(t, tx, out.ID)
 	for range 2 {
+		lockRun(t, tx, out.ID)
 		begun := lastSign(t, s)
 		await.Until(t, "a sign of life", func() bool { return lastSign(t, s) > begun })
-		most := ""
-		const setting db.Query[db.TakenNamesView] = `SELECT NULL, NULL, current_setting('idle_in_transaction_session_timeout')`
-		queueQuery(tx, setting).forEach(func(r db.TakenNamesView) { most = r.Name() })
-		if err := tx.send(ctx); err != nil || most != encodeTimeout.String() {
-			t.Fatalf("%v to put a write together, %v", most, err)
-		}
 	}
 	if err := tx.commit(ctx); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// Of a node that has gone, what it has locked and read much about is free in a few
+// Of a node that has gone, what it has locked is free in a few
 // seconds, for whoever leads then and whether he may end it or not.
 func TestThoughtsOfANodeThatHasGone(t *testing.T) {
 	s := openStore(t)
@@ -73,9 +62,7 @@ func TestThoughtsOfANodeThatHasGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the second time it has been large already
-		readMuch(t, tx, out.ID)
-	}
+	lockRun(t, tx, out.ID)
 	way.cut()
 	if _, err := s.Cancel(t.Context(), reign, out.ID, 0, false, nil); err != nil {
 		t.Errorf("a command that waits for it: %v", err)
