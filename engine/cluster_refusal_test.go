@@ -87,7 +87,7 @@ func TestTwoClustersOnOneDatabase(t *testing.T) {
 	var refused string
 	await.Until(t, "the node that would lead says what to do", func() bool {
 		for node, e := range second.engines {
-			if _, body := second.ready(node); strings.Contains(e.cluster.Here().GetTrouble(), says) && strings.Contains(body, says) {
+			if _, body := second.ready(node); strings.Contains(e.cluster.Here().GetTrouble(), says) && strings.Contains(body, "belongs to another cluster") {
 				refused = node
 			}
 		}

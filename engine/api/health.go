@@ -4,8 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 )
 
 // pingTimeout bounds how long a readiness check waits for Postgres.
@@ -48,15 +52,44 @@ func ReadinessProblems(ctx context.Context, deps Deps) []string {
 		clusterProblem = deps.Cluster.Here().GetTrouble() // it may explain the problems above
 	}
 	if clusterProblem != "" {
-		problems = append(problems, clusterProblem)
+		problems = append(problems, withoutDetails(clusterProblem))
 	}
 	return problems
 }
 
-// describePostgresError says why a ping has failed, without details such as addresses.
+// publicPhrases matches the parts of a cluster's problem that anyone may read. The rest can name the database, its role
+// and its addresses. The problem may come as text from another engine, even from one of an older release.
+var publicPhrases = regexp.MustCompile(strings.Join([]string{
+	`the leader (is not ready|is not dispatching jobs|does not respond)`,
+	`it is taking over`,
+	`no leader is known; a majority of the voters must be running and able to reach each other`,
+	`found \d+ of the \d+ nodes`,
+	`this node cannot write its Raft log`,
+	`this node does not use the same database as the leader`,
+	`start all nodes with the same --postgres and --schema`,
+	`the database belongs to another cluster`,
+	`dispatch is suspended`,
+	`postgres (cannot be reached|did not respond|makes commits wait for a synchronous standby)`,
+	`one address of postgres cannot be reached, and another is read-only`,
+	`turn off read-only mode in Postgres`,
+	`free up disk space on the Postgres server`,
+	`password authentication failed`,
+	`permission denied`,
+}, "|"))
+
+// withoutDetails reduces a problem to its public phrases, because /readyz needs no token.
+func withoutDetails(problem string) string {
+	phrases := slices.Compact(publicPhrases.FindAllString(problem, -1))
+	return strings.Join(append(phrases, `"heddle cluster status" has the details`), "; ")
+}
+
+// describePostgresError says why a request to Postgres has failed, without details such as addresses.
 func describePostgresError(err error) string {
 	if e := outageError(err); e != nil {
 		return e.Message()
+	}
+	if sqlstate.Find(err) != nil {
+		return "postgres rejects the engine's requests"
 	}
 	return "postgres cannot be reached"
 }

@@ -38,6 +38,9 @@ func TestPasswordChanges(t *testing.T) {
 	pgtest.Exec(t, dsn, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = $1`, role)
 	await.Until(t, "the engine is not ready, and says why", func() bool {
 		code, body := HTTPGet(t, e.URL()+"/readyz")
+		if strings.Contains(body, role) {
+			t.Fatalf("/readyz reveals the role: %s", body)
+		}
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "password authentication failed")
 	})
 	await.Until(t, "callers are told to try again", func() bool {
