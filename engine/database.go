@@ -41,7 +41,11 @@ func (e *Engine) openDatabase(ctx context.Context) error {
 		// A server that has started may go on to refuse the connection for another reason.
 		if code := pg.Code(err); backoff.Tries() == 0 || code != "" && code != loggedCode {
 			loggedCode = code
-			e.log.Warn("postgres cannot be reached, waiting for it", "error", store.WithAdvice(err))
+			message := "postgres cannot be reached, waiting for it"
+			if code == pg.CodeLockTimeout {
+				message = "another session holds a lock in postgres, waiting for it"
+			}
+			e.log.Warn(message, "error", store.WithAdvice(err))
 		}
 		backoff.Sleep(ctx.Done())
 	}
