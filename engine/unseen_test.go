@@ -46,8 +46,9 @@ var waitsOfWork = map[string]string{
 	"no free slot": "hung slots", "limit": "hung places", "overdue": "hung places", "deadlock": "hung places",
 	"concurrency": passes + ", with the members that have the places", "failed fast": "failure", "incoming": passes,
 	"runs alone": passes, "worker held back": passes,
-	"no leader": passes + ", or the engine's health says why not; without a leader, nobody could be told",
-	"stuck":     "stuck", "cancel waits": "stuck", "mark": "mark", "mailbox": "mailbox", "circle": "circle",
+	"dispatch suspended": passes + ", or the engine's health says why not; a notification could not be stored",
+	"no leader":          passes + ", or the engine's health says why not; without a leader, nobody could be told",
+	"stuck":              "stuck", "cancel waits": "stuck", "mark": "mark", "mailbox": "mailbox", "circle": "circle",
 
 	"upstream": passes + ", with its blocker, which has its own reason", "stopping": passes, "condition": intended, "obsolete": intended,
 

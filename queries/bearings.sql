@@ -58,3 +58,8 @@ WITH q AS (
     UPDATE fence SET epoch = epoch + 1 WHERE @depose::bool AND cluster_id IS NOT NULL AND (EXISTS (SELECT FROM q) OR EXISTS (SELECT FROM s))
 )
 SELECT (SELECT count(*) FROM q)::int8 AS queues, (SELECT count(*) FROM s)::int8 AS schedules;
+
+-- name: CheckWrites :exec
+-- Commits a write that changes nothing. Like a flush, it needs the right to write the tables of jobs, and waits if they are locked.
+WITH deleted AS (DELETE FROM jobs WHERE false), inserted AS (INSERT INTO finished_jobs (node) SELECT 0 WHERE false)
+UPDATE bearings SET seen_at = seen_at WHERE one;

@@ -185,6 +185,7 @@ func (c *Current) SessionLeases(session uint64, limit int) []fsm.Lease {
 
 func (c *Current) Stop(ctx context.Context) error       { return c.load().Stop(ctx) }
 func (c *Current) Ready() bool                          { return c.load().Ready() }
+func (c *Current) Suspended() error                     { return c.load().Suspended() }
 func (c *Current) Leader() (epoch uint64, leading bool) { return c.load().Leader() }
 func (c *Current) Fenced(epoch uint64)                  { c.load().Fenced(epoch) }
 func (c *Current) Meet(from Introduction, founding []string) Introduction {

@@ -52,6 +52,9 @@ func (n *Node) Done(d Done) {
 	if r == nil {
 		return
 	}
+	if len(d.Ended) > 0 {
+		r.storedOutcome.Store(true)
+	}
 	r.post(func(l *loop) {
 		l.holdCancelling(d.Cancelling)
 		for _, lease := range d.NotSent {

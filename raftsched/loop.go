@@ -128,6 +128,9 @@ func (l *loop) dispatcherWakeTime() time.Time {
 	if l.entries.inFlight != nil || l.now.Before(l.reads.retryAt) {
 		return time.Time{}
 	}
+	if l.reign.isSuspended() {
+		return l.now.Add(writeCheckInterval) // due jobs stay due, but reads must continue
+	}
 	return l.now.Add(max(l.entries.nextEntry.Sub(l.now), minTickInterval))
 }
 

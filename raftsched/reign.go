@@ -33,6 +33,11 @@ type reign struct {
 
 	probeNow chan struct{} // requestDatabaseProbe signals it, and watchDatabase receives
 
+	// These belong to watchWrites.
+	checkWritesSoon chan struct{}         // signalled after a grant, and if the database seems to be down
+	storedOutcome   atomic.Bool           // set by Done
+	suspension      atomic.Pointer[error] // why no job may start, or nil
+
 	queue    *loopQueue
 	proposer *proposer
 	loop     *loop
@@ -82,7 +87,10 @@ func (r *reign) waitForWork() {
 
 func (n *Node) newReign(ctx context.Context) *reign {
 	n.contacts.Forget()
-	r := &reign{node: n, number: reignCounter.Add(1), queue: newLoopQueue(), probeNow: make(chan struct{}, 1), loopEnded: make(chan struct{})}
+	r := &reign{
+		node: n, number: reignCounter.Add(1), queue: newLoopQueue(), loopEnded: make(chan struct{}),
+		probeNow: make(chan struct{}, 1), checkWritesSoon: make(chan struct{}, 1),
+	}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
 	return r
 }
@@ -115,6 +123,9 @@ func (r *reign) run() error {
 		n.setLeadTrouble(nil)
 		n.changes.notify()
 		n.cfg.Logger.Info("dispatching", "epoch", r.epoch.Load())
+		if checker, ok := n.store.(WriteChecker); ok {
+			r.spawn(func() { r.watchWrites(checker) })
+		}
 		if n.cfg.Lead != nil {
 			r.spawn(func() { n.cfg.Lead(r.ctx, r.epoch.Load()) })
 		}

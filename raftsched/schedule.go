@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/raftsched/fsm"
@@ -97,7 +98,7 @@ func (l *loop) matchAndPropose() time.Time {
 		return s.nextEntry
 	}
 	var matches []dispatch.Match
-	if l.clock.known {
+	if l.clock.known && !l.reign.isSuspended() {
 		l.node.state.read(func(s *fsm.State) { l.dispatcher.SetCountedResources(s.Counted()) })
 		matches = l.dispatcher.Match(l.clock.now(), l.cfg.MaxGrants, s.spareMatches[:0])
 	}
@@ -135,6 +136,7 @@ func (l *loop) proposeEntry(matches []dispatch.Match) {
 	}
 	entry.At = f.grantedAt
 	if len(matches) > 0 {
+		pace.Wake(l.reign.checkWritesSoon)
 		f.order = orderByPoll(matches)
 		s.spareGrants = slices.Grow(s.spareGrants[:0], len(matches))[:len(matches)]
 		entry.Grants = s.spareGrants

@@ -36,6 +36,8 @@ type table struct {
 	// handed over.
 	gate func(what string)
 	args map[uid.Job][]byte
+
+	checkWrites func(context.Context) error // if nil, CheckWrites succeeds
 }
 
 func newTable() *table {

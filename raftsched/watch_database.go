@@ -52,6 +52,7 @@ func (r *reign) watchDatabase() {
 		default:
 			err := fmt.Errorf("%w: %w; %w", errSilentDatabase, ownErr, othersErr)
 			n.setLeadTrouble(err)
+			pace.Wake(r.checkWritesSoon)
 			if !silentForAll {
 				n.cfg.Logger.Warn("database is not responding", "epoch", r.epoch.Load(), "error", err)
 			}

@@ -25,6 +25,7 @@ type Reason struct {
 	//   - "workflow paused", "queue paused": the job's workflow or queue is paused.
 	//   - "no worker for this queue", "no worker for this kind", "no free slot": no worker can run the job now.
 	//   - "no leader", "dispatching": the cluster has no leader, or the job is due and waiting for its turn.
+	//   - "dispatch suspended": no job starts, because Postgres cannot store results.
 	//   - "limit": a limit prevents the job from starting.
 	//   - "ahead": other jobs with the same kind, key and resources are ahead of it.
 	//   - "overdue": a handler has exceeded its timeout and still counts as running.

@@ -137,6 +137,8 @@ type Scheduler interface {
 	Leader() (epoch uint64, leading bool)
 	// Ready reports whether a leader is known and hands out jobs.
 	Ready() bool
+	// Suspended returns an error if this engine leads, but starts no jobs because their outcomes cannot be stored.
+	Suspended() error
 	// Now returns the database's time as this engine knows it, in microseconds since the Unix epoch.
 	Now() int64
 	// Leased returns the leases of a workflow's jobs.

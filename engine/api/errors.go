@@ -192,12 +192,12 @@ var outages = map[sqlstate.Kind]struct {
 
 // sqlStateError converts the SQLSTATE of a temporary failure, and returns nil for any other.
 func sqlStateError(state string) *connect.Error {
-	const diskFull, tooManyConnections = "53100", "53300"
+	const tooManyConnections = "53300"
 	outage, isOutage := outages[sqlstate.Of(state).Kind]
 	switch {
 	case !isOutage:
 		return nil
-	case state == diskFull:
+	case state == sqlstate.DiskFull:
 		outage.text = "postgres has no disk space left"
 		outage.retry = 10 * time.Second
 	case state == tooManyConnections:

@@ -65,6 +65,7 @@ type fake struct {
 	graph     *heddlev1.GraphResponse
 	grants    []raftsched.Grant
 	commands  raftsched.Commands
+	suspended error
 	notReady  bool
 	serving   Serving
 	full      []dispatch.Resource
@@ -246,6 +247,7 @@ func (f *fake) Heartbeat(_ context.Context, hb raftsched.Heartbeat) (raftsched.C
 }
 
 func (f *fake) Leader() (uint64, bool) { return 5, true }
+func (f *fake) Suspended() error       { return f.suspended }
 func (f *fake) Ready() bool            { return !f.notReady }
 func (f *fake) Now() int64             { return 1_700_000_000_000_000 }
 

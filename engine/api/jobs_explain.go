@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
@@ -96,6 +97,10 @@ func (s *jobService) explainDueJob(ctx context.Context, id uid.Job, res *heddlev
 		addReason(res, "no leader", "no leader is dispatching jobs right now")
 		return nil
 	}
+	if err := s.scheduler.Suspended(); err != nil {
+		addReason(res, "dispatch suspended", `no job starts until results can be stored again: %s; "heddle status" has the details`, describeSuspension(err))
+		return nil
+	}
 	job, err := s.reader.Job(ctx, id)
 	if err != nil {
 		return err
@@ -121,6 +126,17 @@ func (s *jobService) explainDueJob(ctx context.Context, id uid.Job, res *heddlev
 		addReason(res, "dispatching", "it is due, and starts when its turn comes")
 	}
 	return s.explainAhead(ctx, id, res)
+}
+
+// describeSuspension says why outcomes cannot be stored. It omits details, because the caller may not see the cluster.
+func describeSuspension(err error) string {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "writes to postgres hang, for example because a synchronous standby is missing or a table is locked"
+	}
+	if refusal := sqlstate.Find(err); refusal != nil && sqlstate.Of(refusal.SQLState()).Kind == sqlstate.Conflict {
+		return "writes to postgres are waiting for a lock"
+	}
+	return describePostgresError(err)
 }
 
 // explainLimits adds a reason for each resource whose limit keeps a job from starting.
@@ -200,12 +216,13 @@ func (s *jobService) explainIsolation(id uid.Job, job *heddlev1.Job, res *heddle
 		addReason(res, "runs alone", whyAlone+"; it waits up to %v more for an idle worker; start another worker to run it now",
 			isolation.Losses, isolation.BesideLongIn.Round(time.Second))
 	case isolation.Losses > 0:
-		addReason(res, "runs alone", whyAlone+"; it starts when a worker has finished its other jobs, or has had %v to finish them", isolation.Losses, dispatch.HoldBackTime)
+		addReason(res, "runs alone", whyAlone+"; it starts when a worker has finished its other jobs, or has had %v to finish them; "+
+			"a busy worker spends about half of its time on such jobs, so start more workers to speed this up", isolation.Losses, dispatch.HoldBackTime)
 	}
 	for _, session := range isolation.HeldBack {
 		addReason(res, "worker held back", "worker %q is reserved for a job that must run alone because "+
 			"it lost its worker at least twice; each reservation lasts at most %v",
-			s.scheduler.Name(session), 2*dispatch.HoldBackTime)
+			s.scheduler.Name(session), dispatch.MaxHoldBackTime)
 	}
 	return nil
 }

@@ -97,6 +97,7 @@ func TestExplain(t *testing.T) {
 		{"blocked", facts(heddlev1.State_STATE_BLOCKED, "parents", "batch"), func(*fake) {}, "STATE_BLOCKED [parents batch]"},
 		{"scheduled", facts(heddlev1.State_STATE_SCHEDULED, "time"), func(*fake) {}, "STATE_SCHEDULED [time]"},
 		{"running", facts(available), func(f *fake) { f.leases = leased(1).leases }, "STATE_RUNNING [running]"},
+		{"suspended", facts(available), func(f *fake) { f.suspended = context.DeadlineExceeded }, "STATE_AVAILABLE [dispatch suspended]"},
 		{"no leader", facts(available), func(f *fake) { f.notReady = true }, "STATE_AVAILABLE [no leader]"},
 		{"no queue", facts(available), func(f *fake) { f.serving = Serving{} }, "STATE_AVAILABLE [no worker for this queue]"},
 		{"no kind", facts(available), func(f *fake) { f.serving = Serving{Queue: true} }, "STATE_AVAILABLE [no worker for this kind]"},

@@ -61,6 +61,8 @@ type Config struct {
 	ProbedBy func(node string)
 	// Observe takes readings of the database's clock, in microseconds.
 	Observe func(micros int64)
+	// DiskFull returns an error while outcomes cannot be stored because Postgres has no disk space.
+	DiskFull func() error
 	// Stuck says which work of the leader makes no progress; "": none.
 	Stuck  func() string
 	Logger *slog.Logger
@@ -124,7 +126,10 @@ func (c *Cluster) Listens(address string) {
 func (c *Cluster) Open(server *pg.Server, s *store.Store, limits *rules.Limits) raftsched.Store {
 	c.pg, c.store = server, s
 	c.foreign.init(c)
-	c.sched = &schedStore{Store: s, Server: server, rules: limits, observe: c.cfg.Observe, foreign: &c.foreign, stray: &c.stray, bearings: &c.bearings, abilities: &c.abilities}
+	c.sched = &schedStore{
+		Store: s, Server: server, rules: limits, observe: c.cfg.Observe, diskFull: c.cfg.DiskFull,
+		foreign: &c.foreign, stray: &c.stray, bearings: &c.bearings, abilities: &c.abilities,
+	}
 	if c.cfg.Link != nil {
 		c.sched.owner = func() uid.Workflow { return c.node.Cluster() }
 	}

@@ -77,14 +77,14 @@ func (c *Cluster) examineDatabase(ctx context.Context) *finding {
 	var found finding
 	var reads sync.WaitGroup
 	s := c.node.Status()
-	troubled := s.Leader.ID == "" || s.Leader.ID == s.Node && (!s.Dispatching || s.Hindered) || c.health.trouble() != ""
+	troubled := s.Leader.ID == "" || s.Leader.ID == s.Node && (!s.Dispatching || s.Hindered) || c.health.trouble() != "" || c.node.Suspended() != nil
 	if troubled {
 		reads.Go(func() { found.waits = c.pg.Waits(ctx) })
 	}
 	found.trouble = unusable(c.pg.Ping(ctx))
 	reads.Wait()
-	if !troubled && found.trouble == "" {
-		// A Raft leader keeps dispatching while commits wait, because its log is not in Postgres.
+	if found.waits == "" && found.trouble == "" {
+		// A standby may be missing although no commit has waited for long yet.
 		found.waits = c.pg.StandbyWaits(ctx)
 	}
 	found.at = time.Now()
@@ -133,7 +133,6 @@ func unusable(err error) string {
 	case refusal != nil:
 		return "postgres: " + store.WithAdvice(refusal).Error()
 	}
-	// Anybody may read this at /readyz, so it names neither host nor role.
 	var errno syscall.Errno
 	var name *net.DNSError
 	switch {
@@ -172,10 +171,21 @@ func (c *Cluster) Trouble(s raftsched.Status) string {
 	if err := c.stray.err(); err != nil {
 		return err.Error()
 	}
-	return cmp.Or(c.foreign.trouble(), c.pg.Trouble(), c.health.recent().waits, c.health.trouble(), s.Trouble, c.bearings.trouble(s.Dispatching), c.cfg.Stuck())
+	database := cmp.Or(c.foreign.trouble(), c.pg.Trouble(), c.health.recent().waits, c.health.trouble())
+	switch err := c.node.Suspended(); {
+	case errors.Is(err, context.DeadlineExceeded):
+		return suspendedPrefix + cmp.Or(database, "writes to postgres hang")
+	case err != nil:
+		return suspendedPrefix + cmp.Or(database, unusable(err))
+	}
+	return cmp.Or(database, s.Trouble, c.bearings.trouble(s.Dispatching), c.cfg.Stuck())
 }
 
-// stalled says why no job can start although this node leads and dispatches.
+// suspendedPrefix starts the trouble of a leader that has suspended dispatch. Other nodes recognize it.
+const suspendedPrefix = "dispatch is suspended: "
+
+// stalled says why no job can start although this node leads and dispatches. Followers fail their readiness checks for it,
+// so a suspension alone does not count: a load balancer must keep delivering heartbeats while commits wait for a standby.
 func (c *Cluster) stalled(s raftsched.Status) string {
 	if !s.Dispatching || c.health.trouble() == "" && !s.Hindered {
 		return ""

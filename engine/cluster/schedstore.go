@@ -26,6 +26,7 @@ type schedStore struct {
 	rules     *rules.Limits
 	observe   func(micros int64)
 	owner     func() uid.Workflow // nil: the cluster that the log names
+	diskFull  func() error
 	reign     atomic.Pointer[model.Reign]
 	foreign   *foreign
 	stray     *stray
@@ -34,9 +35,10 @@ type schedStore struct {
 }
 
 var (
-	_ raftsched.Store       = (*schedStore)(nil)
-	_ raftsched.CancelStore = (*schedStore)(nil)
-	_ raftsched.LimitStore  = (*schedStore)(nil)
+	_ raftsched.Store        = (*schedStore)(nil)
+	_ raftsched.CancelStore  = (*schedStore)(nil)
+	_ raftsched.WriteChecker = (*schedStore)(nil)
+	_ raftsched.LimitStore   = (*schedStore)(nil)
 )
 
 // fenced gives the store's refusal the scheduler's name.
@@ -110,6 +112,14 @@ func (s *schedStore) Paused(ctx context.Context) ([]string, []uid.Workflow, erro
 func (s *schedStore) Cancelling(ctx context.Context) ([]uid.Workflow, error) {
 	workflows, err := s.Store.Cancelling(ctx)
 	return workflows, s.foreign.met(err)
+}
+
+// CheckWrites implements raftsched.WriteChecker.
+func (s *schedStore) CheckWrites(ctx context.Context) error {
+	if err := s.diskFull(); err != nil {
+		return err
+	}
+	return s.Store.CheckWrites(ctx)
 }
 
 // Limits implements raftsched.LimitStore.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -47,6 +48,9 @@ func (c *Cluster) Status(ctx context.Context) *heddlev1.ClusterServiceStatusResp
 		if answer.GetState() == "leader" && answer.GetNode() == out.GetLeader() {
 			ofLeader(out, answer)
 		}
+	}
+	if trouble := redundancy.TroubleOfLeader(out); strings.HasPrefix(trouble, suspendedPrefix) {
+		out.Stalled = trouble
 	}
 	if ctx.Err() == nil { // otherwise, healthy members may look silent
 		c.health.survey.Store(&survey{warning: redundancy.Of(out).Warning, at: time.Now()})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/heddle-io/heddle/engine/model"
@@ -21,8 +22,9 @@ import (
 // flusher writes the ends of attempts for its share of the workflows. It writes one group at a time, each in one
 // transaction.
 type flusher struct {
-	c    *Completer
-	wake chan struct{}
+	c        *Completer
+	wake     chan struct{}
+	diskFull atomic.Pointer[failedFlush] // nil after a successful flush
 
 	mu                sync.Mutex
 	pending           []*item
@@ -157,6 +159,7 @@ func (f *flusher) write(group []*item) {
 			}
 			flushed, effects, err = c.cfg.Store.Flush(c.ctx, reign, finishes)
 		}
+		f.noteDiskSpace(err)
 		switch {
 		case err == nil:
 			if n := backoff.Tries(); n > 0 {

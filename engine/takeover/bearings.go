@@ -198,6 +198,9 @@ func (r *Reader) NoteTime(ctx context.Context, reign model.Reign, last ClockTrac
 	return seen.Time, nil
 }
 
+// CheckWrites commits a write that changes nothing, to find out whether Postgres accepts writes.
+func (r *Reader) CheckWrites(ctx context.Context) error { return r.queries.CheckWrites(ctx) }
+
 // PauseAll pauses all queues and schedules, and holds the time limits of open flows and waits. Call it before
 // TakeBearings. With depose, the next write of a running leader fails, so that it takes over again and reads the pauses.
 func (r *Reader) PauseAll(ctx context.Context, author string, depose bool) error {

@@ -17,7 +17,7 @@ import (
 	"github.com/heddle-io/heddle/test/harness"
 )
 
-// A Raft leader keeps dispatching while commits wait for a standby. A single "heddle status" still names the standby.
+// A Raft leader stays ready while commits wait for a standby. A single "heddle status" still names the standby.
 func TestStatusNamesAnAbsentStandby(t *testing.T) {
 	t.Parallel()
 	dsn := pgtest.Server(t, false, map[string]string{"synchronous_commit": "on"}).DSN()

@@ -56,6 +56,17 @@ func (q *Queries) Bearings(ctx context.Context) (BearingsRow, error) {
 	return i, err
 }
 
+const checkWrites = `-- name: CheckWrites :exec
+WITH deleted AS (DELETE FROM jobs WHERE false), inserted AS (INSERT INTO finished_jobs (node) SELECT 0 WHERE false)
+UPDATE bearings SET seen_at = seen_at WHERE one
+`
+
+// Commits a write that changes nothing. Like a flush, it needs the right to write the tables of jobs, and waits if they are locked.
+func (q *Queries) CheckWrites(ctx context.Context) error {
+	_, err := q.db.Exec(ctx, checkWrites)
+	return err
+}
+
 const noteTime = `-- name: NoteTime :one
 UPDATE bearings SET seen_at = clock_timestamp(), seen_xid = pg_snapshot_xmax(pg_current_snapshot())::text::int8
  WHERE one AND clock_timestamp() >= $1::timestamptz AND (SELECT f.epoch FROM fence f) = $2::int8 AND heddle_timeline() = $3::int4

@@ -49,6 +49,7 @@ func (m Meaning) Passes() bool { return m.Kind != Lasting && m.Kind != Data && m
 const (
 	ReadOnlyTransaction = "25006"
 	ProtocolViolation   = "08P01"
+	DiskFull            = "53100"
 	// ConnectionRejected also stands for the error of a login whose code SaysNothing. A failed login has written nothing,
 	// so it is safe to try again.
 	ConnectionRejected = "08004"

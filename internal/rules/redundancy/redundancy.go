@@ -65,13 +65,14 @@ func problemOf(m *heddlev1.Member, status *heddlev1.ClusterServiceStatusResponse
 		return "does not respond"
 	case m.GetLonely(), !status.GetDiscover() && m.GetLastContact().AsDuration() >= ContactTimeout:
 		return "has no contact with the leader"
-	case m.GetTrouble() != "" && m.GetTrouble() != troubleOfLeader(status): // a shared problem, as with Postgres, is not this member's
+	case m.GetTrouble() != "" && !strings.HasSuffix(TroubleOfLeader(status), m.GetTrouble()): // a shared problem, as with Postgres, is not this member's
 		return "has a problem (" + m.GetTrouble() + ")"
 	}
 	return ""
 }
 
-func troubleOfLeader(status *heddlev1.ClusterServiceStatusResponse) string {
+// TroubleOfLeader returns the problem that the leader reports, or "".
+func TroubleOfLeader(status *heddlev1.ClusterServiceStatusResponse) string {
 	for _, m := range status.GetMembers() {
 		if m.GetLeader() {
 			return m.GetTrouble()

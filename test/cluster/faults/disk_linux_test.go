@@ -184,6 +184,7 @@ func TestPostgresDiskFull(t *testing.T) {
 	await.Until(t, "the engine says that the disk is full", func() bool {
 		return strings.Contains(s.log(), "flush failed") && strings.Contains(s.log(), "No space left on device")
 	})
+	await.Until(t, "dispatch is suspended", func() bool { return strings.Contains(s.log(), "dispatch is suspended") })
 	acked := v.acks()
 	select {
 	case <-s.Ended():

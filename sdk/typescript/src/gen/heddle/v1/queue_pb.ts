@@ -941,6 +941,7 @@ export type Reason = Message<"heddle.v1.Reason"> & {
    * "dispatching", "ahead", "overdue", "deadlock", "flow", "runs alone", "worker held back", "stuck", "cancel waits",
    * "mark", "mailbox", "continued", or one of these:
    *
+   * - "dispatch suspended": no job starts, because Postgres cannot store results.
    * - "run": the job is waiting for another run.
    * - "circle": runs are waiting for each other.
    * - "declined": the job is waiting for newer code.

@@ -1,0 +1,43 @@
+package finish
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
+)
+
+func TestDiskFullEndsWithASuccessOrWhenNobodyResends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		errFull := &pgconn.PgError{Code: sqlstate.DiskFull}
+		var hasSpace atomic.Bool
+		c, _, _ := testCompleter(t, func(_ int, group []model.Finish) ([]model.Flushed, model.Effects, error) {
+			if !hasSpace.Load() {
+				return nil, model.Effects{}, errFull
+			}
+			return make([]model.Flushed, len(group)), model.Effects{}, nil
+		})
+		send := func() { c.Report(t.Context(), 1, []model.Report{report(1, 1, succeeded)}) }
+		want := func(when string, want error) {
+			t.Helper()
+			if err := c.DiskFull(); !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", when, err, want)
+			}
+		}
+		send()
+		want("after a failed flush", errFull)
+		<-time.After(diskFullKept)
+		want("after the worker has gone", nil)
+		send()
+		want("after another failed flush", errFull)
+		hasSpace.Store(true)
+		send()
+		want("after a successful flush", nil)
+	})
+}
