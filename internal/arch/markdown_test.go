@@ -27,7 +27,7 @@ var (
 var sourceExtensions = []string{".go", ".md", ".proto", ".sh", ".sql", ".ts", ".tsx"}
 
 // foreignNames belong to other software, and the repository's code has no use for them.
-var foreignNames = []string{"HTTPS_PROXY", "PGPASSFILE", "hot_standby_feedback", "LogValue", "yaml.customTags"}
+var foreignNames = []string{"HTTPS_PROXY", "PGPASSFILE", "RECONNECT", "hot_standby_feedback", "LogValue", "yaml.customTags"}
 
 // A rename leaves the old name in the Markdown, and no compiler notices. This test reads what stands between
 // backticks. It passes over what it cannot tell from an example, such as a plain word in lower case.
