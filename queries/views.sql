@@ -353,7 +353,7 @@ SELECT workflow_id, outcome FROM finished_jobs WHERE workflow_id = ANY(@ids::uui
 -- Ended jobs in a range of numbers, without producers. With by_route they are those of the routes, in whichever batch;
 -- otherwise those directly in the batch.
 SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
-       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch
+       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch, f.finished_at
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node > @after::int4 AND f.node <= @hi::int4 AND f.finished_at <= @as_of
    -- The planner cannot estimate a CASE, and assumes that half of the rows pass. So it follows the primary key, and does not sort the range.
    AND CASE WHEN COALESCE(f.flags, 0) & FlagProducer() <> 0 THEN false WHEN @by_route::bool THEN f.route = ANY(@routes::int4[]) ELSE f.batch = @batch::int4 END
@@ -361,7 +361,7 @@ SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 
 
 -- name: OneResult :many
 SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
-       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch
+       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch, f.finished_at
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = @node;
 
 -- name: HasInnerBatches :one

@@ -28,7 +28,7 @@ import (
 // more than 1 MiB twice for that.
 //
 // AllResults waits for the end of an outage, as [Kind.Result] does, and then continues after the last job that it
-// yielded. It yields [ErrUnavailable] instead if the batch has changed so that continuing would mix two snapshots.
+// yielded. It yields [ErrUnavailable] instead if the batch has changed in the meantime.
 //
 // An error ends the iteration. If a successful job's result was lost, for example because it was too large, AllResults
 // yields an error that wraps [ErrNoResult], so that you never aggregate incomplete results unknowingly. It yields

@@ -28,6 +28,7 @@ func (c *Client) resultsAs(ctx context.Context, who caller, req *heddlev1.Result
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	_, err := callAs(ctx, c, who, "results", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (struct{}, error) {
+		req.Repeats = cursor.snapshot
 		stream, err := rpc.API(e).Workflows.Results(ctx, connect.NewRequest(req))
 		if err != nil {
 			return struct{}{}, err
@@ -44,7 +45,7 @@ func (c *Client) resultsAs(ctx context.Context, who caller, req *heddlev1.Result
 		}
 		err = stream.Err()
 		switch {
-		case err == nil && cursor.received < cursor.delivered:
+		case err == nil && cursor.received < cursor.delivered, connect.CodeOf(err) == connect.CodeAborted:
 			finalErr = errBatchChanged
 		case err != nil && cursor.delivered > deliveredBefore:
 			err = afterProgressError{err}
@@ -66,7 +67,8 @@ type resultCursor struct {
 
 	delivered      int
 	deliveredSum   uint64
-	unfinishedJobs int64 // as in the delivered pages
+	unfinishedJobs int64                     // as in the delivered pages
+	snapshot       *heddlev1.ResultsSnapshot // of the first stream; the engine checks the later results against it
 }
 
 // rewind prepares the cursor for a new stream.
@@ -93,6 +95,7 @@ func (c *resultCursor) deliver(page *heddlev1.ResultsResponse, each func(*heddle
 	c.delivered = c.received
 	c.deliveredSum = c.hash.Sum64()
 	c.unfinishedJobs = page.GetUnfinishedJobs()
+	c.snapshot = cmp.Or(c.snapshot, page.GetSnapshot())
 	return each(page)
 }
 

@@ -44,6 +44,7 @@ func (s *workflowService) Results(ctx context.Context, req *connect.Request[hedd
 	if err != nil {
 		return err
 	}
+	query.Repeats = req.Msg.GetRepeats()
 	return s.reader.Results(ctx, query, stream.Send)
 }
 

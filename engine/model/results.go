@@ -2,6 +2,7 @@ package model
 
 import (
 	"github.com/heddle-io/heddle/dag"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -15,6 +16,8 @@ type ResultsQuery struct {
 	Kind string
 	// After omits the members of a batch whose numbers are not above it.
 	After dag.ID
+	// Repeats is the snapshot of an interrupted read, or nil. The read fails with ErrChanged if the batch has changed since.
+	Repeats *heddlev1.ResultsSnapshot
 }
 
 // ResultRead is a running job's request for the result of another job in its workflow.

@@ -47,7 +47,10 @@ func (v *Views) Results(ctx context.Context, q model.ResultsQuery, send func(*he
 	hasSent := false
 	sendPage := func(results []*heddlev1.Result) error {
 		hasSent = true
-		return send(&heddlev1.ResultsResponse{Results: results, Batch: true, Kind: q.Kind, HasInnerBatches: batch.hasInnerBatches, UnfinishedJobs: batch.unfinishedJobs})
+		return send(&heddlev1.ResultsResponse{
+			Results: results, Batch: true, Kind: q.Kind,
+			HasInnerBatches: batch.hasInnerBatches, UnfinishedJobs: batch.unfinishedJobs, Snapshot: batch.snapshot,
+		})
 	}
 	if err := batch.sendAll(ctx, sendPage); err != nil || hasSent {
 		return err

@@ -30,7 +30,11 @@ type batchResults struct {
 	hasInnerBatches bool
 	// unfinishedJobs is as in ResultsResponse. unfinishedIfEmpty replaces it if there are no results.
 	unfinishedJobs, unfinishedIfEmpty *int64
+	// snapshot is this read's own, and repeats is that of the interrupted read that it repeats, if any.
+	snapshot, repeats *heddlev1.ResultsSnapshot
 }
+
+var errBatchChanged = model.Explain(model.ErrChanged, "the batch has changed since the interrupted read started")
 
 // openBatchResults begins a read of the jobs in a batch that have ended by now, and whose numbers are above q.After.
 func (v *Views) openBatchResults(ctx context.Context, q model.ResultsQuery, batch dag.ID) (*batchResults, error) {
@@ -47,7 +51,10 @@ func (v *Views) openBatchResults(ctx context.Context, q model.ResultsQuery, batc
 			hasEnded = rows[0].State == tables.StateEnded
 		}
 	}
-	b := &batchResults{views: v, batch: int32(batch), kind: kind, params: db.ResultsParams{
+	if q.Repeats.GetBatchFinished() && !hasEnded {
+		return nil, errBatchChanged
+	}
+	b := &batchResults{views: v, batch: int32(batch), kind: kind, repeats: q.Repeats, params: db.ResultsParams{
 		WorkflowID: id,
 		Batch:      int32(batch),
 		After:      max(int32(q.After), first-1),
@@ -72,6 +79,7 @@ func (v *Views) openBatchResults(ctx context.Context, q model.ResultsQuery, batc
 	}
 	asOf, err := v.clock.Read(ctx) // read last, so that a job that finishes meanwhile is counted as unfinished or included
 	b.params.AsOf = tables.TimeParam(asOf)
+	b.snapshot = &heddlev1.ResultsSnapshot{AtUs: asOf.UnixMicro(), BatchFinished: hasEnded}
 	return b, err
 }
 
@@ -138,6 +146,9 @@ func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, ha
 		prefix, isInside := prefixes[row.Batch]
 		if !isInside || b.isReplaced(row.Node) {
 			continue
+		}
+		if b.repeats != nil && row.FinishedAt.Time.UnixMicro() > b.repeats.GetAtUs() {
+			return nil, false, errBatchChanged
 		}
 		route, err := b.views.writer.Route(ctx, row.Route)
 		if err != nil {

@@ -1724,7 +1724,7 @@ func (q *Queries) NodeJobs(ctx context.Context, arg NodeJobsParams) ([]NodeJobsR
 
 const oneResult = `-- name: OneResult :many
 SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
-       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch
+       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch, f.finished_at
   FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = $2
 `
 
@@ -1744,6 +1744,7 @@ type OneResultRow struct {
 	ErrorCodes string
 	Route      int32
 	Batch      int32
+	FinishedAt pgtype.Timestamptz
 }
 
 func (q *Queries) OneResult(ctx context.Context, arg OneResultParams) ([]OneResultRow, error) {
@@ -1766,6 +1767,7 @@ func (q *Queries) OneResult(ctx context.Context, arg OneResultParams) ([]OneResu
 			&i.ErrorCodes,
 			&i.Route,
 			&i.Batch,
+			&i.FinishedAt,
 		); err != nil {
 			return nil, err
 		}
@@ -2251,7 +2253,7 @@ func (q *Queries) ResultPayloads(ctx context.Context, arg ResultPayloadsParams) 
 
 const results = `-- name: Results :many
 SELECT f.node, COALESCE(f.name, '')::text AS name, f.outcome, COALESCE(f.flags, 0)::int4 AS flags, f.args, f.result, COALESCE(f.error, '')::text AS error,
-       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch
+       COALESCE(f.error_codes, '')::text AS error_codes, f.route, COALESCE(f.batch, 0)::int4 AS batch, f.finished_at
   FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node > $2::int4 AND f.node <= $3::int4 AND f.finished_at <= $4
    -- The planner cannot estimate a CASE, and assumes that half of the rows pass. So it follows the primary key, and does not sort the range.
    AND CASE WHEN COALESCE(f.flags, 0) & 65536 <> 0 THEN false WHEN $5::bool THEN f.route = ANY($6::int4[]) ELSE f.batch = $7::int4 END
@@ -2280,6 +2282,7 @@ type ResultsRow struct {
 	ErrorCodes string
 	Route      int32
 	Batch      int32
+	FinishedAt pgtype.Timestamptz
 }
 
 // Ended jobs in a range of numbers, without producers. With by_route they are those of the routes, in whichever batch;
@@ -2313,6 +2316,7 @@ func (q *Queries) Results(ctx context.Context, arg ResultsParams) ([]ResultsRow,
 			&i.ErrorCodes,
 			&i.Route,
 			&i.Batch,
+			&i.FinishedAt,
 		); err != nil {
 			return nil, err
 		}

@@ -117,14 +117,15 @@ function frame(flags: number, message: Uint8Array): Buffer {
 }
 
 // In a script, each word is a page, and each letter is a result whose node is the letter's position in the alphabet. The words
-// "!down" and "!killed" break the stream, and "!retrying" reports an unfinished job.
+// "!down", "!killed" and "!changed" break the stream, and "!retrying" reports an unfinished job.
 function streamOf(script: string): Treatment {
   const unfinishedJobs = script.includes("!retrying") ? 1n : undefined;
   const frames = script.split(" ").filter((word) => !word.startsWith("!")).map((word) => {
     const results = [...word].map((letter) => ({ node: letter.charCodeAt(0) % 32, outcome: Outcome.SUCCEEDED, result: Buffer.from(`"${letter}"`) }));
     return frame(0, toBinary(ResultsResponseSchema, create(ResultsResponseSchema, { batch: true, kind: "letter", results, unfinishedJobs })));
   });
-  if (!script.endsWith("!killed")) frames.push(frame(2, Buffer.from(script.endsWith("!down") ? '{"error":{"code":"unavailable"}}' : "{}")));
+  if (script.endsWith("!changed")) frames.push(frame(2, Buffer.from('{"error":{"code":"aborted"}}')));
+  else if (!script.endsWith("!killed")) frames.push(frame(2, Buffer.from(script.endsWith("!down") ? '{"error":{"code":"unavailable"}}' : "{}")));
   return { status: 200, headers: { "content-type": "application/connect+proto" }, body: Buffer.concat(frames) };
 }
 
@@ -138,6 +139,7 @@ describe("a broken stream of results", () => {
     ["fails without retries", ["a !down", "ab"], "a failed", 0],
     ["fails if a result has changed", ["ab !down", "Ab cd"], "ab failed"],
     ["fails if an earlier job has finished", ["ac !down", "ab cd"], "ac failed"],
+    ["fails if the engine finds a newer result", ["ab !down", "abc !changed"], "abc failed"],
     ["fails if the batch has shrunk", ["ab !down", "a"], "ab failed"],
     ["fails if a later job is being retried", ["ab !down", "!retrying ab d"], "ab failed"],
   ];

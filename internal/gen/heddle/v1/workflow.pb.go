@@ -3336,7 +3336,10 @@ type ResultsRequest struct {
 	// except jobs inside flows. Flow kinds start with "flow:".
 	//
 	// Older engines reject this field in JSON. In binary protobuf, they ignore it and leave ResultsResponse.kind empty.
-	Kind          string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
+	Kind string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
+	// To repeat an interrupted read, set this to its snapshot. The stream starts at the first result again. It fails with
+	// "aborted" if the batch has been reopened, or before it would send a result that is newer than the snapshot.
+	Repeats       *ResultsSnapshot `protobuf:"bytes,5,opt,name=repeats,proto3" json:"repeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3399,6 +3402,68 @@ func (x *ResultsRequest) GetKind() string {
 	return ""
 }
 
+func (x *ResultsRequest) GetRepeats() *ResultsSnapshot {
+	if x != nil {
+		return x.Repeats
+	}
+	return nil
+}
+
+// ResultsSnapshot describes a batch at the start of a read.
+type ResultsSnapshot struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The database's time, in microseconds since the Unix epoch. The read covers the jobs that had finished by then.
+	AtUs int64 `protobuf:"varint,1,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
+	// True if the batch had finished. Always false for the root of a workflow.
+	BatchFinished bool `protobuf:"varint,2,opt,name=batch_finished,json=batchFinished,proto3" json:"batch_finished,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResultsSnapshot) Reset() {
+	*x = ResultsSnapshot{}
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResultsSnapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResultsSnapshot) ProtoMessage() {}
+
+func (x *ResultsSnapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResultsSnapshot.ProtoReflect.Descriptor instead.
+func (*ResultsSnapshot) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *ResultsSnapshot) GetAtUs() int64 {
+	if x != nil {
+		return x.AtUs
+	}
+	return 0
+}
+
+func (x *ResultsSnapshot) GetBatchFinished() bool {
+	if x != nil {
+		return x.BatchFinished
+	}
+	return false
+}
+
 type Result struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Node    int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -3422,7 +3487,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3434,7 +3499,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[39]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3447,7 +3512,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{39}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Result) GetNode() int32 {
@@ -3542,13 +3607,15 @@ type ResultsResponse struct {
 	// A batch cannot finish before a reader inside it. For such a reader, only producers and other jobs of `kind` count,
 	// unless there are no results. The field is unset if no job counts.
 	UnfinishedJobs *int64 `protobuf:"varint,5,opt,name=unfinished_jobs,json=unfinishedJobs,proto3,oneof" json:"unfinished_jobs,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set for a batch, except by engines up to 0.8.0. See ResultsRequest.repeats.
+	Snapshot      *ResultsSnapshot `protobuf:"bytes,6,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResultsResponse) Reset() {
 	*x = ResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3560,7 +3627,7 @@ func (x *ResultsResponse) String() string {
 func (*ResultsResponse) ProtoMessage() {}
 
 func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[40]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3573,7 +3640,7 @@ func (x *ResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultsResponse.ProtoReflect.Descriptor instead.
 func (*ResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{40}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResultsResponse) GetResults() []*Result {
@@ -3611,6 +3678,13 @@ func (x *ResultsResponse) GetUnfinishedJobs() int64 {
 	return 0
 }
 
+func (x *ResultsResponse) GetSnapshot() *ResultsSnapshot {
+	if x != nil {
+		return x.Snapshot
+	}
+	return nil
+}
+
 type ListResultsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// These three are as in ResultsRequest.
@@ -3627,7 +3701,7 @@ type ListResultsRequest struct {
 
 func (x *ListResultsRequest) Reset() {
 	*x = ListResultsRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3639,7 +3713,7 @@ func (x *ListResultsRequest) String() string {
 func (*ListResultsRequest) ProtoMessage() {}
 
 func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[41]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3652,7 +3726,7 @@ func (x *ListResultsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsRequest.ProtoReflect.Descriptor instead.
 func (*ListResultsRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{41}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListResultsRequest) GetWorkflowId() string {
@@ -3707,7 +3781,7 @@ type ListResultsResponse struct {
 
 func (x *ListResultsResponse) Reset() {
 	*x = ListResultsResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3719,7 +3793,7 @@ func (x *ListResultsResponse) String() string {
 func (*ListResultsResponse) ProtoMessage() {}
 
 func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[42]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3732,7 +3806,7 @@ func (x *ListResultsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResultsResponse.ProtoReflect.Descriptor instead.
 func (*ListResultsResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{42}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListResultsResponse) GetResults() []*Result {
@@ -3788,7 +3862,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3800,7 +3874,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[43]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3813,7 +3887,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{43}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CancelRequest) GetWorkflowId() string {
@@ -3864,7 +3938,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3876,7 +3950,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[44]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3889,7 +3963,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{44}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CancelResponse) GetStoppingFlows() int32 {
@@ -3949,7 +4023,7 @@ type RetryRequest struct {
 
 func (x *RetryRequest) Reset() {
 	*x = RetryRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3961,7 +4035,7 @@ func (x *RetryRequest) String() string {
 func (*RetryRequest) ProtoMessage() {}
 
 func (x *RetryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[45]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3974,7 +4048,7 @@ func (x *RetryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRequest.ProtoReflect.Descriptor instead.
 func (*RetryRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{45}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RetryRequest) GetWorkflowId() string {
@@ -4082,7 +4156,7 @@ type RerunRequest struct {
 
 func (x *RerunRequest) Reset() {
 	*x = RerunRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4094,7 +4168,7 @@ func (x *RerunRequest) String() string {
 func (*RerunRequest) ProtoMessage() {}
 
 func (x *RerunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[46]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4107,7 +4181,7 @@ func (x *RerunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunRequest.ProtoReflect.Descriptor instead.
 func (*RerunRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{46}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RerunRequest) GetWorkflowId() string {
@@ -4171,7 +4245,7 @@ type RerunResponse struct {
 
 func (x *RerunResponse) Reset() {
 	*x = RerunResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4183,7 +4257,7 @@ func (x *RerunResponse) String() string {
 func (*RerunResponse) ProtoMessage() {}
 
 func (x *RerunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[47]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4196,7 +4270,7 @@ func (x *RerunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunResponse.ProtoReflect.Descriptor instead.
 func (*RerunResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{47}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RerunResponse) GetJobs() int32 {
@@ -4229,7 +4303,7 @@ type RetryResponse struct {
 
 func (x *RetryResponse) Reset() {
 	*x = RetryResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4241,7 +4315,7 @@ func (x *RetryResponse) String() string {
 func (*RetryResponse) ProtoMessage() {}
 
 func (x *RetryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[48]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4254,7 +4328,7 @@ func (x *RetryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResponse.ProtoReflect.Descriptor instead.
 func (*RetryResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{48}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RetryResponse) GetJobs() int32 {
@@ -4293,7 +4367,7 @@ type RetryResult struct {
 
 func (x *RetryResult) Reset() {
 	*x = RetryResult{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4305,7 +4379,7 @@ func (x *RetryResult) String() string {
 func (*RetryResult) ProtoMessage() {}
 
 func (x *RetryResult) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[49]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4318,7 +4392,7 @@ func (x *RetryResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryResult.ProtoReflect.Descriptor instead.
 func (*RetryResult) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{49}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RetryResult) GetNode() int32 {
@@ -4368,7 +4442,7 @@ type DismissRequest struct {
 
 func (x *DismissRequest) Reset() {
 	*x = DismissRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4380,7 +4454,7 @@ func (x *DismissRequest) String() string {
 func (*DismissRequest) ProtoMessage() {}
 
 func (x *DismissRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[50]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4393,7 +4467,7 @@ func (x *DismissRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissRequest.ProtoReflect.Descriptor instead.
 func (*DismissRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{50}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DismissRequest) GetWorkflowId() string {
@@ -4455,7 +4529,7 @@ type DismissResponse struct {
 
 func (x *DismissResponse) Reset() {
 	*x = DismissResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4541,7 @@ func (x *DismissResponse) String() string {
 func (*DismissResponse) ProtoMessage() {}
 
 func (x *DismissResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[51]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4554,7 @@ func (x *DismissResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissResponse.ProtoReflect.Descriptor instead.
 func (*DismissResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{51}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DismissResponse) GetNotes() []string {
@@ -4505,7 +4579,7 @@ type DismissMarkRequest struct {
 
 func (x *DismissMarkRequest) Reset() {
 	*x = DismissMarkRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4517,7 +4591,7 @@ func (x *DismissMarkRequest) String() string {
 func (*DismissMarkRequest) ProtoMessage() {}
 
 func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[52]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4530,7 +4604,7 @@ func (x *DismissMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkRequest.ProtoReflect.Descriptor instead.
 func (*DismissMarkRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{52}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DismissMarkRequest) GetWorkflowId() string {
@@ -4569,7 +4643,7 @@ type DismissMarkResponse struct {
 
 func (x *DismissMarkResponse) Reset() {
 	*x = DismissMarkResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4655,7 @@ func (x *DismissMarkResponse) String() string {
 func (*DismissMarkResponse) ProtoMessage() {}
 
 func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[53]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4594,7 +4668,7 @@ func (x *DismissMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DismissMarkResponse.ProtoReflect.Descriptor instead.
 func (*DismissMarkResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{53}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
 }
 
 type SignalRequest struct {
@@ -4618,7 +4692,7 @@ type SignalRequest struct {
 
 func (x *SignalRequest) Reset() {
 	*x = SignalRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4630,7 +4704,7 @@ func (x *SignalRequest) String() string {
 func (*SignalRequest) ProtoMessage() {}
 
 func (x *SignalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[54]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4643,7 +4717,7 @@ func (x *SignalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalRequest.ProtoReflect.Descriptor instead.
 func (*SignalRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{54}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SignalRequest) GetWorkflowId() string {
@@ -4713,7 +4787,7 @@ type SignalResponse struct {
 
 func (x *SignalResponse) Reset() {
 	*x = SignalResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4725,7 +4799,7 @@ func (x *SignalResponse) String() string {
 func (*SignalResponse) ProtoMessage() {}
 
 func (x *SignalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[55]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4738,7 +4812,7 @@ func (x *SignalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResponse.ProtoReflect.Descriptor instead.
 func (*SignalResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{55}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SignalResponse) GetState() State {
@@ -4793,7 +4867,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4805,7 +4879,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[56]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4818,7 +4892,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{56}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PostRequest) GetWorkflowId() string {
@@ -4926,7 +5000,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4938,7 +5012,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[57]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4951,7 +5025,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{57}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PostResponse) GetWorkflowId() string {
@@ -5038,7 +5112,7 @@ type PublishedRequest struct {
 
 func (x *PublishedRequest) Reset() {
 	*x = PublishedRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5050,7 +5124,7 @@ func (x *PublishedRequest) String() string {
 func (*PublishedRequest) ProtoMessage() {}
 
 func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[58]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5063,7 +5137,7 @@ func (x *PublishedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedRequest.ProtoReflect.Descriptor instead.
 func (*PublishedRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{58}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PublishedRequest) GetWorkflowId() string {
@@ -5102,7 +5176,7 @@ type PublishedResponse struct {
 
 func (x *PublishedResponse) Reset() {
 	*x = PublishedResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5114,7 +5188,7 @@ func (x *PublishedResponse) String() string {
 func (*PublishedResponse) ProtoMessage() {}
 
 func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[59]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5127,7 +5201,7 @@ func (x *PublishedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishedResponse.ProtoReflect.Descriptor instead.
 func (*PublishedResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{59}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PublishedResponse) GetWorkflowId() string {
@@ -5171,7 +5245,7 @@ type GiveUpRequest struct {
 
 func (x *GiveUpRequest) Reset() {
 	*x = GiveUpRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5183,7 +5257,7 @@ func (x *GiveUpRequest) String() string {
 func (*GiveUpRequest) ProtoMessage() {}
 
 func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[60]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5196,7 +5270,7 @@ func (x *GiveUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpRequest.ProtoReflect.Descriptor instead.
 func (*GiveUpRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{60}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GiveUpRequest) GetWorkflowId() string {
@@ -5235,7 +5309,7 @@ type GiveUpResponse struct {
 
 func (x *GiveUpResponse) Reset() {
 	*x = GiveUpResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5247,7 +5321,7 @@ func (x *GiveUpResponse) String() string {
 func (*GiveUpResponse) ProtoMessage() {}
 
 func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[61]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5260,7 +5334,7 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{61}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
 }
 
 type LeaveOutRequest struct {
@@ -5284,7 +5358,7 @@ type LeaveOutRequest struct {
 
 func (x *LeaveOutRequest) Reset() {
 	*x = LeaveOutRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5296,7 +5370,7 @@ func (x *LeaveOutRequest) String() string {
 func (*LeaveOutRequest) ProtoMessage() {}
 
 func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[62]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5309,7 +5383,7 @@ func (x *LeaveOutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutRequest.ProtoReflect.Descriptor instead.
 func (*LeaveOutRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LeaveOutRequest) GetWorkflowId() string {
@@ -5368,7 +5442,7 @@ type LeaveOutResponse struct {
 
 func (x *LeaveOutResponse) Reset() {
 	*x = LeaveOutResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5380,7 +5454,7 @@ func (x *LeaveOutResponse) String() string {
 func (*LeaveOutResponse) ProtoMessage() {}
 
 func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[63]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5393,7 +5467,7 @@ func (x *LeaveOutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveOutResponse.ProtoReflect.Descriptor instead.
 func (*LeaveOutResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{63}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LeaveOutResponse) GetSucceeded() []int32 {
@@ -5428,7 +5502,7 @@ type SealRequest struct {
 
 func (x *SealRequest) Reset() {
 	*x = SealRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5440,7 +5514,7 @@ func (x *SealRequest) String() string {
 func (*SealRequest) ProtoMessage() {}
 
 func (x *SealRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[64]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5453,7 +5527,7 @@ func (x *SealRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealRequest.ProtoReflect.Descriptor instead.
 func (*SealRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{64}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SealRequest) GetWorkflowId() string {
@@ -5485,7 +5559,7 @@ type SealResponse struct {
 
 func (x *SealResponse) Reset() {
 	*x = SealResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5497,7 +5571,7 @@ func (x *SealResponse) String() string {
 func (*SealResponse) ProtoMessage() {}
 
 func (x *SealResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[65]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5510,7 +5584,7 @@ func (x *SealResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResponse.ProtoReflect.Descriptor instead.
 func (*SealResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{65}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
 }
 
 type PauseRequest struct {
@@ -5522,7 +5596,7 @@ type PauseRequest struct {
 
 func (x *PauseRequest) Reset() {
 	*x = PauseRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5534,7 +5608,7 @@ func (x *PauseRequest) String() string {
 func (*PauseRequest) ProtoMessage() {}
 
 func (x *PauseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[66]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5547,7 +5621,7 @@ func (x *PauseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseRequest.ProtoReflect.Descriptor instead.
 func (*PauseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{66}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PauseRequest) GetWorkflowId() string {
@@ -5565,7 +5639,7 @@ type PauseResponse struct {
 
 func (x *PauseResponse) Reset() {
 	*x = PauseResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5651,7 @@ func (x *PauseResponse) String() string {
 func (*PauseResponse) ProtoMessage() {}
 
 func (x *PauseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[67]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5664,7 @@ func (x *PauseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseResponse.ProtoReflect.Descriptor instead.
 func (*PauseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{67}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{68}
 }
 
 type ResumeRequest struct {
@@ -5602,7 +5676,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5614,7 +5688,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[68]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5627,7 +5701,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{68}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ResumeRequest) GetWorkflowId() string {
@@ -5645,7 +5719,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5657,7 +5731,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[69]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5670,7 +5744,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{69}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{70}
 }
 
 type DeleteRequest struct {
@@ -5685,7 +5759,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5697,7 +5771,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[70]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5710,7 +5784,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{70}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeleteRequest) GetWorkflowId() string {
@@ -5737,7 +5811,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5749,7 +5823,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[71]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5762,7 +5836,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{71}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DeleteResponse) GetRuns() int32 {
@@ -5789,7 +5863,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[72]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5801,7 +5875,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[72]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5814,7 +5888,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{72}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *MembersRequest) GetWorkflowId() string {
@@ -5878,7 +5952,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_heddle_v1_workflow_proto_msgTypes[73]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +5964,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_workflow_proto_msgTypes[73]
+	mi := &file_heddle_v1_workflow_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +5977,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{73}
+	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *MembersResponse) GetJobs() []*Job {
@@ -6211,13 +6285,17 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1d\n" +
 	"\n" +
 	"has_result\x18\x03 \x01(\bR\thasResult\x12\x16\n" +
-	"\x06result\x18\x04 \x01(\fR\x06result\"v\n" +
+	"\x06result\x18\x04 \x01(\fR\x06result\"\xac\x01\n" +
 	"\x0eResultsRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tfrom_node\x18\x02 \x01(\x05R\bfromNode\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x12\n" +
-	"\x04kind\x18\x04 \x01(\tR\x04kind\"\xa7\x02\n" +
+	"\x04kind\x18\x04 \x01(\tR\x04kind\x124\n" +
+	"\arepeats\x18\x05 \x01(\v2\x1a.heddle.v1.ResultsSnapshotR\arepeats\"M\n" +
+	"\x0fResultsSnapshot\x12\x13\n" +
+	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12%\n" +
+	"\x0ebatch_finished\x18\x02 \x01(\bR\rbatchFinished\"\xa7\x02\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
@@ -6231,13 +6309,14 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"resultJson\x12\x1b\n" +
 	"\targs_json\x18L \x01(\tR\bargsJson\x12\x12\n" +
 	"\x04kind\x18\a \x01(\tR\x04kind\x12\x12\n" +
-	"\x04path\x18\b \x01(\tR\x04path\"\xd6\x01\n" +
+	"\x04path\x18\b \x01(\tR\x04path\"\x8e\x02\n" +
 	"\x0fResultsResponse\x12+\n" +
 	"\aresults\x18\x01 \x03(\v2\x11.heddle.v1.ResultR\aresults\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12*\n" +
 	"\x11has_inner_batches\x18\x04 \x01(\bR\x0fhasInnerBatches\x12,\n" +
-	"\x0funfinished_jobs\x18\x05 \x01(\x03H\x00R\x0eunfinishedJobs\x88\x01\x01B\x12\n" +
+	"\x0funfinished_jobs\x18\x05 \x01(\x03H\x00R\x0eunfinishedJobs\x88\x01\x01\x126\n" +
+	"\bsnapshot\x18\x06 \x01(\v2\x1a.heddle.v1.ResultsSnapshotR\bsnapshotB\x12\n" +
 	"\x10_unfinished_jobs\"\x90\x01\n" +
 	"\x12ListResultsRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
@@ -6504,7 +6583,7 @@ func file_heddle_v1_workflow_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_workflow_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_heddle_v1_workflow_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_heddle_v1_workflow_proto_goTypes = []any{
 	(OnConflict)(0),               // 0: heddle.v1.OnConflict
 	(MessageState)(0),             // 1: heddle.v1.MessageState
@@ -6547,219 +6626,222 @@ var file_heddle_v1_workflow_proto_goTypes = []any{
 	(*WaitManyResponse)(nil),      // 38: heddle.v1.WaitManyResponse
 	(*RunEnd)(nil),                // 39: heddle.v1.RunEnd
 	(*ResultsRequest)(nil),        // 40: heddle.v1.ResultsRequest
-	(*Result)(nil),                // 41: heddle.v1.Result
-	(*ResultsResponse)(nil),       // 42: heddle.v1.ResultsResponse
-	(*ListResultsRequest)(nil),    // 43: heddle.v1.ListResultsRequest
-	(*ListResultsResponse)(nil),   // 44: heddle.v1.ListResultsResponse
-	(*CancelRequest)(nil),         // 45: heddle.v1.CancelRequest
-	(*CancelResponse)(nil),        // 46: heddle.v1.CancelResponse
-	(*RetryRequest)(nil),          // 47: heddle.v1.RetryRequest
-	(*RerunRequest)(nil),          // 48: heddle.v1.RerunRequest
-	(*RerunResponse)(nil),         // 49: heddle.v1.RerunResponse
-	(*RetryResponse)(nil),         // 50: heddle.v1.RetryResponse
-	(*RetryResult)(nil),           // 51: heddle.v1.RetryResult
-	(*DismissRequest)(nil),        // 52: heddle.v1.DismissRequest
-	(*DismissResponse)(nil),       // 53: heddle.v1.DismissResponse
-	(*DismissMarkRequest)(nil),    // 54: heddle.v1.DismissMarkRequest
-	(*DismissMarkResponse)(nil),   // 55: heddle.v1.DismissMarkResponse
-	(*SignalRequest)(nil),         // 56: heddle.v1.SignalRequest
-	(*SignalResponse)(nil),        // 57: heddle.v1.SignalResponse
-	(*PostRequest)(nil),           // 58: heddle.v1.PostRequest
-	(*PostResponse)(nil),          // 59: heddle.v1.PostResponse
-	(*PublishedRequest)(nil),      // 60: heddle.v1.PublishedRequest
-	(*PublishedResponse)(nil),     // 61: heddle.v1.PublishedResponse
-	(*GiveUpRequest)(nil),         // 62: heddle.v1.GiveUpRequest
-	(*GiveUpResponse)(nil),        // 63: heddle.v1.GiveUpResponse
-	(*LeaveOutRequest)(nil),       // 64: heddle.v1.LeaveOutRequest
-	(*LeaveOutResponse)(nil),      // 65: heddle.v1.LeaveOutResponse
-	(*SealRequest)(nil),           // 66: heddle.v1.SealRequest
-	(*SealResponse)(nil),          // 67: heddle.v1.SealResponse
-	(*PauseRequest)(nil),          // 68: heddle.v1.PauseRequest
-	(*PauseResponse)(nil),         // 69: heddle.v1.PauseResponse
-	(*ResumeRequest)(nil),         // 70: heddle.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 71: heddle.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 72: heddle.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 73: heddle.v1.DeleteResponse
-	(*MembersRequest)(nil),        // 74: heddle.v1.MembersRequest
-	(*MembersResponse)(nil),       // 75: heddle.v1.MembersResponse
-	nil,                           // 76: heddle.v1.Submission.HeadersEntry
-	nil,                           // 77: heddle.v1.PostRequest.HeadersEntry
-	(*JobSpec)(nil),               // 78: heddle.v1.JobSpec
-	(*Graph)(nil),                 // 79: heddle.v1.Graph
-	(*BatchSpec)(nil),             // 80: heddle.v1.BatchSpec
-	(*timestamppb.Timestamp)(nil), // 81: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 82: google.protobuf.Duration
-	(*NodeSpec)(nil),              // 83: heddle.v1.NodeSpec
-	(State)(0),                    // 84: heddle.v1.State
-	(*Counts)(nil),                // 85: heddle.v1.Counts
-	(Mark)(0),                     // 86: heddle.v1.Mark
-	(*Stuck)(nil),                 // 87: heddle.v1.Stuck
-	(*Standing)(nil),              // 88: heddle.v1.Standing
-	(*Execution)(nil),             // 89: heddle.v1.Execution
-	(*Event)(nil),                 // 90: heddle.v1.Event
-	(*Target)(nil),                // 91: heddle.v1.Target
-	(*Job)(nil),                   // 92: heddle.v1.Job
-	(*Edge)(nil),                  // 93: heddle.v1.Edge
-	(Outcome)(0),                  // 94: heddle.v1.Outcome
-	(*GraphRequest)(nil),          // 95: heddle.v1.GraphRequest
-	(*MosaicRequest)(nil),         // 96: heddle.v1.MosaicRequest
-	(*LineageRequest)(nil),        // 97: heddle.v1.LineageRequest
-	(*CriticalPathRequest)(nil),   // 98: heddle.v1.CriticalPathRequest
-	(*TimelineRequest)(nil),       // 99: heddle.v1.TimelineRequest
-	(*EventsRequest)(nil),         // 100: heddle.v1.EventsRequest
-	(*GraphResponse)(nil),         // 101: heddle.v1.GraphResponse
-	(*MosaicResponse)(nil),        // 102: heddle.v1.MosaicResponse
-	(*LineageResponse)(nil),       // 103: heddle.v1.LineageResponse
-	(*CriticalPathResponse)(nil),  // 104: heddle.v1.CriticalPathResponse
-	(*TimelineResponse)(nil),      // 105: heddle.v1.TimelineResponse
-	(*EventsResponse)(nil),        // 106: heddle.v1.EventsResponse
+	(*ResultsSnapshot)(nil),       // 41: heddle.v1.ResultsSnapshot
+	(*Result)(nil),                // 42: heddle.v1.Result
+	(*ResultsResponse)(nil),       // 43: heddle.v1.ResultsResponse
+	(*ListResultsRequest)(nil),    // 44: heddle.v1.ListResultsRequest
+	(*ListResultsResponse)(nil),   // 45: heddle.v1.ListResultsResponse
+	(*CancelRequest)(nil),         // 46: heddle.v1.CancelRequest
+	(*CancelResponse)(nil),        // 47: heddle.v1.CancelResponse
+	(*RetryRequest)(nil),          // 48: heddle.v1.RetryRequest
+	(*RerunRequest)(nil),          // 49: heddle.v1.RerunRequest
+	(*RerunResponse)(nil),         // 50: heddle.v1.RerunResponse
+	(*RetryResponse)(nil),         // 51: heddle.v1.RetryResponse
+	(*RetryResult)(nil),           // 52: heddle.v1.RetryResult
+	(*DismissRequest)(nil),        // 53: heddle.v1.DismissRequest
+	(*DismissResponse)(nil),       // 54: heddle.v1.DismissResponse
+	(*DismissMarkRequest)(nil),    // 55: heddle.v1.DismissMarkRequest
+	(*DismissMarkResponse)(nil),   // 56: heddle.v1.DismissMarkResponse
+	(*SignalRequest)(nil),         // 57: heddle.v1.SignalRequest
+	(*SignalResponse)(nil),        // 58: heddle.v1.SignalResponse
+	(*PostRequest)(nil),           // 59: heddle.v1.PostRequest
+	(*PostResponse)(nil),          // 60: heddle.v1.PostResponse
+	(*PublishedRequest)(nil),      // 61: heddle.v1.PublishedRequest
+	(*PublishedResponse)(nil),     // 62: heddle.v1.PublishedResponse
+	(*GiveUpRequest)(nil),         // 63: heddle.v1.GiveUpRequest
+	(*GiveUpResponse)(nil),        // 64: heddle.v1.GiveUpResponse
+	(*LeaveOutRequest)(nil),       // 65: heddle.v1.LeaveOutRequest
+	(*LeaveOutResponse)(nil),      // 66: heddle.v1.LeaveOutResponse
+	(*SealRequest)(nil),           // 67: heddle.v1.SealRequest
+	(*SealResponse)(nil),          // 68: heddle.v1.SealResponse
+	(*PauseRequest)(nil),          // 69: heddle.v1.PauseRequest
+	(*PauseResponse)(nil),         // 70: heddle.v1.PauseResponse
+	(*ResumeRequest)(nil),         // 71: heddle.v1.ResumeRequest
+	(*ResumeResponse)(nil),        // 72: heddle.v1.ResumeResponse
+	(*DeleteRequest)(nil),         // 73: heddle.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 74: heddle.v1.DeleteResponse
+	(*MembersRequest)(nil),        // 75: heddle.v1.MembersRequest
+	(*MembersResponse)(nil),       // 76: heddle.v1.MembersResponse
+	nil,                           // 77: heddle.v1.Submission.HeadersEntry
+	nil,                           // 78: heddle.v1.PostRequest.HeadersEntry
+	(*JobSpec)(nil),               // 79: heddle.v1.JobSpec
+	(*Graph)(nil),                 // 80: heddle.v1.Graph
+	(*BatchSpec)(nil),             // 81: heddle.v1.BatchSpec
+	(*timestamppb.Timestamp)(nil), // 82: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 83: google.protobuf.Duration
+	(*NodeSpec)(nil),              // 84: heddle.v1.NodeSpec
+	(State)(0),                    // 85: heddle.v1.State
+	(*Counts)(nil),                // 86: heddle.v1.Counts
+	(Mark)(0),                     // 87: heddle.v1.Mark
+	(*Stuck)(nil),                 // 88: heddle.v1.Stuck
+	(*Standing)(nil),              // 89: heddle.v1.Standing
+	(*Execution)(nil),             // 90: heddle.v1.Execution
+	(*Event)(nil),                 // 91: heddle.v1.Event
+	(*Target)(nil),                // 92: heddle.v1.Target
+	(*Job)(nil),                   // 93: heddle.v1.Job
+	(*Edge)(nil),                  // 94: heddle.v1.Edge
+	(Outcome)(0),                  // 95: heddle.v1.Outcome
+	(*GraphRequest)(nil),          // 96: heddle.v1.GraphRequest
+	(*MosaicRequest)(nil),         // 97: heddle.v1.MosaicRequest
+	(*LineageRequest)(nil),        // 98: heddle.v1.LineageRequest
+	(*CriticalPathRequest)(nil),   // 99: heddle.v1.CriticalPathRequest
+	(*TimelineRequest)(nil),       // 100: heddle.v1.TimelineRequest
+	(*EventsRequest)(nil),         // 101: heddle.v1.EventsRequest
+	(*GraphResponse)(nil),         // 102: heddle.v1.GraphResponse
+	(*MosaicResponse)(nil),        // 103: heddle.v1.MosaicResponse
+	(*LineageResponse)(nil),       // 104: heddle.v1.LineageResponse
+	(*CriticalPathResponse)(nil),  // 105: heddle.v1.CriticalPathResponse
+	(*TimelineResponse)(nil),      // 106: heddle.v1.TimelineResponse
+	(*EventsResponse)(nil),        // 107: heddle.v1.EventsResponse
 }
 var file_heddle_v1_workflow_proto_depIdxs = []int32{
-	78,  // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
-	79,  // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
-	78,  // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
-	80,  // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
-	76,  // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
-	81,  // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
-	82,  // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
+	79,  // 0: heddle.v1.Submission.job:type_name -> heddle.v1.JobSpec
+	80,  // 1: heddle.v1.Submission.graph:type_name -> heddle.v1.Graph
+	79,  // 2: heddle.v1.Submission.flow:type_name -> heddle.v1.JobSpec
+	81,  // 3: heddle.v1.Submission.root:type_name -> heddle.v1.BatchSpec
+	77,  // 4: heddle.v1.Submission.headers:type_name -> heddle.v1.Submission.HeadersEntry
+	82,  // 5: heddle.v1.Submission.run_at:type_name -> google.protobuf.Timestamp
+	83,  // 6: heddle.v1.Submission.unique_for:type_name -> google.protobuf.Duration
 	0,   // 7: heddle.v1.Submission.on_conflict:type_name -> heddle.v1.OnConflict
 	2,   // 8: heddle.v1.SubmitRequest.submissions:type_name -> heddle.v1.Submission
 	4,   // 9: heddle.v1.SubmitResponse.results:type_name -> heddle.v1.SubmitResult
 	2,   // 10: heddle.v1.SubmitStreamRequest.header:type_name -> heddle.v1.Submission
-	79,  // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
-	79,  // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
+	80,  // 11: heddle.v1.SubmitStreamRequest.chunk:type_name -> heddle.v1.Graph
+	80,  // 12: heddle.v1.AppendRequest.graph:type_name -> heddle.v1.Graph
 	11,  // 13: heddle.v1.AppendRequest.lease:type_name -> heddle.v1.LeaseRef
-	83,  // 14: heddle.v1.AppendPartRequest.nodes:type_name -> heddle.v1.NodeSpec
+	84,  // 14: heddle.v1.AppendPartRequest.nodes:type_name -> heddle.v1.NodeSpec
 	11,  // 15: heddle.v1.AppendPartRequest.lease:type_name -> heddle.v1.LeaseRef
-	84,  // 16: heddle.v1.Workflow.state:type_name -> heddle.v1.State
-	81,  // 17: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
-	81,  // 18: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
-	85,  // 19: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
-	85,  // 20: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
+	85,  // 16: heddle.v1.Workflow.state:type_name -> heddle.v1.State
+	82,  // 17: heddle.v1.Workflow.created_at:type_name -> google.protobuf.Timestamp
+	82,  // 18: heddle.v1.Workflow.finished_at:type_name -> google.protobuf.Timestamp
+	86,  // 19: heddle.v1.Workflow.jobs:type_name -> heddle.v1.Counts
+	86,  // 20: heddle.v1.Workflow.members:type_name -> heddle.v1.Counts
 	16,  // 21: heddle.v1.Workflow.batches:type_name -> heddle.v1.Batch
-	86,  // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
-	87,  // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
-	88,  // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
-	81,  // 25: heddle.v1.Workflow.fire_time:type_name -> google.protobuf.Timestamp
+	87,  // 22: heddle.v1.Workflow.mark:type_name -> heddle.v1.Mark
+	88,  // 23: heddle.v1.Workflow.stuck:type_name -> heddle.v1.Stuck
+	89,  // 24: heddle.v1.Workflow.standing:type_name -> heddle.v1.Standing
+	82,  // 25: heddle.v1.Workflow.fire_time:type_name -> google.protobuf.Timestamp
 	15,  // 26: heddle.v1.Workflow.incomplete:type_name -> heddle.v1.IncompleteNode
 	14,  // 27: heddle.v1.Workflow.out_of_date_calls:type_name -> heddle.v1.OutOfDateCall
-	89,  // 28: heddle.v1.Workflow.current:type_name -> heddle.v1.Execution
-	90,  // 29: heddle.v1.Workflow.last_repair:type_name -> heddle.v1.Event
-	84,  // 30: heddle.v1.Batch.state:type_name -> heddle.v1.State
-	85,  // 31: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
-	81,  // 32: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
-	81,  // 33: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
-	85,  // 34: heddle.v1.Batch.items:type_name -> heddle.v1.Counts
+	90,  // 28: heddle.v1.Workflow.current:type_name -> heddle.v1.Execution
+	91,  // 29: heddle.v1.Workflow.last_repair:type_name -> heddle.v1.Event
+	85,  // 30: heddle.v1.Batch.state:type_name -> heddle.v1.State
+	86,  // 31: heddle.v1.Batch.members:type_name -> heddle.v1.Counts
+	82,  // 32: heddle.v1.Batch.started_at:type_name -> google.protobuf.Timestamp
+	82,  // 33: heddle.v1.Batch.finished_at:type_name -> google.protobuf.Timestamp
+	86,  // 34: heddle.v1.Batch.items:type_name -> heddle.v1.Counts
 	13,  // 35: heddle.v1.GetResponse.workflow:type_name -> heddle.v1.Workflow
 	19,  // 36: heddle.v1.GetResponse.waiters:type_name -> heddle.v1.Waiter
-	91,  // 37: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
-	84,  // 38: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
-	81,  // 39: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
-	81,  // 40: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
+	92,  // 37: heddle.v1.Waiter.target:type_name -> heddle.v1.Target
+	85,  // 38: heddle.v1.ListRequest.states:type_name -> heddle.v1.State
+	82,  // 39: heddle.v1.ListRequest.from:type_name -> google.protobuf.Timestamp
+	82,  // 40: heddle.v1.ListRequest.to:type_name -> google.protobuf.Timestamp
 	13,  // 41: heddle.v1.ListResponse.workflows:type_name -> heddle.v1.Workflow
-	81,  // 42: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
-	84,  // 43: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
-	92,  // 44: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
+	82,  // 42: heddle.v1.ListResponse.searched_back_to:type_name -> google.protobuf.Timestamp
+	85,  // 43: heddle.v1.NodesRequest.states:type_name -> heddle.v1.State
+	93,  // 44: heddle.v1.NodesResponse.jobs:type_name -> heddle.v1.Job
 	16,  // 45: heddle.v1.NodesResponse.batches:type_name -> heddle.v1.Batch
-	93,  // 46: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
+	94,  // 46: heddle.v1.NodesResponse.edges:type_name -> heddle.v1.Edge
 	13,  // 47: heddle.v1.WatchResponse.workflow:type_name -> heddle.v1.Workflow
-	82,  // 48: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
+	83,  // 48: heddle.v1.WaitRequest.timeout:type_name -> google.protobuf.Duration
 	11,  // 49: heddle.v1.WaitRequest.lease:type_name -> heddle.v1.LeaseRef
-	84,  // 50: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
+	85,  // 50: heddle.v1.WaitResponse.state:type_name -> heddle.v1.State
 	37,  // 51: heddle.v1.WaitManyRequest.runs:type_name -> heddle.v1.AwaitedRun
-	82,  // 52: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
+	83,  // 52: heddle.v1.WaitManyRequest.timeout:type_name -> google.protobuf.Duration
 	39,  // 53: heddle.v1.WaitManyResponse.ends:type_name -> heddle.v1.RunEnd
-	94,  // 54: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
-	41,  // 55: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
-	41,  // 56: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
-	51,  // 57: heddle.v1.RetryResponse.results:type_name -> heddle.v1.RetryResult
-	84,  // 58: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
-	2,   // 59: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
-	77,  // 60: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
-	82,  // 61: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
-	1,   // 62: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
-	84,  // 63: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
-	92,  // 64: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
-	16,  // 65: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
-	3,   // 66: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
-	6,   // 67: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
-	8,   // 68: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
-	9,   // 69: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
-	17,  // 70: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
-	20,  // 71: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
-	22,  // 72: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
-	24,  // 73: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
-	26,  // 74: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
-	28,  // 75: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
-	95,  // 76: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
-	30,  // 77: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
-	32,  // 78: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
-	34,  // 79: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
-	36,  // 80: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
-	40,  // 81: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
-	43,  // 82: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
-	45,  // 83: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
-	47,  // 84: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
-	48,  // 85: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
-	52,  // 86: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
-	54,  // 87: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
-	56,  // 88: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
-	58,  // 89: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
-	60,  // 90: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
-	62,  // 91: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
-	64,  // 92: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
-	66,  // 93: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
-	68,  // 94: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
-	70,  // 95: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
-	72,  // 96: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
-	96,  // 97: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
-	74,  // 98: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
-	97,  // 99: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
-	98,  // 100: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
-	99,  // 101: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
-	100, // 102: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
-	5,   // 103: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
-	7,   // 104: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
-	12,  // 105: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
-	10,  // 106: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
-	18,  // 107: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
-	21,  // 108: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
-	23,  // 109: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
-	25,  // 110: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
-	27,  // 111: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
-	29,  // 112: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
-	101, // 113: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
-	31,  // 114: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
-	33,  // 115: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
-	35,  // 116: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
-	38,  // 117: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
-	42,  // 118: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
-	44,  // 119: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
-	46,  // 120: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
-	50,  // 121: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
-	49,  // 122: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
-	53,  // 123: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
-	55,  // 124: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
-	57,  // 125: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
-	59,  // 126: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
-	61,  // 127: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
-	63,  // 128: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
-	65,  // 129: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
-	67,  // 130: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
-	69,  // 131: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
-	71,  // 132: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
-	73,  // 133: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
-	102, // 134: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
-	75,  // 135: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
-	103, // 136: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
-	104, // 137: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
-	105, // 138: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
-	106, // 139: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
-	103, // [103:140] is the sub-list for method output_type
-	66,  // [66:103] is the sub-list for method input_type
-	66,  // [66:66] is the sub-list for extension type_name
-	66,  // [66:66] is the sub-list for extension extendee
-	0,   // [0:66] is the sub-list for field type_name
+	41,  // 54: heddle.v1.ResultsRequest.repeats:type_name -> heddle.v1.ResultsSnapshot
+	95,  // 55: heddle.v1.Result.outcome:type_name -> heddle.v1.Outcome
+	42,  // 56: heddle.v1.ResultsResponse.results:type_name -> heddle.v1.Result
+	41,  // 57: heddle.v1.ResultsResponse.snapshot:type_name -> heddle.v1.ResultsSnapshot
+	42,  // 58: heddle.v1.ListResultsResponse.results:type_name -> heddle.v1.Result
+	52,  // 59: heddle.v1.RetryResponse.results:type_name -> heddle.v1.RetryResult
+	85,  // 60: heddle.v1.SignalResponse.state:type_name -> heddle.v1.State
+	2,   // 61: heddle.v1.PostRequest.start:type_name -> heddle.v1.Submission
+	78,  // 62: heddle.v1.PostRequest.headers:type_name -> heddle.v1.PostRequest.HeadersEntry
+	83,  // 63: heddle.v1.PostRequest.wait:type_name -> google.protobuf.Duration
+	1,   // 64: heddle.v1.PostResponse.state:type_name -> heddle.v1.MessageState
+	85,  // 65: heddle.v1.MembersRequest.states:type_name -> heddle.v1.State
+	93,  // 66: heddle.v1.MembersResponse.jobs:type_name -> heddle.v1.Job
+	16,  // 67: heddle.v1.MembersResponse.batches:type_name -> heddle.v1.Batch
+	3,   // 68: heddle.v1.WorkflowService.Submit:input_type -> heddle.v1.SubmitRequest
+	6,   // 69: heddle.v1.WorkflowService.SubmitStream:input_type -> heddle.v1.SubmitStreamRequest
+	8,   // 70: heddle.v1.WorkflowService.Append:input_type -> heddle.v1.AppendRequest
+	9,   // 71: heddle.v1.WorkflowService.AppendPart:input_type -> heddle.v1.AppendPartRequest
+	17,  // 72: heddle.v1.WorkflowService.Get:input_type -> heddle.v1.GetRequest
+	20,  // 73: heddle.v1.WorkflowService.Find:input_type -> heddle.v1.FindRequest
+	22,  // 74: heddle.v1.WorkflowService.FindRows:input_type -> heddle.v1.FindRowsRequest
+	24,  // 75: heddle.v1.WorkflowService.HoldRows:input_type -> heddle.v1.HoldRowsRequest
+	26,  // 76: heddle.v1.WorkflowService.FindIds:input_type -> heddle.v1.FindIdsRequest
+	28,  // 77: heddle.v1.WorkflowService.List:input_type -> heddle.v1.ListRequest
+	96,  // 78: heddle.v1.WorkflowService.Graph:input_type -> heddle.v1.GraphRequest
+	30,  // 79: heddle.v1.WorkflowService.Nodes:input_type -> heddle.v1.NodesRequest
+	32,  // 80: heddle.v1.WorkflowService.Watch:input_type -> heddle.v1.WatchRequest
+	34,  // 81: heddle.v1.WorkflowService.Wait:input_type -> heddle.v1.WaitRequest
+	36,  // 82: heddle.v1.WorkflowService.WaitMany:input_type -> heddle.v1.WaitManyRequest
+	40,  // 83: heddle.v1.WorkflowService.Results:input_type -> heddle.v1.ResultsRequest
+	44,  // 84: heddle.v1.WorkflowService.ListResults:input_type -> heddle.v1.ListResultsRequest
+	46,  // 85: heddle.v1.WorkflowService.Cancel:input_type -> heddle.v1.CancelRequest
+	48,  // 86: heddle.v1.WorkflowService.Retry:input_type -> heddle.v1.RetryRequest
+	49,  // 87: heddle.v1.WorkflowService.Rerun:input_type -> heddle.v1.RerunRequest
+	53,  // 88: heddle.v1.WorkflowService.Dismiss:input_type -> heddle.v1.DismissRequest
+	55,  // 89: heddle.v1.WorkflowService.DismissMark:input_type -> heddle.v1.DismissMarkRequest
+	57,  // 90: heddle.v1.WorkflowService.Signal:input_type -> heddle.v1.SignalRequest
+	59,  // 91: heddle.v1.WorkflowService.Post:input_type -> heddle.v1.PostRequest
+	61,  // 92: heddle.v1.WorkflowService.Published:input_type -> heddle.v1.PublishedRequest
+	63,  // 93: heddle.v1.WorkflowService.GiveUp:input_type -> heddle.v1.GiveUpRequest
+	65,  // 94: heddle.v1.WorkflowService.LeaveOut:input_type -> heddle.v1.LeaveOutRequest
+	67,  // 95: heddle.v1.WorkflowService.Seal:input_type -> heddle.v1.SealRequest
+	69,  // 96: heddle.v1.WorkflowService.Pause:input_type -> heddle.v1.PauseRequest
+	71,  // 97: heddle.v1.WorkflowService.Resume:input_type -> heddle.v1.ResumeRequest
+	73,  // 98: heddle.v1.WorkflowService.Delete:input_type -> heddle.v1.DeleteRequest
+	97,  // 99: heddle.v1.WorkflowService.Mosaic:input_type -> heddle.v1.MosaicRequest
+	75,  // 100: heddle.v1.WorkflowService.Members:input_type -> heddle.v1.MembersRequest
+	98,  // 101: heddle.v1.WorkflowService.Lineage:input_type -> heddle.v1.LineageRequest
+	99,  // 102: heddle.v1.WorkflowService.CriticalPath:input_type -> heddle.v1.CriticalPathRequest
+	100, // 103: heddle.v1.WorkflowService.Timeline:input_type -> heddle.v1.TimelineRequest
+	101, // 104: heddle.v1.WorkflowService.Events:input_type -> heddle.v1.EventsRequest
+	5,   // 105: heddle.v1.WorkflowService.Submit:output_type -> heddle.v1.SubmitResponse
+	7,   // 106: heddle.v1.WorkflowService.SubmitStream:output_type -> heddle.v1.SubmitStreamResponse
+	12,  // 107: heddle.v1.WorkflowService.Append:output_type -> heddle.v1.AppendResponse
+	10,  // 108: heddle.v1.WorkflowService.AppendPart:output_type -> heddle.v1.AppendPartResponse
+	18,  // 109: heddle.v1.WorkflowService.Get:output_type -> heddle.v1.GetResponse
+	21,  // 110: heddle.v1.WorkflowService.Find:output_type -> heddle.v1.FindResponse
+	23,  // 111: heddle.v1.WorkflowService.FindRows:output_type -> heddle.v1.FindRowsResponse
+	25,  // 112: heddle.v1.WorkflowService.HoldRows:output_type -> heddle.v1.HoldRowsResponse
+	27,  // 113: heddle.v1.WorkflowService.FindIds:output_type -> heddle.v1.FindIdsResponse
+	29,  // 114: heddle.v1.WorkflowService.List:output_type -> heddle.v1.ListResponse
+	102, // 115: heddle.v1.WorkflowService.Graph:output_type -> heddle.v1.GraphResponse
+	31,  // 116: heddle.v1.WorkflowService.Nodes:output_type -> heddle.v1.NodesResponse
+	33,  // 117: heddle.v1.WorkflowService.Watch:output_type -> heddle.v1.WatchResponse
+	35,  // 118: heddle.v1.WorkflowService.Wait:output_type -> heddle.v1.WaitResponse
+	38,  // 119: heddle.v1.WorkflowService.WaitMany:output_type -> heddle.v1.WaitManyResponse
+	43,  // 120: heddle.v1.WorkflowService.Results:output_type -> heddle.v1.ResultsResponse
+	45,  // 121: heddle.v1.WorkflowService.ListResults:output_type -> heddle.v1.ListResultsResponse
+	47,  // 122: heddle.v1.WorkflowService.Cancel:output_type -> heddle.v1.CancelResponse
+	51,  // 123: heddle.v1.WorkflowService.Retry:output_type -> heddle.v1.RetryResponse
+	50,  // 124: heddle.v1.WorkflowService.Rerun:output_type -> heddle.v1.RerunResponse
+	54,  // 125: heddle.v1.WorkflowService.Dismiss:output_type -> heddle.v1.DismissResponse
+	56,  // 126: heddle.v1.WorkflowService.DismissMark:output_type -> heddle.v1.DismissMarkResponse
+	58,  // 127: heddle.v1.WorkflowService.Signal:output_type -> heddle.v1.SignalResponse
+	60,  // 128: heddle.v1.WorkflowService.Post:output_type -> heddle.v1.PostResponse
+	62,  // 129: heddle.v1.WorkflowService.Published:output_type -> heddle.v1.PublishedResponse
+	64,  // 130: heddle.v1.WorkflowService.GiveUp:output_type -> heddle.v1.GiveUpResponse
+	66,  // 131: heddle.v1.WorkflowService.LeaveOut:output_type -> heddle.v1.LeaveOutResponse
+	68,  // 132: heddle.v1.WorkflowService.Seal:output_type -> heddle.v1.SealResponse
+	70,  // 133: heddle.v1.WorkflowService.Pause:output_type -> heddle.v1.PauseResponse
+	72,  // 134: heddle.v1.WorkflowService.Resume:output_type -> heddle.v1.ResumeResponse
+	74,  // 135: heddle.v1.WorkflowService.Delete:output_type -> heddle.v1.DeleteResponse
+	103, // 136: heddle.v1.WorkflowService.Mosaic:output_type -> heddle.v1.MosaicResponse
+	76,  // 137: heddle.v1.WorkflowService.Members:output_type -> heddle.v1.MembersResponse
+	104, // 138: heddle.v1.WorkflowService.Lineage:output_type -> heddle.v1.LineageResponse
+	105, // 139: heddle.v1.WorkflowService.CriticalPath:output_type -> heddle.v1.CriticalPathResponse
+	106, // 140: heddle.v1.WorkflowService.Timeline:output_type -> heddle.v1.TimelineResponse
+	107, // 141: heddle.v1.WorkflowService.Events:output_type -> heddle.v1.EventsResponse
+	105, // [105:142] is the sub-list for method output_type
+	68,  // [68:105] is the sub-list for method input_type
+	68,  // [68:68] is the sub-list for extension type_name
+	68,  // [68:68] is the sub-list for extension extendee
+	0,   // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_workflow_proto_init() }
@@ -6778,14 +6860,14 @@ func file_heddle_v1_workflow_proto_init() {
 		(*SubmitStreamRequest_Header)(nil),
 		(*SubmitStreamRequest_Chunk)(nil),
 	}
-	file_heddle_v1_workflow_proto_msgTypes[40].OneofWrappers = []any{}
+	file_heddle_v1_workflow_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_workflow_proto_rawDesc), len(file_heddle_v1_workflow_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   76,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,6 +1,7 @@
 import { createHash, type Hash } from "node:crypto";
+import { Code, ConnectError } from "@connectrpc/connect";
 import { UnavailableError } from "../errors.js";
-import type { Result, ResultsResponse } from "../gen/heddle/v1/workflow_pb.js";
+import type { Result, ResultsResponse, ResultsSnapshot } from "../gen/heddle/v1/workflow_pb.js";
 
 /**
  * Delivers each result of a batch once, even if that takes several streams.
@@ -10,6 +11,8 @@ import type { Result, ResultsResponse } from "../gen/heddle/v1/workflow_pb.js";
  * snapshot, and never a mixture.
  */
 export class ResultCursor {
+  /** The snapshot of the first stream. The engine checks the later results against it. */
+  snapshot: ResultsSnapshot | undefined;
   readonly #operation: string;
   #delivered: { count: number; digest: string; unfinishedJobs: bigint } | undefined;
 
@@ -19,6 +22,14 @@ export class ResultCursor {
 
   /** Yields the pages of a stream without the delivered results. Only the very first page can be empty. */
   async *newPagesOf(stream: AsyncIterable<ResultsResponse>): AsyncGenerator<ResultsResponse, void> {
+    try {
+      yield* this.#skipDelivered(stream);
+    } catch (error) {
+      throw error instanceof ConnectError && error.code === Code.Aborted ? this.#changed() : error;
+    }
+  }
+
+  async *#skipDelivered(stream: AsyncIterable<ResultsResponse>): AsyncGenerator<ResultsResponse, void> {
     const earlier = this.#delivered;
     const hash = createHash("sha256");
     let count = 0;
@@ -34,6 +45,7 @@ export class ResultCursor {
       if (earlier && results.length === 0) continue;
       count += results.length;
       this.#delivered = { count, digest: addToHash(hash, results), unfinishedJobs };
+      this.snapshot ??= page.snapshot;
       yield page;
     }
     if (earlier && count < earlier.count) throw this.#changed();

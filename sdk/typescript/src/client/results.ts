@@ -164,7 +164,7 @@ async function* readPages({ client, runId, node, signal, handler }: ResultSource
   const operation = `results of "${path}"`;
   const cursor = new ResultCursor(operation);
   async function* request() {
-    yield { workflowId: runId, fromNode: node, path, kind };
+    yield { workflowId: runId, fromNode: node, path, kind, repeats: cursor.snapshot };
   }
   for (;;) {
     const { pages, first } = await client.connection.call(operation, async ({ transport }, { timeoutMs }) => {

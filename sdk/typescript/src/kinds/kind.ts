@@ -108,7 +108,7 @@ export abstract class Kind<A = unknown, R = unknown, In = Uninferred<A>> extends
    * In a handler, iterates over the finished jobs of this kind in a batch and its nested batches, regardless of outcome. It
    * omits producers, replaced jobs and the children of flows. It throws a NoResultError if a job's result could not be
    * stored. After an outage, it continues with the next job. It throws an UnavailableError instead if the batch has changed
-   * so that continuing would mix two snapshots.
+   * in the meantime.
    */
   allResults(context: JobContext, path: string): AsyncIterable<MemberWithPath<A, R>> {
     return readMembersOfKind(sourceOfHandler(context), path, this, readerOf(context));

@@ -2019,6 +2019,19 @@ export interface ResultsRequest {
    * Older engines reject this field in JSON. In binary protobuf, they ignore it and leave ResultsResponse.kind empty.
    */
   kind?: string;
+  /**
+   * To repeat an interrupted read, set this to its snapshot. The stream starts at the first result again. It fails with
+   * "aborted" if the batch has been reopened, or before it would send a result that is newer than the snapshot.
+   */
+  repeats?: ResultsSnapshot;
+}
+
+/** ResultsSnapshot describes a batch at the start of a read. */
+export interface ResultsSnapshot {
+  /** The database's time, in microseconds since the Unix epoch. The read covers the jobs that had finished by then. */
+  atUs?: Int64;
+  /** True if the batch had finished. Always false for the root of a workflow. */
+  batchFinished?: boolean;
 }
 
 export interface Result {
@@ -2055,6 +2068,8 @@ export interface ResultsResponse {
    * unless there are no results. The field is unset if no job counts.
    */
   unfinishedJobs?: Int64;
+  /** Set for a batch, except by engines up to 0.8.0. See ResultsRequest.repeats. */
+  snapshot?: ResultsSnapshot;
 }
 
 export interface ListResultsRequest {
