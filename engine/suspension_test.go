@@ -120,7 +120,7 @@ func TestNoJobStartsWhileOutcomesCannotBeStored(t *testing.T) {
 		"read-only":    {outageBySetting("default_transaction_read_only", "on"), "read-only", http.StatusServiceUnavailable},
 		"full":         {outageByFullDisk, "disk space", http.StatusServiceUnavailable},
 		"no standby":   {outageBySetting("synchronous_standby_names", "absent"), "synchronous standby", http.StatusOK},
-		"locked table": {outageByLock("LOCK heddle.finished_jobs IN SHARE MODE"), "lock", http.StatusOK},
+		"locked table": {outageByLock("LOCK heddle.workflows IN SHARE MODE"), "lock", http.StatusOK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -168,10 +168,11 @@ func TestNoJobStartsWhileOutcomesCannotBeStored(t *testing.T) {
 func TestOneBlockedFlushDoesNotSuspendDispatch(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Server(t, false, nil)
-	b := startGatedRun(t, startEngine(t, testConfig(t, server.DSN())))
+	e := startEngine(t, testConfig(t, server.DSN()))
+	b := startGatedRun(t, e)
 	unlock := sync.OnceFunc(outageByLock("SELECT FROM heddle.workflows FOR UPDATE")(t, server))
 	defer unlock()
-	// One job per second outlasts the delay of a suspension.
+	// One job per second outlasts the delay of a suspension, which would last until the unlock.
 	second := time.NewTicker(time.Second)
 	defer second.Stop()
 	for started := int32(1); started < gatedJobs; started++ {

@@ -61,5 +61,7 @@ SELECT (SELECT count(*) FROM q)::int8 AS queues, (SELECT count(*) FROM s)::int8 
 
 -- name: CheckWrites :exec
 -- Commits a write that changes nothing. Like a flush, it needs the right to write the tables of jobs, and waits if they are locked.
-WITH deleted AS (DELETE FROM jobs WHERE false), inserted AS (INSERT INTO finished_jobs (node) SELECT 0 WHERE false)
+WITH w AS (DELETE FROM workflows WHERE false), j AS (DELETE FROM jobs WHERE false), b AS (DELETE FROM batches WHERE false),
+     f AS (INSERT INTO finished_jobs (node) SELECT 0 WHERE false), p AS (INSERT INTO payloads (node) SELECT 0 WHERE false),
+     a AS (INSERT INTO attempts (node) SELECT 0 WHERE false)
 UPDATE bearings SET seen_at = seen_at WHERE one;

@@ -21,7 +21,9 @@ const (
 	idleWriteCheckInterval = 10 * time.Second
 	// writeCheckRetry is the pause after a failed check.
 	writeCheckRetry = 250 * time.Millisecond
-	// writeCheckTimeout ends a check that hangs, so that the next one gets another connection.
+	// firstWriteCheckTimeout ends a check that hangs, in time for a second one on another connection to prevent a suspension.
+	firstWriteCheckTimeout = 2 * time.Second
+	// writeCheckTimeout applies to the later checks. It is longer, so that a slow database can pass them.
 	writeCheckTimeout = 10 * time.Second
 	// suspendAfter is how long checks may fail or hang before dispatch is suspended.
 	suspendAfter = 3 * time.Second
@@ -39,10 +41,10 @@ func (r *reign) watchWrites(checker WriteChecker) {
 // meanwhile.
 func (r *reign) awaitSuccessfulWrite(checker WriteChecker) {
 	results := make(chan error, 1)
-	startCheck := func(delay time.Duration) {
+	startCheck := func(delay, timeout time.Duration) {
 		r.spawn(func() {
 			r.sleep(delay)
-			ctx, cancel := context.WithTimeout(r.ctx, writeCheckTimeout)
+			ctx, cancel := context.WithTimeout(r.ctx, timeout)
 			defer cancel()
 			results <- checker.CheckWrites(ctx)
 		})
@@ -51,7 +53,7 @@ func (r *reign) awaitSuccessfulWrite(checker WriteChecker) {
 	defer overdue.Stop()
 	failures, cause := 0, context.DeadlineExceeded
 	r.storedOutcome.Store(false)
-	startCheck(0)
+	startCheck(0, firstWriteCheckTimeout)
 	for {
 		select {
 		case cause = <-results:
@@ -60,9 +62,9 @@ func (r *reign) awaitSuccessfulWrite(checker WriteChecker) {
 				return
 			}
 			failures++
-			startCheck(writeCheckRetry)
+			startCheck(writeCheckRetry, writeCheckTimeout)
 		case <-overdue.C:
-			// One slow check proves nothing while outcomes are still being stored.
+			// While outcomes are still being stored, wait for the result of the second check.
 			if stored := r.storedOutcome.Swap(false); !stored || failures > 1 {
 				r.suspendDispatch(cause)
 			}

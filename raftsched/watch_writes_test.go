@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
 )
 
 var errReadOnly = errors.New("read-only")
@@ -98,12 +100,23 @@ func TestOneBadWriteDoesNotSuspendDispatch(t *testing.T) {
 					}
 					return nil
 				})
-				if n := k.takeJobs(30, true); n != 30 || checks.Load() < 4 || checks.Load() > 31 {
+				if n := k.takeJobs(30, false); n != 30 || checks.Load() < 4 || checks.Load() > 31 {
 					t.Errorf("%d jobs started in 30 seconds, with %d checks", n, checks.Load())
 				}
 			})
 		})
 	}
+}
+
+func TestSlowChecksDoNotSuspendDispatchWhileOutcomesAreStored(t *testing.T) {
+	bubble(t, nil, func(t *testing.T, w *world) {
+		k := w.worker("p0")
+		w.submitBacklog()
+		w.table.setWriteCheck(func(ctx context.Context) error { return pace.Sleep(ctx, 2*suspendAfter) })
+		if n := k.takeJobs(30, true); n != 30 {
+			t.Errorf("%d jobs started in 30 seconds", n)
+		}
+	})
 }
 
 // Jobs that become due in the middle of an outage do not start, although no earlier job has shown the outage.

@@ -80,6 +80,9 @@ var publicPhrases = regexp.MustCompile(strings.Join([]string{
 // withoutDetails reduces a problem to its public phrases, because /readyz needs no token.
 func withoutDetails(problem string) string {
 	phrases := slices.Compact(publicPhrases.FindAllString(problem, -1))
+	if len(phrases) == 0 {
+		phrases = []string{"the cluster has a problem"}
+	}
 	return strings.Join(append(phrases, `"heddle cluster status" has the details`), "; ")
 }
 

@@ -61,8 +61,8 @@ type Config struct {
 	ProbedBy func(node string)
 	// Observe takes readings of the database's clock, in microseconds.
 	Observe func(micros int64)
-	// DiskFull returns an error while outcomes cannot be stored because Postgres has no disk space.
-	DiskFull func() error
+	// DatabaseDiskError returns an error while outcomes cannot be stored because the disk of Postgres is full or failing.
+	DatabaseDiskError func() error
 	// Stuck says which work of the leader makes no progress; "": none.
 	Stuck  func() string
 	Logger *slog.Logger
@@ -127,7 +127,7 @@ func (c *Cluster) Open(server *pg.Server, s *store.Store, limits *rules.Limits) 
 	c.pg, c.store = server, s
 	c.foreign.init(c)
 	c.sched = &schedStore{
-		Store: s, Server: server, rules: limits, observe: c.cfg.Observe, diskFull: c.cfg.DiskFull,
+		Store: s, Server: server, rules: limits, observe: c.cfg.Observe, diskError: c.cfg.DatabaseDiskError,
 		foreign: &c.foreign, stray: &c.stray, bearings: &c.bearings, abilities: &c.abilities,
 	}
 	if c.cfg.Link != nil {

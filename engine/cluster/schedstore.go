@@ -26,7 +26,7 @@ type schedStore struct {
 	rules     *rules.Limits
 	observe   func(micros int64)
 	owner     func() uid.Workflow // nil: the cluster that the log names
-	diskFull  func() error
+	diskError func() error
 	reign     atomic.Pointer[model.Reign]
 	foreign   *foreign
 	stray     *stray
@@ -116,7 +116,7 @@ func (s *schedStore) Cancelling(ctx context.Context) ([]uid.Workflow, error) {
 
 // CheckWrites implements raftsched.WriteChecker.
 func (s *schedStore) CheckWrites(ctx context.Context) error {
-	if err := s.diskFull(); err != nil {
+	if err := s.diskError(); err != nil {
 		return err
 	}
 	return s.Store.CheckWrites(ctx)

@@ -22,9 +22,9 @@ import (
 // flusher writes the ends of attempts for its share of the workflows. It writes one group at a time, each in one
 // transaction.
 type flusher struct {
-	c        *Completer
-	wake     chan struct{}
-	diskFull atomic.Pointer[failedFlush] // nil after a successful flush
+	c         *Completer
+	wake      chan struct{}
+	diskError atomic.Pointer[failedFlush] // nil after a successful flush
 
 	mu                sync.Mutex
 	pending           []*item
@@ -159,7 +159,7 @@ func (f *flusher) write(group []*item) {
 			}
 			flushed, effects, err = c.cfg.Store.Flush(c.ctx, reign, finishes)
 		}
-		f.noteDiskSpace(err)
+		f.noteDiskError(err)
 		switch {
 		case err == nil:
 			if n := backoff.Tries(); n > 0 {

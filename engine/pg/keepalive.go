@@ -24,7 +24,7 @@ const (
 	// largeWriteBytes is the size from which a request may take a noticeable part of IdleTimeout to arrive.
 	largeWriteBytes = 256 << 10
 
-	keepAliveKey = "heddle.keepalive" // in PgConn.CustomData
+	keepAliveKey = "transaction keep-alive" // in PgConn.CustomData
 )
 
 // Messages of the Postgres protocol. Neither affects an open transaction.

@@ -72,6 +72,7 @@ func TestTakeoverFromAnotherRole(t *testing.T) {
 	if err := w.send(ctx); err != nil {
 		t.Fatal(err)
 	}
+	pg.KeepAliveOf(w.conn.Conn()).Limit(0) // the old leader has gone, so no ping arrives
 	if floor, err := other.Takeover(ctx, uid.Workflow{1}, reign.Epoch+1); err != nil || floor != 0 {
 		t.Errorf("floor %d, %v", floor, err)
 	}

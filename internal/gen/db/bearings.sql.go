@@ -57,7 +57,9 @@ func (q *Queries) Bearings(ctx context.Context) (BearingsRow, error) {
 }
 
 const checkWrites = `-- name: CheckWrites :exec
-WITH deleted AS (DELETE FROM jobs WHERE false), inserted AS (INSERT INTO finished_jobs (node) SELECT 0 WHERE false)
+WITH w AS (DELETE FROM workflows WHERE false), j AS (DELETE FROM jobs WHERE false), b AS (DELETE FROM batches WHERE false),
+     f AS (INSERT INTO finished_jobs (node) SELECT 0 WHERE false), p AS (INSERT INTO payloads (node) SELECT 0 WHERE false),
+     a AS (INSERT INTO attempts (node) SELECT 0 WHERE false)
 UPDATE bearings SET seen_at = seen_at WHERE one
 `
 

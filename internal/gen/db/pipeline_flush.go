@@ -6,7 +6,6 @@ package db
 const (
 	FenceSQL             = fence
 	WriteCommitRecordSQL = writeCommitRecord
-	SetIdleTimeoutSQL    = setIdleTimeout
 	WalPositionSQL       = walPosition
 
 	LeasedRowsSQL = leasedRows

@@ -50,6 +50,7 @@ const (
 	ReadOnlyTransaction = "25006"
 	ProtocolViolation   = "08P01"
 	DiskFull            = "53100"
+	IOError             = "58030"
 	// ConnectionRejected also stands for the error of a login whose code SaysNothing. A failed login has written nothing,
 	// so it is safe to try again.
 	ConnectionRejected = "08004"

@@ -13,7 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
 )
 
-func TestDiskFullEndsWithASuccessOrWhenNobodyResends(t *testing.T) {
+func TestDatabaseDiskErrorEndsWithASuccessOrWhenNobodyResends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		errFull := &pgconn.PgError{Code: sqlstate.DiskFull}
 		var hasSpace atomic.Bool
@@ -26,13 +26,13 @@ func TestDiskFullEndsWithASuccessOrWhenNobodyResends(t *testing.T) {
 		send := func() { c.Report(t.Context(), 1, []model.Report{report(1, 1, succeeded)}) }
 		want := func(when string, want error) {
 			t.Helper()
-			if err := c.DiskFull(); !errors.Is(err, want) {
+			if err := c.DatabaseDiskError(); !errors.Is(err, want) {
 				t.Errorf("%s: got %v, want %v", when, err, want)
 			}
 		}
 		send()
 		want("after a failed flush", errFull)
-		<-time.After(diskFullKept)
+		<-time.After(diskErrorKept)
 		want("after the worker has gone", nil)
 		send()
 		want("after another failed flush", errFull)
