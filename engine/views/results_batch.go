@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
@@ -78,6 +79,9 @@ func (v *Views) openBatchResults(ctx context.Context, q model.ResultsQuery, batc
 		return nil, err
 	}
 	asOf, err := v.clock.Read(ctx) // read last, so that a job that finishes meanwhile is counted as unfinished or included
+	if earlier := time.UnixMicro(q.Repeats.GetAtUs()); earlier.After(asOf) {
+		asOf = earlier // after a failover, the clock may be behind
+	}
 	b.params.AsOf = tables.TimeParam(asOf)
 	b.snapshot = &heddlev1.ResultsSnapshot{AtUs: asOf.UnixMicro(), BatchFinished: hasEnded}
 	return b, err
