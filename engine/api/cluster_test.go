@@ -158,8 +158,8 @@ func TestReadinessSaysTrouble(t *testing.T) {
 	for _, c := range []struct {
 		away bool
 		want string
-	}{{true, "no leader is dispatching jobs\nwaiting for others\n"}, {false, "ready\n"}} {
-		s := serve(t, &fake{notReady: c.away}, func(_ *Config, d *Deps) { d.Cluster = &fakeCluster{trouble: "waiting for others"} })
+	}{{true, "no leader is dispatching jobs\nfound 1 of the 3 nodes; \"heddle cluster status\" has the details\n"}, {false, "ready\n"}} {
+		s := serve(t, &fake{notReady: c.away}, func(_ *Config, d *Deps) { d.Cluster = &fakeCluster{trouble: "found 1 of the 3 nodes"} })
 		if got := read(t, s, "/readyz"); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)
 		}

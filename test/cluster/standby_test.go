@@ -47,9 +47,9 @@ func TestStatusNamesAnAbsentStandby(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close(ctx)
-	// The engine's background writes give up sooner.
+	// The engine's other background writes give up sooner.
 	await.NoError(t, "a commit has waited for six seconds", func() error {
-		return db.QueryRow(ctx, "SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '6 s'").Scan()
+		return db.QueryRow(ctx, "SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query NOT LIKE '%CheckWrites%' AND query_start < now() - interval '6 s'").Scan()
 	})
 
 	status, err := api.Live.Look(ctx, connect.NewRequest(&heddlev1.LiveServiceLookRequest{View: &heddlev1.View{Overview: true}}))

@@ -100,7 +100,7 @@ func (l *tripLog) addTrip(statements ...*pgx.QueuedQuery) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !slices.Contains(names, "BeatSeat") {
+	if !slices.Contains(names, "BeatSeat") && !slices.Contains(names, "CheckWrites") { // these are periodic
 		l.trips = append(l.trips, names)
 	}
 }
@@ -194,7 +194,7 @@ const writesBetween = `
 		   AND NOT (resource_manager = 'Btree' AND record_type <> 'INSERT_LEAF')
 		   AND substring(block_ref FROM 'rel \d+/(\d+/\d+)') = ANY(ARRAY(
 		           SELECT d.oid || '/' || c.relfilenode FROM pg_class c, pg_database d
-		            WHERE d.datname = current_database() AND c.relnamespace = 'heddle'::regnamespace AND c.relname !~ '^(seat|replicas)')))
+		            WHERE d.datname = current_database() AND c.relnamespace = 'heddle'::regnamespace AND c.relname !~ '^(seat|replicas|bearings)')))
 	SELECT count(*) FILTER (WHERE NOT in_index AND record_type !~ 'LOCK'), count(*) FILTER (WHERE in_index), coalesce(sum(bytes), 0) FROM records`
 
 // costMeter measures what some work costs an engine, its database, and the worker and client in this process.

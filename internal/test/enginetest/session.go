@@ -42,7 +42,8 @@ func (h *DBSession) AwaitWaiters(what string, n int) {
 		h.Exec(`SELECT pg_stat_clear_snapshot()`)
 		var count int
 		err := h.Conn.QueryRow(context.Background(), `SELECT count(*) FROM pg_stat_activity
-			WHERE datname = current_database() AND wait_event_type = 'Lock' AND wait_event = ANY($1)`, waitEvents[what]).Scan(&count)
+			WHERE datname = current_database() AND wait_event_type = 'Lock' AND wait_event = ANY($1)
+			  AND query NOT LIKE '-- name: CheckWrites %'`, waitEvents[what]).Scan(&count)
 		if err != nil {
 			h.t.Fatal(err)
 		}
