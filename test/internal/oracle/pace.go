@@ -142,6 +142,9 @@ func (p *pace) started(e *Event) {
 		return
 	}
 	delete(p.waiting, e.Workflow)
+	if e.Attempt > 1 {
+		return // the first attempt went to a worker that died before starting it, so the job was leased and not available
+	}
 	if len(p.open) > 0 || len(p.slots) == 0 {
 		return
 	}
