@@ -178,3 +178,27 @@ SELECT w.id, (w.next_node - 1 - b.batches)::int8 AS jobs
   FROM workflows w CROSS JOIN LATERAL (
     SELECT count(*) AS batches FROM batches i WHERE i.workflow_id = w.id) b
  WHERE w.id = ANY(@ids::uuid[]) AND w.state = StateEnded();
+
+-- name: StoppingCandidates :many
+-- The open jobs in a range of runs that were asked to stop, among some jobs and those that the newest audit entries have cancelled.
+-- The inner condition is that of the index audit_by_time.
+SELECT r.id::uuid AS id, r.node::int4 AS node
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node
+        UNION
+        SELECT a.workflow_id, greatest(a.node, 1)
+          FROM (SELECT i.workflow_id, i.node, i.action FROM audit i
+                 WHERE i.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') ORDER BY i.at DESC LIMIT @max_entries::int4) a
+         WHERE a.action = 'cancel' AND a.workflow_id BETWEEN @first::uuid AND @last::uuid) r
+ CROSS JOIN LATERAL (SELECT i.flags FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node LIMIT 1) j
+ WHERE j.flags & (FlagCancelled() | FlagStopping()) <> 0;
+
+-- name: CancelsOfJobs :many
+-- Those of some jobs that somebody has cancelled, by itself or with its run. names_job says that the latest cancel was of the
+-- job itself. is_earlier says that all cancels came before a snapshot, if one is given.
+SELECT r.id::uuid AS id, r.node::int4 AS node, c.names_job::bool AS names_job, c.is_earlier::bool AS is_earlier
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (
+    SELECT coalesce(max(a.at) FILTER (WHERE a.node > 0) = max(a.at), false) AS names_job,
+           coalesce(bool_and(heddle_seen(NULL, a.xmin, CAST(nullif(@seen::text, '') AS pg_snapshot))), false) AS is_earlier
+      FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('cancel', 'force cancel') AND a.node = ANY(ARRAY[0, r.node])
+    HAVING count(*) > 0) c;

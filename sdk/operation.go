@@ -45,8 +45,8 @@ type CancelJobsOptions struct {
 
 // RetryJobs retries the failed and cancelled jobs that match the filter, as [Run.Retry] does. To exclude cancelled
 // jobs, set States to StateFailed. It skips flows that have undone their work, and failed calls that their flow has
-// already continued past. It also misses jobs that are still stopping. If States has StateSkipped, it runs the jobs that
-// a repair has skipped as obsolete.
+// already continued past. A cancelled job that is still stopping restarts when its handler returns, unless it succeeded.
+// If States has StateSkipped, it runs the jobs that a repair has skipped as obsolete.
 //
 // The matching jobs of one run are retried together. The client logs the same warnings as [Run.Retry], unless the
 // engine cannot provide them within ten seconds.

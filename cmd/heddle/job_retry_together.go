@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -160,6 +162,9 @@ func (r *retryChange) mergeSelections(ctx context.Context, pl *changePlan) error
 func (r *retryChange) selectByIDs(ctx context.Context, pl *changePlan, parts []*heddlev1.Selection) error {
 	found := map[string]bool{}
 	for _, sel := range parts {
+		if err := r.addStoppingJobs(ctx, sel.GetFilter(), found); err != nil { // first, because they may finish meanwhile
+			return err
+		}
 		if err := r.eachJob(ctx, sel.GetFilter(), "jobs to retry", func(j *heddlev1.Job) error {
 			found[j.GetId()] = true
 			return nil
@@ -172,4 +177,22 @@ func (r *retryChange) selectByIDs(ctx context.Context, pl *changePlan, parts []*
 		pl.selections = append(pl.selections, &heddlev1.Selection{Ids: ids})
 	}
 	return nil
+}
+
+// addStoppingJobs adds the IDs of the jobs that are still stopping, if a filter selects cancelled jobs.
+func (r *retryChange) addStoppingJobs(ctx context.Context, filter *heddlev1.JobFilter, found map[string]bool) error {
+	if !slices.Contains(filter.GetStates(), heddlev1.State_STATE_CANCELLED) {
+		return nil
+	}
+	open := proto.CloneOf(filter)
+	open.States = openStates
+	if filter.Id == nil { // a batch may have millions of waiting jobs
+		open.States = []heddlev1.State{heddlev1.State_STATE_RUNNING}
+	}
+	return r.eachJob(ctx, open, "jobs to retry", func(j *heddlev1.Job) error {
+		if j.GetCancelRequested() {
+			found[j.GetId()] = true
+		}
+		return nil
+	})
 }

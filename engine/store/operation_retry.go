@@ -157,6 +157,9 @@ func withoutNodes(nodes, others []dag.ID) []dag.ID {
 
 // write writes the decisions of a bulk retry. A dry run describes them instead.
 func (set *retrySet) write() (model.Effects, error) {
+	if set.tx.plan == nil {
+		set.queuePromotions()
+	}
 	writer := &decisionWriter{}
 	for _, r := range set.runs {
 		r.addRewindsTo(writer)

@@ -48,7 +48,8 @@ func (set *retrySet) narrowToTrial(op *model.Operation) (postponed map[uid.Workf
 }
 
 // waitsAfterRetry reports whether the decision leaves a job waiting for anything but a worker or a place in its batch.
-// Such a job must not be tried first, because it may depend on the jobs that are retried later.
+// Such a job must not be tried first, because it may depend on the jobs that are retried later. A stopping job
+// could also pass the trial with its earlier attempt.
 func (r *runRetry) waitsAfterRetry(job dag.ID) bool {
 	for id := range r.outwardsFrom(job) {
 		change := r.graph.changeOf(id)
@@ -57,7 +58,7 @@ func (r *runRetry) waitsAfterRetry(job dag.ID) bool {
 		}
 		n := &change.Node
 		isReady := n.State == dag.Released || n.State == dag.Blocked && n.Need <= 0
-		if !isReady || n.Wait || n.AwaitsUpstream || n.Queued && id != job {
+		if !isReady || n.Wait || n.AwaitsUpstream || n.RetryOwed || n.Queued && id != job {
 			return true
 		}
 	}

@@ -120,7 +120,7 @@ func (set *retrySet) selectTargets() error {
 			return err
 		}
 	}
-	for _, omit := range []func() error{set.omitUnrecommended, set.omitResolved, set.omitInDoubt} {
+	for _, omit := range []func() error{set.passOverStopping, set.omitUnrecommended, set.omitResolved, set.omitInDoubt} {
 		if err := omit(); err != nil {
 			return err
 		}
@@ -231,19 +231,23 @@ func (set *retrySet) readFailures() error {
 	return err
 }
 
-// errNoLongerApplies is why a bulk retry passes over a job that is not failed, cancelled or obsolete.
+// errNoLongerApplies is why a bulk retry passes over a job that is not failed, cancelled, stopping or obsolete.
 var errNoLongerApplies = fmt.Errorf("%w: it is not failed or cancelled", model.ErrRefused)
+
+// isBulkRetry reports whether the retry is part of an operation, and does not restart flows from a call.
+func (r *runRetry) isBulkRetry() bool { return r.request.Selection != nil && r.request.From == nil }
 
 // takeRequestedNodes makes a target of each requested node that exists. A bulk retry also passes over flows that have
 // undone their work; a command does not, because released programs may rely on that.
 func (r *runRetry) takeRequestedNodes() error {
-	isBulkRetry := r.request.Selection != nil && r.request.From == nil
+	isBulkRetry := r.isBulkRetry()
 	for _, id := range r.request.Nodes {
 		node, job := r.nodeOf(id), r.failure(id)
+		hasEndedBadly := node.State == dag.Ended && (node.Outcome&(dag.Failed|dag.Cancelled) != 0 || node.Obsolete)
 		switch {
 		case !r.isKnown(id):
 			r.refused[id] = fmt.Errorf("%w: node %d of workflow %s", model.ErrNotFound, id, r.graph.id)
-		case isBulkRetry && (node.IsBatch || node.State != dag.Ended || node.Outcome&(dag.Failed|dag.Cancelled) == 0 && !node.Obsolete):
+		case isBulkRetry && (node.IsBatch || !hasEndedBadly && !isStoppingWithoutRetry(&node)):
 			r.refused[id] = errNoLongerApplies
 		case isBulkRetry && !r.request.Recommended && job != nil && job.mark == heddlev1.Mark_MARK_UNDONE:
 			r.refused[id] = errors.New(reasonAlreadyUndone)

@@ -25,6 +25,8 @@ type jobFilter struct {
 	now      time.Time // the database's time, at which the states of jobs are determined
 	deadline time.Time // when the search has to stop and return a short page
 	states   tables.StateSet
+	// takesStopping lets a cancelled job that is still stopping match as if it had ended. Only findStopping finds all of them.
+	takesStopping bool
 
 	// Unless anyRoute is set, a job must have one of routes.
 	anyRoute bool
@@ -426,6 +428,9 @@ func (v *Views) shownState(r *jobRow, now time.Time) heddlev1.State {
 
 // matches reports whether a row meets the conditions that can be checked without further reads.
 func (f *jobFilter) matches(v *Views, r *jobRow) bool {
+	if f.takesStopping && isStopping(r) {
+		r = asCancelled(r, f.now)
+	}
 	key := rowKey(r)
 	state := v.shownState(r, f.now)
 	switch {

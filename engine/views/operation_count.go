@@ -199,10 +199,18 @@ func (v *Views) forEachSelectedByID(ctx context.Context, action heddlev1.Action,
 	return nil
 }
 
-// forEachMatching passes the jobs that match a filter to add, page by page. If it stops early,
+// forEachMatching passes the jobs that match the filter of an action to add, page by page. If it stops early,
 // at the time until or after maxOperationCount jobs, more is true.
-func (v *Views) forEachMatching(ctx context.Context, filter *heddlev1.JobFilter, until time.Time, add func([]jobRow) error) (more bool, err error) {
+func (v *Views) forEachMatching(ctx context.Context, action heddlev1.Action, filter *heddlev1.JobFilter, until time.Time, add func([]jobRow) error) (more bool, err error) {
 	f, err := v.newOperationFilter(ctx, filter)
+	if err != nil {
+		return false, err
+	}
+	f.includeStoppingFor(action)
+	stopping, err := v.findStopping(ctx, f)
+	if err == nil && len(stopping) > 0 {
+		err = add(slices.Clone(stopping))
+	}
 	if err != nil {
 		return false, err
 	}
@@ -213,7 +221,7 @@ func (v *Views) forEachMatching(ctx context.Context, filter *heddlev1.JobFilter,
 		if err != nil {
 			return false, err
 		}
-		if err := add(found.rows); err != nil {
+		if err := add(withoutRows(found.rows, stopping)); err != nil {
 			return false, err
 		}
 		read += len(found.rows)

@@ -108,13 +108,21 @@ func (v *Views) pageOfFilter(ctx context.Context, op *RunningOperation, filter *
 		return nil, err
 	}
 	f.arrivedBy = &op.StartedAt
+	f.includeStoppingFor(op.Request.GetAction())
 	op.filter = f
+	var stopping []jobRow
+	if op.IsStoringSelection && token == "" {
+		stopping, err = v.findStopping(ctx, f)
+		if err != nil {
+			return nil, err
+		}
+	}
 	found, err := v.findJobs(ctx, f, token, op.pageSize())
 	if err != nil {
 		return nil, err
 	}
 	page := &model.OperationPage{Cursor: found.token, Last: found.token == ""}
-	rows, err := v.filterMatchedAtStart(ctx, op, found.rows)
+	rows, err := v.filterMatchedAtStart(ctx, op, append(withoutRows(found.rows, stopping), stopping...))
 	if err != nil {
 		return nil, err
 	}
@@ -221,9 +229,10 @@ func (v *Views) readApplicable(ctx context.Context, action heddlev1.Action, keys
 		return nil, err
 	}
 	applies := tables.NewStateSet(selectableStates(action))
+	takesStopping := action == heddlev1.Action_ACTION_RETRY
 	var rows []jobRow
 	for _, k := range keys {
-		if row := found[k]; row != nil && applies.Has(v.shownState(row, now)) {
+		if row := found[k]; row != nil && (applies.Has(v.shownState(row, now)) || takesStopping && isStopping(row)) {
 			rows = append(rows, *row)
 		}
 	}

@@ -60,13 +60,14 @@ func (v *Views) readStillMatching(ctx context.Context, op *RunningOperation, key
 func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, rows []jobRow) ([]jobRow, error) {
 	ended := db.EndedThenParams{Seen: op.Snapshot}
 	open := db.OpenThenParams{Seen: op.Snapshot, At: tables.TimeParam(op.StartedAt)}
+	isRetry := op.Request.GetAction() == heddlev1.Action_ACTION_RETRY // its only open rows are those of stopping jobs
 	for i := range rows {
 		r := &rows[i]
 		if r.State == tables.StateEnded {
 			ended.Ords = append(ended.Ords, int32(i))
 			ended.Ids = append(ended.Ids, r.WorkflowID)
 			ended.Nodes = append(ended.Nodes, r.Node)
-		} else {
+		} else if !isRetry {
 			open.Ords = append(open.Ords, int32(i))
 			open.Ids = append(open.Ids, r.WorkflowID)
 			open.Nodes = append(open.Nodes, r.Node)
@@ -92,6 +93,11 @@ func (v *Views) filterMatchedAtStart(ctx context.Context, op *RunningOperation, 
 		}
 		for _, w := range pastStates {
 			matched[w.Ord] = v.hadStateAtStart(op, &rows[w.Ord], &w) && op.filter.matchesError(w.Error)
+		}
+	}
+	if isRetry {
+		if err := v.matchCancelledAtStart(ctx, op, rows, matched); err != nil {
+			return nil, err
 		}
 	}
 	matching := rows[:0]

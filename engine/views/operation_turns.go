@@ -62,6 +62,7 @@ func (v *Views) recheckStoredJobs(ctx context.Context, op *RunningOperation, key
 		if err != nil {
 			return nil, err
 		}
+		op.filter.includeStoppingFor(op.Request.GetAction())
 	}
 	matching = map[uid.Workflow][]storedJob{}
 	for chunk := range slices.Chunk(keys, maxKeysPerRead) {

@@ -109,7 +109,7 @@ func (v *Views) forEachSelectedByFilter(ctx context.Context, action heddlev1.Act
 				continue
 			}
 			isTaken := isWhole
-			more, err = v.forEachMatching(ctx, within, until, func(rows []jobRow) error {
+			more, err = v.forEachMatching(ctx, action, within, until, func(rows []jobRow) error {
 				isTaken = isTaken || len(rows) > 0
 				return add(rows)
 			})
@@ -122,7 +122,7 @@ func (v *Views) forEachSelectedByFilter(ctx context.Context, action heddlev1.Act
 			more = more || time.Now().After(until)
 		}
 	}
-	moreJobs, err := v.forEachMatching(ctx, f, until, func(rows []jobRow) error {
+	moreJobs, err := v.forEachMatching(ctx, action, f, until, func(rows []jobRow) error {
 		return add(slices.DeleteFunc(rows, func(r jobRow) bool { return isTagged[r.WorkflowID] }))
 	})
 	return workflows, more || moreJobs, err
@@ -181,7 +181,7 @@ func (v *Views) addWholeWorkflow(ctx context.Context, op *RunningOperation, page
 		return nil
 	}
 	var openJobs int64
-	_, err := v.forEachMatching(ctx, filterWithin(op.Request.GetSelection().GetFilter(), id), time.Now().Add(countBudget), func(rows []jobRow) (err error) {
+	_, err := v.forEachMatching(ctx, op.Request.GetAction(), filterWithin(op.Request.GetSelection().GetFilter(), id), time.Now().Add(countBudget), func(rows []jobRow) (err error) {
 		if !op.Request.GetForce() {
 			rows, err = withoutCleanup(ctx, v.readDB, rows, 0)
 		}

@@ -24,7 +24,14 @@ func (f *jobFilter) filterByResolved(ctx context.Context, q *db.Queries, rows []
 		jobs[i] = jobIDOf(&rows[i])
 	}
 	isResolved, err := resolvedAmong(ctx, q, jobs)
-	return slices.DeleteFunc(rows, func(r jobRow) bool { return isResolved[jobIDOf(&r)] != *f.resolved }), err
+	if err != nil {
+		return nil, err
+	}
+	cancels, err := readCancels(ctx, q, rows, "", func(i int) bool { return f.takesStopping && isStopping(&rows[i]) })
+	return slices.DeleteFunc(rows, func(r jobRow) bool {
+		job := jobIDOf(&r)
+		return (isResolved[job] || cancels[job].NamesJob) != *f.resolved
+	}), err
 }
 
 // resolvedAmong returns those of some jobs whose failure or cancel a person has resolved.

@@ -1,0 +1,61 @@
+package store
+
+import (
+	"errors"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/gen/db"
+)
+
+// A bulk retry treats a cancelled job that is still stopping as it would treat that job afterwards. The rules restart
+// the job when it reports.
+
+var (
+	errStoppingMayDeliver = errors.New("it is still stopping, so it is not known yet whether it has delivered an email; retry it after it has stopped")
+	errStoppingUndoesWork = errors.New("the flow is still stopping, and is undoing its work, so a retry could not continue it")
+)
+
+// isStoppingWithoutRetry reports whether a job or flow was cancelled, has not ended, and is not being retried yet.
+func isStoppingWithoutRetry(node *dag.Node) bool {
+	return node.State != dag.Ended && (node.Cancelled || node.Stopping) && !node.RetryOwed
+}
+
+// passOverStopping refuses the stopping jobs that a bulk retry would not, or might not, take once they have ended.
+func (set *retrySet) passOverStopping() error {
+	var flows nodeList
+	for _, r := range set.runs {
+		for i := 0; r.isBulkRetry() && i < len(r.request.Nodes); i++ {
+			switch node := r.nodeOf(r.request.Nodes[i]); {
+			case r.refused[node.ID] != nil || !isStoppingWithoutRetry(&node):
+			case r.request.Recommended:
+				r.refused[node.ID] = omittedError{model.OmittedCancelled}
+				r.omitted[model.OmittedCancelled]++
+			case r.request.SkipInDoubt:
+				r.refused[node.ID] = errStoppingMayDeliver
+			case node.Flow:
+				flows.add(r.graph.id, node.ID)
+			}
+		}
+	}
+	if len(flows.ids) == 0 {
+		return nil
+	}
+	undoing, err := set.tx.queries().FlowsWithUndos(set.ctx, db.FlowsWithUndosParams{Ids: flows.ids, Nodes: flows.nodes})
+	for _, flow := range undoing {
+		set.byID[flow.WorkflowID].refused[dag.ID(flow.Node)] = errStoppingUndoesWork
+	}
+	return err
+}
+
+// queuePromotions turns the lone jobs that are owed a retry into graphs, because only the end of a job in a graph goes
+// through the rules.
+func (set *retrySet) queuePromotions() {
+	var promoted promotions
+	for _, r := range set.runs {
+		if g := r.graph; g.lone != nil && g.owesRetry() {
+			promoted.add(g.id, g.lone, dag.ID(g.nextNode))
+		}
+	}
+	promoted.queue(set.tx)
+}
