@@ -80,6 +80,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 		{"jobs", totalsText("running available retryable waiting", t.GetRunning(), t.GetAvailable(), t.GetRetryable(), waiting)},
 		{"last 24 h", totalsText("succeeded failed cancelled skipped", t.GetSucceeded(), t.GetFailed(), t.GetCancelled(), t.GetSkipped())},
 		{"questions", countUnlessZero(t.GetApprovals().GetN(), "waiting; see "+p.commandLine("approval", "list"))},
+		{"incomplete", strings.Join(mapped(s.GetOverview().GetIncompleteRuns(), p.incompleteRunText), "\n")},
 		{"out of date", p.outOfDateRunsText(s.GetOverview().GetOutOfDateRuns())},
 	}); err != nil {
 		return err
@@ -92,6 +93,11 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 	running := slices.DeleteFunc(s.GetOverview().GetRunning(), isKeeper)
 	workflows := p.workflowListing(running)
 	return p.printBelow(output.Grid{Columns: workflows.columns, Rows: mapped(running, workflows.tableRow)})
+}
+
+// incompleteRunText names a run with its incomplete compensation or cleanup, and the commands that finish it.
+func (p *program) incompleteRunText(w *heddlev1.Workflow) string {
+	return cmp.Or(w.GetName(), p.shortID(w.GetId())) + ": " + p.incompleteText(w)
 }
 
 // onlyEngineText says if a cluster in discovery mode has only one engine. It is empty after an error.

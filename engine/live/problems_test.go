@@ -10,6 +10,8 @@ import (
 
 func (f *fakePage) OutOfDateRuns(context.Context) ([]string, error) { return nil, nil }
 
+func (f *fakePage) IncompleteRuns(context.Context) ([]*heddlev1.Workflow, error) { return nil, nil }
+
 func (f *fakePage) Problems(context.Context, model.ProblemSearch) (*model.Problems, error) {
 	return &model.Problems{Failures: []*heddlev1.FailureGroup{{Kind: "k"}}}, nil
 }

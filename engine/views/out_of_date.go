@@ -2,8 +2,11 @@ package views
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/heddle-io/heddle/engine/internal/outofdate"
 	"github.com/heddle-io/heddle/engine/model"
@@ -12,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// OutOfDateRuns finds up to maxRepairedRuns in the newest maxRepairEntries of the audit log, and examines the first
+// The overview finds up to maxRepairedRuns in the newest maxRepairEntries of the audit log, and examines the first
 // maxRepairedGraphs graphs among them.
 const (
 	maxRepairEntries  = 20_000
@@ -22,16 +25,9 @@ const (
 
 // OutOfDateRuns returns the IDs of the recently repaired runs in the caller's scope that have out-of-date results.
 func (v *Views) OutOfDateRuns(ctx context.Context) (ids []string, err error) {
-	runs, err := v.readDB.RecentlyRepairedRuns(ctx, db.RecentlyRepairedRunsParams{MaxEntries: maxRepairEntries, MaxRows: maxRepairedRuns})
+	runs, err := v.recentlyRepairedRuns(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list repaired runs: %w", err)
-	}
-	if !scopeOf(ctx).IsZero() {
-		isInScope, err := v.runsInScope(ctx, runs)
-		if err != nil {
-			return nil, err
-		}
-		runs = slices.DeleteFunc(runs, func(run uid.Workflow) bool { return !isInScope[run] })
+		return nil, err
 	}
 	runs, err = outofdate.Among(ctx, v.readDB, runs, maxRepairedGraphs)
 	if err != nil {
@@ -41,6 +37,57 @@ func (v *Views) OutOfDateRuns(ctx context.Context) (ids []string, err error) {
 		ids = append(ids, run.String())
 	}
 	return ids, nil
+}
+
+// IncompleteRuns returns the recently repaired runs in the caller's scope that have incomplete compensation or cleanup.
+func (v *Views) IncompleteRuns(ctx context.Context) (incomplete []*heddlev1.Workflow, err error) {
+	runs, err := v.recentlyRepairedRuns(ctx)
+	if err == nil {
+		runs, err = outofdate.Affected(ctx, v.readDB, runs...)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range runs[:min(len(runs), maxRepairedGraphs)] {
+		w, err := v.readIncomplete(ctx, id)
+		if err != nil {
+			return nil, fmt.Errorf("find incomplete work of %s: %w", id, err)
+		}
+		if len(w.GetIncomplete()) > 0 {
+			incomplete = append(incomplete, &heddlev1.Workflow{Id: w.GetId(), Name: w.GetName(), Incomplete: w.GetIncomplete()})
+		}
+	}
+	return incomplete, nil
+}
+
+// readIncomplete reads a workflow as far as showIncomplete needs it. It returns nil if the workflow was deleted.
+func (v *Views) readIncomplete(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
+	row, err := v.readDB.GetWorkflow(ctx, id)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	sums, _, err := v.readBatchSums(ctx, []uid.Workflow{id})
+	if err != nil {
+		return nil, err
+	}
+	w := workflowFromRow(&row, sumOf(sums, id))
+	return w, v.showIncomplete(ctx, &row, w)
+}
+
+// recentlyRepairedRuns returns the runs in the caller's scope that were repaired during the last day, latest first.
+func (v *Views) recentlyRepairedRuns(ctx context.Context) ([]uid.Workflow, error) {
+	runs, err := v.readDB.RecentlyRepairedRuns(ctx, db.RecentlyRepairedRunsParams{MaxEntries: maxRepairEntries, MaxRows: maxRepairedRuns})
+	if err != nil {
+		return nil, fmt.Errorf("list repaired runs: %w", err)
+	}
+	if scopeOf(ctx).IsZero() {
+		return runs, nil
+	}
+	isInScope, err := v.runsInScope(ctx, runs)
+	return slices.DeleteFunc(runs, func(run uid.Workflow) bool { return !isInScope[run] }), err
 }
 
 // showOutOfDate sets the fields of a workflow that list its out-of-date results.

@@ -843,6 +843,9 @@ type Overview struct {
 	FailedRuns []*FailedRuns `protobuf:"bytes,10,rep,name=failed_runs,json=failedRuns,proto3" json:"failed_runs,omitempty"`
 	// The number of additional names that were omitted.
 	MoreFailedRuns int32 `protobuf:"varint,11,opt,name=more_failed_runs,json=moreFailedRuns,proto3" json:"more_failed_runs,omitempty"`
+	// The runs with incomplete compensation or cleanup, among the same workflows as `out_of_date_runs`. Each has only its
+	// `id`, `name` and `incomplete`. Set only by Look.
+	IncompleteRuns []*Workflow `protobuf:"bytes,12,rep,name=incomplete_runs,json=incompleteRuns,proto3" json:"incomplete_runs,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -952,6 +955,13 @@ func (x *Overview) GetMoreFailedRuns() int32 {
 		return x.MoreFailedRuns
 	}
 	return 0
+}
+
+func (x *Overview) GetIncompleteRuns() []*Workflow {
+	if x != nil {
+		return x.IncompleteRuns
+	}
+	return nil
 }
 
 // FailedRuns describes the failed workflows that share a name.
@@ -1787,7 +1797,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\treachable\x18\x06 \x01(\x05R\treachable\x12\x18\n" +
 	"\atrouble\x18\a \x01(\tR\atrouble\x12\x1b\n" +
 	"\tread_only\x18\b \x01(\bR\breadOnly\x12\x14\n" +
-	"\x05moved\x18\t \x01(\tR\x05moved\"\xf9\x03\n" +
+	"\x05moved\x18\t \x01(\tR\x05moved\"\xb7\x04\n" +
 	"\bOverview\x12%\n" +
 	"\x05rates\x18\x01 \x03(\v2\x0f.heddle.v1.RateR\x05rates\x12+\n" +
 	"\aminutes\x18\x02 \x03(\v2\x11.heddle.v1.MinuteR\aminutes\x123\n" +
@@ -1801,7 +1811,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\vfailed_runs\x18\n" +
 	" \x03(\v2\x15.heddle.v1.FailedRunsR\n" +
 	"failedRuns\x12(\n" +
-	"\x10more_failed_runs\x18\v \x01(\x05R\x0emoreFailedRuns\"\x80\x01\n" +
+	"\x10more_failed_runs\x18\v \x01(\x05R\x0emoreFailedRuns\x12<\n" +
+	"\x0fincomplete_runs\x18\f \x03(\v2\x13.heddle.v1.WorkflowR\x0eincompleteRuns\"\x80\x01\n" +
 	"\n" +
 	"FailedRuns\x12+\n" +
 	"\x06latest\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\x06latest\x12\x12\n" +
@@ -1970,37 +1981,38 @@ var file_heddle_v1_live_proto_depIdxs = []int32{
 	15, // 27: heddle.v1.Overview.open:type_name -> heddle.v1.OpenSample
 	12, // 28: heddle.v1.Overview.problems:type_name -> heddle.v1.Problem
 	11, // 29: heddle.v1.Overview.failed_runs:type_name -> heddle.v1.FailedRuns
-	21, // 30: heddle.v1.FailedRuns.latest:type_name -> heddle.v1.Workflow
-	7,  // 31: heddle.v1.FailedRuns.failed_jobs:type_name -> heddle.v1.Count
-	0,  // 32: heddle.v1.Problem.type:type_name -> heddle.v1.ProblemType
-	7,  // 33: heddle.v1.Problem.count:type_name -> heddle.v1.Count
-	19, // 34: heddle.v1.Problem.first:type_name -> google.protobuf.Timestamp
-	19, // 35: heddle.v1.Problem.last:type_name -> google.protobuf.Timestamp
-	16, // 36: heddle.v1.Problem.failures:type_name -> heddle.v1.FailureGroup
-	19, // 37: heddle.v1.Problem.until:type_name -> google.protobuf.Timestamp
-	22, // 38: heddle.v1.Problem.mark:type_name -> heddle.v1.Mark
-	19, // 39: heddle.v1.Minute.at:type_name -> google.protobuf.Timestamp
-	19, // 40: heddle.v1.OpenSample.at:type_name -> google.protobuf.Timestamp
-	7,  // 41: heddle.v1.FailureGroup.jobs:type_name -> heddle.v1.Count
-	19, // 42: heddle.v1.FailureGroup.first:type_name -> google.protobuf.Timestamp
-	19, // 43: heddle.v1.FailureGroup.last:type_name -> google.protobuf.Timestamp
-	23, // 44: heddle.v1.FailureGroup.filter:type_name -> heddle.v1.JobFilter
-	21, // 45: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
-	18, // 46: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
-	24, // 47: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
-	25, // 48: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
-	19, // 49: heddle.v1.CardCounts.started_at:type_name -> google.protobuf.Timestamp
-	19, // 50: heddle.v1.CardCounts.finished_at:type_name -> google.protobuf.Timestamp
-	26, // 51: heddle.v1.CardCounts.current:type_name -> heddle.v1.Execution
-	2,  // 52: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
-	4,  // 53: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
-	3,  // 54: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
-	5,  // 55: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
-	54, // [54:56] is the sub-list for method output_type
-	52, // [52:54] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	21, // 30: heddle.v1.Overview.incomplete_runs:type_name -> heddle.v1.Workflow
+	21, // 31: heddle.v1.FailedRuns.latest:type_name -> heddle.v1.Workflow
+	7,  // 32: heddle.v1.FailedRuns.failed_jobs:type_name -> heddle.v1.Count
+	0,  // 33: heddle.v1.Problem.type:type_name -> heddle.v1.ProblemType
+	7,  // 34: heddle.v1.Problem.count:type_name -> heddle.v1.Count
+	19, // 35: heddle.v1.Problem.first:type_name -> google.protobuf.Timestamp
+	19, // 36: heddle.v1.Problem.last:type_name -> google.protobuf.Timestamp
+	16, // 37: heddle.v1.Problem.failures:type_name -> heddle.v1.FailureGroup
+	19, // 38: heddle.v1.Problem.until:type_name -> google.protobuf.Timestamp
+	22, // 39: heddle.v1.Problem.mark:type_name -> heddle.v1.Mark
+	19, // 40: heddle.v1.Minute.at:type_name -> google.protobuf.Timestamp
+	19, // 41: heddle.v1.OpenSample.at:type_name -> google.protobuf.Timestamp
+	7,  // 42: heddle.v1.FailureGroup.jobs:type_name -> heddle.v1.Count
+	19, // 43: heddle.v1.FailureGroup.first:type_name -> google.protobuf.Timestamp
+	19, // 44: heddle.v1.FailureGroup.last:type_name -> google.protobuf.Timestamp
+	23, // 45: heddle.v1.FailureGroup.filter:type_name -> heddle.v1.JobFilter
+	21, // 46: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
+	18, // 47: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
+	24, // 48: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
+	25, // 49: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
+	19, // 50: heddle.v1.CardCounts.started_at:type_name -> google.protobuf.Timestamp
+	19, // 51: heddle.v1.CardCounts.finished_at:type_name -> google.protobuf.Timestamp
+	26, // 52: heddle.v1.CardCounts.current:type_name -> heddle.v1.Execution
+	2,  // 53: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
+	4,  // 54: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
+	3,  // 55: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
+	5,  // 56: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
+	55, // [55:57] is the sub-list for method output_type
+	53, // [53:55] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_live_proto_init() }

@@ -2598,6 +2598,11 @@ export interface Overview {
   failedRuns?: FailedRuns[];
   /** The number of additional names that were omitted. */
   moreFailedRuns?: number;
+  /**
+   * The runs with incomplete compensation or cleanup, among the same workflows as `out_of_date_runs`. Each has only its
+   * `id`, `name` and `incomplete`. Set only by Look.
+   */
+  incompleteRuns?: Workflow[];
 }
 
 /** FailedRuns describes the failed workflows that share a name. */
