@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -256,6 +257,33 @@ func TestReplacedJobNeitherRestartsNorAdds(t *testing.T) {
 			mustFlush(t, s, reign, c.report)
 			if job, root := e.Node(added), e.Node(dag.Root); job.Outcome != c.want || !job.Replaced || root.Total != added {
 				t.Errorf("the run has %d jobs, and the replaced one is %+v", root.Total, job)
+			}
+		})
+	}
+}
+
+// A flush moves all its jobs to the history before the rules see the first report. The lists of open work must still have them.
+func TestReportsOfOneFlushStayVisibleToWaiters(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct {
+		name, graph, events string
+		together            []dag.ID // in the order of their reports
+	}{
+		{"a cleanup", "B(a c<a b) t<B u!<t:a", "a> b> c:t", []dag.ID{4, 2}},
+		{"a retried job", "s U(a b)<s:f v<U", "s- a> b> r:s", []dag.ID{4, 3}},
+		{"the skip of a batch", "s U(a b c)<s:f", "s- a> b> d:s", []dag.ID{4, 3}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			e := &storeEngine{ctx: t.Context(), s: s, reign: reign}
+			e.play(t, dagtest.Case{Graph: c.graph, Events: c.events, Expect: "a=N,b=N"})
+			var events []dag.Event
+			for _, job := range c.together {
+				events = append(events, dag.Event{Kind: dag.Report, Node: job, Outcome: dag.Succeeded})
+			}
+			_, err := e.Sim.Apply(events...)
+			if err := errors.Join(err, e.report(events...), e.drain(), compareBlockers(s, e.id, e.Sim)); err != nil {
+				t.Error(err)
 			}
 		})
 	}

@@ -19,6 +19,12 @@ func (r *Run) startDelay(id dag.ID) {
 	}
 }
 
+// isDelayed is dag.Region.IsDelayed.
+func (r *Run) isDelayed(id dag.ID) bool {
+	j := r.jobs[id]
+	return j.attempt == 0 && (j.spec.GetOptions().GetDelay().AsDuration() > 0 || j.spec.GetRunAt() != nil)
+}
+
 // release queues a job that may now run. Its time limits count from when it is due.
 func (r *Run) release(id dag.ID) {
 	j := r.jobs[id]

@@ -127,6 +127,7 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.sim.IsDelayed = r.isDelayed
 	r.record(wire, graph, 1)
 	for _, n := range r.sim.Nodes() {
 		r.jobs[n.ID].node = n

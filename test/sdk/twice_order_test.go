@@ -65,6 +65,15 @@ func retriedAfterEnd(watched string, paths ...string) flowPlay {
 	}
 }
 
+// retriedMeanwhile retries a path while a handler is running, and sees the outcome of one node at the end.
+func retriedMeanwhile(path, watched string) flowPlay {
+	return func(_ stage, a *actor, r staged) []string {
+		a.meanwhile(func() { r.retry(path) })
+		r.end("")
+		return []string{r.end(watched)}
+	}
+}
+
 // retriedWhileStopping cancels and retries a run while a handler is running.
 func retriedWhileStopping(o heddle.RetryOptions) flowPlay {
 	return func(_ stage, a *actor, r staged) []string {
@@ -155,6 +164,29 @@ var twiceOrderCases = []twiceCase{
 		})
 		return retriedAfterEnd("publish", "")(s, a, r)
 	}), "succeeded, succeeded | part#1/3 upload#1/3 tidy#1/3 part#2/4 tidy#2/4 part#2/4 upload#2/4"},
+
+	{"a half-done chain finishes before the retried job, up to a Delay", operated(func(wf *heddle.Workflow, a *actor) {
+		drain := wf.Add(a.job("drain", thrice)).After(wf.Add(a.job("deploy", eagerly, "final", "ok")).On(heddle.Failed))
+		undrain := wf.Add(a.job("undrain", thrice)).After(wf.Add(a.job("restore", thrice, "final", "fail", "then")).After(drain))
+		wf.Add(a.job("review", inAnHour)).After(undrain)
+	}, retriedAfterEnd("review", "")),
+		"skipped, succeeded | deploy#1/3 drain#1/3 restore#1/3 restore#2/4 restore#3/4 added#1/10 undrain#1/3 deploy#2/4"},
+	{"a chain inside a batch finishes first, up to a Delay", operated(func(wf *heddle.Workflow, a *actor) {
+		rollback := wf.Batch("rollback").After(wf.Add(a.job("deploy", eagerly, "final", "ok")).On(heddle.Failed))
+		undrain := rollback.Add(a.job("undrain", thrice)).After(rollback.Add(a.job("drain", thrice, "meanwhile+ok")))
+		rollback.Add(a.job("review", inAnHour)).After(undrain)
+	}, retriedMeanwhile("deploy", "rollback/review")), "skipped, succeeded | deploy#1/3 drain#1/3 undrain#1/3 deploy#2/4"},
+	{"a running rollback finishes first, and the rest of its batch is skipped", operated(func(wf *heddle.Workflow, a *actor) {
+		rollback := wf.Batch("rollback").After(wf.Add(a.job("deploy", eagerly, "final", "ok")).On(heddle.Failed))
+		rollback.Add(a.job("first", eagerly, "meanwhile+fail", "ok"))
+		rollback.Add(a.job("second", thrice))
+	}, retriedMeanwhile("deploy", "rollback/second")), "skipped, succeeded | deploy#1/3 first#1/3 first#2/3 deploy#2/4"},
+	{"what a rollback adds during the repair is skipped", operated(func(wf *heddle.Workflow, a *actor) {
+		wf.Add(a.job("rollback", thrice, "meanwhile+then")).After(wf.Add(a.job("deploy", thrice, "final", "ok")).On(heddle.Failed))
+	}, retriedMeanwhile("deploy", "added")), "skipped, succeeded | deploy#1/3 rollback#1/3 deploy#2/4"},
+	{"a retried addition waits for the input of the job that added it", operated(func(wf *heddle.Workflow, a *actor) {
+		wf.Add(a.job("list", thrice, "item:final,ok")).After(wf.Add(a.job("source", thrice, "final", "fail", "ok")).On(heddle.Finished))
+	}, retriedAfterEnd("item", "")), "succeeded, succeeded | source#1/3 list#1/3 item#1/3 source#2/4 source#3/4 item#2/4"},
 
 	{"a cleanup waits for the setup behind a skipped job", graph(func(wf *heddle.Workflow, a *actor) {
 		tests := wf.Add(a.job("tests", thrice)).After(wf.Add(a.job("build", eagerly, "final")), wf.Add(a.job("rent", thrice, "fail", "ok")))

@@ -111,7 +111,7 @@ func (a *actor) do(ctx context.Context, s script) (string, error) {
 		interlude()
 	}
 	if itemDoes, ok := strings.CutPrefix(does, "item:"); ok {
-		heddle.Then(ctx).Add(a.job("item", thrice, itemDoes))
+		heddle.Then(ctx).Add(a.job("item", thrice, strings.Split(itemDoes, ",")...))
 	}
 	switch does {
 	case "fail":

@@ -1,0 +1,146 @@
+package dag_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/dag/dagtest"
+)
+
+// These tests check the rules for failure branches and additions that the tables of cases cannot express.
+
+// playOn plays further events, in the notation of testdata/flows.txt.
+func (p *flowCase) playOn(t *testing.T, events string) {
+	t.Helper()
+	for event := range strings.FieldsSeq(events) {
+		if err := errors.Join(p.play(event), p.sim.Drain(1), p.sim.Check()); err != nil {
+			t.Fatalf("at %q: %v", event, err)
+		}
+	}
+}
+
+func TestChainStopsAtAPendingDelay(t *testing.T) {
+	for _, c := range []struct{ graph, events string }{
+		{"s u<s:f v<u d<v", "s- u+ r:s [s=Q] v+ [s=R,d=Q] s+ [d=K]"},
+		{"s u<s:f d<u", "s- u+ r:s [s=R,d=Q] s- [d=R]"},
+		{"s U(u v<u d<v)<s:f", "s- u+ r:s [s=Q] v+ [s=R,d=Q] s+ [d=K]"},
+		{"s U(u d<u)<s:f", "s- u+ r:s [s=R,d=Q] s+ [d=K]"},
+		{"s u<s:f d<u", "s- u+ d> r:s [s=Q] d+ [s=R]"},
+		{"s U(u d<u)<s:f", "s- u+ d> r:s [s=Q] d+ [s=R]"},
+	} {
+		t.Run(c.graph, func(t *testing.T) {
+			p := played(t, c.graph, "")
+			p.sim.IsDelayed = func(id dag.ID) bool { return id == p.id("d") }
+			p.playOn(t, c.events)
+		})
+	}
+}
+
+// The job h is running, and its handler waits for the node awaited. If that is empty, its attempt has taken too long.
+func TestStopAwaiting(t *testing.T) {
+	for _, c := range []struct{ name, graph, before, awaited, after string }{
+		{"its parent", "s h<s:f n<h", "s- h> r:s", "s", "[s=R] s+ h+ [n=R]"},
+		{"a continuation of its parent", "s n<s h<s:f", "s- h> r:s", "n", "[s=R]"},
+		{"a batch around its parent", "B(s) h<s:f", "s- h> r:s", "B", "[s=R]"},
+		{"its parent, from inside a batch", "s U(h v)<s:f", "s- h> r:s", "s", "[s=R] s+ [h=N,v=K] h+ [h=S,wf=S]"},
+		{"a sibling that is held back", "s U(h v)<s:f", "s- h> d:s", "v", "[h=N,v=K] h+ [wf=S]"},
+		{"its own addition", "s h<s:f", "s- ^h{a} r:s", "a", "[s=R] s+ [a=K]"},
+		{"its parent, beside a rollback", "s h<s:f u<s:f", "s- h> u> r:s", "s", "[s=Q] u+ [s=R]"},
+		{"unrelated work", "s x h<s:f", "s- h> r:s", "x", "[s=Q]"},
+		{"another step of its chain", "s U(u h<u v<u)<s:f", "s- u+ h> r:s", "v", "v+ [s=Q]"},
+		{"a long attempt", "s h<s:f n<h", "s- h> r:s", "", "[s=R] s+ h+ [n=K]"},
+		{"a long attempt upstream", "h t<h u!<t:a", "h> c:t", "", "[u=Q]"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := played(t, c.graph, c.before)
+			event := dag.Event{Kind: dag.StopAwaiting, Node: p.id("h")}
+			if c.awaited != "" {
+				event.Members = []dag.ID{p.id(c.awaited)}
+			}
+			if _, err := p.sim.Apply(event); err != nil {
+				t.Fatal(err)
+			}
+			if err := p.sim.Drain(1); err != nil {
+				t.Fatal(err)
+			}
+			p.playOn(t, c.after)
+			if p.sim.Node(p.id("h")).Cancelled {
+				t.Error("the job was asked to stop")
+			}
+		})
+	}
+}
+
+func TestAddedWaitersAreBounded(t *testing.T) {
+	for _, added := range []int{dag.AddedWaiterLimit, dag.AddedWaiterLimit + 5} {
+		t.Run(fmt.Sprint(added), func(t *testing.T) {
+			p := played(t, "a p<a:x", "a- p>")
+			jobs := make([]dag.Node, added)
+			for i := range jobs {
+				jobs[i].ID = dag.ID(len(p.sim.Nodes()) + i)
+			}
+			if _, err := p.sim.Apply(dag.AddedBy(p.sim.Node(p.id("p")), false, jobs, nil)); err != nil {
+				t.Fatal(err)
+			}
+			decision, err := p.sim.Apply(dag.Event{Kind: dag.Retry, Node: p.id("a")})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if waiters := p.sim.Node(dag.Root).NumWaiters; waiters != dag.AddedWaiterLimit {
+				t.Errorf("%d jobs wait", waiters)
+			}
+			if isReported := slices.Contains(decision.Unordered, p.id("p")); isReported != (added > dag.AddedWaiterLimit) {
+				t.Errorf("Unordered is %v", decision.Unordered)
+			}
+		})
+	}
+}
+
+// A repair must not load the members of a large batch, whatever it has to know about them.
+func TestRepairLoadsNoMembersOfALargeBatch(t *testing.T) {
+	members := make([]string, 200)
+	for i := range members {
+		members[i] = fmt.Sprint("m", i)
+	}
+	for _, graph := range []string{"s B(%s)<s:x", "s B(%s)<s:f", "s B(%s)<s:f n<B", "s O@1(B(%s))<s:x", "s u<s:f B(%s)<u"} {
+		p := played(t, fmt.Sprintf(graph, strings.Join(members, " ")), "s-")
+		if _, isInChain := p.ids["u"]; isInChain {
+			p.playOn(t, "u+")
+		}
+		p.playOn(t, "m0>")
+		p.sim.CascadeLimit = 10
+		if err := p.play("r:s"); err != nil {
+			t.Fatal(err)
+		}
+		if loaded := p.sim.LoadedNodes(); loaded > 30 {
+			t.Errorf("%s: the retry has loaded %d nodes", graph, loaded)
+		}
+	}
+}
+
+// A caller that sets only KeepsOrder answers none of the later kinds of lists.
+func TestRegionWithoutOrdersGroups(t *testing.T) {
+	p := played(t, "s U(u v)<s:f f<s:f g<f", "s- u> f+")
+	region := dag.NewRegion()
+	region.KeepsOrder = true
+	for _, n := range p.sim.Nodes() {
+		region.Put(n)
+		region.PutIn(n.ID, p.sim.In(n.ID))
+		region.PutOut(n.ID, p.sim.Out(n.ID))
+	}
+	decision, err := region.Decide(dag.Event{Kind: dag.Retry, Node: p.id("s")})
+	if err != nil || !decision.Missing.Empty() {
+		t.Fatalf("missing %+v: %v", decision.Missing, err)
+	}
+	var changed []string
+	for _, c := range decision.Changes[1:] {
+		changed = append(changed, fmt.Sprint(c.Node.ID, dagtest.Letter(c.Node)))
+	}
+	if want := []string{fmt.Sprint(p.id("s"), "R"), fmt.Sprint(p.id("g"), "Q")}; !slices.Equal(changed, want) {
+		t.Errorf("the changes are %v, want %v", changed, want)
+	}
+}
