@@ -225,6 +225,8 @@ type Commander interface {
 	LeftOutKeys(ctx context.Context, id uid.Workflow, keys []string) ([]string, error)
 	// GiveUp makes the failure of a node with HoldOnFailure final, so that the graph continues.
 	GiveUp(ctx context.Context, id uid.Workflow, node dag.ID) error
+	// NoteHandlerWait says that a handler is waiting for a node of its own run, so no repair that delays this node may wait for the handler.
+	NoteHandlerWait(ctx context.Context, handler uid.Job, awaited dag.ID) error
 	// Seal says that an open batch gets no more members, so that it can end.
 	Seal(ctx context.Context, id uid.Workflow, node dag.ID) error
 	SetPaused(ctx context.Context, id uid.Workflow, paused bool) error

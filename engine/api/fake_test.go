@@ -351,6 +351,10 @@ func (f *fake) GiveUp(ctx context.Context, _ uid.Workflow, node dag.ID) error {
 	return f.ask(command{"give up", node, false, access.Note(ctx)})
 }
 
+func (f *fake) NoteHandlerWait(_ context.Context, _ uid.Job, awaited dag.ID) error {
+	return f.ask(command{"handler wait", awaited, false, ""})
+}
+
 func (f *fake) Seal(_ context.Context, _ uid.Workflow, node dag.ID) error {
 	return f.ask(command{"seal", node, false, ""})
 }

@@ -59,6 +59,9 @@ func (s *workflowService) Wait(ctx context.Context, req *connect.Request[heddlev
 		}
 		remove := s.waitingHandlers.add(*caller, id)
 		defer remove()
+		if caller.Workflow == id {
+			return respond(s.awaitInOwnRun(ctx, *caller, node, timeout))
+		}
 	}
 	return respond(s.awaitLiveRun(ctx, id, node, timeout))
 }

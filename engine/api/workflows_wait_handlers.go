@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
@@ -67,6 +68,24 @@ func (s *workflowService) checkHandlerMayWait(ctx context.Context, caller uid.Jo
 		containerOf[batch] = found.GetBatch().GetBatch().GetParent()
 	}
 	return nil
+}
+
+// handlerWaitGrace is how long a handler waits for a node of its own run before the leader is told.
+const handlerWaitGrace = time.Second
+
+// awaitInOwnRun is awaitNode for a handler and a node of its own run. A failure handler may have retried its parent, which
+// then waits for that handler.
+func (s *workflowService) awaitInOwnRun(ctx context.Context, caller uid.Job, node dag.ID, timeout time.Duration) (*heddlev1.WaitResponse, error) {
+	grace := min(timeout, handlerWaitGrace)
+	res, err := s.awaitNode(ctx, caller.Workflow, node, grace)
+	if err != nil || res.GetEnded() {
+		return res, err
+	}
+	// A node that does not lead still serves waits. The handler's next request can reach the leader.
+	if err := s.commander.NoteHandlerWait(ctx, caller, node); err != nil && !errors.Is(err, ErrNotLeader) {
+		return nil, err
+	}
+	return s.awaitNode(ctx, caller.Workflow, node, timeout-grace)
 }
 
 // waitingHandlers knows which running handlers are in a call of Wait at this engine. Explain uses it

@@ -202,7 +202,7 @@ func (l *Leader) Lead(ctx context.Context, epoch uint64) {
 		l.runSchedules, l.deliverEarlySignals, l.watchTargets, l.saveStartsPeriodically,
 		l.createPartitions, l.runRetention, l.vacuum, l.sweepCaches,
 		l.watchUnserved, l.publishLevel, l.indexTags, l.watchLoops, l.watchProblems,
-		l.backfillStandings, l.watchHoldingWorkers,
+		l.backfillStandings, l.watchHoldingWorkers, l.limitCompensationWaits,
 	} {
 		wg.Go(func() { work(ctx) })
 	}

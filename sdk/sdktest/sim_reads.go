@@ -34,6 +34,11 @@ func (s *simServer) routeReads() {
 // wait runs the due jobs, unless the node has ended already. If it is still open then, wait returns the reason instead of blocking.
 func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddlev1.WaitResponse, error) {
 	r, id, err := s.findNode(req)
+	if caller := s.callingAttempt(ctx); err == nil && caller != nil && caller.r.state == r.state {
+		if _, err := r.apply(dag.Event{Kind: dag.StopAwaiting, Node: caller.id, Members: []dag.ID{id}}); err != nil {
+			return nil, err
+		}
+	}
 	if r != nil && (err != nil || r.sim.Node(id).State != dag.Ended) {
 		if err := s.drain(ctx); err != nil {
 			return nil, err
