@@ -167,10 +167,10 @@ var twiceOrderCases = []twiceCase{
 
 	{"a half-done chain finishes before the retried job, up to a Delay", operated(func(wf *heddle.Workflow, a *actor) {
 		drain := wf.Add(a.job("drain", thrice)).After(wf.Add(a.job("deploy", eagerly, "final", "ok")).On(heddle.Failed))
-		undrain := wf.Add(a.job("undrain", thrice)).After(wf.Add(a.job("restore", thrice, "final", "fail", "then")).After(drain))
+		undrain := wf.Add(a.job("undrain", eagerly)).After(wf.Add(a.job("restore", thrice, "final", "fail", "then")).After(drain))
 		wf.Add(a.job("review", inAnHour)).After(undrain)
 	}, retriedAfterEnd("review", "")),
-		"skipped, succeeded | deploy#1/3 drain#1/3 restore#1/3 restore#2/4 restore#3/4 added#1/10 undrain#1/3 deploy#2/4"},
+		"skipped, succeeded | deploy#1/3 drain#1/3 restore#1/3 restore#2/4 restore#3/4 undrain#1/3 added#1/10 deploy#2/4"},
 	{"a chain inside a batch finishes first, up to a Delay", operated(func(wf *heddle.Workflow, a *actor) {
 		rollback := wf.Batch("rollback").After(wf.Add(a.job("deploy", eagerly, "final", "ok")).On(heddle.Failed))
 		undrain := rollback.Add(a.job("undrain", thrice)).After(rollback.Add(a.job("drain", thrice, "meanwhile+ok")))
