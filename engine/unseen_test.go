@@ -51,6 +51,7 @@ var waitsOfWork = map[string]string{
 	"stuck":              "stuck", "cancel waits": "stuck", "mark": "mark", "mailbox": "mailbox", "circle": "circle",
 
 	"upstream": passes + ", with its blocker, which has its own reason", "stopping": passes, "condition": intended, "obsolete": intended,
+	"compensation": passes + ", with its blocker, which has its own reason",
 
 	"jobs.run_at": passes, "jobs.expires_at": passes, "jobs.deadline_at": passes, "finished_jobs.run_at": passes,
 	"run_waits.due_at": passes, "schedules.due_at": passes, "timely_runs.start_by": passes, "closings.until": passes,

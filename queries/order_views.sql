@@ -16,6 +16,7 @@ WITH RECURSIVE up AS (
 )
 SELECT up.node::int4 AS node, up.is_batch::bool AS is_batch, up.outcome::int2 AS outcome, up.flags::int4 AS flags,
        (up.order_flags & FlagObsolete() <> 0)::bool AS is_obsolete, (up.order_flags & FlagRetryOwed() <> 0)::bool AS is_retry_owed,
+       (up.order_flags & FlagBehindRepair() <> 0)::bool AS is_behind_repair, (up.order_flags & FlagAwaitsCompensation() <> 0)::bool AS awaits_compensation,
        coalesce((SELECT w.blocker FROM waiters w WHERE w.workflow_id = @workflow_id AND w.node = up.node), 0)::int4 AS blocker
   FROM up WHERE up.depth > 0 ORDER BY up.depth;
 
@@ -95,6 +96,76 @@ SELECT e.child::int4 AS node
     LIMIT 1) n
  WHERE n.order_flags & FlagObsolete() <> 0
    AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = @workflow_id AND o.node = n.batch AND o.order_flags & FlagObsolete() <> 0 OFFSET 0);
+
+-- name: SkippedInChains :many
+-- The first skipped nodes of failure branches that were skipped for their branch, and not for their own edges. follows_work
+-- says that a job before the node has succeeded, or has added it. The walk starts at the failure edges among the first
+-- max_edges edges, follows finished nodes and their additions, and visits at most max_edges nodes.
+WITH RECURSIVE branch AS (
+    SELECT head.child AS node, false AS follows_work
+      FROM (SELECT i.child, i.on_set FROM edges i WHERE i.workflow_id = @workflow_id LIMIT @max_edges::int4) head
+     WHERE head.on_set & OutcomeSucceeded() = 0
+    UNION
+    SELECT later.node, o.follows_work OR later.follows_work FROM branch o
+     CROSS JOIN LATERAL (
+        SELECT f.outcome, f.route >= 0 AS is_work FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = o.node
+        UNION ALL
+        SELECT b.outcome, b.succeeded > 0 FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = o.node
+        LIMIT 1) n
+     CROSS JOIN LATERAL (
+        (SELECT e.child AS node, n.is_work AND n.outcome = OutcomeSucceeded() AS follows_work FROM edges e
+          WHERE n.outcome <> OutcomeSkipped() AND e.workflow_id = @workflow_id AND e.parent = o.node
+            AND n.outcome & e.on_set <> 0 AND e.on_set & OutcomeSkipped() = 0 LIMIT @max_edges::int4)
+        UNION ALL
+        (SELECT generate_series(a.first_node, a.first_node + a.nodes - 1), true FROM append_keys a
+          WHERE n.outcome <> OutcomeSkipped() AND a.workflow_id = @workflow_id AND a.by_node = o.node AND a.replaced IS NULL LIMIT @max_edges::int4)) later
+)
+SELECT v.node::int4 AS node, v.follows_work::bool AS follows_work, n.is_wait::bool AS is_wait
+  FROM (SELECT head.node, bool_or(head.follows_work) AS follows_work FROM (SELECT * FROM branch LIMIT @max_edges::int4) head GROUP BY head.node) v
+ CROSS JOIN LATERAL (
+    SELECT f.batch, f.order_flags, f.route < 0 AS is_wait FROM finished_jobs f
+     WHERE f.workflow_id = @workflow_id AND f.node = v.node AND f.outcome + 0 = OutcomeSkipped()
+       AND coalesce(f.flags, 0) & (FlagReplaced() | FlagLeftOut() | FlagWithdrawn()) = 0
+    UNION ALL
+    SELECT b.parent, b.order_flags, false FROM batches b
+     WHERE b.workflow_id = @workflow_id AND b.node = v.node AND b.state + 0 = StateEnded() AND b.flags & FlagBatchReplaced() = 0
+    LIMIT 1) n
+ WHERE n.order_flags & FlagBehindRepair() <> 0 AND (n.is_wait AND v.follows_work OR n.order_flags & FlagObsolete() <> 0)
+   AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = @workflow_id AND o.node = n.batch AND o.order_flags & FlagObsolete() <> 0 OFFSET 0)
+ ORDER BY v.follows_work DESC, v.node LIMIT @max_rows;
+
+-- name: BranchOrigins :many
+-- The nodes in whose failure branches a node lies. The walk follows edges, batches and additions upstream, for at most
+-- max_steps steps. is_direct says that the failure edge leads to the node itself, and is_certain that no join is on the way.
+WITH RECURSIVE added AS MATERIALIZED (
+    SELECT a.by_node, a.first_node, a.nodes FROM append_keys a
+     WHERE a.workflow_id = @workflow_id AND a.by_node BETWEEN 1 AND @node::int4 AND a.first_node <= @node::int4
+     ORDER BY a.by_node DESC LIMIT @max_steps::int4
+), up AS (
+    SELECT @node::int4 AS node, false AS is_origin, false AS is_direct, true AS is_certain
+    UNION
+    SELECT earlier.node, earlier.is_origin, earlier.is_origin AND u.node = @node::int4, u.is_certain AND NOT earlier.is_optional FROM up u
+     CROSS JOIN LATERAL (
+        SELECT j.batch, j.join_k FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = u.node
+        UNION ALL
+        SELECT f.batch, f.join_k FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = u.node
+        UNION ALL
+        SELECT b.parent, b.join_k FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = u.node
+        LIMIT 1) n
+     CROSS JOIN LATERAL (
+        (SELECT e.parent AS node, kind.is_origin, coalesce(n.join_k, 0) > 0 AS is_optional
+           FROM edges e JOIN (SELECT true AS is_origin, OutcomeSucceeded() AS rejects UNION ALL SELECT false, OutcomeSkipped()) kind ON e.on_set & kind.rejects = 0
+          WHERE e.workflow_id = @workflow_id AND e.child = u.node LIMIT @max_steps::int4)
+        UNION ALL
+        SELECT n.batch, false, false WHERE n.batch > 0
+        UNION ALL
+        SELECT a.by_node, false, false FROM added a WHERE u.node BETWEEN a.first_node AND a.first_node + a.nodes - 1) earlier
+     WHERE NOT u.is_origin
+)
+SELECT o.node::int4 AS node, bool_or(o.is_direct)::bool AS is_direct, bool_or(o.is_certain)::bool AS is_certain,
+       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = o.node AND f.outcome + 0 = OutcomeSucceeded())
+        OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = o.node AND b.outcome + 0 = OutcomeSucceeded()))::bool AS has_succeeded
+  FROM (SELECT * FROM up LIMIT @max_steps::int4) o WHERE o.is_origin GROUP BY o.node ORDER BY o.node;
 
 -- name: FailedCleanups :many
 -- The cleanup nodes that have failed and that nobody has given up since, without the members of cleanup batches.

@@ -19,6 +19,8 @@ type Reason struct {
 	//   - "ended", "running": the job has finished, or is already running.
 	//   - "parents", "batch", "time": the job is waiting for its parents, its batch or its start time.
 	//   - "upstream": the job is waiting for unfinished upstream work after a failure, a cancellation or a repair.
+	//   - "compensation": the job was retried and is waiting for its failure branch to finish, or its batch is waiting
+	//     for a running member before it is skipped.
 	//   - "condition": the job was skipped because a parent's outcome does not meet its start condition.
 	//   - "obsolete": the job was skipped after a repair. To run it anyway, pass its path to [Run.Retry].
 	//   - "stopping": the batch was cancelled, or the job is stopping and will then be retried.
@@ -106,8 +108,8 @@ func (r *Run) Explain(ctx context.Context, path string) ([]Reason, error) {
 		return nil, err
 	case len(all) == 0:
 		return slices.Concat(explainWithoutJobs(w, path), ofBatch, explainFailedFast(w, path)), nil
-	case len(ofBatch) > 0 && ofBatch[0].Code == "upstream": // its members would only repeat that
-		all = slices.DeleteFunc(all, func(r Reason) bool { return r.Code == "upstream" })
+	case len(ofBatch) > 0 && (ofBatch[0].Code == "upstream" || ofBatch[0].Code == "compensation"): // its members would only repeat that
+		all = slices.DeleteFunc(all, func(r Reason) bool { return r.Code == ofBatch[0].Code })
 	}
 	return c.withLimitReasons(ctx, w, path, slices.Concat(ofBatch, all, explainFailedFast(w, path)))
 }

@@ -21,6 +21,13 @@ import (
 // A repair makes an alarm that is queued or in backoff wait again.
 var begunStates = []heddlev1.State{heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_SUCCEEDED, heddlev1.State_STATE_FAILED}
 
+// hasReacted reports whether an alarm has done any work. An open batch is running even while all its members are idle.
+func hasReacted(alarm *heddlev1.Card) bool {
+	jobs := alarm.GetCounts()
+	isIdleBatch := alarm.GetIsBatch() && !hasEnded(alarm.GetState()) && jobs.GetRunning()+jobs.GetSucceeded()+jobs.GetFailed() == 0
+	return slices.Contains(begunStates, alarm.GetState()) && !isIdleBatch
+}
+
 // warnOfSpentAlarms names the on-failure jobs that have already reacted to the failures being changed.
 func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan) {
 	targets := c.changedNodes(ctx, pl)
@@ -99,7 +106,7 @@ func spentAlarms(ctx context.Context, e *dial.Engine, target node) (alarms []*he
 		followsFailure[edge.GetTo()] = followsFailure[edge.GetTo()] || isUnsuccessful[edge.GetFrom()]
 	}
 	for _, card := range alarmsIn(res.Msg) {
-		if slices.Contains(begunStates, card.GetState()) && followsFailure[card.GetGroup()] {
+		if hasReacted(card) && followsFailure[card.GetGroup()] {
 			alarms = append(alarms, card)
 		}
 	}

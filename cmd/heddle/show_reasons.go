@@ -36,7 +36,7 @@ func (p *program) whyText(ctx context.Context, e *dial.Engine, j *heddlev1.Job, 
 func (p *program) shownReasons(n node, reasons []*heddlev1.Reason) (texts []string) {
 	for _, reason := range reasons {
 		switch reason.GetCode() {
-		case "declined", "parents", "upstream", "condition", "stopping":
+		case "declined", "parents", "upstream", "compensation", "condition", "stopping":
 			texts = append(texts, reason.GetText())
 		case "obsolete":
 			texts = append(texts, reason.GetText(), "to run it anyway: "+p.commandLine("retry", p.shortID(n.String())))

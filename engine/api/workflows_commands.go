@@ -67,7 +67,7 @@ func (s *workflowService) Dismiss(ctx context.Context, req *connect.Request[hedd
 	}
 	var findings model.RetryFindings
 	err = s.commander.Dismiss(model.WithRetryFindings(ctx, &findings), id, node, m.GetStep(), result)
-	return respond(&heddlev1.DismissResponse{Notes: findings.SkipNotes()}, err)
+	return respond(&heddlev1.DismissResponse{Notes: findings.OrderNotes()}, err)
 }
 
 // dismissInsideFlow dismisses something that has no named node of its own: a step of a flow, or a

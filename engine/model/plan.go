@@ -325,10 +325,13 @@ type Names []string
 
 // Add adds a name, unless it is there already or enough are.
 func (n *Names) Add(name string) {
-	if len(*n) <= maxNames && !slices.Contains(*n, name) {
+	if !n.IsFull() && !slices.Contains(*n, name) {
 		*n = append(*n, name)
 	}
 }
+
+// IsFull reports whether Add ignores further names.
+func (n Names) IsFull() bool { return len(n) > maxNames }
 
 // String returns the names with commas between them.
 func (n Names) String() string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/rules/advice"
@@ -53,6 +54,14 @@ type RetryFindings struct {
 	HalfDoneSkipped Names
 	// HalfDoneWaiting are the half-done compensations that are skipped if the work before them succeeds.
 	HalfDoneWaiting Names
+	// HeldBranches are the other nodes of failure branches that are skipped if the repair succeeds.
+	HeldBranches Names
+	// FinishingFirst are the nodes of failure branches for which the retried nodes wait.
+	FinishingFirst Names
+	// Continuing are the nodes of failure branches that run regardless of the repair, such as begun flows.
+	Continuing Names
+	// UnorderedAdders are the jobs downstream that have added too many jobs for all of them to wait for the repair.
+	UnorderedAdders Names
 }
 
 type retryFindingsKey struct{}
@@ -84,18 +93,30 @@ func (f *RetryFindings) Warning() string {
 	return advice.RetryWarning(f.Reactions.String())
 }
 
-// SkipNotes returns the sentences about the work that a retry or a dismissal skips.
-func (f *RetryFindings) SkipNotes() []string {
+// OrderNotes returns the sentences about the work that runs before a retry or a dismissal, runs beside it, or is skipped by it.
+func (f *RetryFindings) OrderNotes() []string {
 	const remedy = "Its completed work is not reverted. To finish it anyway, retry it by itself afterwards."
 	var notes []string
+	if len(f.FinishingFirst) > 0 {
+		notes = append(notes, fmt.Sprintf("This failure branch finishes first, and the retry waits for it: %s.", f.FinishingFirst))
+	}
+	if len(f.Continuing) > 0 {
+		notes = append(notes, fmt.Sprintf("This failure branch continues regardless of the repair: %s. To stop it, cancel it.", f.Continuing))
+	}
 	if len(f.HalfDoneSkipped) > 0 {
 		notes = append(notes, fmt.Sprintf("The rest of this half-done compensation is skipped, because its start condition no longer holds: %s. %s", f.HalfDoneSkipped, remedy))
 	}
 	if len(f.HalfDoneWaiting) > 0 {
 		notes = append(notes, fmt.Sprintf("The rest of this half-done compensation will be skipped if the work before it succeeds: %s. %s", f.HalfDoneWaiting, remedy))
 	}
+	if len(f.HeldBranches) > 0 {
+		notes = append(notes, fmt.Sprintf("This failure branch will be skipped if the retry succeeds: %s.", f.HeldBranches))
+	}
 	if len(f.Obsolete) > 0 {
 		notes = append(notes, fmt.Sprintf("This work is skipped, because its start condition no longer holds: %s.", f.Obsolete))
+	}
+	if len(f.UnorderedAdders) > 0 {
+		notes = append(notes, fmt.Sprintf("Only %s added jobs can wait for the repair, so some of those added by %s may start before it.", withCommas(dag.AddedWaiterLimit), f.UnorderedAdders))
 	}
 	return notes
 }
@@ -129,7 +150,7 @@ func (f *RetryFindings) Notes() []string {
 	if len(f.SpentBranches) > 0 {
 		notes = append(notes, fmt.Sprintf("These failure branches have already run, and will not run again at the next failure: %s.", f.SpentBranches))
 	}
-	notes = append(notes, f.SkipNotes()...)
+	notes = append(notes, f.OrderNotes()...)
 	if len(f.ObsoleteButSelected) > 0 {
 		notes = append(notes, fmt.Sprintf("This work runs because you selected it, although its start condition no longer holds: %s.", f.ObsoleteButSelected))
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -13,11 +14,13 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// addOrderFindings adds the nodes that a repair skips or runs although they are obsolete, the half-done compensations that
-// it may skip later, and the jobs that it retries once they have stopped. It reads only to describe such nodes.
-func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, g *graph) error {
+// addOrderFindings adds what a repair does to failure branches, the nodes that it skips or runs although they are obsolete,
+// and the jobs that it retries once they have stopped. It reads only to describe such nodes.
+// hasWorked has the unfinished nodes of failure branches that have done part of their work, follow such work, or will still run.
+func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, g *graph) (hasWorked map[dag.ID]bool, err error) {
 	skips := newSkipForecast(g)
-	var skipped, compensations, selected []int32
+	stops := map[dag.ID]dag.BranchNode{} // the nodes that are skipped now or later
+	var selected, finishingFirst, continuing []dag.ID
 	for i := range g.decision.Changes {
 		node := &g.decision.Changes[i].Node
 		if node.RetryOwed && !node.IsBatch && !g.rows[node.ID].before.RetryOwed {
@@ -26,40 +29,82 @@ func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.Retr
 			findings.HasUndoingFlow = findings.HasUndoingFlow || node.Begun && !node.FreshOwed
 		}
 		if g.decision.Changes[i].Reset && skips.runsAlthoughObsolete(node) {
-			selected = append(selected, int32(node.ID))
+			selected = append(selected, node.ID)
 		}
-		isSkipped := skips.now[node.ID] && !skips.now[node.Batch]
-		if isSkipped {
-			skipped = append(skipped, int32(node.ID))
-		}
-		if (isSkipped || skips.isSkippedAfterSuccess(node.ID)) && g.acceptsFailure(node.ID) {
-			compensations = append(compensations, int32(node.ID))
+		if skips.now[node.ID] || skips.isSkippedAfterSuccess(node.ID) && g.acceptsFailure(node.ID) {
+			stops[node.ID] = dag.BranchNode{IsSkipped: skips.now[node.ID]}
 		}
 	}
-	var halfDone []int32
-	if len(compensations) > 0 {
-		var err error
-		halfDone, err = tx.queries().HalfDoneAmong(ctx, db.HalfDoneAmongParams{WorkflowID: g.id, Nodes: compensations, MaxRows: maxFollowersRead})
-		if err != nil {
-			return err
+	hasWorked = map[dag.ID]bool{}
+	for _, branch := range g.decision.Branches {
+		hasWorked[branch.ID] = branch.Runs() || branch.FollowsWork
+		if branch.FinishesFirst {
+			finishingFirst = append(finishingFirst, branch.ID)
+		}
+		if branch.Continues {
+			continuing = append(continuing, branch.ID)
+		}
+		if branch.Stops() {
+			stops[branch.ID] = branch
+		} else {
+			delete(stops, branch.ID)
 		}
 	}
-	others := slices.DeleteFunc(skipped, func(node int32) bool { return slices.Contains(halfDone, node) })
-	isSkippedNow := func(node int32) bool { return skips.now[dag.ID(node)] }
-	waiting := slices.DeleteFunc(slices.Clone(halfDone), isSkippedNow)
-	halfDone = slices.DeleteFunc(halfDone, func(node int32) bool { return !isSkippedNow(node) })
-	return errors.Join(
-		g.addPaths(ctx, tx, &findings.HalfDoneSkipped, halfDone),
-		g.addPaths(ctx, tx, &findings.HalfDoneWaiting, waiting),
-		g.addPaths(ctx, tx, &findings.Obsolete, others),
+	maps.DeleteFunc(stops, func(id dag.ID, _ dag.BranchNode) bool { return skips.now[g.rows[id].before.Batch] })
+	stopped := slices.Sorted(maps.Keys(stops))
+	if err := g.markHalfDone(ctx, tx, stopped, hasWorked); err != nil {
+		return nil, err
+	}
+	var halfDoneSkipped, halfDoneWaiting, skipped, held []dag.ID
+	for _, id := range stopped {
+		switch stop, isHalfDone := stops[id], hasWorked[id]; {
+		case isHalfDone && stop.IsSkipped:
+			halfDoneSkipped = append(halfDoneSkipped, id)
+		case isHalfDone:
+			halfDoneWaiting = append(halfDoneWaiting, id)
+		case stop.IsSkipped:
+			skipped = append(skipped, id)
+		case stop.IsHeld:
+			held = append(held, id)
+		}
+	}
+	return hasWorked, errors.Join(
+		g.addPaths(ctx, tx, &findings.FinishingFirst, finishingFirst),
+		g.addPaths(ctx, tx, &findings.Continuing, continuing),
+		g.addPaths(ctx, tx, &findings.HalfDoneSkipped, halfDoneSkipped),
+		g.addPaths(ctx, tx, &findings.HalfDoneWaiting, halfDoneWaiting),
+		g.addPaths(ctx, tx, &findings.HeldBranches, held),
+		g.addPaths(ctx, tx, &findings.Obsolete, skipped),
 		g.addPaths(ctx, tx, &findings.ObsoleteButSelected, selected),
+		g.addPaths(ctx, tx, &findings.UnorderedAdders, g.decision.Unordered),
 	)
 }
 
+// markHalfDone adds the compensations among some nodes to hasWorked if they have stored part of their work.
+func (g *graph) markHalfDone(ctx context.Context, tx *pipelinedTx, nodes []dag.ID, hasWorked map[dag.ID]bool) error {
+	params := db.HalfDoneAmongParams{WorkflowID: g.id, MaxRows: maxFollowersRead}
+	for _, id := range nodes {
+		if !hasWorked[id] && (g.isInRepairedBranch(id) || g.acceptsFailure(id)) {
+			params.Nodes = append(params.Nodes, int32(id))
+		}
+	}
+	if len(params.Nodes) == 0 {
+		return nil
+	}
+	halfDone, err := tx.queries().HalfDoneAmong(ctx, params)
+	for _, node := range halfDone {
+		hasWorked[dag.ID(node)] = true
+	}
+	return err
+}
+
 // addPaths adds the quoted paths of the first few nodes to names. A node without a path is named by its number.
-func (g *graph) addPaths(ctx context.Context, tx *pipelinedTx, names *model.Names, nodes []int32) error {
+func (g *graph) addPaths(ctx context.Context, tx *pipelinedTx, names *model.Names, nodes []dag.ID) error {
 	for _, node := range nodes[:min(len(nodes), maxFollowersRead)] {
-		path, err := tx.queries().NodePath(ctx, db.NodePathParams{WorkflowID: g.id, Node: node})
+		if names.IsFull() {
+			break
+		}
+		path, err := tx.queries().NodePath(ctx, db.NodePathParams{WorkflowID: g.id, Node: int32(node)})
 		if err != nil {
 			return err
 		}
@@ -70,6 +115,12 @@ func (g *graph) addPaths(ctx context.Context, tx *pipelinedTx, names *model.Name
 		}
 	}
 	return nil
+}
+
+// isInRepairedBranch reports whether dag.Decision.Branches has a node.
+func (g *graph) isInRepairedBranch(node dag.ID) bool {
+	_, found := slices.BinarySearchFunc(g.decision.Branches, node, func(b dag.BranchNode, id dag.ID) int { return cmp.Compare(b.ID, id) })
+	return found
 }
 
 // acceptsFailure reports whether an edge into a node accepts an outcome other than success.
@@ -99,6 +150,11 @@ func newSkipForecast(g *graph) *skipForecast {
 			f.waiters[node.ID] = true
 		case node.Obsolete && (node.State == dag.Ended || node.Cancelled) && g.rows[node.ID].before.Outcome != dag.Skipped:
 			f.now[node.ID] = true
+		}
+	}
+	for _, branch := range g.decision.Branches { // the edges alone do not show what becomes of a chain
+		if !branch.Runs() || branch.Stops() && f.waiters[branch.ID] {
+			f.afterSuccess[branch.ID] = true
 		}
 	}
 	return f

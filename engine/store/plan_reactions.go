@@ -13,8 +13,11 @@ import (
 )
 
 // addReactions lists the work that started after the failures being retried: the failure branches of graphs, and
-// the later calls of flows. onlyUndoes reports whether a job is a flow whose retry can only continue its compensation.
-func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph, onlyUndoes func(uid.Job) bool) error {
+// the later calls of flows. hasWorked has the results of addOrderFindings. onlyUndoes reports whether a job is a flow
+// whose retry can only continue its compensation.
+func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph,
+	hasWorked map[uid.Workflow]map[dag.ID]bool, onlyUndoes func(uid.Job) bool,
+) error {
 	var parents nodeList
 	started, spent, failed := map[uid.Job]bool{}, map[uid.Job]bool{}, map[uid.Job]bool{}
 	for _, g := range graphs {
@@ -24,11 +27,11 @@ func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFin
 		for _, name := range g.callsAfterFailure {
 			findings.Reactions.Add(strconv.Quote(name))
 		}
-		for _, edge := range g.startedFailureBranches() {
+		for _, edge := range g.startedFailureBranches(hasWorked[g.id]) {
 			if child := (uid.Job{Workflow: g.id, Node: int32(edge.Child)}); !started[child] && len(started) < maxFollowersRead {
 				started[child] = true
 				change := g.changeOf(edge.Child)
-				spent[child] = change == nil || !change.Reset
+				spent[child] = !g.isInRepairedBranch(edge.Child) && (change == nil || !change.Reset)
 				failed[child] = g.rows[edge.Child].before.Outcome == dag.Failed
 				parents.add(g.id, edge.Parent)
 			}
@@ -76,13 +79,7 @@ func (g *graph) retriesWork(onlyUndoes func(uid.Job) bool) bool {
 
 // startedFailureBranches returns the edges that do not follow a success, whose children have started, and whose parents
 // lose their outcomes in the decision.
-func (g *graph) startedFailureBranches() (started []dag.Edge) {
-	heldBack := map[dag.ID]bool{} // released jobs that had not finished, and now wait for their parents again
-	for i := range g.decision.Changes {
-		if change := &g.decision.Changes[i]; change.Node.AwaitsUpstream && !change.Reset && !change.Node.Begun {
-			heldBack[change.Node.ID] = true
-		}
-	}
+func (g *graph) startedFailureBranches(hasWorked map[dag.ID]bool) (started []dag.Edge) {
 	for i := range g.decision.Changes {
 		parent := &g.decision.Changes[i].Node
 		outcome := g.rows[parent.ID].before.Outcome
@@ -91,13 +88,27 @@ func (g *graph) startedFailureBranches() (started []dag.Edge) {
 		}
 		edges, _ := g.region.Out(parent.ID)
 		for _, edge := range edges {
-			if edge.On&dag.Succeeded != 0 || edge.On&outcome == 0 || heldBack[edge.Child] {
-				continue
-			}
-			if child, isLoaded := g.rows[edge.Child]; isLoaded && child.before.Released && child.before.Outcome != dag.Skipped {
+			if edge.On&dag.Succeeded == 0 && edge.On&outcome != 0 && g.hasReacted(edge.Child, hasWorked) {
 				started = append(started, edge)
 			}
 		}
 	}
 	return started
+}
+
+// hasReacted reports whether a node of a failure branch has done any work, or will do some despite the repair.
+func (g *graph) hasReacted(id dag.ID, hasWorked map[dag.ID]bool) bool {
+	row, isLoaded := g.rows[id]
+	if !isLoaded || !row.before.Released || row.before.Outcome == dag.Skipped {
+		return false
+	}
+	was := &row.before
+	if edges, areLoaded := g.region.Out(id); was.Wait && was.Outcome == dag.Succeeded && areLoaded { // a grace period is no work
+		return slices.ContainsFunc(edges, func(edge dag.Edge) bool { return g.hasReacted(edge.Child, hasWorked) })
+	}
+	isHeld := was.AwaitsUpstream
+	if change := g.changeOf(id); change != nil {
+		isHeld = change.Node.AwaitsUpstream
+	}
+	return !isHeld || was.State == dag.Ended || was.Begun || was.NumFailed > 0 || hasWorked[id]
 }

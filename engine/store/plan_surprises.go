@@ -36,15 +36,14 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 	onlyUndoes := func(job uid.Job) bool {
 		return !forgets[job] && (marks[job] == heddlev1.Mark_MARK_UNDONE || marks[job] == heddlev1.Mark_MARK_UNDO_FAILED)
 	}
-	if err := addReactions(ctx, tx, findings, graphs, onlyUndoes); err != nil {
-		return err
-	}
 	if err := addEmailsInDoubt(ctx, tx, findings, graphs); err != nil {
 		return err
 	}
 	var failedFlows nodeList // those for which the rules reset no call
+	hasWorked := map[uid.Workflow]map[dag.ID]bool{}
 	for _, g := range graphs {
-		if err := addOrderFindings(ctx, tx, findings, g); err != nil {
+		hasWorked[g.id], err = addOrderFindings(ctx, tx, findings, g)
+		if err != nil {
 			return err
 		}
 		findings.CancelsTakenBack += g.countJobsResetLater().cancelled
@@ -82,6 +81,9 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 				failedFlows.add(g.id, was.ID)
 			}
 		}
+	}
+	if err := addReactions(ctx, tx, findings, graphs, hasWorked, onlyUndoes); err != nil {
+		return err
 	}
 	if err := addOvertakenRuns(ctx, tx, findings, graphs, (*graph).runsAgain); err != nil {
 		return err

@@ -55,6 +55,9 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	if err != nil {
 		return nil, fmt.Errorf("explain job %s: %w", id, err)
 	}
+	if row.State == tables.StateReleased || row.Flags&(tables.FlagParked|tables.FlagQueued) == tables.FlagParked {
+		order = slices.DeleteFunc(order, isAboutBlocker) // it continues, although a batch around it is waiting
+	}
 	resp := &heddlev1.JobServiceExplainResponse{State: jobState(row, now)}
 	switch {
 	case row.State == tables.StateEnded:

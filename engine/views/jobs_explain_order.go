@@ -17,6 +17,9 @@ import (
 // maxEdgesForSkip bounds the edges that are read to find the parent that caused a skip.
 const maxEdgesForSkip = 10_000
 
+// maxStepsToOrigin bounds the walk from a node to the start of its failure branch.
+const maxStepsToOrigin = 1000
+
 // ancestry has a node and the batches and flows around it, the innermost first. It is never empty.
 type ancestry struct {
 	v     *Views
@@ -35,7 +38,7 @@ func (v *Views) readAncestry(ctx context.Context, id uid.Job) (*ancestry, error)
 	return &ancestry{v: v, run: id.Workflow, nodes: nodes}, nil
 }
 
-// explainOrder says which upstream work a job or batch is waiting for, why it was skipped, or what happens once it has stopped.
+// explainOrder says which work a job or batch is waiting for, why it was skipped, or what happens once it has stopped.
 // It returns nil if none of these applies.
 func (v *Views) explainOrder(ctx context.Context, id uid.Job) ([]*heddlev1.Reason, error) {
 	a, err := v.readAncestry(ctx, id)
@@ -72,12 +75,58 @@ func (a *ancestry) explainBlocker(ctx context.Context) ([]*heddlev1.Reason, erro
 		if err != nil {
 			return nil, err
 		}
+		if b := &blocker.nodes[0]; b.Node != waiter.Node && b.IsBatch && isQueued(b.Flags) && b.Blocker == 0 && a.has(b.Node) {
+			return nil, nil // a batch around it is waiting for a place, which has its own reason
+		}
+		relation, err := a.relationOf(ctx, &waiter, blocker)
+		if err != nil {
+			return nil, err
+		}
 		name, err := a.nameByPath(ctx, waiter.Blocker)
-		isHeld := dag.Outcome(blocker.nodes[0].Outcome) == dag.Failed
-		text := advice.WaitingForUpstream(subject, name, isHeld)
-		return []*heddlev1.Reason{{Code: "upstream", Text: text, Nodes: []int32{waiter.Blocker}}}, err
+		code, text := advice.Waiting(subject, name, relation)
+		return []*heddlev1.Reason{{Code: code, Text: text, Nodes: []int32{waiter.Blocker}}}, err
 	}
 	return nil, nil
+}
+
+// isAboutBlocker reports whether a reason is one of explainBlocker.
+func isAboutBlocker(reason *heddlev1.Reason) bool {
+	return reason.GetCode() == "upstream" || reason.GetCode() == "compensation"
+}
+
+// relationOf finds out why a waiter has its blocker.
+func (a *ancestry) relationOf(ctx context.Context, waiter *db.OrderAncestryRow, blocker *ancestry) (advice.Blocker, error) {
+	switch {
+	case waiter.Blocker == waiter.Node:
+		return advice.BlockerSelf, nil
+	case blocker.has(waiter.Node):
+		return advice.BlockerMember, nil
+	case dag.Outcome(blocker.nodes[0].Outcome) == dag.Failed:
+		return advice.BlockerHeld, nil
+	}
+	if waiter.AwaitsCompensation {
+		origins, err := a.branchOrigins(ctx, waiter.Blocker)
+		if err != nil || slices.ContainsFunc(origins, func(o db.BranchOriginsRow) bool { return o.Node == waiter.Node }) {
+			return advice.BlockerCompensation, err
+		}
+	}
+	origins, err := a.branchOrigins(ctx, waiter.Node)
+	followsBranch := waiter.IsBehindRepair && waiter.Flags&tables.FlagCleanup == 0
+	for _, origin := range origins {
+		if origin.Node == waiter.Blocker && origin.IsCertain && (origin.IsDirect || followsBranch) {
+			return advice.BlockerRetried, nil
+		}
+	}
+	return advice.BlockerUpstream, err
+}
+
+func (a *ancestry) has(node int32) bool {
+	return slices.ContainsFunc(a.nodes, func(n db.OrderAncestryRow) bool { return n.Node == node })
+}
+
+// branchOrigins returns the nodes in whose failure branches a node lies.
+func (a *ancestry) branchOrigins(ctx context.Context, node int32) ([]db.BranchOriginsRow, error) {
+	return a.v.mainDB.BranchOrigins(ctx, db.BranchOriginsParams{WorkflowID: a.run, Node: node, MaxSteps: maxStepsToOrigin})
 }
 
 // explainSkip names the parent whose outcome caused the skip of the node, or of the outermost batch that was skipped with it.
@@ -96,11 +145,36 @@ func (a *ancestry) explainSkip(ctx context.Context) ([]*heddlev1.Reason, error) 
 		if len(unmet) > 0 {
 			return a.explainUnmetEdge(ctx, i, &unmet[0])
 		}
+		if !node.IsBehindRepair {
+			continue
+		}
+		if reasons, err := a.explainRepairedBranch(ctx, i); err != nil || len(reasons) > 0 {
+			return reasons, err
+		}
 	}
 	if !a.isObsolete() {
 		return nil, nil
 	}
 	return []*heddlev1.Reason{{Code: "obsolete", Text: a.noun() + " was skipped because its start condition no longer held after a repair"}}, nil
+}
+
+// explainRepairedBranch names the repaired node whose failure branch contains a.nodes[i]. It returns nil if there is none.
+func (a *ancestry) explainRepairedBranch(ctx context.Context, i int) ([]*heddlev1.Reason, error) {
+	origins, err := a.branchOrigins(ctx, a.nodes[i].Node)
+	repaired := slices.IndexFunc(origins, func(o db.BranchOriginsRow) bool { return o.HasSucceeded })
+	if err != nil || repaired < 0 {
+		return nil, err
+	}
+	subject, err := a.subject(ctx, i)
+	if err != nil {
+		return nil, err
+	}
+	name, err := a.nameByPath(ctx, origins[repaired].Node)
+	reasons := a.skipReason(advice.SkippedWithBranch(subject, a.skipVerb(), name), origins[repaired].Node)
+	if i == 0 { // a retry can also name a wait, which is not stored as obsolete
+		reasons[0].Code = "obsolete"
+	}
+	return reasons, err
 }
 
 // explainUnmetEdge describes the edge that caused the skip of a.nodes[i].
@@ -110,22 +184,27 @@ func (a *ancestry) explainUnmetEdge(ctx context.Context, i int, edge *db.UnmetPa
 		return nil, err
 	}
 	parent, err := a.nameByPath(ctx, edge.Parent)
-	verb := "was skipped"
-	if dag.Outcome(a.nodes[0].Outcome) == dag.None {
-		verb = "is being skipped"
-	}
+	verb := a.skipVerb()
 	if a.nodes[i].IsObsolete {
 		verb += " after a repair"
 	}
-	reason := &heddlev1.Reason{
-		Code:  "condition",
-		Text:  fmt.Sprintf("%[1]s %[2]s: it runs only if %[3]s %[4]s, but %[3]s %[5]s", subject, verb, parent, outcomesText(edge.OnSet), outcomesText(edge.Outcome)),
-		Nodes: []int32{edge.Parent},
+	text := fmt.Sprintf("%[1]s %[2]s: it runs only if %[3]s %[4]s, but %[3]s %[5]s", subject, verb, parent, outcomesText(edge.OnSet), outcomesText(edge.Outcome))
+	return a.skipReason(text, edge.Parent), err
+}
+
+func (a *ancestry) skipVerb() string {
+	if dag.Outcome(a.nodes[0].Outcome) == dag.None {
+		return "is being skipped"
 	}
+	return "was skipped"
+}
+
+func (a *ancestry) skipReason(text string, cause int32) []*heddlev1.Reason {
+	reason := &heddlev1.Reason{Code: "condition", Text: text, Nodes: []int32{cause}}
 	if a.isObsolete() {
 		reason.Code = "obsolete"
 	}
-	return []*heddlev1.Reason{reason}, err
+	return []*heddlev1.Reason{reason}
 }
 
 // isObsolete reports whether the node was skipped after a repair, and runs if a retry names it.

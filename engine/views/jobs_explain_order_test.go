@@ -78,8 +78,9 @@ func TestOnlyHalfDoneCompensationsAreReported(t *testing.T) {
 	if got := r.retry().HalfDoneWaiting.String(); got != `"refund", "undo", "saga"` {
 		t.Errorf("the retry warns about %s", got)
 	}
-	r.wantLastReason(7, "upstream", `the job is waiting for "ship", which is upstream of it and has not finished`)
-	r.wantLastReason(6, "upstream", `"undo", which contains the job, is waiting for "ship", which is upstream of it and has not finished`)
+	const waiting = `is waiting for "ship" to finish its retry, and will be skipped if that retry succeeds; the wait ends when "ship" finishes or is cancelled`
+	r.wantLastReason(7, "upstream", "the job "+waiting)
+	r.wantLastReason(6, "upstream", `"undo", which contains the job, `+waiting)
 
 	r.endReady(model.EndSucceeded)
 	r.wantLastReason(3, "obsolete", `the job was skipped after a repair: it runs only if "ship" failed or was cancelled, but "ship" succeeded`)

@@ -2,7 +2,9 @@ package views
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -29,17 +31,48 @@ func (v *Views) showIncomplete(ctx context.Context, row *db.Workflow, w *heddlev
 		}
 		return v.addIncomplete(ctx, row.ID, w, nodes, "the cleanup %s failed, and can be retried without resuming the cancelled work")
 	case !isCancelled && row.Flags&tables.FlagDisordered != 0:
-		nodes, err := v.readDB.ObsoleteBranches(ctx, db.ObsoleteBranchesParams{WorkflowID: row.ID, MaxEdges: maxEdgesForIncomplete})
-		if err != nil || len(nodes) == 0 {
-			return err
+		return v.addSkippedCompensations(ctx, row.ID, w)
+	}
+	return nil
+}
+
+// addSkippedCompensations adds the half-done nodes that a repair has skipped, and the first skipped nodes of half-done chains.
+func (v *Views) addSkippedCompensations(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
+	obsolete, err := v.readDB.ObsoleteBranches(ctx, db.ObsoleteBranchesParams{WorkflowID: id, MaxEdges: maxEdgesForIncomplete})
+	if err != nil {
+		return err
+	}
+	inChains, err := v.readDB.SkippedInChains(ctx, db.SkippedInChainsParams{WorkflowID: id, MaxEdges: maxEdgesForIncomplete, MaxRows: maxIncomplete})
+	if err != nil {
+		return err
+	}
+	var rests, halfDone []int32
+	for _, skipped := range inChains {
+		var unmet []db.UnmetParentRow
+		if skipped.IsWait { // its flags do not say whether it was skipped for its own edges
+			unmet, err = v.readDB.UnmetParent(ctx, db.UnmetParentParams{WorkflowID: id, Node: skipped.Node, MaxEdges: maxEdgesForSkip})
 		}
-		nodes, err = v.readDB.HalfDoneAmong(ctx, db.HalfDoneAmongParams{WorkflowID: row.ID, Nodes: nodes, MaxRows: maxIncomplete})
+		switch {
+		case err != nil:
+			return err
+		case !skipped.FollowsWork:
+			obsolete = append(obsolete, skipped.Node)
+		case len(unmet) == 0:
+			rests = append(rests, skipped.Node)
+		}
+	}
+	if len(obsolete) > 0 {
+		halfDone, err = v.readDB.HalfDoneAmong(ctx, db.HalfDoneAmongParams{WorkflowID: id, Nodes: obsolete, MaxRows: maxIncomplete})
 		if err != nil {
 			return err
 		}
-		return v.addIncomplete(ctx, row.ID, w, nodes, "the compensation %s is half done, and the rest was skipped after a repair")
 	}
-	return nil
+	rests = slices.DeleteFunc(rests, func(node int32) bool { return slices.Contains(halfDone, node) })
+	rests = rests[:min(len(rests), maxIncomplete-len(halfDone))]
+	return errors.Join(
+		v.addIncomplete(ctx, id, w, halfDone, "the compensation %s is half done, and the rest was skipped after a repair"),
+		v.addIncomplete(ctx, id, w, rests, "a compensation is half done, and the rest, starting with %s, was skipped after a repair"),
+	)
 }
 
 // addIncomplete adds nodes to Workflow.incomplete. format has a placeholder for a node's name.

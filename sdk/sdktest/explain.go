@@ -126,7 +126,19 @@ func (r *Run) explainSkip(id dag.ID) (reasons []heddle.Reason) {
 			parent := r.sim.Node(e.Parent)
 			return parent.State == dag.Ended && parent.ForEdges()&e.On == 0
 		})
-		if unmet < 0 || n.Outcome != dag.Skipped && !n.Obsolete {
+		if n.Outcome != dag.Skipped && !n.Obsolete {
+			continue
+		}
+		if unmet < 0 {
+			origins := r.branchOrigins(n.ID, throughJoins)
+			repaired := slices.IndexFunc(origins, func(origin dag.ID) bool { return r.sim.Node(origin).Outcome == dag.Succeeded })
+			if repaired >= 0 && n.BehindRepair {
+				if n.ID == id { // a retry can also name a wait, which is not Obsolete
+					code = "obsolete"
+				}
+				text := advice.SkippedWithBranch(r.called(n.ID), "was skipped", r.called(origins[repaired]))
+				reasons = []heddle.Reason{{Code: code, Text: text, Nodes: []int{int(origins[repaired])}}}
+			}
 			continue
 		}
 		parent := r.sim.Node(edges[unmet].Parent)
@@ -204,7 +216,9 @@ func (r *Run) explainQueued(id dag.ID) heddle.Reason {
 			outermostWaiter = at
 		}
 	}
-	if outermostWaiter != dag.Root {
+	blocker := r.sim.Blocker(outermostWaiter)
+	isInQueuedBatch := r.inside(id, blocker) && r.sim.Node(blocker).Queued && !r.sim.Node(blocker).AwaitsUpstream
+	if outermostWaiter != dag.Root && !isInQueuedBatch {
 		return r.explainWaiter(outermostWaiter)
 	}
 	batch := r.sim.Node(r.sim.Node(id).Batch)
@@ -217,9 +231,55 @@ func (r *Run) explainQueued(id dag.ID) heddle.Reason {
 
 func (r *Run) explainWaiter(id dag.ID) heddle.Reason {
 	blocker := r.sim.Blocker(id)
-	isHeld := r.sim.Node(blocker).Outcome == dag.Failed
-	text := advice.WaitingForUpstream(r.called(id), r.called(blocker), isHeld)
-	return heddle.Reason{Code: "upstream", Text: text, Nodes: []int{int(blocker)}}
+	code, text := advice.Waiting(r.called(id), r.called(blocker), r.relationOf(id, blocker))
+	return heddle.Reason{Code: code, Text: text, Nodes: []int{int(blocker)}}
+}
+
+// relationOf says why a waiter has its blocker.
+func (r *Run) relationOf(waiter, blocker dag.ID) advice.Blocker {
+	n := r.sim.Node(waiter)
+	isFirstStep := slices.ContainsFunc(r.sim.In(waiter), func(e dag.Edge) bool { return e.Parent == blocker })
+	switch {
+	case blocker == waiter:
+		return advice.BlockerSelf
+	case r.inside(blocker, waiter):
+		return advice.BlockerMember
+	case r.sim.Node(blocker).Outcome == dag.Failed:
+		return advice.BlockerHeld
+	case n.AwaitsCompensation && slices.Contains(r.branchOrigins(blocker, throughJoins), waiter):
+		return advice.BlockerCompensation
+	case (isFirstStep || n.BehindRepair && !n.Cleanup) && slices.Contains(r.branchOrigins(waiter, withoutJoins), blocker):
+		return advice.BlockerRetried
+	}
+	return advice.BlockerUpstream
+}
+
+const throughJoins, withoutJoins = true, false
+
+// branchOrigins returns the nodes in whose failure branches a node lies, in ascending order.
+func (r *Run) branchOrigins(id dag.ID, followsJoins bool) (origins []dag.ID) {
+	seen := map[dag.ID]bool{dag.Root: true}
+	for pending := []dag.ID{id}; len(pending) > 0; pending = pending[1:] {
+		if seen[pending[0]] {
+			continue
+		}
+		n := r.sim.Node(pending[0])
+		seen[n.ID] = true
+		pending = append(pending, n.Batch, r.jobs[n.ID].addedBy)
+		if n.Join > 0 && !followsJoins {
+			continue
+		}
+		for _, e := range r.sim.In(n.ID) {
+			if e.On&dag.Succeeded == 0 {
+				origins = append(origins, e.Parent)
+			}
+			if e.On&dag.Skipped == 0 {
+				pending = append(pending, e.Parent)
+			}
+		}
+	}
+	slices.Sort(origins)
+	return origins
 }
 
 // called names a node in a sentence.

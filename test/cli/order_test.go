@@ -79,7 +79,7 @@ func TestOrderAfterRepairsIsExplained(t *testing.T) {
 	id = c.Put(Graph(Job("charge", "manual"), Job("suspend", "unserved", After("charge", heddlev1.Outcome_OUTCOME_FAILED))))[0]
 	next() <- fails
 	c.Want(id, "charge", heddlev1.State_STATE_FAILED)
-	if got := says("retry RUN/charge --dry-run"); got != "would retry 1 job" {
+	if got := says("retry RUN/charge --dry-run"); !strings.Contains(got, `will be skipped if the retry succeeds: "suspend"`) || strings.Contains(got, "revert") {
 		t.Errorf("the dry run says %q", got)
 	}
 	says("dismiss RUN/charge -o json", `"notes"`, `no longer holds: "suspend"`)

@@ -11,6 +11,78 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+const branchOrigins = `-- name: BranchOrigins :many
+WITH RECURSIVE added AS MATERIALIZED (
+    SELECT a.by_node, a.first_node, a.nodes FROM append_keys a
+     WHERE a.workflow_id = $1 AND a.by_node BETWEEN 1 AND $3::int4 AND a.first_node <= $3::int4
+     ORDER BY a.by_node DESC LIMIT $2::int4
+), up AS (
+    SELECT $3::int4 AS node, false AS is_origin, false AS is_direct, true AS is_certain
+    UNION
+    SELECT earlier.node, earlier.is_origin, earlier.is_origin AND u.node = $3::int4, u.is_certain AND NOT earlier.is_optional FROM up u
+     CROSS JOIN LATERAL (
+        SELECT j.batch, j.join_k FROM jobs j WHERE j.workflow_id = $1 AND j.node = u.node
+        UNION ALL
+        SELECT f.batch, f.join_k FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = u.node
+        UNION ALL
+        SELECT b.parent, b.join_k FROM batches b WHERE b.workflow_id = $1 AND b.node = u.node
+        LIMIT 1) n
+     CROSS JOIN LATERAL (
+        (SELECT e.parent AS node, kind.is_origin, coalesce(n.join_k, 0) > 0 AS is_optional
+           FROM edges e JOIN (SELECT true AS is_origin, 1 AS rejects UNION ALL SELECT false, 8) kind ON e.on_set & kind.rejects = 0
+          WHERE e.workflow_id = $1 AND e.child = u.node LIMIT $2::int4)
+        UNION ALL
+        SELECT n.batch, false, false WHERE n.batch > 0
+        UNION ALL
+        SELECT a.by_node, false, false FROM added a WHERE u.node BETWEEN a.first_node AND a.first_node + a.nodes - 1) earlier
+     WHERE NOT u.is_origin
+)
+SELECT o.node::int4 AS node, bool_or(o.is_direct)::bool AS is_direct, bool_or(o.is_certain)::bool AS is_certain,
+       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = o.node AND f.outcome + 0 = 1)
+        OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = $1 AND b.node = o.node AND b.outcome + 0 = 1))::bool AS has_succeeded
+  FROM (SELECT node, is_origin, is_direct, is_certain FROM up LIMIT $2::int4) o WHERE o.is_origin GROUP BY o.node ORDER BY o.node
+`
+
+type BranchOriginsParams struct {
+	WorkflowID uid.Workflow
+	MaxSteps   int32
+	Node       int32
+}
+
+type BranchOriginsRow struct {
+	Node         int32
+	IsDirect     bool
+	IsCertain    bool
+	HasSucceeded bool
+}
+
+// The nodes in whose failure branches a node lies. The walk follows edges, batches and additions upstream, for at most
+// max_steps steps. is_direct says that the failure edge leads to the node itself, and is_certain that no join is on the way.
+func (q *Queries) BranchOrigins(ctx context.Context, arg BranchOriginsParams) ([]BranchOriginsRow, error) {
+	rows, err := q.db.Query(ctx, branchOrigins, arg.WorkflowID, arg.MaxSteps, arg.Node)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []BranchOriginsRow
+	for rows.Next() {
+		var i BranchOriginsRow
+		if err := rows.Scan(
+			&i.Node,
+			&i.IsDirect,
+			&i.IsCertain,
+			&i.HasSucceeded,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const failedCleanups = `-- name: FailedCleanups :many
 SELECT n.node::int4 AS node FROM (
     SELECT f.node, f.batch, f.finished_at FROM finished_jobs f
@@ -187,6 +259,7 @@ WITH RECURSIVE up AS (
 )
 SELECT up.node::int4 AS node, up.is_batch::bool AS is_batch, up.outcome::int2 AS outcome, up.flags::int4 AS flags,
        (up.order_flags & 2 <> 0)::bool AS is_obsolete, (up.order_flags & 4 <> 0)::bool AS is_retry_owed,
+       (up.order_flags & 64 <> 0)::bool AS is_behind_repair, (up.order_flags & 128 <> 0)::bool AS awaits_compensation,
        coalesce((SELECT w.blocker FROM waiters w WHERE w.workflow_id = $1 AND w.node = up.node), 0)::int4 AS blocker
   FROM up WHERE up.depth > 0 ORDER BY up.depth
 `
@@ -197,13 +270,15 @@ type OrderAncestryParams struct {
 }
 
 type OrderAncestryRow struct {
-	Node        int32
-	IsBatch     bool
-	Outcome     int16
-	Flags       int32
-	IsObsolete  bool
-	IsRetryOwed bool
-	Blocker     int32
+	Node               int32
+	IsBatch            bool
+	Outcome            int16
+	Flags              int32
+	IsObsolete         bool
+	IsRetryOwed        bool
+	IsBehindRepair     bool
+	AwaitsCompensation bool
+	Blocker            int32
 }
 
 // What views and plans read to explain the order of jobs after a failure, a cancel or a repair.
@@ -224,8 +299,80 @@ func (q *Queries) OrderAncestry(ctx context.Context, arg OrderAncestryParams) ([
 			&i.Flags,
 			&i.IsObsolete,
 			&i.IsRetryOwed,
+			&i.IsBehindRepair,
+			&i.AwaitsCompensation,
 			&i.Blocker,
 		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const skippedInChains = `-- name: SkippedInChains :many
+WITH RECURSIVE branch AS (
+    SELECT head.child AS node, false AS follows_work
+      FROM (SELECT i.child, i.on_set FROM edges i WHERE i.workflow_id = $2 LIMIT $1::int4) head
+     WHERE head.on_set & 1 = 0
+    UNION
+    SELECT later.node, o.follows_work OR later.follows_work FROM branch o
+     CROSS JOIN LATERAL (
+        SELECT f.outcome, f.route >= 0 AS is_work FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = o.node
+        UNION ALL
+        SELECT b.outcome, b.succeeded > 0 FROM batches b WHERE b.workflow_id = $2 AND b.node = o.node
+        LIMIT 1) n
+     CROSS JOIN LATERAL (
+        (SELECT e.child AS node, n.is_work AND n.outcome = 1 AS follows_work FROM edges e
+          WHERE n.outcome <> 8 AND e.workflow_id = $2 AND e.parent = o.node
+            AND n.outcome & e.on_set <> 0 AND e.on_set & 8 = 0 LIMIT $1::int4)
+        UNION ALL
+        (SELECT generate_series(a.first_node, a.first_node + a.nodes - 1), true FROM append_keys a
+          WHERE n.outcome <> 8 AND a.workflow_id = $2 AND a.by_node = o.node AND a.replaced IS NULL LIMIT $1::int4)) later
+)
+SELECT v.node::int4 AS node, v.follows_work::bool AS follows_work, n.is_wait::bool AS is_wait
+  FROM (SELECT head.node, bool_or(head.follows_work) AS follows_work FROM (SELECT node, follows_work FROM branch LIMIT $1::int4) head GROUP BY head.node) v
+ CROSS JOIN LATERAL (
+    SELECT f.batch, f.order_flags, f.route < 0 AS is_wait FROM finished_jobs f
+     WHERE f.workflow_id = $2 AND f.node = v.node AND f.outcome + 0 = 8
+       AND coalesce(f.flags, 0) & (16 | 1 | 32768) = 0
+    UNION ALL
+    SELECT b.parent, b.order_flags, false FROM batches b
+     WHERE b.workflow_id = $2 AND b.node = v.node AND b.state + 0 = 2 AND b.flags & 8388608 = 0
+    LIMIT 1) n
+ WHERE n.order_flags & 64 <> 0 AND (n.is_wait AND v.follows_work OR n.order_flags & 2 <> 0)
+   AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = $2 AND o.node = n.batch AND o.order_flags & 2 <> 0 OFFSET 0)
+ ORDER BY v.follows_work DESC, v.node LIMIT $3
+`
+
+type SkippedInChainsParams struct {
+	MaxEdges   int32
+	WorkflowID uid.Workflow
+	MaxRows    int32
+}
+
+type SkippedInChainsRow struct {
+	Node        int32
+	FollowsWork bool
+	IsWait      bool
+}
+
+// The first skipped nodes of failure branches that were skipped for their branch, and not for their own edges. follows_work
+// says that a job before the node has succeeded, or has added it. The walk starts at the failure edges among the first
+// max_edges edges, follows finished nodes and their additions, and visits at most max_edges nodes.
+func (q *Queries) SkippedInChains(ctx context.Context, arg SkippedInChainsParams) ([]SkippedInChainsRow, error) {
+	rows, err := q.db.Query(ctx, skippedInChains, arg.MaxEdges, arg.WorkflowID, arg.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []SkippedInChainsRow
+	for rows.Next() {
+		var i SkippedInChainsRow
+		if err := rows.Scan(&i.Node, &i.FollowsWork, &i.IsWait); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

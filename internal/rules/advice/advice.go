@@ -116,11 +116,3 @@ func HasEnded(facts []string) bool { return slices.Contains(facts, ended) }
 func RetryWarning(reactions string) string {
 	return "A retry does not revert work that started after the failure: " + reactions + ". That is harmless for an alert, but not for a compensation such as a refund."
 }
-
-// WaitingForUpstream says that a node is waiting for its blocker. isHeld is true if the blocker has failed with HoldOnFailure.
-func WaitingForUpstream(waiter, blocker string, isHeld bool) string {
-	if isHeld {
-		return waiter + " is waiting until " + blocker + ", which failed and waits for a decision, is retried, cancelled or given up"
-	}
-	return waiter + " is waiting for " + blocker + ", which is upstream of it and has not finished"
-}

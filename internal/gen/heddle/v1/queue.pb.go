@@ -1806,14 +1806,15 @@ type Reason struct {
 	// - "concurrency": the job's batch is at its concurrency limit.
 	// - "failed fast": the job was stopped because its batch failed fast.
 	// - "upstream": a retried job or a cleanup job is waiting for unfinished upstream work.
+	// - "compensation": a retried job is waiting for its failure branch, or an obsolete batch for a running member.
 	// - "condition": the job was skipped because a parent's outcome does not meet its start condition.
 	// - "obsolete": the job was skipped after a repair, and runs if a retry names it; see Job.obsolete.
 	// - "stopping": the batch was cancelled, or the job is stopping and will then be retried.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// A human-readable explanation.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	// The nodes that the job is waiting for, at most 100. Set for the codes "parents", "batch", "flow" and "upstream".
-	// For "condition" and "obsolete", it has the parent that caused the skip.
+	// The nodes that the job is waiting for, at most 100. Set for the codes "parents", "batch", "flow", "upstream" and
+	// "compensation". For "condition" and "obsolete", it has the parent that caused the skip.
 	Nodes []int32 `protobuf:"varint,3,rep,packed,name=nodes,proto3" json:"nodes,omitempty"`
 	// Other runs mentioned in `text`, such as the holders of a lock.
 	Runs []*RunName `protobuf:"bytes,4,rep,name=runs,proto3" json:"runs,omitempty"`

@@ -1,0 +1,280 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/dag/dagtest"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
+)
+
+// describedRun plays a case, and keeps the plan of its last repair. The job that started last adds
+// the appended nodes. A flow that starts has begun, and has no lease.
+type describedRun struct {
+	storeEngine
+	t           *testing.T
+	ids         map[string]dag.ID
+	lastStarted dag.ID
+	plan        model.Plan
+}
+
+func playDescribed(t *testing.T, s *opened, reign model.Reign, graph, events string) *describedRun {
+	t.Helper()
+	r := &describedRun{storeEngine: storeEngine{ctx: t.Context(), s: s, reign: reign, id: newID(), leased: map[int32]bool{}}, t: t}
+	open := func(g *dag.Graph) (_ dagtest.Engine, err error) {
+		_, r.ids, _ = dagtest.Parse(graph)
+		r.Sim, err = dagtest.New(g, 0)
+		return r, errors.Join(err, s.Submit(r.ctx, []model.Submission{submissionOf(r.id, g)})[0].Err)
+	}
+	if err := (dagtest.Case{Graph: graph, Events: events}).Run(open, r.drain); err != nil {
+		t.Fatalf("%s | %s: %v", graph, events, err)
+	}
+	return r
+}
+
+func (r *describedRun) Start(job dag.ID) error {
+	if r.Sim.Node(job).Flow {
+		exec(r.t, r.s, `UPDATE jobs SET flags = coalesce(flags, 0) | $1 WHERE workflow_id = $2 AND node = $3`, tables.FlagFlow|tables.FlagBegun, r.id, job)
+		exec(r.t, r.s, `INSERT INTO flows (workflow_id, node) VALUES ($1, $2) ON CONFLICT DO NOTHING`, r.id, job)
+		return nil
+	}
+	r.leased[int32(job)], r.lastStarted = true, job
+	return nil
+}
+
+func (r *describedRun) Append(batch dag.ID, g *dag.Graph, inside bool) (dag.ID, error) {
+	_, _ = r.Sim.Append(batch, g, inside)
+	turn := queryInt(r.t, r.s, `SELECT turn FROM jobs WHERE workflow_id = $1 AND node = $2`, r.id, r.lastStarted)
+	lease := &fsm.Lease{Job: uid.Job{Workflow: r.id, Node: int32(r.lastStarted)}, Turn: int32(turn)}
+	first, _, _, _, err := r.s.Append(r.ctx, AppendRequest{ID: r.id, Batch: batch, Chunk: *chunkOf(g), Key: "key", Lease: lease})
+	return first, err
+}
+
+// Apply also checks that a repair has the same findings as its dry run.
+func (r *describedRun) Apply(events ...dag.Event) (decision dag.Decision, err error) {
+	repair := func(ctx context.Context) (err error) {
+		if events[0].Kind == dag.Dismiss {
+			_, err = r.s.Dismiss(ctx, r.reign, r.id, events[0].Node, nil, r.held()...)
+			return err
+		}
+		_, _, err = r.s.Retry(ctx, r.reign, r.id, model.Retry{Nodes: []dag.ID{events[0].Node}}, r.held())
+		return err
+	}
+	if kind := events[0].Kind; kind != dag.Retry && kind != dag.Dismiss {
+		return r.storeEngine.Apply(events...)
+	}
+	var findings model.RetryFindings
+	r.plan = model.Plan{}
+	err = errors.Join(repair(model.WithPlan(r.ctx, &r.plan)), repair(model.WithRetryFindings(r.ctx, &findings)))
+	if !slices.Equal(r.plan.Retry.Notes(), findings.Notes()) {
+		r.t.Errorf("the plan says %q, but the repair says %q", r.plan.Retry.Notes(), findings.Notes())
+	}
+	return decision, err
+}
+
+// summary lists the findings about failure branches. "warns" is the warning that needs a confirmation.
+func (r *describedRun) summary() string {
+	f := &r.plan.Retry
+	var parts []string
+	add := func(label string, names model.Names) {
+		if len(names) > 0 {
+			parts = append(parts, label+" "+strings.ReplaceAll(strings.Join(names, ","), `"`, ""))
+		}
+	}
+	add("warns", f.Reactions)
+	add("ran", f.SpentBranches)
+	add("first", f.FinishingFirst)
+	add("continues", f.Continuing)
+	add("held", f.HeldBranches)
+	add("rest held", f.HalfDoneWaiting)
+	add("skipped", f.Obsolete)
+	add("rest skipped", f.HalfDoneSkipped)
+	if r.plan.SkippedAfterSuccess > 0 {
+		parts = append(parts, fmt.Sprint("resets ", r.plan.SkippedAfterSuccess))
+	}
+	return strings.Join(parts, "; ")
+}
+
+func TestThePlanSaysWhatBecomesOfEachFailureBranch(t *testing.T) {
+	const (
+		job, batch, chain, chainInBatch = "s u<s:f", "s U(u v)<s:f", "s u<s:f v<u w<v", "s U(u v<u)<s:f"
+		flow, timed                     = "s f*<s:f v<f", "s u<s:f v<u z?<v w<z"
+	)
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct{ graph, events, retry, dismissal string }{
+		{job, "", "held u", "skipped u"},
+		{job, "u>", "warns u; first u", "continues u"},
+		{job, "u+", "warns u; ran u", ""},
+		{job, "u-", "warns u (failed); ran u (failed)", ""},
+		{"s u!<s:f", "", "held u", "skipped u"},
+		{"s u!<s:f", "u>", "warns u; first u", "continues u"},
+		{batch, "", "held U", "skipped U"},
+		{batch, "u>", "warns U; first U; rest held U", "continues U; rest skipped U"},
+		{batch, "u+", "warns U; rest held U", "rest skipped U"},
+		{batch, "u+ v>", "warns U; first U", "continues U"},
+		{chain, "", "held u", "skipped u"},
+		{chain, "u>", "warns u; first u,v,w", "continues u; rest skipped v"},
+		{chain, "u+", "warns u; ran u; first v,w", "rest skipped v"},
+		{chainInBatch, "", "held U", "skipped U"},
+		{chainInBatch, "u>", "warns U; first U", "continues U; rest skipped U"},
+		{chainInBatch, "u+", "warns U; first U", "rest skipped U"},
+		{"s U(u z?<u v<z)<s:f", "u>", "warns U; first U; rest held U", "continues U; rest skipped U"},
+		{"s U(u z?<u v<z)<s:f", "u+", "warns U; rest held U", "rest skipped U"},
+		{"s U(H(a b<a) I(c d<c))<s:f", "a+", "warns U; first U; rest held U", "rest skipped U"},
+		{"s u<s:f V(m n)<u w<V", "u+", "warns u; ran u; first V,w", "rest skipped V"},
+		{job, "u> +wf{a;b<a}", "warns u; first u; rest held a", "continues u; rest skipped a"},
+		{job, "u> +wf{a;b} u+ a>", "warns u; ran u; first a; rest held b", "continues a; rest skipped b"},
+		{job, "u> +wf{a;b} u+ a+", "warns u; ran u; rest held b", "rest skipped b"},
+		{flow, "", "held f", "skipped f"},
+		{flow, "f>", "warns f; continues f; rest held v", "continues f; rest skipped v"},
+		{"s U(f* v)<s:f", "f>", "warns U; continues U; rest held U", "continues U; rest skipped U"},
+		{"B@1(s U(f* v)<s:f)", "f>", "warns U; first B/U; continues B/U", "continues B/U"},
+		{timed, "u+", "warns u; ran u; first v; rest held z", "rest skipped v"},
+		{timed, "u+ v+", "warns u; ran u; rest held z", "rest skipped z"},
+		{"s z?<s:f u<z", "z+", "held u", "skipped u"},
+		{"s x u<s:f v<u,x", "u+", "warns u; ran u; rest held v", "rest skipped v"},
+		{"s u<s:f v<u g<v:f c!<v:a", "u+", "warns u; ran u; first v", "rest skipped v"},
+	} {
+		for command, want := range map[string]string{"r:s": c.retry, "d:s": c.dismissal} {
+			events := "s- " + c.events + " " + command
+			if got := playDescribed(t, s, reign, c.graph, events).summary(); got != want {
+				t.Errorf("%s | %s: %q, want %q", c.graph, events, got, want)
+			}
+		}
+	}
+}
+
+func TestThePlanWarnsAboutAdditionsThatDoNotWait(t *testing.T) {
+	s := openStore(t)
+	r := playDescribed(t, s, newReign(t, s), "s u<s:x", "s- u>")
+	if _, err := r.Append(dag.Root, &dag.Graph{Nodes: make([]dag.Def, dag.AddedWaiterLimit+1)}, false); err != nil {
+		t.Fatal(err)
+	}
+	var findings model.RetryFindings
+	_, _, err := s.Retry(model.WithRetryFindings(t.Context(), &findings), r.reign, r.id, model.Retry{}, r.held())
+	const want = `Only 10,000 added jobs can wait for the repair, so some of those added by "u" may start before it.`
+	if err != nil || !slices.Contains(findings.OrderNotes(), want) {
+		t.Errorf("the notes are %q: %v", findings.OrderNotes(), err)
+	}
+}
+
+func TestThePreviewKnowsWhichRetriedJobsRunFirst(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct{ graph, events, summary, onlyAfterFailure string }{
+		{"s u<s:f v<u w<v", "s- u- r:wf", "warns u (failed); held u; resets 1", "u v w"},
+		{"s u<s:f v<u w<v", "s- u+ v- r:wf", "warns u; ran u; first v,w", ""},
+		{"s u<s:f v<u z?<v w<z", "s- u+ v- r:wf", "warns u; ran u; first v; rest held z", "w z"},
+		{"s U(u v<u)<s:f", "s- u+ v- r:wf", "warns U (failed); rest held U; resets 1", "v"},
+		{"s u<s:f v<u w<v", "s- u+ v- r:s r:v", "rest held v; resets 1", "v w"},
+		{"s u<s:f v<u w<v", "s- u+ d:s r:v", "", ""},
+	} {
+		r := playDescribed(t, s, reign, c.graph, c.events)
+		var skipped []string
+		for name, id := range r.ids {
+			if slices.Contains(r.plan.Preview.Jobs, model.PlannedJob{Node: int32(id), OnlyAfterFailure: true}) {
+				skipped = append(skipped, name)
+			}
+		}
+		slices.Sort(skipped)
+		if got := strings.Join(skipped, " "); r.summary() != c.summary || got != c.onlyAfterFailure {
+			t.Errorf("%s | %s: %q and %q, want %q and %q", c.graph, c.events, r.summary(), got, c.summary, c.onlyAfterFailure)
+		}
+	}
+}
+
+func TestAHalfDoneChainIsListedUntilItIsFinished(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	incomplete := func(r *describedRun) (nodes []dag.ID) {
+		w, err := s.Workflow(t.Context(), r.id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, node := range w.GetIncomplete() {
+			nodes = append(nodes, dag.ID(node.GetNode()))
+		}
+		return nodes
+	}
+	for _, c := range []struct {
+		graph, events string
+		want          []dag.ID
+	}{
+		{"s u<s:f v<u w<v", "d:s", nil},
+		{"s u<s:f v<u w<v", "u+ d:s", []dag.ID{3}},
+		{"s u<s:f v<u w<v", "u> d:s u+", []dag.ID{3}},
+		{"s u<s:f v<u w<v", "u+ r:s v+ w+ s+", nil},
+		{"s u<s:f V(m n<m)<u", "u+ d:s", []dag.ID{3}},
+		{"s U(u v<u)<s:f w<U", "u+ d:s", []dag.ID{2}},
+		{"s u<s:f", "u> +wf{a;b;c<b} u+ a+ r:s s+", []dag.ID{4}},
+		{"s z?<s:f u<z", "z+ r:s s+", nil},
+		{"s z?<s:f U(u v)<z", "z+ u+ r:s s+", []dag.ID{3}},
+		{"s u<s:f z?<u v<z", "u+ z+ d:s", []dag.ID{4}},
+		{"s u<s:f v<u z?<u,v", "u+ d:s", []dag.ID{3}},
+		{"s u<s:f z?<u v<z", "u+ r:s s+", []dag.ID{3}},
+	} {
+		r := playDescribed(t, s, reign, c.graph, "s- "+c.events)
+		if got := incomplete(r); !slices.Equal(got, c.want) {
+			t.Errorf("%s | %s: nodes %v are incomplete, want %v", c.graph, c.events, got, c.want)
+		}
+		for _, node := range c.want {
+			_, err := r.Apply(dag.Event{Kind: dag.Retry, Node: node})
+			if n := r.Node(node); err != nil || n.State != dag.Released || n.Queued || len(incomplete(r)) > 0 {
+				t.Errorf("%s | %s: after its retry, node %d is %s, and %v are incomplete: %v", c.graph, c.events, node, dagtest.Letter(n), incomplete(r), err)
+			}
+		}
+	}
+}
+
+func TestExplainSaysWhatAHeldJobWaitsFor(t *testing.T) {
+	const (
+		first    = `compensation: the job is waiting for %[1]q, because its failure branch finishes first; to end the wait, cancel %[1]q`
+		retried  = `upstream: %s is waiting for "s" to finish its retry, and will be skipped if that retry succeeds; the wait ends when "s" finishes or is cancelled`
+		upstream = `upstream: the job is waiting for %[1]q, which is upstream of it and has not finished; the wait ends when %[1]q finishes or is cancelled`
+		repaired = `the job was skipped after a repair: it is in the failure branch of "s", but "s" succeeded`
+	)
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct {
+		graph, events string
+		node          int32
+		want          string
+	}{
+		{"s u<s:f v<u", "s- u+ r:s", 1, fmt.Sprintf(first, "v")},
+		{"s U(u v)<s:f", "s- u> r:s", 1, fmt.Sprintf(first, "U/u")},
+		{"s t u<1/s:f,t:f", "s- t+ u> r:s", 1, fmt.Sprintf(first, "u")},
+		{"s u<s:f", "s- u> +wf{a} u+ a> r:s", 1, fmt.Sprintf(first, "a")},
+		{"a s<a:x u<s:f", "a- s- u> r:wf", 2, fmt.Sprintf(upstream, "a")},
+		{"B@1(I(s u<s:f v<u) o)", "s- u+ v- r:wf", 3, `concurrency: "I", which contains the job, is waiting for its turn in the batch "B", which runs 1 at a time`},
+		{"s u<s:f", "s- r:s", 2, fmt.Sprintf(retried, "the job")},
+		{"s u<s:f z?<u", "s- u+ r:s", 3, fmt.Sprintf(retried, "the job")},
+		{"s u<s:f", "s- u> +wf{a} u+ r:s", 3, fmt.Sprintf(retried, "the job")},
+		{"s U(u v)<s:f", "s- u> r:s", 4, fmt.Sprintf(retried, `"U", which contains the job,`)},
+		{"s U(u v)<s:f", "s- u> r:s", 3, ""},
+		{"s t u<1/s:f,t", "s- r:s", 3, fmt.Sprintf(upstream, "t")},
+		{"s u<s:x", "s- r:s", 2, fmt.Sprintf(upstream, "s")},
+		{"s U(u v)<s:f", "s- u> d:s", 4, `compensation: "U", which contains the job, will be skipped once "U/u" has finished; to end the wait, cancel "U/u"`},
+		{"s u<s:f v<u", "s- u+ d:s", 3, "obsolete: " + repaired},
+		{"s u<s:f", "s- u> +wf{a} u+ d:s", 3, "obsolete: " + repaired},
+		{"s u<s:f z?<u", "s- u+ d:s", 3, "obsolete: " + repaired},
+	} {
+		r := playDescribed(t, s, reign, c.graph, c.events)
+		res, err := s.Explain(t.Context(), uid.Job{Workflow: r.id, Node: c.node})
+		var got string
+		for _, reason := range res.GetReasons() {
+			got = reason.GetCode() + ": " + reason.GetText()
+		}
+		if err != nil || got != c.want {
+			t.Errorf("%s | %s: node %d has the reason %q, want %q: %v", c.graph, c.events, c.node, got, c.want, err)
+		}
+	}
+}
