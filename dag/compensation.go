@@ -72,10 +72,31 @@ func (d *decider) isDelayed(node nodeIndex) bool {
 	return d.region.IsDelayed != nil && d.region.IsDelayed(d.nodes[node].ID)
 }
 
-// finishesFirst reports whether a batch that has started is part of a half-done chain, or has one among its members.
+// batchesWithRetriedChains returns the batches that contain a reset node, and a succeeded node that it continues.
+func (d *decider) batchesWithRetriedChains(resets []nodeIndex) map[ID]bool {
+	var batches []ID
+	for _, node := range resets {
+		edges, _ := d.edgesIn(node)
+		for _, edge := range edges {
+			parent, loaded := d.require(edge.Parent)
+			if p := &d.nodes[parent]; loaded && edge.isContinuation() && p.Batch == d.nodes[node].Batch && p.hasSucceededWork() {
+				batches = append(batches, p.Batch)
+			}
+		}
+	}
+	return d.withBatchesAround(batches)
+}
+
+// finishesFirst reports whether a released batch is part of a half-done chain, or has one among its members.
 func (s *branchSearch) finishesFirst(batch nodeIndex) bool {
 	d, state := s.d, s.fullState(batch)
 	if !state.isAwaited() || d.countEdges(batch).slack < 0 || s.otherWork.firstBefore(batch) != Root {
+		return false
+	}
+	if s.hasRetriedChain[d.nodes[batch].ID] {
+		return true
+	}
+	if d.hasMark(batch, markReset) { // it had failed, so its independent jobs are not repeated
 		return false
 	}
 	if state.isHalfDone || d.nodes[batch].hasSucceededWork() && d.hasContinuation(batch) {
@@ -92,9 +113,8 @@ func (s *branchSearch) finishesFirst(batch nodeIndex) bool {
 	return d.lastInside(ListRunning, batch, isInChain) != Root || d.lastInside(ListContinued, batch, hasSucceededWork) != Root
 }
 
-// hasContinuation reports whether a child follows the success of a node, but not its skip.
 func (d *decider) hasContinuation(node nodeIndex) bool {
-	return slices.ContainsFunc(slices.Concat(d.edgesOut(node)), func(e Edge) bool { return !e.beginsBranch() && e.continuesBranch() })
+	return slices.ContainsFunc(slices.Concat(d.edgesOut(node)), Edge.isContinuation)
 }
 
 // branchWalk visits the unfinished nodes of failure branches, but not the members of their batches.
@@ -186,12 +206,13 @@ func (c *compensationSearch) blockerOf(node nodeIndex) ID {
 // inProgressWithin returns the node if it is in progress, or else such a node inside it, or Root.
 func (c *compensationSearch) inProgressWithin(node nodeIndex) ID {
 	d, n := c.d, &c.d.nodes[node]
-	if d.isInProgress(node) {
+	if d.isInProgress(node) && (n.Running || !n.Cleanup || !d.isDelayed(node)) { // only a cleanup can have started its delay
 		return n.ID
 	}
 	return cmp.Or(c.editedIn[n.ID], d.lastInside(ListDue, node, func(inner nodeIndex) bool {
 		call, _ := d.enclosingCall(inner)
-		return d.isInProgress(inner) && !d.nodes[call].Call
+		isInsideInnerFlow := d.nodes[call].Call && !d.isWithin(node, call)
+		return d.isInProgress(inner) && !isInsideInnerFlow
 	}))
 }
 
@@ -225,7 +246,7 @@ func (d *decider) holdBackRestOfBranches(retried []nodeIndex, branches *branchSe
 		if n.AwaitsUpstream {
 			d.scheduleExamination(node) // it now waits for the retried node
 		}
-		isOpenBatch := n.IsBatch && hasStarted(node) && (!d.hasPlace(node) || d.continuingFlowIn(node) == Root)
+		isOpenBatch := n.IsBatch && hasStarted(node) && (!d.hasPlace(node) || d.unawaitedWorkIn(node) == Root)
 		if isOpenBatch || n.waitsForPlace() && n.BehindRepair {
 			d.edit(node).BehindRepair = true
 			d.addWaiter(node)
@@ -236,8 +257,8 @@ func (d *decider) holdBackRestOfBranches(retried []nodeIndex, branches *branchSe
 	}
 }
 
-// continuingFlowIn returns a flow, or a job with NotAwaited, that may be running inside a batch. If there is none, it returns Root.
-func (d *decider) continuingFlowIn(batch nodeIndex) ID {
+// unawaitedWorkIn returns a flow, or a job with NotAwaited, that may be running inside a batch. If there is none, it returns Root.
+func (d *decider) unawaitedWorkIn(batch nodeIndex) ID {
 	return d.lastInside(ListStarted, batch, func(inner nodeIndex) bool {
 		return d.isContinuingJob(inner) && (d.nodes[inner].Flow || d.nodes[inner].NotAwaited)
 	})
@@ -249,26 +270,32 @@ func (d *decider) applyStopAwaiting(e *Event) {
 	if !loaded || !d.waiters.exist || !d.region.OrdersGroups || !d.isContinuingJob(job) || d.nodes[job].Flow {
 		return
 	}
-	state := d.newBranchSearch(nil).fullState(job)
+	branches := d.newBranchSearch(nil)
+	state := branches.fullState(job)
 	if !state.isInBranch() && !d.isWithinAny(job, isWaiter) {
 		return
 	}
-	isDelayed := func(awaited ID) bool { return d.isDelayedByRepair(awaited, state.awaits) }
-	if len(e.Members) > 0 && !slices.ContainsFunc(e.Members, isDelayed) {
+	isDelayed, awaitsRepair := len(e.Members) == 0, false
+	for _, id := range e.Members {
+		if awaited, loaded := d.require(id); loaded && d.isDelayedByRepair(awaited, state.awaits) {
+			isDelayed = true
+			awaitsRepair = awaitsRepair || !branches.fullState(awaited).isInBranch()
+		}
+	}
+	if !isDelayed {
 		return
 	}
 	n := d.edit(job)
 	n.NotAwaited = true
-	n.BehindRepair = n.BehindRepair && len(e.Members) == 0
+	n.BehindRepair = n.BehindRepair && !awaitsRepair
 	d.examineWaitersOf(job)
 }
 
 func isWaiter(n *Node) bool { return n.AwaitsUpstream }
 
 // isDelayedByRepair reports whether a node cannot finish before a waiter has, or before the retried node, which may be Root.
-func (d *decider) isDelayedByRepair(id, retried ID) bool {
-	node, loaded := d.require(id)
-	if !loaded || d.nodes[node].State == Ended {
+func (d *decider) isDelayedByRepair(node nodeIndex, retried ID) bool {
+	if d.nodes[node].State == Ended {
 		return false
 	}
 	if inner, loaded := d.require(retried); loaded && retried != Root && d.isWithin(inner, node) {

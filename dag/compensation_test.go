@@ -29,6 +29,7 @@ func TestChainStopsAtAPendingDelay(t *testing.T) {
 		{"s u<s:f d<u", "s- u+ r:s [s=R,d=Q] s- [d=R]"},
 		{"s U(u v<u d<v)<s:f", "s- u+ r:s [s=Q] v+ [s=R,d=Q] s+ [d=K]"},
 		{"s U(u d<u)<s:f", "s- u+ r:s [s=R,d=Q] s+ [d=K]"},
+		{"s u<s:f d!<u", "s- u> r:s u+ [s=R]"},
 		{"s u<s:f d<u", "s- u+ d> r:s [s=Q] d+ [s=R]"},
 		{"s U(u d<u)<s:f", "s- u+ d> r:s [s=Q] d+ [s=R]"},
 	} {
@@ -48,7 +49,7 @@ func TestStopAwaiting(t *testing.T) {
 		{"a batch around its parent", "B(s) h<s:f", "s- h> r:s", "B", "[s=R]"},
 		{"its parent, from inside a batch", "s U(h v)<s:f", "s- h> r:s", "s", "[s=R] s+ [h=N,v=K] h+ [h=S,wf=S]"},
 		{"a sibling that is held back", "s U(h v)<s:f", "s- h> d:s", "v", "[h=N,v=K] h+ [wf=S]"},
-		{"its own addition", "s h<s:f", "s- ^h{a} r:s", "a", "[s=R] s+ [a=K]"},
+		{"its own addition", "s h<s:f", "s- ^h{a} r:s", "a", "[s=R] s+ [a=K] ^h{b} [b=K]"},
 		{"its parent, beside a rollback", "s h<s:f u<s:f", "s- h> u> r:s", "s", "[s=Q] u+ [s=R]"},
 		{"unrelated work", "s x h<s:f", "s- h> r:s", "x", "[s=Q]"},
 		{"another step of its chain", "s U(u h<u v<u)<s:f", "s- u+ h> r:s", "v", "v+ [s=Q]"},

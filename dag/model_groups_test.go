@@ -22,7 +22,7 @@ func (m *model) afterFailures(reset map[dag.ID]bool) map[dag.ID]bool {
 		for _, e := range m.edges {
 			if p := &m.nodes[e.Parent]; passed[e.Parent] {
 				isBlocked := m.state(e.Child).State == dag.Blocked && !m.nodes[e.Child].dismissed
-				willFinishLater := reset[e.Parent] || p.outcome == dag.None && !p.def.IsBatch
+				willFinishLater := (reset[e.Parent] || p.outcome == dag.None && !p.def.IsBatch) && !p.dismissed
 				after[e.Child] = after[e.Child] || !isBlocked || !willFinishLater
 				passed[e.Child] = passed[e.Child] || !isBlocked || reset[e.Child]
 			}
@@ -141,9 +141,16 @@ func (m *model) finishesFirst(batch dag.ID) bool {
 		return false
 	}
 	isRunningItem := func(id dag.ID) bool { return m.isRunningJob(id) && !m.nodes[id].def.Producer }
-	return facts.halfDone || slices.ContainsFunc(m.edges, func(e dag.Edge) bool {
-		isContinuation := (e.Parent == batch || m.nodes[e.Parent].def.Batch == batch) && e.On&(dag.Succeeded|dag.Skipped) == dag.Succeeded
-		return isContinuation && (m.hasSucceededWork(e.Parent) || m.anyWithin(e.Parent, isRunningItem))
+	continuations := slices.DeleteFunc(slices.Clone(m.edges), func(e dag.Edge) bool { return e.On&(dag.Succeeded|dag.Skipped) != dag.Succeeded })
+	hasRetriedChain := slices.ContainsFunc(continuations, func(e dag.Edge) bool {
+		return m.reopened[e.Child] && m.inside(e.Child, batch) && m.batchOf(e.Parent) == m.batchOf(e.Child) && m.hasSucceededWork(e.Parent)
+	})
+	if hasRetriedChain || m.reopened[batch] {
+		return hasRetriedChain
+	}
+	return facts.halfDone || slices.ContainsFunc(continuations, func(e dag.Edge) bool {
+		isOwn := e.Parent == batch || m.nodes[e.Parent].def.Batch == batch
+		return isOwn && (m.hasSucceededWork(e.Parent) || m.anyWithin(e.Parent, isRunningItem))
 	})
 }
 

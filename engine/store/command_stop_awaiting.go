@@ -10,7 +10,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// StopAwaiting lets the repairs proceed that are waiting for a running job of a failure branch. If the job's handler is
+// StopAwaiting lets the repairs proceed that are waiting for a job of a failure branch. If the job's handler is
 // waiting for other nodes of its run, awaited has them; see dag.StopAwaiting.
 func (s *Store) StopAwaiting(ctx context.Context, reign model.Reign, job uid.Job, awaited []dag.ID, leases Leases) (model.Effects, error) {
 	c := command{
@@ -23,21 +23,26 @@ func (s *Store) StopAwaiting(ctx context.Context, reign model.Reign, job uid.Job
 	return effects, err
 }
 
-// AwaitedAmong returns those of some jobs that delay a retried node, or the skip of a batch around them.
-func (s *Store) AwaitedAmong(ctx context.Context, jobs []uid.Job) (awaited []uid.Job, err error) {
-	if len(jobs) == 0 {
-		return nil, nil
-	}
-	var list nodeList
-	for _, job := range jobs {
-		list.add(job.Workflow, dag.ID(job.Node))
-	}
-	rows, err := s.urgentQueries.AwaitedAmong(ctx, db.AwaitedAmongParams{Ids: list.ids, Nodes: list.nodes})
+// IsBlocker reports whether a node of a job's run is waiting for that job after a failure, a cancel or a repair.
+func (s *Store) IsBlocker(ctx context.Context, job uid.Job) (bool, error) {
+	return s.urgentQueries.IsBlocker(ctx, db.IsBlockerParams{ID: job.Workflow, Node: job.Node})
+}
+
+// AwaitedJob is the row of a job that delays a retried node, or the skip of a batch around it.
+type AwaitedJob struct {
+	Attempt int16
+	Turn    int32
+}
+
+// AwaitedJobs returns all such jobs.
+func (s *Store) AwaitedJobs(ctx context.Context) (map[uid.Job]AwaitedJob, error) {
+	rows, err := s.urgentQueries.AwaitedJobs(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("find the jobs that repairs wait for: %w", err)
 	}
+	jobs := make(map[uid.Job]AwaitedJob, len(rows))
 	for _, row := range rows {
-		awaited = append(awaited, uid.Job{Workflow: row.WorkflowID, Node: row.Node})
+		jobs[uid.Job{Workflow: row.WorkflowID, Node: row.Node}] = AwaitedJob{Attempt: row.Attempt, Turn: row.Turn}
 	}
-	return awaited, nil
+	return jobs, nil
 }

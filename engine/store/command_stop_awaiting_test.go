@@ -2,7 +2,6 @@ package store
 
 import (
 	"errors"
-	"slices"
 	"testing"
 
 	"github.com/heddle-io/heddle/dag"
@@ -27,12 +26,12 @@ func TestLongAttemptsThatDelayARepair(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			e := &storeEngine{ctx: t.Context(), s: s, reign: reign}
 			e.play(t, dagtest.Case{Graph: c.graph, Events: c.events, Expect: "h=N"})
-			jobs := []uid.Job{{Workflow: e.id, Node: c.job}}
-			awaited, err := s.AwaitedAmong(t.Context(), jobs)
-			if err != nil || slices.Equal(awaited, jobs) != c.isAwaited {
+			job := uid.Job{Workflow: e.id, Node: c.job}
+			awaited, err := s.AwaitedJobs(t.Context())
+			if _, isAwaited := awaited[job]; err != nil || isAwaited != c.isAwaited {
 				t.Fatalf("the awaited jobs are %v: %v", awaited, err)
 			}
-			_, storeErr := s.StopAwaiting(t.Context(), reign, jobs[0], nil, e.held())
+			_, storeErr := s.StopAwaiting(t.Context(), reign, job, nil, e.held())
 			_, simErr := e.Sim.Apply(dag.Event{Kind: dag.StopAwaiting, Node: dag.ID(c.job)})
 			if err := errors.Join(storeErr, simErr, e.drain(), compareBlockers(s, e.id, e.Sim)); err != nil {
 				t.Fatal(err)

@@ -24,7 +24,7 @@ const (
 // cancelCascades are the values of cascades.kind during which no job of the workflow is dispatched.
 var cancelCascades = []int16{int16(dag.CascadeCancel), int16(dag.CascadeForceCancel)}
 
-// Cancelling returns the workflows in which a cascade is cancelling a batch.
+// Cancelling returns the workflows in which a cascade is cancelling a batch, or holding jobs back for a repair.
 func (s *Store) Cancelling(ctx context.Context) ([]uid.Workflow, error) {
 	return s.urgentQueries.WorkflowsWithCascades(ctx, cancelCascades)
 }
