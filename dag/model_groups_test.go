@@ -128,7 +128,7 @@ func (m *model) branchOf(asker, id dag.ID, named []dag.ID) branchFacts {
 
 func (m *model) hasSucceededWork(id dag.ID) bool {
 	if n := &m.nodes[id]; !n.def.IsBatch {
-		return n.outcome == dag.Succeeded && !n.def.Wait
+		return n.outcome == dag.Succeeded && n.released && !n.def.Wait
 	}
 	items := m.count(id, func(f *fact) bool { return f.outcome == dag.Succeeded && !f.def.Producer })
 	return items > m.count(id, func(f *fact) bool { return f.outcome == dag.Skipped && f.def.Producer })
