@@ -25,11 +25,13 @@ const (
 	guaranteeCounts
 	guaranteeBulk
 	guaranteeRecommended
+	guaranteeRepair
 )
 
 var guaranteeNames = []string{
 	"order", "condition", "timers", "cleanup", "concurrency", "failure branches",
 	"once", "keys", "cancel and pause", "completion", "no lost work", "counts", "bulk retries", "recommended repair",
+	"compensation first",
 }
 
 func (g guarantee) String() string { return fmt.Sprintf("%d (%s)", int(g), guaranteeNames[g-1]) }
@@ -55,6 +57,7 @@ type node struct {
 	atCommand listedNode
 
 	progress
+	repairState
 	// mayBegin is set once the node's dependencies have allowed it to begin. A repair upstream can take that back.
 	mayBegin bool
 	// isRetried is set if a repair made the node wait again after its release. It then waits for all jobs upstream.
@@ -132,6 +135,8 @@ func check(h *history) []violation {
 		c.readListing()
 		c.readCommand()
 		c.readBulkRetry()
+		c.readRepairs()
+		c.checkBranches()
 		c.checkOrder()
 		c.readEvents()
 		c.checkOutcomes()

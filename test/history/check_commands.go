@@ -97,7 +97,7 @@ func (c *checker) readRetry(target *node) {
 	}
 }
 
-func isObsoleteBatch(n *node) bool { return n.isBatch() && n.isRuledOut(afterStep) }
+func isObsoleteBatch(n *node) bool { return n.isBatch() && n.isObsolete(afterStep) }
 
 // readRestart handles the nodes that a rerun or downstream retry repeats from scratch.
 func (c *checker) readRestart(reached map[*node]bool) {
@@ -119,6 +119,7 @@ func (c *checker) readRestart(reached map[*node]bool) {
 			keepsDependencies := n.isSatisfied(afterStep)
 			n.progress = n.afterRestart(keepsDependencies)
 			n.mayBegin, n.isRetried = false, false
+			n.repairState = repairState{mayBeHeld: n.mayBeHeld, isNamed: c.action == actRerun && n.isObsolete(afterStep)}
 			n.needsNewKey = n.needsNewKey || c.action == actRerun
 			if n.typ == typeFlow && !n.needsNewKey {
 				n.key = ""

@@ -15,20 +15,28 @@ func (c *checker) checkOrder() {
 		}
 		if !n.mayBegin {
 			n.mayBegin = c.isNamedThoughObsolete(n) || n.isSatisfied(afterStep) && c.blockerOf(n) == nil
+			if n.mayBegin {
+				n.awaited = nil
+			}
 		}
 	}
 	for _, n := range c.nodes {
 		if n.isBatch() || n.isReplaced || !n.after.isActive() && !c.hasJustElapsed(n) {
 			continue
 		}
+		finishesFirst := n.finishesFirst()
+		if finishesFirst {
+			n.mayBegin, n.continues = true, n.continues || n.isPlainJob()
+		}
 		isCleanup := false
+		isExempt := finishesFirst || n.isWithin(continues) || n.outlivesRepair() || n.isWait() && n.before.isActive()
 		for m := n; m != nil; m = m.outer {
 			m.isReleased = true
 			// The cleanup members of a half-done batch run although the batch is obsolete.
 			if isCleanup && isObsoleteBatch(m) && m.isRetried {
 				m.mayBegin = true
 			}
-			if !m.mayBegin {
+			if !m.mayBegin && (m == n || !isExempt) {
 				c.reportEarlyBegin(n, m)
 			}
 			isCleanup = isCleanup || m.isCleanup
@@ -46,10 +54,10 @@ func (c *checker) mustWaitAgain(n *node) bool {
 		return true
 	case n.before.isStopping && !n.after.isStopping: // it was retried while it was stopping
 		return true
-	case len(c.repaired) == 0 || n.before.isRunning():
+	case len(c.repaired) == 0 || n.hasBegunWork():
 		return false
-	case n.typ == typeFlow && n.before.isActive() && n.hasStarted:
-		return false
+	case n.isBatch() && n.before.isRunning(), n.adder != nil:
+		return c.isReached(n) && !n.isWithin(continues)
 	case n.isWait() && n.before.isActive():
 		for i, parent := range n.parents {
 			if n.edges[i].on&heddle.Succeeded == 0 && parent.wasReopened() {
@@ -61,27 +69,30 @@ func (c *checker) mustWaitAgain(n *node) bool {
 	if slices.ContainsFunc(n.parents, (*node).wasReopened) && !n.isSatisfied(afterStep) {
 		return true
 	}
-	return n.findUpstream(func(m *node) bool { return m.wasReopened() && !m.after.isFinished() }) != nil
+	return c.isReached(n) || n.findDirectlyUpstream((*node).isRepeated) != nil
 }
 
 // isNamedThoughObsolete reports whether the step's command asks for a node whose conditions had already ceased to hold.
 // Repairing a member names the batches around it. The recommended repair names nothing.
 func (c *checker) isNamedThoughObsolete(n *node) bool {
-	return !c.action.isRecommended() && slices.ContainsFunc(c.repaired, n.contains) && n.isRuledOut(beforeCommand) && n.wasSatisfied()
+	if c.action.isRecommended() || !slices.ContainsFunc(c.repaired, n.contains) || !n.wasSatisfied() {
+		return false
+	}
+	return n.isRuledOut(beforeCommand) || n.isObsolete(beforeCommand) && n.isSatisfied(afterStep)
 }
 
-// blockerOf returns a job that a cleanup node or retried node has to wait for, or nil.
+// blockerOf returns a job that a cleanup node, a retried node or a node behind a repair has to wait for, or nil.
 func (c *checker) blockerOf(n *node) *node {
-	if !n.cleanup && !n.isRetried {
-		return nil
-	}
 	// Nothing waits for the jobs behind a timer, and those may have started later in this step.
 	hasTimer := slices.ContainsFunc(c.nodes, c.hasJustElapsed)
 	isWorking := func(m *node) bool { return m.isWorking() && (!hasTimer || m.before.isActive()) }
-	blocker := n.findUpstream(isWorking)
-	// A cleanup node also waits for the jobs upstream of its batches, unless those jobs could need a batch's slot.
-	occupiesSlot := func(b *node) bool { return b.outer != nil && b.outer.concurrency > 0 }
-	if !n.isRetried && !n.outer.isWithin(occupiesSlot) {
+	if !n.cleanup && !n.isRetried {
+		isAwaited := func(m *node) bool { return isWorking(m) && slices.Contains(n.awaited, m) }
+		return n.origin().search(isAwaited, func(m *node) bool { return m.after.outcome()&(heddle.Skipped|heddle.Cancelled) == 0 }, true)
+	}
+	blocker := n.origin().findUpstream(isWorking)
+	// It also waits for the jobs upstream of its batches, unless those jobs could need a batch's slot.
+	if !n.outer.isWithin((*node).occupiesSlot) {
 		for b := n.outer; b != nil && blocker == nil; b = b.outer {
 			blocker = b.findUpstream(isWorking)
 		}

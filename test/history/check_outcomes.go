@@ -21,16 +21,22 @@ func (c *checker) checkOutcomes() {
 		}
 		if n.isBatch() {
 			c.checkBatch(n)
+			c.checkStoppedMembers(n)
 		} else {
 			c.checkJobOutcome(n)
 		}
 		if n.after.outcome() == heddle.Skipped && !n.isBatch() && !c.mayBeSkipped(n) {
 			c.report(guaranteeNoLostWork, n, "is skipped although its conditions can be met")
 		}
-		if n.after.outcome() == heddle.Cancelled && n.hasJustFinished() && !n.mayBeCancelled && !n.isBatch() {
+		if n.after.outcome() == heddle.Cancelled && n.hasJustFinished() && !n.mayBeCancelled && !n.isBatch() && !n.stopsInObsoleteBatch() {
 			c.checkStop(n)
 		}
 	}
+}
+
+// stopsInObsoleteBatch reports whether a job was stopping in an obsolete batch. A retry need not cover such a job.
+func (n *node) stopsInObsoleteBatch() bool {
+	return n.before.isStopping && !n.before.isStopped && n.outer.isWithin(isObsoleteBatch)
 }
 
 func (c *checker) checkJobOutcome(n *node) {
@@ -47,8 +53,33 @@ func (c *checker) checkJobOutcome(n *node) {
 }
 
 func (c *checker) mayBeSkipped(n *node) bool {
-	isRuledOut := func(m *node) bool { return m.isRuledOut(afterStep) }
-	return n.ending == skipped || n.isWithin(isRuledOut) || n.isUnderCancel() || c.mayHaveLostRace(n)
+	isObsolete := n.isObsolete(afterStep) && !n.followsNamedJob() || n.outer.isWithin(isObsoleteBatch)
+	// A later repair does not revive a step whose own parents have kept their outcomes.
+	wasObsolete := !n.hasChanged() && n.isInBranchOf(func(m *node) bool { return m.wasRepaired }) &&
+		!n.isWithin(func(m *node) bool { return slices.ContainsFunc(m.parents, (*node).isRepeated) })
+	return n.ending == skipped || isObsolete || wasObsolete || n.isUnderCancel() || c.mayHaveLostRace(n)
+}
+
+// followsNamedJob reports whether the current step has let an obsolete chain, which a repair has named, advance to n.
+func (n *node) followsNamedJob() bool {
+	isFixed := func(m *node) bool { return m.isFixed(afterStep) }
+	isNext := !n.isReleased && n.isSatisfied(afterStep) && slices.ContainsFunc(n.parents, (*node).hasJustFinished)
+	return isNext && n.findUpstream(isNamed) != nil && !n.isBoundBy(isFixed)
+}
+
+// checkStoppedMembers checks that the skip of an obsolete batch covers the members that FailFast had stopped.
+func (c *checker) checkStoppedMembers(batch *node) {
+	if !batch.failFast || !batch.hasJustFinished() || !batch.isObsolete(afterStep) || batch.isWithin(isNamed) || batch.after.outcome() == heddle.Failed {
+		return
+	}
+	hasOtherCause := func(m *node) bool {
+		return m.mayBeCancelled || m != batch && m.contains(batch) && m.failFast && m.after.isStopped
+	}
+	for _, n := range batch.inner {
+		if !n.isBatch() && !n.isReplaced && n.after.outcome() == heddle.Cancelled && !n.isWithin(hasOtherCause) {
+			c.report(guaranteeCounts, n, "is still cancelled although its obsolete batch was skipped")
+		}
+	}
 }
 
 // mayHaveLostRace reports whether a node is a wait whose children could all continue without it.

@@ -57,10 +57,10 @@ func (c *checker) checkSlots(batch *node) {
 
 // needsOnlySlot reports whether a job certainly has no other node to wait for.
 func (c *checker) needsOnlySlot(n *node) bool {
-	if !n.isSatisfied(afterStep) {
+	if !n.isSatisfied(afterStep) || n.isWithin(c.mayAwaitBranch) || n.outer.isWithin(func(b *node) bool { return isObsoleteBatch(b) && !b.isNamed }) {
 		return false
 	}
-	if !n.isCleanup && !n.wasSatisfied() {
+	if !n.isCleanup && !n.wasSatisfied() && !n.mayBeHeld {
 		return true // an ordinary continuation follows only its edges
 	}
 	behindUnfinished := c.downstreamOf(func(m *node) bool { return !m.after.isFinished() || m.after.isOnTrial })

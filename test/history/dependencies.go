@@ -54,7 +54,25 @@ func (n *node) isWithin(matches func(*node) bool) bool {
 
 // findUpstream returns a matching node upstream of n, or nil. It follows edges and batches backwards, also through finished
 // nodes. It omits the parents that a join does not need, and those of n's own batches, which have their own check.
-func (n *node) findUpstream(matches func(*node) bool) *node {
+func (n *node) findUpstream(matches func(*node) bool) *node { return n.search(matches, anyNode, true) }
+
+// findDirectlyUpstream is like findUpstream, but does not lead from a single member to the dependencies of its batch.
+func (n *node) findDirectlyUpstream(matches func(*node) bool) *node {
+	return n.search(matches, anyNode, false)
+}
+
+// origin returns the submitted job that has added the node, directly or not, or else the node itself.
+func (n *node) origin() *node {
+	if n.adder == nil {
+		return n
+	}
+	return n.adder.origin()
+}
+
+func anyNode(*node) bool { return true }
+
+// search finds a matching node upstream. It continues only through the nodes that pass.
+func (n *node) search(matches, passes func(*node) bool, leavesMembers bool) *node {
 	var beforeStart, upToEnd func(*node) *node
 	beforeStart = func(m *node) (found *node) {
 		unaffected, isSatisfied := 0, m.isSatisfied(afterStep)
@@ -71,7 +89,7 @@ func (n *node) findUpstream(matches func(*node) bool) *node {
 		if found != nil && (!isSatisfied || unaffected < m.quorum) {
 			return found
 		}
-		if m.outer == nil || m.outer.contains(n) {
+		if !leavesMembers || m.outer == nil || m.outer.contains(n) {
 			return nil
 		}
 		return beforeStart(m.outer)
@@ -84,6 +102,9 @@ func (n *node) findUpstream(matches func(*node) bool) *node {
 			if match := upToEnd(member); match != nil {
 				return match
 			}
+		}
+		if !passes(m) {
+			return nil
 		}
 		return beforeStart(m)
 	}

@@ -46,7 +46,12 @@ func generateGraph(d dice) graph {
 	if g.uses("tolerance", 20) {
 		g.root.tolerance = 1
 	}
-	for range 3 + g.IntN(3) {
+	size := 3 + g.IntN(3)
+	if g.uses(featureAftermath, 100) {
+		g.addAftermath()
+		size = g.IntN(2)
+	}
+	for range size {
 		g.addMember(g.root, 0)
 	}
 	return g.graph
@@ -54,6 +59,7 @@ func generateGraph(d dice) graph {
 
 func (g *generator) newSpec(typ nodeType, batch *spec) *spec {
 	s := &spec{name: fmt.Sprintf("%c%d", typ[0], len(g.byName)+1), typ: typ, batch: batch}
+	s.isFragile, s.isAftermath = batch.isFragile, batch.isAftermath
 	s.isInDoubt = s.isWork() && g.uses("email in doubt", 25)
 	g.byName[s.name] = s
 	return s
@@ -67,9 +73,16 @@ func (g *generator) addMember(batch *spec, depth int) {
 		s.hold = g.uses("hold", 12)
 		g.drawEdges(s)
 	}
+	g.finishMember(s, depth)
+}
+
+// finishMember draws the members or options of a node that has its edges, and adds the node to its batch.
+func (g *generator) finishMember(s *spec, depth int) {
 	switch s.typ {
 	case typeBatch:
-		g.fillBatch(s, depth+1)
+		if s.members == nil {
+			g.fillBatch(s, depth+1)
+		}
 	case typeSleep:
 		s.timer = pick(g.dice, shortTimer, shortTimer, shortTimer, longTimer)
 	case typeJob:
@@ -81,7 +94,7 @@ func (g *generator) addMember(batch *spec, depth int) {
 			g.drawAdditions(s, 40)
 		}
 	}
-	batch.members = append(batch.members, s)
+	s.batch.members = append(s.batch.members, s)
 	if !s.producer {
 		g.complete = append(g.complete, s)
 	}
@@ -122,6 +135,7 @@ func (g *generator) drawAdditions(adder *spec, nestedPercent int) {
 	adder.addMode = pick(g.dice, addWithThen, addWithThen, addAtStart, addAtEnd)
 	for range pick(g.dice, 1, 1, 2) {
 		added := g.newSpec(typeJob, adder.batch)
+		added.isAftermath = adder.isAftermath
 		adder.additions = append(adder.additions, added)
 		if g.chance(nestedPercent) {
 			g.drawAdditions(added, 0)

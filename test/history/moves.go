@@ -14,6 +14,10 @@ func isRun(n listedNode) bool { return n.number == rootNumber }
 
 func isFailedJob(n listedNode) bool { return n.spec.isWork() && n.outcome() == heddle.Failed }
 
+func isFragileFailure(n listedNode) bool {
+	return n.spec.isFragile && !n.spec.isBatch() && n.outcome() == heddle.Failed && !n.isReplaced
+}
+
 func canRunNow(n listedNode) bool { return n.spec.typ == typeJob && n.isPostponed() }
 
 func awaitsSignal(n listedNode) bool {
@@ -47,6 +51,18 @@ func (p *player) drawMove() move {
 	offer(4, actRetry, func(n listedNode) bool { return n.number == rootNumber && len(p.nodes.filter(isStopping)) > 0 })
 	offer(8, actRetry, func(n listedNode) bool { return canRetry(n) && p.hasUnfinishedBranch(n.spec) })
 	offerInSomeRuns(1, actRetry, func(n listedNode) bool { return n.outcome() == heddle.Skipped && p.wasActive(n.number) })
+	offerInSomeRuns(3, actRetry, func(n listedNode) bool { return n.outcome() == heddle.Skipped && n.spec.isAftermath })
+	if len(p.nodes.filter(isFragileFailure)) > 0 {
+		weight := p.aftermathWeight()
+		offer(2*weight, actRetry, func(n listedNode) bool { return isFragileFailure(n) && !n.spec.isAftermath })
+		offer(weight, actRetry, isRun)
+		offer(weight, actRecommended, isRun)
+		offerInSomeRuns(weight, actDismiss, isFragileFailure)
+	}
+	if len(p.nodes.filter(p.isFailedObsoleteBatch)) > 0 {
+		offer(40, actRecommended, isRun)
+	}
+	offer(12, actReturn, func(n listedNode) bool { return hasHandler(n) && (n.spec.isFragile || n.spec.isAftermath) })
 	offer(8, actRetry, func(n listedNode) bool { return n.spec.cleanup && n.outcome() == heddle.Failed })
 	offerInSomeRuns(3, actCancel, isOpenRun)
 	offerInSomeRuns(3, actCancel, func(n listedNode) bool { return !n.isFinished() })
@@ -90,6 +106,12 @@ func (p *player) drawEndings(node int) map[int]eventType {
 	for _, n := range p.nodes.filter(hasHandler) {
 		switch {
 		case n.number != node && !all:
+		case n.spec.isFragile && !p.hasFailed(n.number) && p.chance(80):
+			endings[n.number] = failed
+		case n.spec.isAftermath && n.spec.batch.failFast && !n.spec.cleanup && p.chance(35):
+			endings[n.number] = failed
+		case n.spec.isAftermath && n.spec.typ == typeJob && p.chance(80):
+			endings[n.number] = pick(p.dice, succeeded, succeeded, backedOff)
 		case n.spec.typ == typeJob && p.uses("backoff", 20):
 			endings[n.number] = backedOff
 		case n.spec.typ == typeJob && p.uses("skip", 10):
@@ -105,6 +127,32 @@ func (p *player) drawEndings(node int) map[int]eventType {
 
 func (p *player) wasActive(node int) bool {
 	return slices.ContainsFunc(p.steps, func(s step) bool { return s.after[node].isActive() })
+}
+
+func (p *player) hasFailed(node int) bool {
+	return slices.ContainsFunc(p.steps, func(s step) bool { return s.after[node].outcome() == heddle.Failed })
+}
+
+// isFailedObsoleteBatch reports whether a batch has failed while handling a failure that has since been fixed.
+func (p *player) isFailedObsoleteBatch(n listedNode) bool {
+	return n.spec.isBatch() && n.outcome() == heddle.Failed && slices.ContainsFunc(n.spec.edges, func(e edge) bool {
+		return e.on&heddle.Succeeded == 0 && p.nodes[p.nodes.numberOf(e.parent)].outcome() == heddle.Succeeded
+	})
+}
+
+// aftermathWeight makes a repair likely once the work after a failure is partly done, in backoff, or has failed too.
+func (p *player) aftermathWeight() int {
+	isUnderWay := func(n listedNode) bool { return n.spec.isAftermath && (n.isActive() || n.needsRepair()) }
+	hasReturned := func(n listedNode) bool {
+		return n.spec.isAftermath && n.spec.isWork() && (n.isPostponed() || n.outcome()&^heddle.Skipped != 0)
+	}
+	switch {
+	case len(p.nodes.filter(isUnderWay)) == 0:
+		return 0
+	case len(p.nodes.filter(hasReturned)) == 0:
+		return 1
+	}
+	return 8
 }
 
 // hasUnfinishedBranch reports whether a failure in a node has a continuation that has failed too, or is between attempts.

@@ -50,6 +50,9 @@ type spec struct {
 	// isInDoubt is set if the permanent errors of the handler say that an email may have been delivered.
 	isInDoubt bool
 
+	// isFragile is set if the graph is built around the node's failure. isAftermath is set for the work that follows it.
+	isFragile, isAftermath bool
+
 	producer  bool
 	hasStep   bool
 	addMode   addMode
