@@ -64,8 +64,12 @@ func (s *branchSearch) waitForCompensations(marked []nodeIndex) {
 
 // continuesChain reports whether a waiter with this state may start before the reopened nodes.
 func (d *decider) continuesChain(waiter nodeIndex, state branchState) bool {
-	n := &d.nodes[waiter]
-	return state.isAwaited() && state.isHalfDone && !n.Wait && !n.Flow && !d.isDelayed(waiter)
+	return state.isAwaited() && state.isHalfDone && d.canBeAwaited(waiter)
+}
+
+// canBeAwaited reports whether a retried node would wait for a node, once that has started.
+func (d *decider) canBeAwaited(node nodeIndex) bool {
+	return !d.nodes[node].Wait && !d.nodes[node].Flow && !d.isDelayed(node)
 }
 
 func (d *decider) isDelayed(node nodeIndex) bool {
@@ -206,7 +210,7 @@ func (c *compensationSearch) blockerOf(node nodeIndex) ID {
 // inProgressWithin returns the node if it is in progress, or else such a node inside it, or Root.
 func (c *compensationSearch) inProgressWithin(node nodeIndex) ID {
 	d, n := c.d, &c.d.nodes[node]
-	if d.isInProgress(node) && (n.Running || !n.Cleanup || !d.isDelayed(node)) { // only a cleanup can have started its delay
+	if d.isInProgress(node) {
 		return n.ID
 	}
 	return cmp.Or(c.editedIn[n.ID], d.lastInside(ListDue, node, func(inner nodeIndex) bool {

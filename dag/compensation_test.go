@@ -29,7 +29,7 @@ func TestChainStopsAtAPendingDelay(t *testing.T) {
 		{"s u<s:f d<u", "s- u+ r:s [s=R,d=Q] s- [d=R]"},
 		{"s U(u v<u d<v)<s:f", "s- u+ r:s [s=Q] v+ [s=R,d=Q] s+ [d=K]"},
 		{"s U(u d<u)<s:f", "s- u+ r:s [s=R,d=Q] s+ [d=K]"},
-		{"s u<s:f d!<u", "s- u> r:s u+ [s=R]"},
+		{"s u<s:f d!<u", "s- u> r:s u+ [s=R,d=Q] s+ [d=R]"},
 		{"s u<s:f d<u", "s- u+ d> r:s [s=Q] d+ [s=R]"},
 		{"s U(u d<u)<s:f", "s- u+ d> r:s [s=Q] d+ [s=R]"},
 	} {

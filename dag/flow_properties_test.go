@@ -295,6 +295,9 @@ func moveBoth(intn intn, slow, whole *dagtest.Sim, log *[]string) error {
 	if _, want := applyRound(whole, e); (err == nil) != (want == nil) {
 		return fmt.Errorf("in steps: %w; whole: %w", err, want)
 	}
+	if err := whole.Drain(len(whole.Nodes())); err != nil { // the rest of a failure branch is always held back by a cascade
+		return err
+	}
 	for _, a := range slow.Nodes() {
 		b := whole.Node(a.ID)
 		open := a.State != dag.Ended && (a.Cancelled != b.Cancelled || a.Stopping != b.Stopping || a.Parked != b.Parked)
