@@ -60,6 +60,8 @@ SELECT coalesce(substr(up.path, 2), '')::text AS path FROM up ORDER BY up.depth 
 -- name: HalfDoneAmong :many
 -- Which of some nodes have done part of their work: a begun flow that has not undone it (mark 1), a job with a succeeded
 -- step, or a batch that has one of these or a succeeded member, at any depth. See internal/payload/failedstep for chr(21).
+-- A flow without a row in flows needs a call that has succeeded. For a call without a node, only its body can tell, so a row
+-- with a body is a candidate for flows.HalfDoneNodes. A large body has a result.
 WITH RECURSIVE inside AS (
     SELECT r.node AS top, b.node AS batch, coalesce(b.lo, r.node) AS lo, coalesce(b.hi, r.node) AS hi, coalesce(b.succeeded, 0) AS succeeded
       FROM (SELECT unnest(@nodes::int4[]) AS node) r
@@ -69,7 +71,7 @@ WITH RECURSIVE inside AS (
         SELECT i.node, i.lo, i.hi, i.succeeded FROM batches i WHERE i.workflow_id = @workflow_id AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch OFFSET 0) b
      WHERE o.succeeded = 0
 )
-SELECT DISTINCT o.top::int4 AS node FROM inside o
+(SELECT DISTINCT o.top::int4 AS node, NULL::bytea AS body FROM inside o
  WHERE o.succeeded > 0 OR EXISTS (
     SELECT FROM (SELECT s.node, true AS has_step FROM steps s WHERE s.workflow_id = @workflow_id AND s.node BETWEEN o.lo AND o.hi AND ascii(s.name) <> 21
                  UNION ALL
@@ -80,7 +82,32 @@ SELECT DISTINCT o.top::int4 AS node FROM inside o
         SELECT f.batch, f.flags FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = stored.node
         LIMIT 1) job
      WHERE (o.batch IS NULL OR job.batch = o.batch) AND (stored.has_step OR job.flags & FlagBegun() <> 0))
- ORDER BY 1 LIMIT @max_rows;
+ ORDER BY 1 LIMIT @max_rows)
+UNION ALL
+(SELECT o.top, CASE WHEN c.child IS NULL AND octet_length(c.body) <= 32768 THEN c.body END FROM inside o
+  CROSS JOIN LATERAL (SELECT i.node, i.child, i.body FROM calls i
+                       WHERE o.succeeded = 0 AND i.workflow_id = @workflow_id AND i.node BETWEEN o.lo AND o.hi ORDER BY i.node, i.place LIMIT 50) c
+  CROSS JOIN LATERAL (
+    SELECT j.batch FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = c.node
+    UNION ALL
+    SELECT f.batch FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = c.node
+    LIMIT 1) job
+  WHERE (o.batch IS NULL OR job.batch = o.batch)
+    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = @workflow_id AND x.node = c.node AND x.mark = MarkUndone() OFFSET 0)
+    AND (c.child IS NULL
+         OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = c.child AND f.outcome + 0 = OutcomeSucceeded() AND f.route >= 0 OFFSET 0)
+         OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = c.child AND b.succeeded > 0 OFFSET 0))
+  LIMIT 500);
+
+-- name: CompensatedWaiters :many
+-- The retried nodes among the first max_waiters waiters that may be waiting for their failure branches.
+SELECT w.node::int4 AS node FROM (SELECT i.node FROM waiters i WHERE i.workflow_id = @workflow_id ORDER BY i.node LIMIT @max_waiters::int4) w
+ CROSS JOIN LATERAL (
+    SELECT j.order_flags FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node = w.node
+    UNION ALL
+    SELECT b.order_flags FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = w.node
+    LIMIT 1) n
+ WHERE n.order_flags & FlagAwaitsCompensation() <> 0 ORDER BY 1 LIMIT @max_rows;
 
 -- name: ObsoleteBranches :many
 -- The finished obsolete nodes with an edge that accepts an outcome other than success, without the members of obsolete batches.
@@ -97,40 +124,58 @@ SELECT e.child::int4 AS node
  WHERE n.order_flags & FlagObsolete() <> 0
    AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = @workflow_id AND o.node = n.batch AND o.order_flags & FlagObsolete() <> 0 OFFSET 0);
 
--- name: SkippedInChains :many
--- The first skipped nodes of failure branches that were skipped for their branch, and not for their own edges. follows_work
--- says that a job before the node has succeeded, or has added it. The walk starts at the failure edges among the first
--- max_edges edges, follows finished nodes and their additions, and visits at most max_edges nodes.
+-- name: StoppedInChains :many
+-- The nodes at which the failure branches of repaired nodes have stopped. They were skipped for their branch and not for their
+-- own edges, or they have failed or were cancelled, and the repaired node has succeeded. follows_work says that a job before
+-- the node has succeeded, or has added it, and is_only_added that just the latter holds. The walk starts at the failure edges
+-- among the first max_edges edges, follows finished nodes and their additions, and visits at most max_edges nodes.
 WITH RECURSIVE branch AS (
-    SELECT head.child AS node, false AS follows_work
-      FROM (SELECT i.child, i.on_set FROM edges i WHERE i.workflow_id = @workflow_id LIMIT @max_edges::int4) head
-     WHERE head.on_set & OutcomeSucceeded() = 0
-    UNION
-    SELECT later.node, o.follows_work OR later.follows_work FROM branch o
+    SELECT head.child AS node, false AS follows_work, false AS is_added, origin.outcome = OutcomeSucceeded() AS is_repaired
+      FROM (SELECT i.parent, i.child, i.on_set FROM edges i WHERE i.workflow_id = @workflow_id LIMIT @max_edges::int4) head
      CROSS JOIN LATERAL (
-        SELECT f.outcome, f.route >= 0 AS is_work FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = o.node
+        SELECT f.outcome, f.life FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = head.parent
         UNION ALL
-        SELECT b.outcome, b.succeeded > 0 FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = o.node
+        SELECT b.outcome, b.life FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = head.parent
+        LIMIT 1) origin
+     WHERE head.on_set & OutcomeSucceeded() = 0 AND origin.life > 0
+    UNION
+    SELECT later.node, o.follows_work OR later.follows_work, later.is_added, o.is_repaired AND coalesce(n.join_k, 0) = 0 FROM branch o
+     CROSS JOIN LATERAL (
+        SELECT f.outcome, f.route >= 0 AS is_work, f.join_k FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = o.node
+        UNION ALL
+        SELECT b.outcome, b.succeeded > 0, b.join_k FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = o.node
         LIMIT 1) n
      CROSS JOIN LATERAL (
-        (SELECT e.child AS node, n.is_work AND n.outcome = OutcomeSucceeded() AS follows_work FROM edges e
+        (SELECT e.child AS node, n.is_work AND n.outcome = OutcomeSucceeded() AS follows_work, false AS is_added FROM edges e
           WHERE n.outcome <> OutcomeSkipped() AND e.workflow_id = @workflow_id AND e.parent = o.node
             AND n.outcome & e.on_set <> 0 AND e.on_set & OutcomeSkipped() = 0 LIMIT @max_edges::int4)
         UNION ALL
-        (SELECT generate_series(a.first_node, a.first_node + a.nodes - 1), true FROM append_keys a
+        (SELECT generate_series(a.first_node, a.first_node + a.nodes - 1), true, true FROM append_keys a
           WHERE n.outcome <> OutcomeSkipped() AND a.workflow_id = @workflow_id AND a.by_node = o.node AND a.replaced IS NULL LIMIT @max_edges::int4)) later
+), visited AS (
+    SELECT head.node, bool_or(head.follows_work) AS follows_work, bool_and(head.is_added) AS is_only_added, bool_or(head.is_repaired) AS is_repaired
+      FROM (SELECT * FROM branch LIMIT @max_edges::int4) head GROUP BY head.node
 )
-SELECT v.node::int4 AS node, v.follows_work::bool AS follows_work, n.is_wait::bool AS is_wait
-  FROM (SELECT head.node, bool_or(head.follows_work) AS follows_work FROM (SELECT * FROM branch LIMIT @max_edges::int4) head GROUP BY head.node) v
+SELECT v.node::int4 AS node, v.follows_work::bool AS follows_work, v.is_only_added::bool AS is_only_added, n.is_wait::bool AS is_wait,
+       (CASE WHEN n.order_flags & FlagObsolete() <> 0 THEN OutcomeSkipped() ELSE n.outcome END)::int2 AS outcome
+  FROM visited v
  CROSS JOIN LATERAL (
-    SELECT f.batch, f.order_flags, f.route < 0 AS is_wait FROM finished_jobs f
-     WHERE f.workflow_id = @workflow_id AND f.node = v.node AND f.outcome + 0 = OutcomeSkipped()
+    SELECT f.batch, coalesce(f.order_flags, 0) AS order_flags, f.route < 0 AS is_wait, false AS is_batch, f.outcome, f.join_k, f.finished_at FROM finished_jobs f
+     WHERE f.workflow_id = @workflow_id AND f.node = v.node AND f.outcome + 0 <> OutcomeSucceeded()
        AND coalesce(f.flags, 0) & (FlagReplaced() | FlagLeftOut() | FlagWithdrawn()) = 0
     UNION ALL
-    SELECT b.parent, b.order_flags, false FROM batches b
+    SELECT b.parent, coalesce(b.order_flags, 0), false, true, b.outcome, b.join_k, b.finished_at FROM batches b
      WHERE b.workflow_id = @workflow_id AND b.node = v.node AND b.state + 0 = StateEnded() AND b.flags & FlagBatchReplaced() = 0
     LIMIT 1) n
- WHERE n.order_flags & FlagBehindRepair() <> 0 AND (n.is_wait AND v.follows_work OR n.order_flags & FlagObsolete() <> 0)
+ WHERE CASE WHEN n.outcome = OutcomeSkipped() OR n.order_flags & FlagObsolete() <> 0
+            THEN n.order_flags & FlagBehindRepair() <> 0 AND (n.is_wait AND v.follows_work OR n.order_flags & FlagObsolete() <> 0)
+            -- A rejected approval and a give-up are decisions. A batch that the walk has visited stands for its members.
+            ELSE (n.outcome = OutcomeCancelled() OR n.outcome = OutcomeFailed() AND NOT n.is_wait)
+             AND v.is_repaired AND coalesce(n.join_k, 0) = 0 AND (v.follows_work OR n.is_batch)
+             AND coalesce(n.batch, 0) NOT IN (SELECT w.node FROM visited w)
+             AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = @workflow_id AND o.node = n.batch AND o.flags & FlagCancelled() <> 0 OFFSET 0)
+             AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = @workflow_id AND a.action = 'give up' AND a.node IN (0, n.batch, v.node) AND a.at > n.finished_at OFFSET 0)
+       END
    AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = @workflow_id AND o.node = n.batch AND o.order_flags & FlagObsolete() <> 0 OFFSET 0)
  ORDER BY v.follows_work DESC, v.node LIMIT @max_rows;
 

@@ -455,7 +455,7 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string)
 	return r.callForPaths(ctx, "dismiss", rpc.OnceOnly, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
 		res, err := messageOf(rpc.API(e).Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{WorkflowId: r.id, Path: path, Result: body, Note: note})))
 		for _, warning := range res.GetNotes() {
-			c.cfg.Logger.Warn("the dismissal skips work", "workflow", r.id, "note", warning)
+			c.cfg.Logger.Warn("the dismissal affects other work", "workflow", r.id, "note", warning)
 		}
 		return err
 	})

@@ -45,12 +45,26 @@ func (p *program) shownReasons(n node, reasons []*heddlev1.Reason) (texts []stri
 	return texts
 }
 
-// incompleteText names the compensation and cleanup of a run that need their own retry, with the commands. The run may be nil.
+// readCompensationWaits says which retried nodes of a run are waiting for their failure branches. The reasons are only an
+// aid, so it omits them after an error.
+func readCompensationWaits(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) []*heddlev1.Reason {
+	if w.GetLastRepair() == nil || hasEnded(w.GetState()) || w.GetJobs().GetBlocked() == 0 {
+		return nil
+	}
+	res, err := e.Batches.Get(ctx, connect.NewRequest(&heddlev1.BatchServiceGetRequest{WorkflowId: w.GetId()}))
+	if err != nil {
+		return nil
+	}
+	return res.Msg.GetReasons()
+}
+
+// incompleteText names the compensation and cleanup of a run that need their own retry, one per line, with the commands.
+// The run may be nil.
 func (p *program) incompleteText(w *heddlev1.Workflow) string {
 	return strings.Join(mapped(w.GetIncomplete(), func(n *heddlev1.IncompleteNode) string {
 		id := p.shortID(w.GetId()) + "/" + cmp.Or(n.GetPath(), decimal(n.GetNode()))
 		return n.GetText() + " (to finish it: " + p.commandLine("retry", output.ShellWord(id)) + ")"
-	}), "; ")
+	}), "\n")
 }
 
 // errorLabel names a job's error field, which holds the reason if the job has skipped itself.

@@ -97,7 +97,8 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 
 // incompleteRunText names a run with its incomplete compensation or cleanup, and the commands that finish it.
 func (p *program) incompleteRunText(w *heddlev1.Workflow) string {
-	return cmp.Or(w.GetName(), p.shortID(w.GetId())) + ": " + p.incompleteText(w)
+	prefix := cmp.Or(w.GetName(), p.shortID(w.GetId())) + ": "
+	return prefix + strings.ReplaceAll(p.incompleteText(w), "\n", "\n"+prefix)
 }
 
 // onlyEngineText says if a cluster in discovery mode has only one engine. It is empty after an error.

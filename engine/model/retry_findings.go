@@ -60,6 +60,8 @@ type RetryFindings struct {
 	FinishingFirst Names
 	// Continuing are the nodes of failure branches that run regardless of the repair, such as begun flows.
 	Continuing Names
+	// PartlyFinishingFirst and PartlyContinuing are the batches to which that applies only in part. Another list has their rest.
+	PartlyFinishingFirst, PartlyContinuing Names
 	// UnorderedAdders are the jobs downstream that have added too many jobs for all of them to wait for the repair.
 	UnorderedAdders Names
 }
@@ -98,10 +100,16 @@ func (f *RetryFindings) OrderNotes() []string {
 	const remedy = "Its completed work is not reverted. To finish it anyway, retry it by itself afterwards."
 	var notes []string
 	if len(f.FinishingFirst) > 0 {
-		notes = append(notes, fmt.Sprintf("This failure branch finishes first, and the retry waits for it: %s.", f.FinishingFirst))
+		notes = append(notes, fmt.Sprintf("This work finishes first, and the retry waits for it: %s.", f.FinishingFirst))
+	}
+	if len(f.PartlyFinishingFirst) > 0 {
+		notes = append(notes, fmt.Sprintf("The running jobs and begun chains of this work finish first, and the retry waits for them: %s.", f.PartlyFinishingFirst))
 	}
 	if len(f.Continuing) > 0 {
-		notes = append(notes, fmt.Sprintf("This failure branch continues regardless of the repair: %s. To stop it, cancel it.", f.Continuing))
+		notes = append(notes, fmt.Sprintf("This work continues regardless of the repair: %s.", f.Continuing))
+	}
+	if len(f.PartlyContinuing) > 0 {
+		notes = append(notes, fmt.Sprintf("A part of this work has already started, and that part continues regardless of the repair: %s.", f.PartlyContinuing))
 	}
 	if len(f.HalfDoneSkipped) > 0 {
 		notes = append(notes, fmt.Sprintf("The rest of this half-done compensation is skipped, because its start condition no longer holds: %s. %s", f.HalfDoneSkipped, remedy))
@@ -110,7 +118,7 @@ func (f *RetryFindings) OrderNotes() []string {
 		notes = append(notes, fmt.Sprintf("The rest of this half-done compensation will be skipped if the work before it succeeds: %s. %s", f.HalfDoneWaiting, remedy))
 	}
 	if len(f.HeldBranches) > 0 {
-		notes = append(notes, fmt.Sprintf("This failure branch will be skipped if the retry succeeds: %s.", f.HeldBranches))
+		notes = append(notes, fmt.Sprintf("This work will be skipped if the retry succeeds: %s.", f.HeldBranches))
 	}
 	if len(f.Obsolete) > 0 {
 		notes = append(notes, fmt.Sprintf("This work is skipped, because its start condition no longer holds: %s.", f.Obsolete))

@@ -64,7 +64,7 @@ func (s *Store) tryRunNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	case row.rowKind == kindFinishedJob:
 		return effects, fmt.Errorf("%w: the job has finished", model.ErrRefused)
 	case row.before.Queued && !row.before.AwaitsUpstream:
-		return effects, fmt.Errorf("%w: the job is waiting for its batch, which is at its concurrency limit or is itself waiting for other jobs, not for a scheduled time", model.ErrRefused)
+		return effects, fmt.Errorf("%w: the job is not waiting for a scheduled time, but for its batch, which is at its concurrency limit or is itself waiting for other jobs", model.ErrRefused)
 	case stateOfRow(&row.before) == dag.Blocked:
 		return effects, fmt.Errorf("%w: the job is waiting for other jobs, not for a scheduled time", model.ErrRefused)
 	case row.before.Parked && row.before.Cancelled:

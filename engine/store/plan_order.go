@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
@@ -20,7 +21,8 @@ import (
 func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, g *graph) (hasWorked map[dag.ID]bool, err error) {
 	skips := newSkipForecast(g)
 	stops := map[dag.ID]dag.BranchNode{} // the nodes that are skipped now or later
-	var selected, finishingFirst, continuing []dag.ID
+	var selected, finishingFirst, partlyFirst, continuing, partlyContinuing []dag.ID
+	named := g.namedByRetries()
 	for i := range g.decision.Changes {
 		node := &g.decision.Changes[i].Node
 		if node.RetryOwed && !node.IsBatch && !g.rows[node.ID].before.RetryOwed {
@@ -28,7 +30,7 @@ func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.Retr
 			findings.CancelsTakenBack++
 			findings.HasUndoingFlow = findings.HasUndoingFlow || node.Begun && !node.FreshOwed
 		}
-		if g.decision.Changes[i].Reset && skips.runsAlthoughObsolete(node) {
+		if g.decision.Changes[i].Reset && skips.runsAlthoughObsolete(node, named[node.ID]) {
 			selected = append(selected, node.ID)
 		}
 		if skips.now[node.ID] || skips.isSkippedAfterSuccess(node.ID) && g.acceptsFailure(node.ID) {
@@ -38,10 +40,16 @@ func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.Retr
 	hasWorked = map[dag.ID]bool{}
 	for _, branch := range g.decision.Branches {
 		hasWorked[branch.ID] = branch.Runs() || branch.FollowsWork
-		if branch.FinishesFirst {
+		switch {
+		case branch.FinishesFirst && (branch.Stops() || branch.Continues):
+			partlyFirst = append(partlyFirst, branch.ID)
+		case branch.FinishesFirst:
 			finishingFirst = append(finishingFirst, branch.ID)
 		}
-		if branch.Continues {
+		switch {
+		case branch.Continues && (branch.Stops() || branch.FinishesFirst):
+			partlyContinuing = append(partlyContinuing, branch.ID)
+		case branch.Continues:
 			continuing = append(continuing, branch.ID)
 		}
 		if branch.Stops() {
@@ -71,6 +79,8 @@ func addOrderFindings(ctx context.Context, tx *pipelinedTx, findings *model.Retr
 	return hasWorked, errors.Join(
 		g.addPaths(ctx, tx, &findings.FinishingFirst, finishingFirst),
 		g.addPaths(ctx, tx, &findings.Continuing, continuing),
+		g.addPaths(ctx, tx, &findings.PartlyFinishingFirst, partlyFirst),
+		g.addPaths(ctx, tx, &findings.PartlyContinuing, partlyContinuing),
 		g.addPaths(ctx, tx, &findings.HalfDoneSkipped, halfDoneSkipped),
 		g.addPaths(ctx, tx, &findings.HalfDoneWaiting, halfDoneWaiting),
 		g.addPaths(ctx, tx, &findings.HeldBranches, held),
@@ -91,8 +101,8 @@ func (g *graph) markHalfDone(ctx context.Context, tx *pipelinedTx, nodes []dag.I
 	if len(params.Nodes) == 0 {
 		return nil
 	}
-	halfDone, err := tx.queries().HalfDoneAmong(ctx, params)
-	for _, node := range halfDone {
+	rows, err := tx.queries().HalfDoneAmong(ctx, params)
+	for _, node := range flows.HalfDoneNodes(rows) {
 		hasWorked[dag.ID(node)] = true
 	}
 	return err
@@ -129,17 +139,41 @@ func (g *graph) acceptsFailure(node dag.ID) bool {
 	return slices.ContainsFunc(edges, func(edge dag.Edge) bool { return edge.On != dag.Succeeded })
 }
 
+// namedByRetries returns the nodes that the retries among the events name, and the batches around them.
+func (g *graph) namedByRetries() map[dag.ID]bool {
+	named := map[dag.ID]bool{}
+	for i := range g.events {
+		for id := g.events[i].Node; g.events[i].Kind == dag.Retry && id > dag.Root && !named[id]; {
+			named[id] = true
+			if row, isLoaded := g.rows[id]; isLoaded {
+				id = row.before.Batch
+			}
+		}
+	}
+	return named
+}
+
+// retriesSkippedWait reports whether a retry names a wait that was skipped with its failure branch.
+func (g *graph) retriesSkippedWait(was *dag.Node) bool {
+	return was.Wait && was.BehindRepair && was.Outcome == dag.Skipped &&
+		slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Kind == dag.Retry && e.Node == was.ID })
+}
+
 // skipForecast knows which nodes a decision skips as obsolete, and which of its waiters a success would make obsolete.
 type skipForecast struct {
 	g            *graph
 	now          map[dag.ID]bool
 	waiters      map[dag.ID]bool
 	afterSuccess map[dag.ID]bool        // the results of isSkippedAfterSuccess
+	afterRepair  map[dag.ID]bool        // the results of followsRepairedFailure
 	outcomes     map[dag.ID]dag.Outcome // only for the changed nodes that have children
 }
 
 func newSkipForecast(g *graph) *skipForecast {
-	f := &skipForecast{g: g, now: map[dag.ID]bool{}, waiters: map[dag.ID]bool{}, afterSuccess: map[dag.ID]bool{}, outcomes: map[dag.ID]dag.Outcome{}}
+	f := &skipForecast{
+		g: g, now: map[dag.ID]bool{}, waiters: map[dag.ID]bool{}, afterSuccess: map[dag.ID]bool{},
+		afterRepair: map[dag.ID]bool{}, outcomes: map[dag.ID]dag.Outcome{},
+	}
 	for i := range g.decision.Changes {
 		node := &g.decision.Changes[i].Node
 		if node.HasChildren {
@@ -176,8 +210,9 @@ func (f *skipForecast) isSkippedAfterSuccess(node dag.ID) bool {
 	return missing > 0
 }
 
-// runsAlthoughObsolete reports whether a node may start although too many of its parents have finished with other outcomes.
-func (f *skipForecast) runsAlthoughObsolete(node *dag.Node) bool {
+// runsAlthoughObsolete reports whether a node may start although too many of its parents have finished with other outcomes,
+// or although it is a later step in the failure branch of a node that has since succeeded.
+func (f *skipForecast) runsAlthoughObsolete(node *dag.Node, isNamed bool) bool {
 	if node.State != dag.Released || node.AwaitsUpstream || node.Cancelled || node.Replaced {
 		return false
 	}
@@ -188,7 +223,34 @@ func (f *skipForecast) runsAlthoughObsolete(node *dag.Node) bool {
 			missing--
 		}
 	}
-	return len(edges) > 0 && missing > 0
+	if len(edges) > 0 && missing > 0 {
+		return true
+	}
+	if !isNamed || f.g.rows[node.Batch].before.Obsolete { // the note names the batch instead
+		return false
+	}
+	was := f.g.rows[node.ID].before
+	return was.Obsolete || f.g.retriesSkippedWait(&was) || f.followsRepairedFailure(node.ID)
+}
+
+// followsRepairedFailure reports whether the loaded edges show that a node needs the failure of a node that has succeeded.
+func (f *skipForecast) followsRepairedFailure(node dag.ID) bool {
+	if follows, known := f.afterRepair[node]; known {
+		return follows
+	}
+	edges, _ := f.g.region.In(node)
+	slack := len(edges) - cmp.Or(int(f.g.rows[node].before.Join), len(edges))
+	for _, edge := range edges {
+		if _, isLoaded := f.g.rows[edge.Parent]; !isLoaded {
+			continue
+		}
+		isRepaired := edge.On&dag.Succeeded == 0 && f.outcomeOf(edge.Parent) == dag.Succeeded
+		if isRepaired || edge.On&dag.Skipped == 0 && f.followsRepairedFailure(edge.Parent) {
+			slack--
+		}
+	}
+	f.afterRepair[node] = len(edges) > 0 && slack < 0
+	return f.afterRepair[node]
 }
 
 // outcomeOf returns the outcome that the edges out of a parent see after the decision.

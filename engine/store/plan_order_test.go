@@ -8,10 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/dagtest"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -92,7 +95,10 @@ func (r *describedRun) summary() string {
 	add("warns", f.Reactions)
 	add("ran", f.SpentBranches)
 	add("first", f.FinishingFirst)
+	add("part first", f.PartlyFinishingFirst)
 	add("continues", f.Continuing)
+	add("part continues", f.PartlyContinuing)
+	add("selected", f.ObsoleteButSelected)
 	add("held", f.HeldBranches)
 	add("rest held", f.HalfDoneWaiting)
 	add("skipped", f.Obsolete)
@@ -118,26 +124,26 @@ func TestThePlanSaysWhatBecomesOfEachFailureBranch(t *testing.T) {
 		{"s u!<s:f", "", "held u", "skipped u"},
 		{"s u!<s:f", "u>", "warns u; first u", "continues u"},
 		{batch, "", "held U", "skipped U"},
-		{batch, "u>", "warns U; first U; rest held U", "continues U; rest skipped U"},
+		{batch, "u>", "warns U; part first U; rest held U", "part continues U; rest skipped U"},
 		{batch, "u+", "warns U; rest held U", "rest skipped U"},
 		{batch, "u+ v>", "warns U; first U", "continues U"},
 		{chain, "", "held u", "skipped u"},
 		{chain, "u>", "warns u; first u,v,w", "continues u; rest skipped v"},
 		{chain, "u+", "warns u; ran u; first v,w", "rest skipped v"},
 		{chainInBatch, "", "held U", "skipped U"},
-		{chainInBatch, "u>", "warns U; first U", "continues U; rest skipped U"},
+		{chainInBatch, "u>", "warns U; first U", "part continues U; rest skipped U"},
 		{chainInBatch, "u+", "warns U; first U", "rest skipped U"},
-		{"s U(u z?<u v<z)<s:f", "u>", "warns U; first U; rest held U", "continues U; rest skipped U"},
+		{"s U(u z?<u v<z)<s:f", "u>", "warns U; part first U; rest held U", "part continues U; rest skipped U"},
 		{"s U(u z?<u v<z)<s:f", "u+", "warns U; rest held U", "rest skipped U"},
-		{"s U(H(a b<a) I(c d<c))<s:f", "a+", "warns U; first U; rest held U", "rest skipped U"},
+		{"s U(H(a b<a) I(c d<c))<s:f", "a+", "warns U; part first U; rest held U", "rest skipped U"},
 		{"s u<s:f V(m n)<u w<V", "u+", "warns u; ran u; first V,w", "rest skipped V"},
 		{job, "u> +wf{a;b<a}", "warns u; first u; rest held a", "continues u; rest skipped a"},
 		{job, "u> +wf{a;b} u+ a>", "warns u; ran u; first a; rest held b", "continues a; rest skipped b"},
 		{job, "u> +wf{a;b} u+ a+", "warns u; ran u; rest held b", "rest skipped b"},
 		{flow, "", "held f", "skipped f"},
 		{flow, "f>", "warns f; continues f; rest held v", "continues f; rest skipped v"},
-		{"s U(f* v)<s:f", "f>", "warns U; continues U; rest held U", "continues U; rest skipped U"},
-		{"B@1(s U(f* v)<s:f)", "f>", "warns U; first B/U; continues B/U", "continues B/U"},
+		{"s U(f* v)<s:f", "f>", "warns U; part continues U; rest held U", "part continues U; rest skipped U"},
+		{"B@1(s U(f* v)<s:f)", "f>", "warns U; part first B/U; part continues B/U", "continues B/U"},
 		{timed, "u+", "warns u; ran u; first v; rest held z", "rest skipped v"},
 		{timed, "u+ v+", "warns u; ran u; rest held z", "rest skipped z"},
 		{"s z?<s:f u<z", "z+", "held u", "skipped u"},
@@ -174,9 +180,11 @@ func TestThePreviewKnowsWhichRetriedJobsRunFirst(t *testing.T) {
 		{"s u<s:f v<u w<v", "s- u- r:wf", "warns u (failed); held u; resets 1", "u v w"},
 		{"s u<s:f v<u w<v", "s- u+ v- r:wf", "warns u; ran u; first v,w", ""},
 		{"s u<s:f v<u z?<v w<z", "s- u+ v- r:wf", "warns u; ran u; first v; rest held z", "w z"},
-		{"s U(u v<u)<s:f", "s- u+ v- r:wf", "warns U (failed); rest held U; resets 1", "v"},
+		{"s U(u v<u)<s:f", "s- u+ v- r:wf", "warns U (failed); first U", ""},
 		{"s u<s:f v<u w<v", "s- u+ v- r:s r:v", "rest held v; resets 1", "v w"},
-		{"s u<s:f v<u w<v", "s- u+ d:s r:v", "", ""},
+		{"s u<s:f v<u w<v", "s- u+ d:s r:v", "selected v", ""},
+		{"s u<s:f v<u w<v", "s- u+ v- r:s s+ r:v", "selected v", ""},
+		{"s u<s:f v<u w<v", "s- u+ v- r:v", "", ""},
 	} {
 		r := playDescribed(t, s, reign, c.graph, c.events)
 		var skipped []string
@@ -221,6 +229,16 @@ func TestAHalfDoneChainIsListedUntilItIsFinished(t *testing.T) {
 		{"s u<s:f z?<u v<z", "u+ z+ d:s", []dag.ID{4}},
 		{"s u<s:f v<u z?<u,v", "u+ d:s", []dag.ID{3}},
 		{"s u<s:f z?<u v<z", "u+ r:s s+", []dag.ID{3}},
+		{"s t<s u<t:k z?<u v<z", "u+ r:s s+ t+", []dag.ID{4}},
+		{"B(s) u<B:f v<u", "u+ d:s", []dag.ID{4}},
+		{"s u<s:f v<u w<v", "u+ r:s c:v s+", []dag.ID{3}},
+		{"s u<s:f v<u w<v", "u+ r:s v- s+", []dag.ID{3}},
+		{"s u<s:f v<u w<v", "u+ r:s v- s-", nil},
+		{"s u<s:f v<u w<v", "u+ r:s v-", nil},
+		{"s u<s:f v<u w<v", "u- r:s s+", nil},
+		{"s U(u v<u)<s:f", "u+ r:s c:U s+", []dag.ID{2}},
+		{"s u<s:f V(m n)<u", "u+ r:s m+ n- s+", []dag.ID{3}},
+		{"s u<s:f j<1/s,u", "u+ j- r:s s+", nil},
 	} {
 		r := playDescribed(t, s, reign, c.graph, "s- "+c.events)
 		if got := incomplete(r); !slices.Equal(got, c.want) {
@@ -231,15 +249,18 @@ func TestAHalfDoneChainIsListedUntilItIsFinished(t *testing.T) {
 			if n := r.Node(node); err != nil || n.State != dag.Released || n.Queued || len(incomplete(r)) > 0 {
 				t.Errorf("%s | %s: after its retry, node %d is %s, and %v are incomplete: %v", c.graph, c.events, node, dagtest.Letter(n), incomplete(r), err)
 			}
+			if len(r.plan.Retry.ObsoleteButSelected) != 1 || r.plan.Jobs == 0 {
+				t.Errorf("%s | %s: the retry of node %d has %d jobs and the notes %q", c.graph, c.events, node, r.plan.Jobs, r.plan.Notes())
+			}
 		}
 	}
 }
 
 func TestExplainSaysWhatAHeldJobWaitsFor(t *testing.T) {
 	const (
-		first    = `compensation: the job is waiting for %[1]q, because its failure branch finishes first; to end the wait, cancel %[1]q`
-		retried  = `upstream: %s is waiting for "s" to finish its retry, and will be skipped if that retry succeeds; the wait ends when "s" finishes or is cancelled`
-		upstream = `upstream: the job is waiting for %[1]q, which is upstream of it and has not finished; the wait ends when %[1]q finishes or is cancelled`
+		first    = `compensation: the job is waiting for %[1]q, because its failure branch finishes first; cancelling %[2]q ends the wait, but leaves the compensation unfinished`
+		retried  = `upstream: %s is waiting for "s" to finish its retry, and will be skipped if that retry succeeds`
+		upstream = `upstream: the job is waiting for %[1]q, which is upstream of it and has not finished`
 		repaired = `the job was skipped after a repair: it is in the failure branch of "s", but "s" succeeded`
 	)
 	s := openStore(t)
@@ -249,10 +270,12 @@ func TestExplainSaysWhatAHeldJobWaitsFor(t *testing.T) {
 		node          int32
 		want          string
 	}{
-		{"s u<s:f v<u", "s- u+ r:s", 1, fmt.Sprintf(first, "v")},
-		{"s U(u v)<s:f", "s- u> r:s", 1, fmt.Sprintf(first, "U/u")},
-		{"s t u<1/s:f,t:f", "s- t+ u> r:s", 1, fmt.Sprintf(first, "u")},
-		{"s u<s:f", "s- u> +wf{a} u+ a> r:s", 1, fmt.Sprintf(first, "a")},
+		{"s u<s:f v<u", "s- u+ r:s", 1, fmt.Sprintf(first, "v", "v")},
+		{"s U(u v)<s:f", "s- u> r:s", 1, fmt.Sprintf(first, "U/u", "U")},
+		{"B(s U(H(u v<u) w)<s:f)", "s- u> r:s", 2, fmt.Sprintf(first, "B/U/H/u", "B/U")},
+		{"s B(u<s:f o)", "s- u> r:s", 1, fmt.Sprintf(first, "B/u", "B/u")},
+		{"s t u<1/s:f,t:f", "s- t+ u> r:s", 1, fmt.Sprintf(first, "u", "u")},
+		{"s u<s:f", "s- u> +wf{a} u+ a> r:s", 1, fmt.Sprintf(first, "a", "a")},
 		{"a s<a:x u<s:f", "a- s- u> r:wf", 2, fmt.Sprintf(upstream, "a")},
 		{"B@1(I(s u<s:f v<u) o)", "s- u+ v- r:wf", 3, `concurrency: "I", which contains the job, is waiting for its turn in the batch "B", which runs 1 at a time`},
 		{"s u<s:f", "s- r:s", 2, fmt.Sprintf(retried, "the job")},
@@ -262,7 +285,7 @@ func TestExplainSaysWhatAHeldJobWaitsFor(t *testing.T) {
 		{"s U(u v)<s:f", "s- u> r:s", 3, ""},
 		{"s t u<1/s:f,t", "s- r:s", 3, fmt.Sprintf(upstream, "t")},
 		{"s u<s:x", "s- r:s", 2, fmt.Sprintf(upstream, "s")},
-		{"s U(u v)<s:f", "s- u> d:s", 4, `compensation: "U", which contains the job, will be skipped once "U/u" has finished; to end the wait, cancel "U/u"`},
+		{"s U(u v)<s:f", "s- u> d:s", 4, `compensation: "U", which contains the job, will be skipped once "U/u" has finished; cancelling "U/u" ends the wait, but leaves the compensation unfinished`},
 		{"s u<s:f v<u", "s- u+ d:s", 3, "obsolete: " + repaired},
 		{"s u<s:f", "s- u> +wf{a} u+ d:s", 3, "obsolete: " + repaired},
 		{"s u<s:f z?<u", "s- u+ d:s", 3, "obsolete: " + repaired},
@@ -275,6 +298,75 @@ func TestExplainSaysWhatAHeldJobWaitsFor(t *testing.T) {
 		}
 		if err != nil || got != c.want {
 			t.Errorf("%s | %s: node %d has the reason %q, want %q: %v", c.graph, c.events, c.node, got, c.want, err)
+		}
+	}
+}
+
+func TestExplainAdvisesToTriggerABlockerThatIsDueLater(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct {
+		graph, events   string
+		waiter, blocker int32
+		want, ofRun     string
+	}{
+		{"s u<s:f v<u", "s- u+ r:s", 1, 3, `finishes first; to run "v" now, use "heddle trigger"; cancelling "v"`, `"s" is waiting for "v", because`},
+		{"s u<s:x", "s- r:s", 2, 1, `has not finished; to run "s" now, use "heddle trigger"`, ""},
+	} {
+		r := playDescribed(t, s, reign, c.graph, c.events)
+		exec(t, s, `UPDATE jobs SET run_at = now() + interval '1 day' WHERE workflow_id = $1 AND node = $2`, r.id, c.blocker)
+		res, err := s.Explain(t.Context(), uid.Job{Workflow: r.id, Node: c.waiter})
+		if err != nil || len(res.GetReasons()) != 1 || !strings.Contains(res.GetReasons()[0].GetText(), c.want) {
+			t.Errorf("%s | %s: the reasons %v lack %q: %v", c.graph, c.events, res.GetReasons(), c.want, err)
+		}
+		root, err := s.Batch(t.Context(), r.id, 0)
+		reasons := root.GetReasons()
+		if err != nil || (len(reasons) == 0) != (c.ofRun == "") || len(reasons) > 0 && !strings.HasPrefix(reasons[0].GetText(), c.ofRun) {
+			t.Errorf("%s | %s: the run has the reasons %v, want %q: %v", c.graph, c.events, reasons, c.ofRun, err)
+		}
+	}
+}
+
+func TestAnIncompleteNoticeSaysWhatStoppedTheCompensation(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for events, want := range map[string]string{
+		"u+ r:s c:v s+":              `a compensation is half done, because "v" was cancelled`,
+		"u+ r:s v- s+":               `a compensation is half done, because "v" failed`,
+		"u+ d:s":                     `a compensation is half done, and the rest, starting with "v", was skipped after a repair`,
+		"u> +wf{a} u+ v+ d:s":        `"a", which a failure handler added, was skipped after a repair`,
+		"u> +wf{a;b<a} u+ v+ a+ d:s": `a compensation is half done, and the rest, starting with "b", was skipped after a repair`,
+	} {
+		w, err := s.Workflow(t.Context(), playDescribed(t, s, reign, "s u<s:f v<u", "s- "+events).id)
+		if got := w.GetIncomplete(); err != nil || len(got) != 1 || got[0].GetText() != want {
+			t.Errorf("%s: %v, want %q: %v", events, got, want, err)
+		}
+	}
+}
+
+func TestAFlowWithoutUndoFunctionsCanBeHalfDone(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	const succeeded, failed = heddlev1.Outcome_OUTCOME_SUCCEEDED, heddlev1.Outcome_OUTCOME_FAILED
+	for _, c := range []struct {
+		call       *heddlev1.Call
+		child      *int32 // a job of the graph poses as the child
+		isHalfDone bool
+	}{
+		{&heddlev1.Call{Type: heddlev1.CallType_CALL_TYPE_STEP, Outcome: succeeded}, nil, true},
+		{&heddlev1.Call{Type: heddlev1.CallType_CALL_TYPE_STEP, Outcome: failed}, nil, false},
+		{&heddlev1.Call{Type: heddlev1.CallType_CALL_TYPE_SLEEP, Outcome: succeeded}, nil, false},
+		{&heddlev1.Call{Type: heddlev1.CallType_CALL_TYPE_CHILD}, new(int32(3)), true},
+		{&heddlev1.Call{Type: heddlev1.CallType_CALL_TYPE_CHILD}, new(int32(4)), false},
+	} {
+		r := playDescribed(t, s, reign, "s f<s:f a b", "s- a+ b-")
+		body, err := proto.Marshal(c.call)
+		exec(t, s, `INSERT INTO calls (workflow_id, node, place, child, body) VALUES ($1, 2, 0, $2, $3)`, r.id, c.child, body)
+		_, dismissErr := r.Apply(dag.Event{Kind: dag.Dismiss, Node: 1})
+		w, readErr := s.Workflow(t.Context(), r.id)
+		err = errors.Join(err, dismissErr, readErr)
+		if err != nil || (r.summary() == "rest skipped f") != c.isHalfDone || (len(w.GetIncomplete()) == 1) != c.isHalfDone {
+			t.Errorf("%v: the plan says %q, and %v are incomplete: %v", c.call, r.summary(), w.GetIncomplete(), err)
 		}
 	}
 }

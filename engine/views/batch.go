@@ -78,6 +78,12 @@ func (v *Views) readBatch(ctx context.Context, id uid.Workflow, node int32) (*he
 			return nil, err
 		}
 	}
+	if node == 0 && row.State != tables.StateEnded && w.Flags&tables.FlagDisordered != 0 {
+		resp.Reasons, err = v.explainCompensatedWaiters(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+	}
 	nested, err := v.readDB.NestedBatches(ctx, db.NestedBatchesParams{
 		WorkflowID: id,
 		Lo:         row.Lo,

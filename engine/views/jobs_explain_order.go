@@ -20,11 +20,19 @@ const maxEdgesForSkip = 10_000
 // maxStepsToOrigin bounds the walk from a node to the start of its failure branch.
 const maxStepsToOrigin = 1000
 
+// The reasons of a run name up to maxWaitersExplained retried nodes among its first maxWaitersRead waiters.
+const (
+	maxWaitersRead      = 200
+	maxWaitersExplained = 3
+)
+
 // ancestry has a node and the batches and flows around it, the innermost first. It is never empty.
 type ancestry struct {
 	v     *Views
 	run   uid.Workflow
 	nodes []db.OrderAncestryRow
+	// name, if set, stands for the node in sentences, instead of "the job" or "the batch".
+	name string
 }
 
 func (v *Views) readAncestry(ctx context.Context, id uid.Job) (*ancestry, error) {
@@ -61,6 +69,30 @@ func (v *Views) explainOrder(ctx context.Context, id uid.Job) ([]*heddlev1.Reaso
 	return a.explainBlocker(ctx)
 }
 
+// explainCompensatedWaiters names the first few retried nodes of a run that are waiting for their failure branches.
+func (v *Views) explainCompensatedWaiters(ctx context.Context, run uid.Workflow) (reasons []*heddlev1.Reason, err error) {
+	waiters, err := v.mainDB.CompensatedWaiters(ctx, db.CompensatedWaitersParams{WorkflowID: run, MaxWaiters: maxWaitersRead, MaxRows: maxWaitersExplained})
+	if err != nil {
+		return nil, err
+	}
+	for _, node := range waiters {
+		a, err := v.readAncestry(ctx, uid.Job{Workflow: run, Node: node})
+		if err != nil {
+			return nil, err
+		}
+		a.name, err = a.nameByPath(ctx, node)
+		if err != nil {
+			return nil, err
+		}
+		own, err := a.explainBlocker(ctx)
+		if err != nil {
+			return nil, err
+		}
+		reasons = append(reasons, own...)
+	}
+	return slices.DeleteFunc(reasons, func(r *heddlev1.Reason) bool { return r.GetCode() != "compensation" }), nil
+}
+
 // explainBlocker names the blocker of the outermost waiter.
 func (a *ancestry) explainBlocker(ctx context.Context) ([]*heddlev1.Reason, error) {
 	for i, waiter := range slices.Backward(a.nodes) {
@@ -78,15 +110,62 @@ func (a *ancestry) explainBlocker(ctx context.Context) ([]*heddlev1.Reason, erro
 		if b := &blocker.nodes[0]; b.Node != waiter.Node && b.IsBatch && isQueued(b.Flags) && b.Blocker == 0 && a.has(b.Node) {
 			return nil, nil // a batch around it is waiting for a place, which has its own reason
 		}
-		relation, err := a.relationOf(ctx, &waiter, blocker)
-		if err != nil {
-			return nil, err
-		}
-		name, err := a.nameByPath(ctx, waiter.Blocker)
-		code, text := advice.Waiting(subject, name, relation)
+		wait, err := a.describeWait(ctx, &waiter, blocker)
+		wait.Waiter = subject
+		code, text := wait.Reason()
 		return []*heddlev1.Reason{{Code: code, Text: text, Nodes: []int32{waiter.Blocker}}}, err
 	}
 	return nil, nil
+}
+
+// describeWait describes the blocker of a waiter. The caller names the waiter.
+func (a *ancestry) describeWait(ctx context.Context, waiter *db.OrderAncestryRow, blocker *ancestry) (wait advice.Wait, err error) {
+	wait.Relation, err = a.relationOf(ctx, waiter, blocker)
+	if err != nil {
+		return wait, err
+	}
+	wait.Blocker, err = a.nameByPath(ctx, waiter.Blocker)
+	if err != nil {
+		return wait, err
+	}
+	wait.CanTrigger, err = blocker.isDueLater(ctx)
+	if err != nil || wait.Relation != advice.BlockerCompensation {
+		return wait, err
+	}
+	for _, outer := range slices.Backward(blocker.nodes[1:]) {
+		if !outer.IsBatch || a.has(outer.Node) {
+			continue
+		}
+		isInBranch, err := a.isInBranchOf(ctx, outer.Node, waiter.Node)
+		if err != nil {
+			return wait, err
+		}
+		if isInBranch {
+			wait.BranchBatch, err = a.nameByPath(ctx, outer.Node)
+			return wait, err
+		}
+	}
+	return wait, nil
+}
+
+// isDueLater reports whether the node is a job in backoff, or is scheduled for later. Sleeps and parked flows are not.
+func (a *ancestry) isDueLater(ctx context.Context) (bool, error) {
+	if a.nodes[0].IsBatch {
+		return false, nil
+	}
+	rows, err := a.v.mainDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: a.run, Node: a.nodes[0].Node})
+	if err != nil || len(rows) == 0 {
+		return false, err
+	}
+	now, err := a.v.clock.Now(ctx)
+	job := &rows[0]
+	return job.State == tables.StateReleased && job.Route >= 0 && job.RunAt.Time.After(now), err
+}
+
+// isInBranchOf reports whether a node lies in the failure branch of origin.
+func (a *ancestry) isInBranchOf(ctx context.Context, node, origin int32) (bool, error) {
+	origins, err := a.branchOrigins(ctx, node)
+	return slices.ContainsFunc(origins, func(o db.BranchOriginsRow) bool { return o.Node == origin }), err
 }
 
 // isAboutBlocker reports whether a reason is one of explainBlocker.
@@ -105,8 +184,8 @@ func (a *ancestry) relationOf(ctx context.Context, waiter *db.OrderAncestryRow, 
 		return advice.BlockerHeld, nil
 	}
 	if waiter.AwaitsCompensation {
-		origins, err := a.branchOrigins(ctx, waiter.Blocker)
-		if err != nil || slices.ContainsFunc(origins, func(o db.BranchOriginsRow) bool { return o.Node == waiter.Node }) {
+		isInBranch, err := a.isInBranchOf(ctx, waiter.Blocker, waiter.Node)
+		if err != nil || isInBranch {
 			return advice.BlockerCompensation, err
 		}
 	}
@@ -219,6 +298,9 @@ func (a *ancestry) isSkippedRegardlessOfEdges() bool {
 }
 
 func (a *ancestry) noun() string {
+	if a.name != "" {
+		return a.name
+	}
 	if a.nodes[0].IsBatch {
 		return "the batch"
 	}

@@ -78,7 +78,7 @@ func TestOnlyHalfDoneCompensationsAreReported(t *testing.T) {
 	if got := r.retry().HalfDoneWaiting.String(); got != `"refund", "undo", "saga"` {
 		t.Errorf("the retry warns about %s", got)
 	}
-	const waiting = `is waiting for "ship" to finish its retry, and will be skipped if that retry succeeds; the wait ends when "ship" finishes or is cancelled`
+	const waiting = `is waiting for "ship" to finish its retry, and will be skipped if that retry succeeds`
 	r.wantLastReason(7, "upstream", "the job "+waiting)
 	r.wantLastReason(6, "upstream", `"undo", which contains the job, `+waiting)
 

@@ -2,10 +2,11 @@ package views
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -31,48 +32,77 @@ func (v *Views) showIncomplete(ctx context.Context, row *db.Workflow, w *heddlev
 		}
 		return v.addIncomplete(ctx, row.ID, w, nodes, "the cleanup %s failed, and can be retried without resuming the cancelled work")
 	case !isCancelled && row.Flags&tables.FlagDisordered != 0:
-		return v.addSkippedCompensations(ctx, row.ID, w)
+		return v.addUnfinishedCompensations(ctx, row.ID, w)
 	}
 	return nil
 }
 
-// addSkippedCompensations adds the half-done nodes that a repair has skipped, and the first skipped nodes of half-done chains.
-func (v *Views) addSkippedCompensations(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
-	obsolete, err := v.readDB.ObsoleteBranches(ctx, db.ObsoleteBranchesParams{WorkflowID: id, MaxEdges: maxEdgesForIncomplete})
+// addUnfinishedCompensations adds the half-done nodes in the failure branches of repaired nodes, and the nodes at which
+// half-done chains have stopped.
+func (v *Views) addUnfinishedCompensations(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
+	candidates, err := v.readDB.ObsoleteBranches(ctx, db.ObsoleteBranchesParams{WorkflowID: id, MaxEdges: maxEdgesForIncomplete})
 	if err != nil {
 		return err
 	}
-	inChains, err := v.readDB.SkippedInChains(ctx, db.SkippedInChainsParams{WorkflowID: id, MaxEdges: maxEdgesForIncomplete, MaxRows: maxIncomplete})
+	stops, err := v.readDB.StoppedInChains(ctx, db.StoppedInChainsParams{WorkflowID: id, MaxEdges: maxEdgesForIncomplete, MaxRows: maxIncomplete})
 	if err != nil {
 		return err
 	}
-	var rests, halfDone []int32
-	for _, skipped := range inChains {
+	formats := map[int32]string{}
+	var nodes, rests []int32
+	for _, stop := range stops {
+		isSkipped := dag.Outcome(stop.Outcome) == dag.Skipped
 		var unmet []db.UnmetParentRow
-		if skipped.IsWait { // its flags do not say whether it was skipped for its own edges
-			unmet, err = v.readDB.UnmetParent(ctx, db.UnmetParentParams{WorkflowID: id, Node: skipped.Node, MaxEdges: maxEdgesForSkip})
+		if stop.IsWait && isSkipped { // its flags do not say whether it was skipped for its own edges
+			unmet, err = v.readDB.UnmetParent(ctx, db.UnmetParentParams{WorkflowID: id, Node: stop.Node, MaxEdges: maxEdgesForSkip})
+			if err != nil {
+				return err
+			}
 		}
-		switch {
-		case err != nil:
-			return err
-		case !skipped.FollowsWork:
-			obsolete = append(obsolete, skipped.Node)
-		case len(unmet) == 0:
-			rests = append(rests, skipped.Node)
+		if !stop.FollowsWork || stop.IsOnlyAdded {
+			candidates = append(candidates, stop.Node)
 		}
+		if stop.FollowsWork && len(unmet) == 0 {
+			rests = append(rests, stop.Node)
+		}
+		formats[stop.Node] = incompleteFormat(&stop)
 	}
-	if len(obsolete) > 0 {
-		halfDone, err = v.readDB.HalfDoneAmong(ctx, db.HalfDoneAmongParams{WorkflowID: id, Nodes: obsolete, MaxRows: maxIncomplete})
+	if len(candidates) > 0 {
+		rows, err := v.readDB.HalfDoneAmong(ctx, db.HalfDoneAmongParams{WorkflowID: id, Nodes: candidates, MaxRows: maxIncomplete})
 		if err != nil {
 			return err
 		}
+		nodes = flows.HalfDoneNodes(rows)
 	}
-	rests = slices.DeleteFunc(rests, func(node int32) bool { return slices.Contains(halfDone, node) })
-	rests = rests[:min(len(rests), maxIncomplete-len(halfDone))]
-	return errors.Join(
-		v.addIncomplete(ctx, id, w, halfDone, "the compensation %s is half done, and the rest was skipped after a repair"),
-		v.addIncomplete(ctx, id, w, rests, "a compensation is half done, and the rest, starting with %s, was skipped after a repair"),
-	)
+	for _, node := range nodes {
+		isUnsuccessful := func(stop db.StoppedInChainsRow) bool {
+			return stop.Node == node && dag.Outcome(stop.Outcome) != dag.Skipped
+		}
+		if !slices.ContainsFunc(stops, isUnsuccessful) {
+			formats[node] = "the compensation %s is half done, and the rest was skipped after a repair"
+		}
+	}
+	nodes = append(nodes, slices.DeleteFunc(rests, func(node int32) bool { return slices.Contains(nodes, node) })...)
+	for _, node := range nodes[:min(len(nodes), maxIncomplete)] {
+		if err := v.addIncomplete(ctx, id, w, []int32{node}, formats[node]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// incompleteFormat returns the notice for a node at which a chain has stopped, with a placeholder for the node's name.
+func incompleteFormat(stop *db.StoppedInChainsRow) string {
+	isSkipped := dag.Outcome(stop.Outcome) == dag.Skipped
+	switch {
+	case stop.IsOnlyAdded && isSkipped:
+		return "%s, which a failure handler added, was skipped after a repair"
+	case stop.IsOnlyAdded:
+		return "%s, which a failure handler added, " + outcomesText(stop.Outcome)
+	case isSkipped:
+		return "a compensation is half done, and the rest, starting with %s, was skipped after a repair"
+	}
+	return "a compensation is half done, because %s " + outcomesText(stop.Outcome)
 }
 
 // addIncomplete adds nodes to Workflow.incomplete. format has a placeholder for a node's name.

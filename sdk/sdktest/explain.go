@@ -231,7 +231,13 @@ func (r *Run) explainQueued(id dag.ID) heddle.Reason {
 
 func (r *Run) explainWaiter(id dag.ID) heddle.Reason {
 	blocker := r.sim.Blocker(id)
-	code, text := advice.Waiting(r.called(id), r.called(blocker), r.relationOf(id, blocker))
+	wait := advice.Wait{Waiter: r.called(id), Blocker: r.called(blocker), Relation: r.relationOf(id, blocker)}
+	for outer := r.sim.Node(blocker).Batch; wait.Relation == advice.BlockerCompensation && !r.inside(id, outer); outer = r.sim.Node(outer).Batch {
+		if r.sim.Node(outer).IsBatch && slices.Contains(r.branchOrigins(outer, throughJoins), id) {
+			wait.BranchBatch = r.called(outer)
+		}
+	}
+	code, text := wait.Reason()
 	return heddle.Reason{Code: code, Text: text, Nodes: []int{int(blocker)}}
 }
 

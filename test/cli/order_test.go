@@ -84,6 +84,20 @@ func TestOrderAfterRepairsIsExplained(t *testing.T) {
 	}
 	says("dismiss RUN/charge -o json", `"notes"`, `no longer holds: "suspend"`)
 
+	// A run names the retried job that waits for its failure branch, and lists each skipped chain on its own line.
+	id = c.Put(Graph(Job("deploy", "manual"), Job("drain", "ok", After("deploy", heddlev1.Outcome_OUTCOME_FAILED)),
+		Job("restore", "unserved", After("drain")), Job("report", "unserved", After("drain"))))[0]
+	next() <- fails
+	c.Want(id, "drain", heddlev1.State_STATE_SUCCEEDED)
+	says("retry RUN/deploy", "This work finishes first")
+	says("show RUN", `why "deploy" is waiting for "re`)
+	says("explain RUN", `"deploy" is waiting for "re`)
+	says("cancel RUN/restore")
+	says("cancel RUN/report")
+	next() <- succeeds
+	c.Want(id, "", heddlev1.State_STATE_CANCELLED)
+	says("show RUN", `because "restore" was cancelled`, `/restore) a compensation is half done, because "report"`)
+
 	// Cleanup waits for a stopping job, and is retried alone.
 	cleanup := Job("return", "manual", After("test", heddlev1.Outcome_OUTCOME_CANCELLED))
 	cleanup.Cleanup = true

@@ -83,6 +83,43 @@ func (q *Queries) BranchOrigins(ctx context.Context, arg BranchOriginsParams) ([
 	return items, nil
 }
 
+const compensatedWaiters = `-- name: CompensatedWaiters :many
+SELECT w.node::int4 AS node FROM (SELECT i.node FROM waiters i WHERE i.workflow_id = $1 ORDER BY i.node LIMIT $2::int4) w
+ CROSS JOIN LATERAL (
+    SELECT j.order_flags FROM jobs j WHERE j.workflow_id = $1 AND j.node = w.node
+    UNION ALL
+    SELECT b.order_flags FROM batches b WHERE b.workflow_id = $1 AND b.node = w.node
+    LIMIT 1) n
+ WHERE n.order_flags & 128 <> 0 ORDER BY 1 LIMIT $3
+`
+
+type CompensatedWaitersParams struct {
+	WorkflowID uid.Workflow
+	MaxWaiters int32
+	MaxRows    int32
+}
+
+// The retried nodes among the first max_waiters waiters that may be waiting for their failure branches.
+func (q *Queries) CompensatedWaiters(ctx context.Context, arg CompensatedWaitersParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, compensatedWaiters, arg.WorkflowID, arg.MaxWaiters, arg.MaxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var node int32
+		if err := rows.Scan(&node); err != nil {
+			return nil, err
+		}
+		items = append(items, node)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const failedCleanups = `-- name: FailedCleanups :many
 SELECT n.node::int4 AS node FROM (
     SELECT f.node, f.batch, f.finished_at FROM finished_jobs f
@@ -124,48 +161,70 @@ func (q *Queries) FailedCleanups(ctx context.Context, arg FailedCleanupsParams) 
 const halfDoneAmong = `-- name: HalfDoneAmong :many
 WITH RECURSIVE inside AS (
     SELECT r.node AS top, b.node AS batch, coalesce(b.lo, r.node) AS lo, coalesce(b.hi, r.node) AS hi, coalesce(b.succeeded, 0) AS succeeded
-      FROM (SELECT unnest($3::int4[]) AS node) r
-      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi, i.succeeded FROM batches i WHERE i.workflow_id = $1 AND i.node = r.node LIMIT 1) b ON true
+      FROM (SELECT unnest($1::int4[]) AS node) r
+      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi, i.succeeded FROM batches i WHERE i.workflow_id = $2 AND i.node = r.node LIMIT 1) b ON true
     UNION ALL
     SELECT o.top, b.node, b.lo, b.hi, b.succeeded FROM inside o CROSS JOIN LATERAL (
-        SELECT i.node, i.lo, i.hi, i.succeeded FROM batches i WHERE i.workflow_id = $1 AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch OFFSET 0) b
+        SELECT i.node, i.lo, i.hi, i.succeeded FROM batches i WHERE i.workflow_id = $2 AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch OFFSET 0) b
      WHERE o.succeeded = 0
 )
-SELECT DISTINCT o.top::int4 AS node FROM inside o
+(SELECT DISTINCT o.top::int4 AS node, NULL::bytea AS body FROM inside o
  WHERE o.succeeded > 0 OR EXISTS (
-    SELECT FROM (SELECT s.node, true AS has_step FROM steps s WHERE s.workflow_id = $1 AND s.node BETWEEN o.lo AND o.hi AND ascii(s.name) <> 21
+    SELECT FROM (SELECT s.node, true AS has_step FROM steps s WHERE s.workflow_id = $2 AND s.node BETWEEN o.lo AND o.hi AND ascii(s.name) <> 21
                  UNION ALL
-                 SELECT x.node, false FROM flows x WHERE x.workflow_id = $1 AND x.node BETWEEN o.lo AND o.hi AND x.mark <> 1) stored
+                 SELECT x.node, false FROM flows x WHERE x.workflow_id = $2 AND x.node BETWEEN o.lo AND o.hi AND x.mark <> 1) stored
      CROSS JOIN LATERAL (
-        SELECT j.batch, j.flags FROM jobs j WHERE j.workflow_id = $1 AND j.node = stored.node
+        SELECT j.batch, j.flags FROM jobs j WHERE j.workflow_id = $2 AND j.node = stored.node
         UNION ALL
-        SELECT f.batch, f.flags FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = stored.node
+        SELECT f.batch, f.flags FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = stored.node
         LIMIT 1) job
      WHERE (o.batch IS NULL OR job.batch = o.batch) AND (stored.has_step OR job.flags & 524288 <> 0))
- ORDER BY 1 LIMIT $2
+ ORDER BY 1 LIMIT $3)
+UNION ALL
+(SELECT o.top, CASE WHEN c.child IS NULL AND octet_length(c.body) <= 32768 THEN c.body END FROM inside o
+  CROSS JOIN LATERAL (SELECT i.node, i.child, i.body FROM calls i
+                       WHERE o.succeeded = 0 AND i.workflow_id = $2 AND i.node BETWEEN o.lo AND o.hi ORDER BY i.node, i.place LIMIT 50) c
+  CROSS JOIN LATERAL (
+    SELECT j.batch FROM jobs j WHERE j.workflow_id = $2 AND j.node = c.node
+    UNION ALL
+    SELECT f.batch FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = c.node
+    LIMIT 1) job
+  WHERE (o.batch IS NULL OR job.batch = o.batch)
+    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = $2 AND x.node = c.node AND x.mark = 1 OFFSET 0)
+    AND (c.child IS NULL
+         OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = c.child AND f.outcome + 0 = 1 AND f.route >= 0 OFFSET 0)
+         OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = $2 AND b.node = c.child AND b.succeeded > 0 OFFSET 0))
+  LIMIT 500)
 `
 
 type HalfDoneAmongParams struct {
+	Nodes      []int32
 	WorkflowID uid.Workflow
 	MaxRows    int32
-	Nodes      []int32
+}
+
+type HalfDoneAmongRow struct {
+	Node int32
+	Body []byte
 }
 
 // Which of some nodes have done part of their work: a begun flow that has not undone it (mark 1), a job with a succeeded
 // step, or a batch that has one of these or a succeeded member, at any depth. See internal/payload/failedstep for chr(21).
-func (q *Queries) HalfDoneAmong(ctx context.Context, arg HalfDoneAmongParams) ([]int32, error) {
-	rows, err := q.db.Query(ctx, halfDoneAmong, arg.WorkflowID, arg.MaxRows, arg.Nodes)
+// A flow without a row in flows needs a call that has succeeded. For a call without a node, only its body can tell, so a row
+// with a body is a candidate for flows.HalfDoneNodes. A large body has a result.
+func (q *Queries) HalfDoneAmong(ctx context.Context, arg HalfDoneAmongParams) ([]HalfDoneAmongRow, error) {
+	rows, err := q.db.Query(ctx, halfDoneAmong, arg.Nodes, arg.WorkflowID, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items []int32
+	var items []HalfDoneAmongRow
 	for rows.Next() {
-		var node int32
-		if err := rows.Scan(&node); err != nil {
+		var i HalfDoneAmongRow
+		if err := rows.Scan(&i.Node, &i.Body); err != nil {
 			return nil, err
 		}
-		items = append(items, node)
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
@@ -313,66 +372,92 @@ func (q *Queries) OrderAncestry(ctx context.Context, arg OrderAncestryParams) ([
 	return items, nil
 }
 
-const skippedInChains = `-- name: SkippedInChains :many
+const stoppedInChains = `-- name: StoppedInChains :many
 WITH RECURSIVE branch AS (
-    SELECT head.child AS node, false AS follows_work
-      FROM (SELECT i.child, i.on_set FROM edges i WHERE i.workflow_id = $2 LIMIT $1::int4) head
-     WHERE head.on_set & 1 = 0
-    UNION
-    SELECT later.node, o.follows_work OR later.follows_work FROM branch o
+    SELECT head.child AS node, false AS follows_work, false AS is_added, origin.outcome = 1 AS is_repaired
+      FROM (SELECT i.parent, i.child, i.on_set FROM edges i WHERE i.workflow_id = $1 LIMIT $3::int4) head
      CROSS JOIN LATERAL (
-        SELECT f.outcome, f.route >= 0 AS is_work FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = o.node
+        SELECT f.outcome, f.life FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = head.parent
         UNION ALL
-        SELECT b.outcome, b.succeeded > 0 FROM batches b WHERE b.workflow_id = $2 AND b.node = o.node
+        SELECT b.outcome, b.life FROM batches b WHERE b.workflow_id = $1 AND b.node = head.parent
+        LIMIT 1) origin
+     WHERE head.on_set & 1 = 0 AND origin.life > 0
+    UNION
+    SELECT later.node, o.follows_work OR later.follows_work, later.is_added, o.is_repaired AND coalesce(n.join_k, 0) = 0 FROM branch o
+     CROSS JOIN LATERAL (
+        SELECT f.outcome, f.route >= 0 AS is_work, f.join_k FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = o.node
+        UNION ALL
+        SELECT b.outcome, b.succeeded > 0, b.join_k FROM batches b WHERE b.workflow_id = $1 AND b.node = o.node
         LIMIT 1) n
      CROSS JOIN LATERAL (
-        (SELECT e.child AS node, n.is_work AND n.outcome = 1 AS follows_work FROM edges e
-          WHERE n.outcome <> 8 AND e.workflow_id = $2 AND e.parent = o.node
-            AND n.outcome & e.on_set <> 0 AND e.on_set & 8 = 0 LIMIT $1::int4)
+        (SELECT e.child AS node, n.is_work AND n.outcome = 1 AS follows_work, false AS is_added FROM edges e
+          WHERE n.outcome <> 8 AND e.workflow_id = $1 AND e.parent = o.node
+            AND n.outcome & e.on_set <> 0 AND e.on_set & 8 = 0 LIMIT $3::int4)
         UNION ALL
-        (SELECT generate_series(a.first_node, a.first_node + a.nodes - 1), true FROM append_keys a
-          WHERE n.outcome <> 8 AND a.workflow_id = $2 AND a.by_node = o.node AND a.replaced IS NULL LIMIT $1::int4)) later
+        (SELECT generate_series(a.first_node, a.first_node + a.nodes - 1), true, true FROM append_keys a
+          WHERE n.outcome <> 8 AND a.workflow_id = $1 AND a.by_node = o.node AND a.replaced IS NULL LIMIT $3::int4)) later
+), visited AS (
+    SELECT head.node, bool_or(head.follows_work) AS follows_work, bool_and(head.is_added) AS is_only_added, bool_or(head.is_repaired) AS is_repaired
+      FROM (SELECT node, follows_work, is_added, is_repaired FROM branch LIMIT $3::int4) head GROUP BY head.node
 )
-SELECT v.node::int4 AS node, v.follows_work::bool AS follows_work, n.is_wait::bool AS is_wait
-  FROM (SELECT head.node, bool_or(head.follows_work) AS follows_work FROM (SELECT node, follows_work FROM branch LIMIT $1::int4) head GROUP BY head.node) v
+SELECT v.node::int4 AS node, v.follows_work::bool AS follows_work, v.is_only_added::bool AS is_only_added, n.is_wait::bool AS is_wait,
+       (CASE WHEN n.order_flags & 2 <> 0 THEN 8 ELSE n.outcome END)::int2 AS outcome
+  FROM visited v
  CROSS JOIN LATERAL (
-    SELECT f.batch, f.order_flags, f.route < 0 AS is_wait FROM finished_jobs f
-     WHERE f.workflow_id = $2 AND f.node = v.node AND f.outcome + 0 = 8
+    SELECT f.batch, coalesce(f.order_flags, 0) AS order_flags, f.route < 0 AS is_wait, false AS is_batch, f.outcome, f.join_k, f.finished_at FROM finished_jobs f
+     WHERE f.workflow_id = $1 AND f.node = v.node AND f.outcome + 0 <> 1
        AND coalesce(f.flags, 0) & (16 | 1 | 32768) = 0
     UNION ALL
-    SELECT b.parent, b.order_flags, false FROM batches b
-     WHERE b.workflow_id = $2 AND b.node = v.node AND b.state + 0 = 2 AND b.flags & 8388608 = 0
+    SELECT b.parent, coalesce(b.order_flags, 0), false, true, b.outcome, b.join_k, b.finished_at FROM batches b
+     WHERE b.workflow_id = $1 AND b.node = v.node AND b.state + 0 = 2 AND b.flags & 8388608 = 0
     LIMIT 1) n
- WHERE n.order_flags & 64 <> 0 AND (n.is_wait AND v.follows_work OR n.order_flags & 2 <> 0)
-   AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = $2 AND o.node = n.batch AND o.order_flags & 2 <> 0 OFFSET 0)
- ORDER BY v.follows_work DESC, v.node LIMIT $3
+ WHERE CASE WHEN n.outcome = 8 OR n.order_flags & 2 <> 0
+            THEN n.order_flags & 64 <> 0 AND (n.is_wait AND v.follows_work OR n.order_flags & 2 <> 0)
+            -- A rejected approval and a give-up are decisions. A batch that the walk has visited stands for its members.
+            ELSE (n.outcome = 4 OR n.outcome = 2 AND NOT n.is_wait)
+             AND v.is_repaired AND coalesce(n.join_k, 0) = 0 AND (v.follows_work OR n.is_batch)
+             AND coalesce(n.batch, 0) NOT IN (SELECT w.node FROM visited w)
+             AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = $1 AND o.node = n.batch AND o.flags & 32 <> 0 OFFSET 0)
+             AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = $1 AND a.action = 'give up' AND a.node IN (0, n.batch, v.node) AND a.at > n.finished_at OFFSET 0)
+       END
+   AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = $1 AND o.node = n.batch AND o.order_flags & 2 <> 0 OFFSET 0)
+ ORDER BY v.follows_work DESC, v.node LIMIT $2
 `
 
-type SkippedInChainsParams struct {
-	MaxEdges   int32
+type StoppedInChainsParams struct {
 	WorkflowID uid.Workflow
 	MaxRows    int32
+	MaxEdges   int32
 }
 
-type SkippedInChainsRow struct {
+type StoppedInChainsRow struct {
 	Node        int32
 	FollowsWork bool
+	IsOnlyAdded bool
 	IsWait      bool
+	Outcome     int16
 }
 
-// The first skipped nodes of failure branches that were skipped for their branch, and not for their own edges. follows_work
-// says that a job before the node has succeeded, or has added it. The walk starts at the failure edges among the first
-// max_edges edges, follows finished nodes and their additions, and visits at most max_edges nodes.
-func (q *Queries) SkippedInChains(ctx context.Context, arg SkippedInChainsParams) ([]SkippedInChainsRow, error) {
-	rows, err := q.db.Query(ctx, skippedInChains, arg.MaxEdges, arg.WorkflowID, arg.MaxRows)
+// The nodes at which the failure branches of repaired nodes have stopped. They were skipped for their branch and not for their
+// own edges, or they have failed or were cancelled, and the repaired node has succeeded. follows_work says that a job before
+// the node has succeeded, or has added it, and is_only_added that just the latter holds. The walk starts at the failure edges
+// among the first max_edges edges, follows finished nodes and their additions, and visits at most max_edges nodes.
+func (q *Queries) StoppedInChains(ctx context.Context, arg StoppedInChainsParams) ([]StoppedInChainsRow, error) {
+	rows, err := q.db.Query(ctx, stoppedInChains, arg.WorkflowID, arg.MaxRows, arg.MaxEdges)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items []SkippedInChainsRow
+	var items []StoppedInChainsRow
 	for rows.Next() {
-		var i SkippedInChainsRow
-		if err := rows.Scan(&i.Node, &i.FollowsWork, &i.IsWait); err != nil {
+		var i StoppedInChainsRow
+		if err := rows.Scan(
+			&i.Node,
+			&i.FollowsWork,
+			&i.IsOnlyAdded,
+			&i.IsWait,
+			&i.Outcome,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

@@ -1,6 +1,9 @@
 package advice
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Blocker says how the node for which a waiter waits is related to that waiter.
 type Blocker int
@@ -20,24 +23,42 @@ const (
 	BlockerSelf
 )
 
-// Waiting returns the code and the text of the reason why a node is waiting for its blocker.
-func Waiting(waiter, blocker string, relation Blocker) (code, text string) {
-	const untilEnd = "; the wait ends when %[2]s finishes or is cancelled"
-	code, format := "upstream", "%[1]s is waiting for %[2]s, which is upstream of it and has not finished"+untilEnd
-	switch relation {
+// Wait describes a node that is waiting for its blocker. The names are ready for use in a sentence.
+type Wait struct {
+	Waiter, Blocker string
+	Relation        Blocker
+	// CanTrigger says that the blocker is a job in backoff, or is scheduled for later.
+	CanTrigger bool
+	// BranchBatch is the outermost batch around the blocker in the waiter's failure branch, or empty if there is none.
+	// Cancelling only the blocker would move the wait to the next member of that batch.
+	BranchBatch string
+}
+
+// Reason returns the code and the text of the reason for the wait. It does not advise cancelling upstream work, because
+// the waiter would then run without its input, or be skipped.
+func (w Wait) Reason() (code, text string) {
+	code, format := "upstream", "%[1]s is waiting for %[2]s, which is upstream of it and has not finished"
+	switch w.Relation {
 	case BlockerUpstream:
 	case BlockerHeld:
 		format = "%[1]s is waiting until %[2]s, which failed and waits for a decision, is retried, cancelled or given up"
 	case BlockerRetried:
-		format = "%[1]s is waiting for %[2]s to finish its retry, and will be skipped if that retry succeeds" + untilEnd
+		format = "%[1]s is waiting for %[2]s to finish its retry, and will be skipped if that retry succeeds"
 	case BlockerCompensation:
-		code, format = "compensation", "%[1]s is waiting for %[2]s, because its failure branch finishes first; to end the wait, cancel %[2]s"
+		code, format = "compensation", "%[1]s is waiting for %[2]s, because its failure branch finishes first"
 	case BlockerMember:
-		code, format = "compensation", "%[1]s will be skipped once %[2]s has finished; to end the wait, cancel %[2]s"
+		code, format = "compensation", "%[1]s will be skipped once %[2]s has finished"
 	case BlockerSelf:
-		return "compensation", waiter + " is about to be skipped after a repair"
+		return "compensation", w.Waiter + " is about to be skipped after a repair"
 	}
-	return code, fmt.Sprintf(format, waiter, blocker)
+	text = fmt.Sprintf(format, w.Waiter, w.Blocker)
+	if w.CanTrigger {
+		text += fmt.Sprintf(`; to run %s now, use "heddle trigger"`, w.Blocker)
+	}
+	if code == "compensation" {
+		text += fmt.Sprintf("; cancelling %s ends the wait, but leaves the compensation unfinished", cmp.Or(w.BranchBatch, w.Blocker))
+	}
+	return code, text
 }
 
 // SkippedWithBranch says that a node was skipped because the node whose failure it follows has succeeded after all.
