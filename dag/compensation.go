@@ -191,9 +191,6 @@ func (s *branchSearch) newCompensationSearch() *compensationSearch {
 // blockerOf returns the work in progress in the failure branch of a node, or Root.
 func (c *compensationSearch) blockerOf(node nodeIndex) ID {
 	d := c.d
-	if batch, loaded := d.require(d.nodes[node].Batch); loaded && d.nodes[batch].Queued {
-		return d.nodes[batch].ID // the branch cannot run before that batch either
-	}
 	scope := d.scopeOf(node)
 	if c.walks[scope] == nil {
 		active := &activeWork{d: d, scope: scope}

@@ -185,9 +185,9 @@ func (m *model) waitsForPlace(id dag.ID) bool {
 	return n.outcome == dag.None && !n.waiting && (n.placeless || n.ready && !n.released)
 }
 
-// isBeingCompensated reports whether the failure branch of a retried node has work in progress, or cannot run yet.
+// isBeingCompensated reports whether the failure branch of a retried node has work in progress.
 func (m *model) isBeingCompensated(id dag.ID) bool {
-	return m.batchOf(id).placeless || slices.ContainsFunc(m.unfinishedBranchOf(id, dag.Succeeded), func(node dag.ID) bool {
+	return slices.ContainsFunc(m.unfinishedBranchOf(id, dag.Succeeded), func(node dag.ID) bool {
 		isNext := m.waitsForPlace(node) && !m.batchOf(node).placeless && m.inside(node, m.scopeOf(id))
 		return isNext || m.anyWithin(node, func(inner dag.ID) bool { return m.isStartedJob(inner) || m.nodes[inner].pending != dag.NoCascade })
 	})
