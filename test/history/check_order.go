@@ -56,6 +56,8 @@ func (c *checker) mustWaitAgain(n *node) bool {
 		return true
 	case len(c.repaired) == 0 || n.hasBegunWork():
 		return false
+	case len(c.trial.tried) > 0 && !c.action.hasSelection() && n.outer != nil && n.outer.failFast && n.after.isRunning() && !n.isBatch():
+		return false // the trial has resumed it, and it took a slot before the other jobs were retried
 	case n.isBatch() && n.before.isRunning(), n.adder != nil:
 		return c.isReached(n) && !n.isWithin(continues)
 	case n.isWait() && n.before.isActive():

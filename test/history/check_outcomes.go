@@ -63,7 +63,7 @@ func (c *checker) mayBeSkipped(n *node) bool {
 // followsNamedJob reports whether the current step has let an obsolete chain, which a repair has named, advance to n.
 func (n *node) followsNamedJob() bool {
 	isFixed := func(m *node) bool { return m.isFixed(afterStep) }
-	isNext := !n.isReleased && n.isSatisfied(afterStep) && slices.ContainsFunc(n.parents, (*node).hasJustFinished)
+	isNext := !n.isReleased && !n.isNamed && n.isSatisfied(afterStep) && slices.ContainsFunc(n.parents, (*node).hasJustFinished)
 	return isNext && n.findUpstream(isNamed) != nil && !n.isBoundBy(isFixed)
 }
 

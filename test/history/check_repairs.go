@@ -12,6 +12,8 @@ type repairState struct {
 	wasRepaired bool
 	// awaitsBranch is set from then until the node is active again. Meanwhile, a half-done chain in its failure branch may run.
 	awaitsBranch bool
+	// hasLaterRepair is set if another command has reopened a part of the branch meanwhile. That part need not finish first.
+	hasLaterRepair bool
 	// hasJustResumed is set in the step that ends awaitsBranch by making the node active.
 	hasJustResumed bool
 	// wasChain is set for a batch that has qualified as a half-done chain during a repair. It may then finish as a whole.
@@ -62,6 +64,8 @@ func (c *checker) readRepairs() {
 		if n.adder != nil && n.before.state == "" {
 			n.awaited = slices.Clone(n.adder.awaited)
 		}
+		isInBranch := func(m *node) bool { return m.isInBranchOf(n.is) }
+		n.hasLaterRepair = n.awaitsBranch && (n.hasLaterRepair || slices.ContainsFunc(reopened, isInBranch))
 		n.wasRepaired = n.wasRepaired || isReopened(n)
 		n.awaitsBranch = (n.awaitsBranch || isReopened(n)) && !n.after.isFinished()
 	}
@@ -77,7 +81,8 @@ func (c *checker) readChains(isReopened func(*node) bool) {
 	for _, n := range c.nodes {
 		isSource := func(m *node) bool { return n.isInBranchOf(m.is) }
 		isOtherWork := func(m *node) bool { return isReopened(m) && !m.isWithin(isSource) }
-		n.isBehindOtherWork = n.isBatch() && !n.after.isFinished() && (n.isBehindOtherWork || n.findUpstream(isOtherWork) != nil)
+		followsOtherWork := func(m *node) bool { return m.findUpstream(isOtherWork) != nil }
+		n.isBehindOtherWork = n.isBatch() && !n.after.isFinished() && (n.isBehindOtherWork || n.isWithin(followsOtherWork))
 		n.wasChain = n.wasChain && !n.isInBranchOf(isReopened) || c.isChainBatch(n)
 		if n.typ == typeFlow && n.hasStarted && n.isRetriedWithSource && n.outer.isWithin(wasChain) {
 			n.continues = n.after.isActive()
@@ -152,7 +157,7 @@ func (c *checker) checkResumption(retried *node) {
 		case n.isReplaced || !n.isBoundBy(retried.is):
 		case n.holdsBackRepair():
 			c.report(guaranteeRepair, retried, "is %s while %s is %s in its failure branch", retried.after.state, c.label(n), n.after.state)
-		case wasQueued || n.after.state != heddle.StateBlocked || !n.isPlainJob():
+		case wasQueued || retried.hasLaterRepair || n.after.state != heddle.StateBlocked || !n.isPlainJob():
 		case n.isChainStep(retried.is, c.isChainBatch) && c.dependsOnlyOn(n, retried):
 			c.report(guaranteeRepair, retried, "is %s before %s has finished the half-done chain", retried.after.state, c.label(n))
 		}
@@ -175,7 +180,8 @@ func (c *checker) dependsOnlyOn(n, retried *node) bool {
 		isTried := slices.Contains(c.trial.tried, m.number)
 		// The retried node does not wait for a flow, so it may have started before the flow finished in this step.
 		endsChain := m.typ == typeFlow && m.hasJustFinished() || m.isWait() && m.after.outcome() == heddle.Cancelled
-		return !retried.contains(m) && (!m.after.isFinished() || isTried || isRetriedFirstStep || isJoin || endsChain)
+		needsMember := slices.ContainsFunc(m.parents, func(parent *node) bool { return parent != retried && retried.contains(parent) })
+		return !retried.contains(m) && (!m.after.isFinished() || isTried || isRetriedFirstStep || isJoin || endsChain || needsMember)
 	}
 	isFixed := func(m *node) bool { return m.isFixed(afterStep) }
 	return !n.isInBranchOf(isFixed) && !n.isWithin(func(m *node) bool {
