@@ -258,7 +258,7 @@ func TestAHalfDoneChainIsListedUntilItIsFinished(t *testing.T) {
 
 func TestExplainSaysWhatAHeldJobWaitsFor(t *testing.T) {
 	const (
-		first    = `compensation: the job is waiting for %[1]q, because its failure branch finishes first; cancelling %[2]q ends the wait, but leaves the compensation unfinished`
+		first    = `compensation: the job is waiting for %[1]q, because its failure branch finishes first; cancelling %[2]q ends the wait for it, but leaves the compensation unfinished`
 		retried  = `upstream: %s is waiting for "s" to finish its retry, and will be skipped if that retry succeeds`
 		upstream = `upstream: the job is waiting for %[1]q, which is upstream of it and has not finished`
 		repaired = `the job was skipped after a repair: it is in the failure branch of "s", but "s" succeeded`
@@ -285,7 +285,7 @@ func TestExplainSaysWhatAHeldJobWaitsFor(t *testing.T) {
 		{"s U(u v)<s:f", "s- u> r:s", 3, ""},
 		{"s t u<1/s:f,t", "s- r:s", 3, fmt.Sprintf(upstream, "t")},
 		{"s u<s:x", "s- r:s", 2, fmt.Sprintf(upstream, "s")},
-		{"s U(u v)<s:f", "s- u> d:s", 4, `compensation: "U", which contains the job, will be skipped once "U/u" has finished; cancelling "U/u" ends the wait, but leaves the compensation unfinished`},
+		{"s U(u v)<s:f", "s- u> d:s", 4, `compensation: "U", which contains the job, will be skipped once "U/u" has finished; cancelling "U/u" ends the wait for it, but leaves the compensation unfinished`},
 		{"s u<s:f v<u", "s- u+ d:s", 3, "obsolete: " + repaired},
 		{"s u<s:f", "s- u> +wf{a} u+ d:s", 3, "obsolete: " + repaired},
 		{"s u<s:f z?<u", "s- u+ d:s", 3, "obsolete: " + repaired},

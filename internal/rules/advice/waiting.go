@@ -56,7 +56,7 @@ func (w Wait) Reason() (code, text string) {
 		text += fmt.Sprintf(`; to run %s now, use "heddle trigger"`, w.Blocker)
 	}
 	if code == "compensation" {
-		text += fmt.Sprintf("; cancelling %s ends the wait, but leaves the compensation unfinished", cmp.Or(w.BranchBatch, w.Blocker))
+		text += fmt.Sprintf("; cancelling %s ends the wait for it, but leaves the compensation unfinished", cmp.Or(w.BranchBatch, w.Blocker))
 	}
 	return code, text
 }
