@@ -26,8 +26,10 @@ func (n *node) isBoundBy(isSource func(*node) bool) bool {
 func (n *node) needsAnyOf(isSource, isInBranch func(*node) bool) bool {
 	inside, outside := 0, 0
 	for i, parent := range n.parents {
+		// A node that followed the cancel of a job that never started did not need that job's reason to run.
+		followedEarlyCancel := n.isReleased && parent.typ == typeJob && !parent.wasSatisfied() && parent.wasRepaired
 		switch on := n.edges[i].on; {
-		case on&heddle.Succeeded == 0 && isSource(parent), on&heddle.Skipped == 0 && isInBranch(parent):
+		case on&heddle.Succeeded == 0 && isSource(parent), on&heddle.Skipped == 0 && !followedEarlyCancel && isInBranch(parent):
 			inside++
 		case !parent.after.isFinished() || parent.after.outcome()&on != 0:
 			outside++

@@ -119,7 +119,7 @@ func (c *checker) readRestart(reached map[*node]bool) {
 			keepsDependencies := n.isSatisfied(afterStep)
 			n.progress = n.afterRestart(keepsDependencies)
 			n.mayBegin, n.isRetried = false, false
-			n.repairState = repairState{mayBeHeld: n.mayBeHeld, isNamed: c.action == actRerun && n.isObsolete(afterStep)}
+			n.repairState = repairState{mayBeHeld: n.mayBeHeld, hasEverStarted: n.hasEverStarted, isNamed: c.action == actRerun && n.isObsolete(afterStep)}
 			n.needsNewKey = n.needsNewKey || c.action == actRerun
 			if n.typ == typeFlow && !n.needsNewKey {
 				n.key = ""

@@ -22,6 +22,7 @@ func (c *checker) readEvents() {
 			c.checkStart(n, e)
 			c.checkKey(n, e.key)
 			n.isHandlerRunning, n.hasStarted, n.ending = true, true, ""
+			n.hasEverStarted = true
 		case ranStep:
 			if n.hasRunStep {
 				c.report(guaranteeOnce, n, "repeats a stored step")

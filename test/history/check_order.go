@@ -80,6 +80,11 @@ func (c *checker) isNamedThoughObsolete(n *node) bool {
 	if c.action.isRecommended() || !slices.ContainsFunc(c.repaired, n.contains) || !n.wasSatisfied() {
 		return false
 	}
+	// An earlier repair can succeed during a trial, and the rest of the selection then names its failure branch.
+	wasFixedDuringTrial := func(m *node) bool { return m.isBeingRepaired(beforeCommand) && m.isFixed(afterStep) }
+	if len(c.trial.tried) > 0 && !c.action.hasSelection() && n.isInBranchOf(wasFixedDuringTrial) {
+		return true
+	}
 	return n.isRuledOut(beforeCommand) || n.isObsolete(beforeCommand) && n.isSatisfied(afterStep)
 }
 

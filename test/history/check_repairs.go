@@ -10,6 +10,8 @@ import (
 type repairState struct {
 	// wasRepaired is set once a retry or dismissal has taken back the node's outcome.
 	wasRepaired bool
+	// hasEverStarted is like hasStarted, but a rerun keeps it.
+	hasEverStarted bool
 	// awaitsBranch is set from then until the node is active again. Meanwhile, a half-done chain in its failure branch may run.
 	awaitsBranch bool
 	// hasLaterRepair is set if another command has reopened a part of the branch meanwhile. That part need not finish first.
@@ -98,7 +100,7 @@ func (n *node) hasBegunWork() bool {
 	case n.before.isStopping && !n.after.isStopping: // its attempt is over, and a retry may follow
 		return false
 	case n.typ == typeFlow:
-		return n.before.isActive() && n.hasStarted
+		return n.before.isActive() && n.hasEverStarted
 	}
 	return n.typ == typeJob && n.before.isRunning()
 }
