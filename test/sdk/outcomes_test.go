@@ -120,7 +120,7 @@ var waysToOutcome = map[string]wayToOutcome{
 }
 
 // eventsWithoutOwnWay give a job no outcome, or only as the late effect of an event in waysToOutcome. Drop removes what a retry adds again.
-var eventsWithoutOwnWay = []string{"Seal", "Append", "Arrive", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake", "ResetStep", "StopRepairs", "Attach", "EndTrial"}
+var eventsWithoutOwnWay = []string{"Seal", "Append", "Arrive", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake", "ResetStep", "StopRepairs", "Attach", "EndTrial", "StopAwaiting"}
 
 // outcomeReaders has the readers of results, by the method of Kind. Those that run inside the night's own handlers have noted what they got.
 var outcomeReaders = map[string]func(s *outcomeScene) any{
