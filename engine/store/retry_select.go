@@ -231,7 +231,7 @@ func (set *retrySet) readFailures() error {
 	return err
 }
 
-// errNoLongerApplies is why a bulk retry passes over a job that is not failed, cancelled, stopping or obsolete.
+// errNoLongerApplies is the reason that a bulk retry omits a job that is not failed, cancelled, stopping or obsolete.
 var errNoLongerApplies = fmt.Errorf("%w: it is not failed or cancelled", model.ErrRefused)
 
 // isBulkRetry reports whether the retry is part of an operation, and does not restart flows from a call.
