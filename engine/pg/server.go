@@ -18,6 +18,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/gen/server"
 	"github.com/heddle-io/heddle/internal/postgres/dsn"
+	"github.com/heddle-io/heddle/internal/thresholds"
 	"github.com/heddle-io/heddle/schema"
 )
 
@@ -63,6 +64,8 @@ type Server struct {
 	Read *pgxpool.Pool
 	// Clock is the database's.
 	Clock *Clock
+	// Thresholds are those of the engine that uses this database.
+	Thresholds thresholds.Set
 
 	config    Config
 	log       *slog.Logger
@@ -110,7 +113,7 @@ func Open(ctx context.Context, config Config) (*Server, error) {
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{config: config, line: newLine(), log: config.Logger}
+	s := &Server{Thresholds: thresholds.For(config.DSN), config: config, line: newLine(), log: config.Logger}
 	var err error
 	s.source, err = dsn.NewSource(config.DSN, s.beforeConnect)
 	if err != nil {

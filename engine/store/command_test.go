@@ -75,7 +75,7 @@ func TestCancelHugeBatch(t *testing.T) {
 // The cascades of many small batches take their steps together.
 func TestCancelManySmallBatches(t *testing.T) {
 	s := openStore(t)
-	s.cascadeLimit = 10
+	s.shrinkWrites(10, 0)
 	reign := newReign(t, s)
 	const batches, members = 300, 8
 	var nodes []model.NewNode
@@ -119,7 +119,7 @@ func TestCancelManySmallBatches(t *testing.T) {
 // A waiting batch above the limit starts in steps, in order (I4).
 func TestStartHugeBatch(t *testing.T) {
 	s := openStore(t)
-	s.cascadeLimit, s.cascadeChunk = 10, 20
+	s.shrinkWrites(10, 20)
 	reign := newReign(t, s)
 	ctx := context.Background()
 	nodes := []model.NewNode{job("first"), batch("huge")}

@@ -43,7 +43,7 @@ func TestDifferential(t *testing.T) {
 		nodes        int
 	}{{0, 2, 12}, {2, 2, 12}, {1, 9, 30}} {
 		t.Run(fmt.Sprintf("cascades from %d on by %d", c.limit, c.chunk), func(t *testing.T) {
-			s.cascadeLimit, s.cascadeChunk = c.limit, c.chunk
+			s.shrinkWrites(c.limit, c.chunk)
 			check(t, func(rt *rapid.T) { runTwin(rt, s, reign, c.nodes) })
 		})
 	}
@@ -60,7 +60,7 @@ func runTwin(rt *rapid.T, s *opened, reign model.Reign, nodes int) {
 	}
 	g := dagtest.Random(intn, shape)
 	sortEdges(&g)
-	sim, err := dagtest.New(&g, s.cascadeLimit)
+	sim, err := dagtest.New(&g, s.thresholds.CascadeLimit)
 	if err != nil {
 		rt.Fatalf("simulate: %v", err)
 	}
@@ -420,7 +420,7 @@ func (tw *twin) command(e dag.Event, run func(context.Context) error) {
 // withReplaced completes a rerun, or a retry with downstream, so that it drops the nodes that are replaced.
 func (tw *twin) withReplaced(e dag.Event) []dag.Event {
 	listed := slices.Sorted(slices.Values(tw.replaced))
-	if limit := tw.s.cascadeLimit; limit > 0 && len(listed) > int(limit) {
+	if limit := tw.s.thresholds.CascadeLimit; limit > 0 && len(listed) > int(limit) {
 		listed, e.WithReplaced = tw.sim.SplitReplaced(listed)
 	}
 	if e.Kind == dag.Rerun || len(tw.replaced) == 0 {
@@ -472,8 +472,8 @@ func (tw *twin) step(alone bool) {
 	switch firstReset := slices.IndexFunc(nodes, needsReset); {
 	case firstReset == 0: // the two sides cut its chunks differently, so it is done in one
 		nodes = nodes[:1]
-		defer func(chunk int32) { tw.s.cascadeChunk = chunk }(tw.s.cascadeChunk)
-		tw.s.cascadeChunk = 1000
+		defer func(chunk int32) { tw.s.thresholds.CascadeChunk = chunk }(tw.s.thresholds.CascadeChunk)
+		tw.s.thresholds.CascadeChunk = 1000
 	case alone:
 		nodes = nodes[:1]
 	case firstReset > 0:
@@ -491,7 +491,7 @@ func (tw *twin) step(alone bool) {
 		if i < 0 {
 			continue // its batch has ended with another's
 		}
-		if err := tw.sim.Step(i, int(tw.s.cascadeChunkSize())); err != nil {
+		if err := tw.sim.Step(i, int(tw.s.thresholds.CascadeChunk)); err != nil {
 			tw.t.Fatal(err)
 		}
 	}

@@ -15,8 +15,6 @@ import (
 // and the leader advances that by one chunk of members at a time.
 
 const (
-	// defaultCascadeChunk is how many members one transaction reaches. Such a transaction takes about 60 ms.
-	defaultCascadeChunk = 10_000
 	// maxCascadesPerTx is how many cascades of one workflow may share a transaction, if they have few members left.
 	maxCascadesPerTx = 1_000
 )
@@ -88,7 +86,7 @@ func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid
 	}
 
 	g := graphs.get(id)
-	chunks, obsolete := g.chooseCascades(batches, cursors, s.cascadeChunkSize())
+	chunks, obsolete := g.chooseCascades(batches, cursors, s.thresholds.CascadeChunk)
 	if len(obsolete) > 0 {
 		tx.queue(db.DropCascadesSQL, repeatID(id, len(obsolete)), obsolete)
 	}
@@ -173,7 +171,7 @@ func (g *graph) chooseCascades(batches []int32, cursors map[dag.ID]int32, maxMem
 
 // loadCascadeMembers finds the members of each chunk, and loads them into the graph.
 func (s *Store) loadCascadeMembers(ctx context.Context, tx *pipelinedTx, g *graph, chunks []*cascadeChunk) error {
-	size := s.cascadeChunkSize()
+	size := s.thresholds.CascadeChunk
 	for _, chunk := range chunks {
 		batch, _ := g.region.Node(chunk.batch)
 		if chunk.isReset {
@@ -208,13 +206,6 @@ func (s *Store) loadCascadeMembers(ctx context.Context, tx *pipelinedTx, g *grap
 		queueQuery(tx, db.NodesByNumberQuery, repeatID(g.id, len(members)), members).forEach(func(row db.NodeView) { g.putNode(row) })
 	}
 	return tx.send(ctx)
-}
-
-func (s *Store) cascadeChunkSize() int32 {
-	if s.cascadeChunk > 0 {
-		return s.cascadeChunk
-	}
-	return defaultCascadeChunk
 }
 
 // repeatID returns the argument "ids" of a statement whose n nodes all belong to one workflow.

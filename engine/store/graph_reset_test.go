@@ -22,7 +22,7 @@ const largeBatchJobs = 12
 // newLargeBatch lets the jobs with odd numbers fail, and the others succeed. The last one stays open.
 func newLargeBatch(t *testing.T) *largeBatch {
 	s := openStore(t)
-	s.cascadeLimit, s.cascadeChunk = 2, 5
+	s.shrinkWrites(2, 5)
 	b := &largeBatch{t: t, s: s, reign: newReign(t, s), id: newID()}
 	graph := dag.Graph{Nodes: make([]dag.Def, largeBatchJobs)}
 	b.check(s.Submit(t.Context(), []model.Submission{submissionOf(b.id, &graph)})[0].Err)
@@ -172,7 +172,7 @@ func TestAnObsoleteFlowWithALargeBatchIsNeverReady(t *testing.T) {
 	_, err := s.Dismiss(t.Context(), b.reign, b.id, order, nil)
 	b.check(err)
 
-	s.cascadeLimit = payouts - 1
+	s.shrinkWrites(payouts-1, 0)
 	_, effects, err := s.Retry(t.Context(), b.reign, b.id, model.Retry{}, nil)
 	b.check(err)
 	f.has(parkedFlows, 1)

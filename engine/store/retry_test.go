@@ -27,10 +27,10 @@ type retryScene struct {
 // "lostemail" fail because their worker was lost, and the second one uses a mail server.
 func newRetryScene(t *testing.T, s *opened, reign model.Reign, graph, events string, limit int32) *retryScene {
 	t.Helper()
-	s.cascadeLimit = 0
+	s.shrinkWrites(0, 0)
 	scene := &retryScene{storeEngine: &storeEngine{ctx: t.Context(), s: s, reign: reign}, t: t}
 	scene.play(t, dagtest.Case{Graph: graph, Events: events})
-	s.cascadeLimit = limit
+	s.shrinkWrites(limit, 0)
 	_, ids, err := dagtest.Parse(graph)
 	scene.ok(err)
 	scene.ids = ids

@@ -29,6 +29,7 @@ import (
 	"github.com/heddle-io/heddle/engine/unique"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/protocol/ability"
+	"github.com/heddle-io/heddle/internal/thresholds"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 	"github.com/heddle-io/heddle/schema"
 )
@@ -63,6 +64,8 @@ type Store struct {
 	clock  *pg.Clock
 	log    *slog.Logger
 
+	thresholds thresholds.Set
+
 	// mainPool is for submissions and background work. urgentPool is for what must never wait behind those, such as
 	// flushes and all other pipelined transactions.
 	mainPool      *pgxpool.Pool
@@ -91,10 +94,6 @@ type Store struct {
 	committers                 sync.WaitGroup  // the goroutines that serve the queues
 	openCtx                    context.Context // ends when Close begins
 	cancelOpenCtx              context.CancelFunc
-
-	// Tests set these to get cascades with small batches.
-	cascadeLimit int32 // if positive, it replaces dag.CascadeLimit and dag.ResetLimit
-	cascadeChunk int32 // if positive, it replaces defaultCascadeChunk
 }
 
 // connsReservedFromStreams is how many connections of the main pool streamed submissions leave free. A stream keeps its
@@ -128,6 +127,7 @@ func Open(ctx context.Context, server *pg.Server, config Config) (*Store, error)
 		server:        server,
 		clock:         server.Clock,
 		log:           config.Logger,
+		thresholds:    server.Thresholds,
 		mainPool:      server.Main,
 		queries:       db.New(server.Main),
 		urgentPool:    server.Flush,

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
+	"github.com/heddle-io/heddle/internal/thresholds"
 )
 
 // opened is a store with the server under it and the views beside it.
@@ -86,4 +88,12 @@ func (o *opened) StartOperation(ctx context.Context, req *heddlev1.OperationServ
 // Operate carries out a step of an operation that the views have given.
 func (o *opened) Operate(ctx context.Context, reign model.Reign, op *views.RunningOperation, step *OperationStep) (model.Effects, error) {
 	return o.Store.Operate(ctx, reign, &op.Operation, step)
+}
+
+// shrinkWrites makes batches with more than limit members count as large, and sets the size of their chunks. Zero selects the default.
+func (s *opened) shrinkWrites(limit, chunk int32) {
+	defaults := thresholds.Default()
+	s.thresholds.CascadeLimit = cmp.Or(limit, defaults.CascadeLimit)
+	s.thresholds.ResetLimit = cmp.Or(limit, defaults.ResetLimit)
+	s.thresholds.CascadeChunk = cmp.Or(chunk, defaults.CascadeChunk)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/thresholds"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
@@ -35,6 +36,7 @@ type Writer interface {
 type Views struct {
 	writer     Writer
 	clock      *pg.Clock
+	thresholds thresholds.Set
 	readPool   *pgxpool.Pool // nil in the views that beginSnapshot returns
 	snapshotTx pgx.Tx        // the transaction of beginSnapshot, and otherwise nil
 	// mainDB uses the engine's main pool. It is for reads that must not wait behind those of people.
@@ -53,6 +55,7 @@ func New(server *pg.Server, writer Writer) *Views {
 	return &Views{
 		writer:      writer,
 		clock:       server.Clock,
+		thresholds:  server.Thresholds,
 		readPool:    server.Read,
 		mainDB:      db.New(server.Main),
 		mainConn:    server.Main,

@@ -1,0 +1,22 @@
+package thresholds
+
+import "github.com/heddle-io/heddle/dag"
+
+// Writes has the thresholds above which a change takes several transactions.
+type Writes struct {
+	// CascadeLimit is the largest batch whose members one transaction starts, skips or cancels.
+	CascadeLimit int32
+	// ResetLimit is how many jobs the transaction of a retry or rerun resets or replaces.
+	ResetLimit int32
+	// CascadeChunk is how many members each later transaction updates.
+	CascadeChunk int32
+}
+
+var defaultWrites = Writes{
+	CascadeLimit: dag.CascadeLimit,
+	ResetLimit:   dag.ResetLimit,
+	CascadeChunk: 10_000, // takes about 60 ms
+}
+
+// TinyWrites makes the engine write in chunks of two.
+var TinyWrites = Writes{CascadeLimit: 2, ResetLimit: 2, CascadeChunk: 2}
