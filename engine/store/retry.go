@@ -204,7 +204,8 @@ func (r *runRetry) exceptions(groups []*targetGroup) (except map[dag.ID][]dag.ID
 	isGrouped := map[dag.ID]bool{}
 	for _, group := range groups {
 		if group.withSiblings {
-			isGrouped[r.nodeOf(group.node).Batch] = true
+			batch := r.nodeOf(group.node).Batch
+			isGrouped[batch] = !r.retriesAllOf(batch)
 		}
 		for _, id := range group.targets {
 			for job := r.failure(id); job != nil; job = r.flowRestartedBy(job) {
@@ -231,6 +232,19 @@ func (r *runRetry) exceptions(groups []*targetGroup) (except map[dag.ID][]dag.ID
 		except[outer] = slices.Insert(except[outer], at, batch)
 	}
 	return except, append(slices.Compact(atOnce), r.request.Cancel...)
+}
+
+// retriesAllOf reports whether a batch is a target, or lies inside one. The search ends at a flow, whose retry can omit a batch.
+func (r *runRetry) retriesAllOf(batch dag.ID) bool {
+	for id := range r.outwardsFrom(batch) {
+		if r.nodeOf(id).Flow {
+			return false
+		}
+		if r.hasTarget(id) {
+			return true
+		}
+	}
+	return false
 }
 
 // omittedStoppedJobs returns, by batch, the jobs that FailFast has stopped, and that must not resume with the others.

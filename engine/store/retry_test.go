@@ -125,6 +125,8 @@ func TestWhatARetrySelects(t *testing.T) {
 		{"skipping a cancelled inner batch", "B(a b) c d", "c:B c:wf", skipping, "", "c d", ""},
 
 		{"several jobs", "B%3(a b c d) r<B:x", "a- b- c- d- r-", model.Retry{}, "r d a b", "a b d, r", "c"},
+		{"several jobs and their batch", "B(a b c)", "a- b- c-", model.Retry{}, "a b B", "a b c", ""},
+		{"several jobs and an outer batch", "A(B(a b c))", "a- b- c-", model.Retry{}, "a b A", "a b c", ""},
 		{"several jobs, of which some are refused", "B(a b c) d e f", "a- b- c:B d- e+ f-", model.Retry{}, "a b d e f", "d f", "a b"},
 		{"several jobs, one of them obsolete", "b c a f<a:f", "b- c- a- f- r:a a+", model.Retry{}, "b c f", "b c f", ""},
 		{"several jobs with downstream", "B%1(a b c) f<B:f r<B:x", "a- b- c- f+ r-", model.Retry{Downstream: true}, "a b c r", "a b c, r", ""},
