@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/tolerance"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -42,8 +43,9 @@ func (set *retrySet) omitUnrecommended() error {
 
 // whyNotRecommended follows a failure outwards, and returns the first reason to leave it alone. isImplied is true for
 // work that the engine or a flow has stopped because of another failure. It continues when that failure is retried.
-func (r *runRetry) whyNotRecommended(job *failedJob, links upstreamLinks) (reason model.Omission, isImplied bool) {
-	var isCleanup, mustSucceed bool
+func (r *runRetry) whyNotRecommended(job *failedJob, links tolerance.Upstream) (reason model.Omission, isImplied bool) {
+	var isCleanup bool
+	path := tolerance.Path{Upstream: links, RunHasEnded: r.nodeOf(dag.Root).State == dag.Ended}
 	for node := r.nodeOf(job.id); ; node = r.nodeOf(node.Batch) {
 		failed := cmp.Or(r.failure(node.ID), &failedJob{})
 		isCancelled := node.IsBatch && node.Cancelled && !isCleanup || failed.outcome == dag.Cancelled && !failed.owesCompensation()
@@ -58,13 +60,12 @@ func (r *runRetry) whyNotRecommended(job *failedJob, links upstreamLinks) (reaso
 		isImplied = isImplied || isCancelled
 		outer := r.nodeOf(node.Batch)
 		isPassed := node.Used || node.Outcome == dag.Succeeded || node.State == dag.Ended && r.failure(outer.ID) == nil
-		if node.Call && isPassed && (!mustSucceed || !node.IsBatch) {
+		if node.Call && isPassed && (!path.MustSucceed || !node.IsBatch) {
 			return model.OmittedHandled, isImplied
 		}
 		isCleanup = isCleanup || node.Cleanup
-		isOnHold := node.Hold && node.HasChildren && r.nodeOf(dag.Root).State != dag.Ended
-		mustSucceed = mustSucceed || isCleanup || isOnHold || failed.owesCompensation() || links.isFailureBranch(node.ID)
-		if outer.IsBatch && !mustSucceed && !r.continuesTrial && tolerates(&outer, &node) { // a trial lowers the number of failures
+		path.MustSucceed = path.MustSucceed || failed.owesCompensation()
+		if path.Step(&node, &outer) && !r.continuesTrial { // a trial lowers the number of failures
 			return model.OmittedTolerated, isImplied
 		}
 	}
@@ -77,18 +78,6 @@ func (r *runRetry) isInFlow(node dag.ID) bool {
 		}
 	}
 	return false
-}
-
-// tolerates reports whether a batch has succeeded, or still can, although a member has failed or is going to.
-func tolerates(batch, member *dag.Node) bool {
-	if batch.State == dag.Ended {
-		return batch.Outcome&(dag.Failed|dag.Cancelled) == 0
-	}
-	failures := batch.NumFailed + batch.NumCancelled
-	if member.State != dag.Ended {
-		failures++
-	}
-	return !member.Producer && !batch.FailedFast && failures <= batch.AllowedFailures()
 }
 
 // omitBehindUnselectedFailures is for a request that covers only a part of the recommended repair. It omits the jobs
@@ -110,7 +99,7 @@ func (set *retrySet) omitBehindUnselectedFailures() error {
 	upstream, err := set.readUpstream(starts)
 	for id, links := range upstream {
 		for _, job := range selected[id] {
-			if links.followsAny(job.startOfUpstream(), unselected[id]) {
+			if links.FollowsAny(job.startOfUpstream(), unselected[id]) {
 				job.omission = model.OmittedBehindFailure
 			}
 		}
@@ -146,16 +135,7 @@ func (j *failedJob) startOfUpstream() dag.ID {
 	return j.batch
 }
 
-// upstreamLinks has the edges into some nodes of a run, and into everything upstream of them.
-type upstreamLinks map[dag.ID]*upstreamLink
-
-type upstreamLink struct {
-	db.UpstreamLinksRow
-	// These cache the results of the methods with the same names.
-	isFailureBranch, followsAny *bool
-}
-
-func (set *retrySet) readUpstream(starts nodeList) (map[uid.Workflow]upstreamLinks, error) {
+func (set *retrySet) readUpstream(starts nodeList) (map[uid.Workflow]tolerance.Upstream, error) {
 	if len(starts.ids) == 0 {
 		return nil, nil
 	}
@@ -165,47 +145,5 @@ func (set *retrySet) readUpstream(starts nodeList) (map[uid.Workflow]upstreamLin
 	if set.tx.plan != nil && len(rows) > maxPlanRows {
 		return nil, errTooLargeToPlan
 	}
-	upstream := map[uid.Workflow]upstreamLinks{}
-	for _, row := range rows {
-		if upstream[row.ID] == nil {
-			upstream[row.ID] = upstreamLinks{}
-		}
-		upstream[row.ID][dag.ID(row.Node)] = &upstreamLink{UpstreamLinksRow: row}
-	}
-	return upstream, err
-}
-
-// isFailureBranch reports whether the edges into a node would skip it in a run without failures.
-func (links upstreamLinks) isFailureBranch(node dag.ID) bool {
-	link := links[node]
-	if link == nil {
-		return false
-	}
-	if link.isFailureBranch == nil {
-		missing := cmp.Or(int(link.JoinK), len(link.Parents))
-		for i, parent := range link.Parents {
-			outcome := dag.Succeeded
-			if links.isFailureBranch(dag.ID(parent)) {
-				outcome = dag.Skipped
-			}
-			if dag.Outcome(link.Conditions[i])&outcome != 0 {
-				missing--
-			}
-		}
-		link.isFailureBranch = new(missing > 0)
-	}
-	return *link.isFailureBranch
-}
-
-// followsAny reports whether one of some nodes is upstream of a node. All calls must pass the same set.
-func (links upstreamLinks) followsAny(node dag.ID, nodes map[dag.ID]bool) bool {
-	link := links[node]
-	if link == nil {
-		return false
-	}
-	if link.followsAny == nil {
-		isOrFollows := func(parent int32) bool { return nodes[dag.ID(parent)] || links.followsAny(dag.ID(parent), nodes) }
-		link.followsAny = new(slices.ContainsFunc(link.Parents, isOrFollows) || links.followsAny(dag.ID(link.Batch), nodes))
-	}
-	return *link.followsAny
+	return tolerance.UpstreamByRun(rows), err
 }

@@ -146,7 +146,7 @@ func TestForbiddenImports(t *testing.T) {
 // server itself belongs to its connection.
 func TestWhoUsesGeneratedSQL(t *testing.T) {
 	users := map[string][]string{
-		"./internal/gen/db":     {"./engine/create", "./engine/ids", "./engine/internal/doubts", "./engine/internal/flows", "./engine/internal/outofdate", "./engine/internal/problems", "./engine/internal/reach", "./engine/internal/targets", "./engine/logs", "./engine/routes", "./engine/rules", "./engine/schedule", "./engine/seat", "./engine/steps", "./engine/store", "./engine/takeover", "./engine/unique", "./engine/views", "./engine/waits"},
+		"./internal/gen/db":     {"./engine/create", "./engine/ids", "./engine/internal/doubts", "./engine/internal/flows", "./engine/internal/outofdate", "./engine/internal/problems", "./engine/internal/reach", "./engine/internal/targets", "./engine/internal/tolerance", "./engine/logs", "./engine/routes", "./engine/rules", "./engine/schedule", "./engine/seat", "./engine/steps", "./engine/store", "./engine/takeover", "./engine/unique", "./engine/views", "./engine/waits"},
 		"./internal/gen/server": {"./engine/pg"},
 	}
 	for pkg, reach := range packages(t, "./...") {
