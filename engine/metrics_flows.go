@@ -114,12 +114,18 @@ func (c *flowCounts) gauges(labels *flowLabels) map[flowSeries]float64 {
 	values := map[flowSeries]float64{}
 	for _, k := range c.kinds {
 		kind, mail := labels.ofKind(k.GetKind()), c.mail[k.GetKind()]
-		values[seriesOf(stuckDesc, kind)] += float64(k.GetStuck().GetN())
-		values[seriesOf(owingDesc, kind)] += float64(k.GetUndoing().GetN())
+		// A count that has reached a limit without finding a flow is unknown, and is not reported as 0.
+		hasAllMarks := !k.GetOpenMarks().GetMore()
+		if stuck := k.GetStuck(); stuck.GetN() > 0 || !stuck.GetMore() {
+			values[seriesOf(stuckDesc, kind)] += float64(stuck.GetN())
+		}
+		if undoing := k.GetUndoing(); undoing.GetN() > 0 || !undoing.GetMore() && hasAllMarks {
+			values[seriesOf(owingDesc, kind)] += float64(undoing.GetN())
+		}
 		values[seriesOf(unreadDesc, kind)] += float64(mail.Unread)
 		values[seriesOf(fillingDesc, kind)] += float64(mail.Filling)
 		for mark, word := range flow.MarkWords {
-			if mark != heddlev1.Mark_MARK_UNDONE {
+			if mark != heddlev1.Mark_MARK_UNDONE && hasAllMarks {
 				values[seriesOf(openMarksDesc, kind, word)] += 0 // so that the series exists
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/heddle-io/heddle/engine/live"
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -32,6 +33,7 @@ var (
 	longestWaitDesc = prometheus.NewDesc("heddle_queue_longest_wait_seconds", "How long the oldest of the waiting jobs has been due. Only the leader reports this metric.", []string{"queue"}, nil)
 	pausedDesc      = prometheus.NewDesc("heddle_queue_paused", "1 if the queue is paused. Only the leader reports this metric.", []string{"queue"}, nil)
 	problemsDesc    = prometheus.NewDesc("heddle_problems", "Ongoing problems listed on the admin page's overview. Only the leader reports this metric.", []string{"type"}, nil)
+	incompleteDesc  = prometheus.NewDesc("heddle_problems_incomplete", "1 if the search for problems reached a limit, so that some may be missing. Only the leader reports this metric.", nil, nil)
 	transactionDesc = prometheus.NewDesc("heddle_postgres_oldest_transaction_seconds", "Age of the oldest open transaction that the engine's role can see. Only the leader reports this metric.", nil, nil)
 )
 
@@ -43,6 +45,7 @@ type workCollector struct {
 	mu                       sync.Mutex
 	kinds, queues, schedules labelSet
 	skipped                  map[string]int64 // skipped times, by the label of their schedule
+	alerting                 problemCounter
 }
 
 // backlog is what the leader reads from Postgres for a scrape.
@@ -86,7 +89,7 @@ func (c *workCollector) countSkipped(times map[string]int64) {
 
 // Describe implements prometheus.Collector.
 func (c *workCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{attemptsDesc, skippedDesc, backlogDesc, longestWaitDesc, pausedDesc, problemsDesc, transactionDesc} {
+	for _, d := range []*prometheus.Desc{attemptsDesc, skippedDesc, backlogDesc, longestWaitDesc, pausedDesc, problemsDesc, incompleteDesc, transactionDesc} {
 		out <- d
 	}
 }
@@ -198,11 +201,37 @@ func (c *workCollector) collectProblems(ctx context.Context, out chan<- promethe
 	if err != nil {
 		return
 	}
-	ongoing := map[heddlev1.ProblemType]float64{}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for t, n := range c.alerting.count(found) {
+		out <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, float64(n), strings.ToLower(strings.TrimPrefix(t.String(), "PROBLEM_TYPE_")))
+	}
+	out <- prometheus.MustNewConstMetric(incompleteDesc, prometheus.GaugeValue, oneIf(found.IsIncomplete()))
+}
+
+// problemCounter remembers the problems that it has counted last, so that an incomplete search does not end an alert.
+type problemCounter struct {
+	last map[heddlev1.ProblemType][]*heddlev1.Problem
+}
+
+// count returns the number of alerting problems of each type. If the search has found none of a type but may have missed
+// some, the earlier ones that it may hide still count. If there are no such problems either, the type is omitted.
+func (c *problemCounter) count(found *model.Problems) map[heddlev1.ProblemType]int {
+	alerting := map[heddlev1.ProblemType][]*heddlev1.Problem{}
 	for _, p := range found.All {
-		ongoing[p.GetType()] += oneIf(found.MayAlert(p))
+		if found.MayAlert(p) {
+			alerting[p.GetType()] = append(alerting[p.GetType()], p)
+		}
 	}
+	counts := map[heddlev1.ProblemType]int{}
 	for t := heddlev1.ProblemType_PROBLEM_TYPE_FAILURES; heddlev1.ProblemType_name[int32(t)] != ""; t++ {
-		out <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, ongoing[t], strings.ToLower(strings.TrimPrefix(t.String(), "PROBLEM_TYPE_")))
+		if len(alerting[t]) == 0 {
+			alerting[t] = slices.DeleteFunc(c.last[t], func(p *heddlev1.Problem) bool { return !found.MayHide(p) })
+		}
+		if len(alerting[t]) > 0 || !found.MayMiss(t) {
+			counts[t] = len(alerting[t])
+		}
 	}
+	c.last = alerting
+	return counts
 }

@@ -54,5 +54,5 @@ func (e *Engine) newProblemNotifier() (*problems.Teller, error) {
 		search.WithoutKey = problems.Key
 		return e.views.Problems(ctx, search)
 	}
-	return &problems.Teller{Store: e.store, Pool: e.pg.Read, Find: find, Job: job}, nil
+	return &problems.Teller{Store: e.store, Pool: e.pg.Read, Find: find, Job: job, Limits: e.pg.Thresholds.Problems}, nil
 }

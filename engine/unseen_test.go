@@ -161,8 +161,11 @@ var unseenScenes = map[string]func(s *unseenScene){
 		w := heddle.NewWorkflow("night")
 		w.Batch("all", heddle.BatchOptions{Tolerance: heddle.Percent(100)}).Add(s.job.Job("down"))
 		tolerated := s.finish(w)
-		s.ok(lone.GiveUp(s.t.Context(), ""))
 		s.shows(heddlev1.ProblemType_PROBLEM_TYPE_FAILURES, s.name)
+		s.ok(lone.GiveUp(s.t.Context(), ""))
+		if left := s.problems(s.name); len(left) != 1 || left[0].GetOngoing() || left[0].GetFailures().GetTolerated() != 1 {
+			s.t.Errorf("the overview has %v, want only the tolerated failure", left)
+		}
 		s.ok(tolerated.GiveUp(s.t.Context(), "all"))
 		s.showsNothing(s.name)
 		if outcome, err := lone.Wait(s.t.Context()); outcome != heddle.Failed {

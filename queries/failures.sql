@@ -20,16 +20,18 @@ SELECT u.ord::int4 AS ord, f.since::timestamptz AS since
 
 -- name: RetryingErrors :many
 -- Their errors between two positions, the newest job first. since is when the job first failed with
--- that text, numbers aside, among its last 30 attempts.
-SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS due, (j.stuck_at IS NOT NULL)::bool AS stuck, a.finished_at, left(COALESCE(a.error, ''), 1000)::text AS error,
+-- that text, numbers aside, among its last 30 attempts. failed is false if the last attempt ended in another way.
+SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, COALESCE(a.how IN (1, 2, 5), false)::bool AS failed,
+       j.run_at <= now() AS due, (j.stuck_at IS NOT NULL)::bool AS stuck, a.finished_at, left(COALESCE(a.error, ''), 1000)::text AS error,
        COALESCE((SELECT min(e.finished_at)
                    FROM (SELECT i.finished_at, i.error FROM attempts i WHERE j.attempt > 1 AND i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 30) e
                   WHERE translate(left(e.error, 200), '0123456789abcdef', '') = translate(left(a.error, 200), '0123456789abcdef', '')), a.finished_at)::timestamptz AS since
   FROM (SELECT * FROM jobs i WHERE i.state = StateReleased() AND i.attempt > 0 AND (i.workflow_id, i.node) < (@workflow_id, @node::int4) AND i.workflow_id >= @low_workflow_id
+           AND i.route <> ALL(COALESCE(@skipped_routes::int4[], '{}'))
          ORDER BY i.workflow_id DESC, i.node DESC LIMIT @chunk_rows) j
- CROSS JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
+  LEFT JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a ON true
  WHERE (j.workflow_id, j.node) >= (@low_workflow_id, @low_node::int4)
-   AND (@any_route::bool OR j.route = ANY(@routes::int4[])) AND a.how IN (1, 2, 5)
+   AND (@any_route::bool OR j.route = ANY(@routes::int4[]))
  ORDER BY j.workflow_id DESC, j.node DESC LIMIT @max_rows;
 
 -- name: Containers :many
@@ -73,8 +75,52 @@ SELECT x.workflow_id, x.node FROM flows x WHERE x.mark_open AND x.workflow_id = 
 SELECT (r.id)::uuid AS id FROM unnest(@ids::uuid[]) r (id)
  WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') OFFSET 0);
 
--- name: SucceededWorkflowsAmong :many
-SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 = StateEnded() AND w.outcome + 0 = OutcomeSucceeded();
+-- name: BatchCounters :many
+-- The counters of some batches. Node 0 is the root.
+SELECT r.id::uuid AS id, r.node::int4 AS node, b.state, b.outcome, b.total, b.failed, b.cancelled, b.tolerance_count, b.tolerance_percent, b.details,
+       EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child BETWEEN b.lo AND b.hi AND e.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) AS has_inner_edges
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (
+    SELECT i.state, i.outcome, i.total, i.failed, i.cancelled, i.tolerance_count, i.tolerance_percent, i.details, i.lo, i.hi
+      FROM batches i WHERE r.node > 0 AND i.workflow_id = r.id AND i.node = r.node
+    UNION ALL
+    SELECT w.state, w.outcome, w.total, w.failed, w.cancelled, w.tolerance_count, w.tolerance_percent, w.details, 1, w.next_node
+      FROM workflows w WHERE r.node = 0 AND w.id = r.id
+    LIMIT 1) b;
+
+-- name: RunsWithFailureEdges :many
+-- Those of some runs that have an edge which a success does not satisfy. The others have no failure branch.
+SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
+ WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.workflow_id BETWEEN @first::uuid AND @last::uuid AND e.on_set & OutcomeSucceeded() = 0 OFFSET 0);
+
+-- name: RunsWithFailures :many
+-- The newest runs with failed members. Unfinished graphs and runs with an open mark may need a person. They have their own
+-- limit, as have the failed and the cancelled runs. Runs that were given up after their end are omitted.
+(SELECT w.id, w.next_node - 1 AS nodes, true AS may_need_person FROM workflows w
+  WHERE w.state = StateReleased() AND w.flags & FlagFlow() = 0 AND w.created_at <= @created_by::timestamptz
+    AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 OFFSET 0))
+  ORDER BY w.id DESC LIMIT @max_rows::int4)
+UNION ALL
+SELECT w.id, w.next_node - 1, true
+  FROM (SELECT DISTINCT x.workflow_id FROM flows x WHERE x.mark_open ORDER BY x.workflow_id DESC LIMIT @max_rows::int4) m
+ CROSS JOIN LATERAL (SELECT i.id, i.next_node FROM workflows i WHERE i.id = m.workflow_id LIMIT 1) w
+UNION ALL
+SELECT e.id, e.nodes, false FROM unnest(ARRAY[OutcomeFailed(), OutcomeCancelled()]::int2[]) o (outcome) CROSS JOIN LATERAL (
+    SELECT w.id, w.next_node - 1 AS nodes FROM workflows w
+     WHERE w.outcome = o.outcome AND w.outcome > OutcomeSucceeded() AND w.created_at <= @created_by::timestamptz
+       AND (w.flags & FlagFlow() = 0 OR @with_failed_flows::bool AND w.failed > 0)
+       AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 OFFSET 0))
+       AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.id AND a.action = 'give up' AND a.node = 0 AND a.at > w.finished_at OFFSET 0)
+     ORDER BY w.id DESC LIMIT @max_rows::int4) e;
+
+-- name: FailedErrorsOfRuns :many
+-- As FailedErrors, for small runs. It reads all of their jobs.
+SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error,
+       COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags
+  FROM unnest(@ids::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.route, i.key, i.finished_at, i.error, i.batch, i.flags FROM finished_jobs i
+                      WHERE i.workflow_id = r.id AND i.workflow_id BETWEEN @first::uuid AND @last::uuid AND i.outcome + 0 = OutcomeFailed() OFFSET 0) f
+ WHERE f.finished_at <= @ended_by::timestamptz AND (@any_route::bool OR f.route = ANY(@routes::int4[]));
 
 -- name: GivenUpRuns :many
 -- Those of some runs in which somebody has given up, and no job has failed since.
@@ -82,9 +128,6 @@ SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
  CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = 'give up' ORDER BY i.at DESC LIMIT 1) a
  WHERE NOT EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.outcome + 0 = OutcomeFailed() AND f.finished_at > a.at
                       AND f.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0);
-
--- name: OpenWorkflowsAmong :many
-SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.state + 0 <> StateEnded();
 
 -- name: UndoneFlowsAmong :many
 -- The flows of some workflows that have the mark "undone".

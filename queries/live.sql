@@ -48,11 +48,16 @@ SELECT (SELECT count(*) FROM (SELECT FROM finished_jobs WHERE outcome = OutcomeF
        (SELECT count(*) FROM (SELECT FROM jobs WHERE state = StateReleased() AND route = -3 LIMIT @max_rows::int4) x) AS approvals;
 
 -- name: FailedErrors :many
--- Errors of failed jobs between two positions, the latest first.
+-- Errors of failed jobs between two positions, the latest first. It skips the calls that flows have handled, and the ordinary
+-- members of the tolerant batches.
 SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error,
        COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags
   FROM finished_jobs f
- WHERE f.outcome = OutcomeFailed() AND f.outcome <> OutcomeSucceeded() AND (f.finished_at, f.workflow_id, f.node) < (@finished_at::timestamptz, @workflow_id::uuid, @node::int4)
+ WHERE f.workflow_id BETWEEN @first_id::uuid AND @last_id::uuid AND f.node <= @last_node::int4
+   AND (COALESCE(f.flags, 0) & FlagCall() = 0 OR f.flags & FlagUsed() = 0)
+   AND (COALESCE(f.flags, 0) & (FlagCleanup() | FlagHold() | FlagProducer() | FlagFlow()) <> 0
+        OR (COALESCE(f.batch, 0), f.workflow_id) NOT IN (SELECT unnest(@tolerant_batches::int4[]), unnest(@tolerant_ids::uuid[])))
+   AND f.outcome = OutcomeFailed() AND f.outcome <> OutcomeSucceeded() AND (f.finished_at, f.workflow_id, f.node) < (@finished_at::timestamptz, @workflow_id::uuid, @node::int4)
    AND (f.finished_at, f.workflow_id, f.node) >= (@low_finished_at::timestamptz, @low_workflow_id::uuid, @low_node::int4)
    AND (@any_route::bool OR f.route = ANY(@routes::int4[]))
  ORDER BY f.finished_at DESC, f.workflow_id DESC, f.node DESC LIMIT @max_rows;

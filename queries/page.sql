@@ -272,14 +272,14 @@ SELECT (s.card)::int4 AS card, sum(greatest(date_part('epoch', s.finished_at - g
  GROUP BY 1;
 
 -- name: BatchesWithin :many
--- A batch and those inside it, at any depth, but not those of flows. tolerates is set for an inner batch that has succeeded, and inside it.
+-- A batch and those inside it, at any depth, but not those of flows.
 WITH RECURSIVE inside AS (
-    SELECT @batch::int4 AS node, @lo::int4 AS lo, @hi::int4 AS hi, false AS tolerates
+    SELECT @batch::int4 AS node, @lo::int4 AS lo, @hi::int4 AS hi
     UNION ALL
-    SELECT n.node, n.lo, n.hi, i.tolerates OR n.outcome = OutcomeSucceeded() FROM inside i CROSS JOIN LATERAL (
-        SELECT b.node, b.lo, b.hi, b.outcome FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
 )
-SELECT (inside.node)::int4 AS node, (inside.tolerates)::bool AS tolerates FROM inside;
+SELECT (inside.node)::int4 AS node FROM inside;
 
 -- name: RankedJobs :many
 -- The next jobs of a range of nodes in the order of their ranks. By duration, the rank is the negative duration in microseconds.

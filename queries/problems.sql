@@ -9,17 +9,26 @@ SELECT a.at, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS
  WHERE a.workflow_id = '00000000-0000-0000-0000-000000000000' AND a.action = 'close resource' AND a.at >= @since ORDER BY a.id DESC LIMIT @max_rows;
 
 -- name: StreamEnds :many
--- Streams, and when the last job of each is due.
-WITH RECURSIVE streams AS (
-    (SELECT j.route, j.key, j.priority, j.run_at FROM jobs j WHERE j.state = StateReleased() ORDER BY j.route DESC, j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1)
+-- Up to @max_streams streams of each route, and when the last job of each is due.
+WITH RECURSIVE l AS (
+    SELECT r.id AS route, 1 AS streams, n.key, n.priority, n.run_at FROM routes r CROSS JOIN LATERAL (
+        SELECT j.key, j.priority, j.run_at FROM jobs j WHERE j.state = StateReleased() AND j.route = r.id ORDER BY j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1) n
+     WHERE r.id > 0
     UNION ALL
-    SELECT n.route, n.key, n.priority, n.run_at FROM streams s CROSS JOIN LATERAL (
+    SELECT l.route, l.streams + 1, n.key, n.priority, n.run_at FROM l CROSS JOIN LATERAL (
         SELECT j.route, j.key, j.priority, j.run_at FROM jobs j
-         WHERE j.state = StateReleased() AND (j.route, j.key, j.priority) < (s.route, s.key, s.priority)
+         WHERE j.state = StateReleased() AND (j.route, j.key, j.priority) < (l.route, l.key, l.priority)
          ORDER BY j.route DESC, j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1) n
-     WHERE s.route > 0
+     WHERE l.streams < @max_streams::int4 AND n.route = l.route
 )
-SELECT s.route, s.key, s.priority, s.run_at AS last FROM streams s WHERE s.route > 0 LIMIT @most_streams;
+SELECT l.route, l.key, l.priority, l.run_at AS last FROM l;
+
+-- name: PostponedStreams :many
+-- Up to @max_streams streams of a route with a job that is not due, and that was put back without using up an attempt.
+-- first is when the first such job is due.
+SELECT j.key, j.priority, min(j.run_at)::timestamptz AS first FROM jobs j
+ WHERE j.state = StateReleased() AND j.route = @route::int4 AND j.run_at > now() AND j.turn > j.attempt
+ GROUP BY j.key, j.priority ORDER BY j.key, j.priority LIMIT @max_streams::int4;
 
 -- name: TurnedAwayFrom :many
 -- Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with one of the error
@@ -115,21 +124,21 @@ ON CONFLICT DO NOTHING;
 -- name: UnreadFailures :many
 -- The newest ones of the last day, without those of deleted runs.
 SELECT u.at, u.run, u.route
-  FROM (SELECT i.at, i.run, i.node, i.route FROM unread_failures i WHERE i.at >= now() - interval '1 day' ORDER BY i.at DESC LIMIT @max_rows) u
- WHERE EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = u.run AND f.node = u.node OFFSET 0)
-    OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = u.run AND j.node = u.node OFFSET 0)
- ORDER BY u.at DESC;
+  FROM unread_failures u
+ WHERE u.at >= now() - interval '1 day'
+   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = u.run AND f.node = u.node OFFSET 0)
+        OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = u.run AND j.node = u.node OFFSET 0))
+ ORDER BY u.at DESC LIMIT @max_rows;
 
 -- name: QueuesWithEnds :many
 -- The queues in which an attempt has ended since a minute.
 SELECT DISTINCT r.queue FROM stats_minutely m JOIN routes r ON r.id = m.route WHERE m.minute >= @since;
 
 -- name: LongDueJobs :many
--- Among the first jobs of each of these routes, those that have been due since a time.
+-- The first jobs of each of these routes that have been due since a time.
 SELECT r.route::int4 AS route, d.workflow_id, d.node, d.run_at
   FROM unnest(@routes::int4[]) AS r (route)
- CROSS JOIN LATERAL (SELECT j.workflow_id, j.node, j.run_at FROM jobs j WHERE j.state = StateReleased() AND j.route = r.route AND j.run_at <= now() LIMIT @max_rows) d
- WHERE d.run_at <= @since::timestamptz
+ CROSS JOIN LATERAL (SELECT j.workflow_id, j.node, j.run_at FROM jobs j WHERE j.state = StateReleased() AND j.route = r.route AND j.run_at <= @since::timestamptz LIMIT @max_rows) d
  ORDER BY d.run_at;
 
 -- name: HasSubmittedSince :one

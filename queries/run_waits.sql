@@ -177,12 +177,12 @@ SELECT r.ord::int4 AS ord, heddle_last_run(later.run)::uuid AS run
                       ORDER BY f.fire_at DESC LIMIT 1) later;
 
 -- name: EndlessRunWaits :many
--- Among the oldest open waits, those that only their targets can end: they are released and have no limit. If one is a
+-- The oldest open waits that only their targets can end: they are released and have no limit. If one is a
 -- call, its flow waits for nothing else. target is the live run.
 -- The claims and keepers of locks also listen for messages. But those come only from the flows that they are waiting for, so
 -- their one wait counts too, once no such message can be on its way.
 SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
-  FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node LIMIT @max_rows) w
+  FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node OFFSET 0) w
  CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.flags, i.batch FROM jobs i WHERE i.workflow_id = w.workflow_id AND i.node = w.node OFFSET 0) j
  WHERE w.found AND j.state = StateReleased() AND j.run_at >= '9999-01-01'
    AND (coalesce(j.flags, 0) & FlagCall() = 0 OR EXISTS (
@@ -190,7 +190,8 @@ SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
            AND (f.need = w.node AND coalesce(length(f.listens), 0) = 0
                 OR f.members = 1 AND f.stand_since < now() - interval '1 minute'
                    AND f.route IN (SELECT r.id FROM routes r WHERE r.kind IN ('flow:sdklock.acquire', 'flow:sdklock.keeper')))
-        OFFSET 0));
+        OFFSET 0))
+ ORDER BY w.workflow_id, w.node LIMIT @max_rows;
 
 -- name: RunsCancelledByFailedTargets :many
 -- Those of some runs with a wait that was cancelled because the other run failed, and so skipped the awaited node.

@@ -69,7 +69,7 @@ func canRetryUnresolved(ctx context.Context, e *dial.Engine, n node) bool {
 	return isAccepted(planOfRetry(ctx, e, n, &heddlev1.RetryRequest{SkipResolved: true}))
 }
 
-// hasUntoleratedFailures reports whether a run or batch is known to have unresolved failures outside succeeded batches.
+// hasUntoleratedFailures reports whether a run or batch is known to have failures that are neither resolved nor tolerated.
 func hasUntoleratedFailures(ctx context.Context, e *dial.Engine, n node) bool {
 	groups := readCauses(ctx, e, n).GetGroups()
 	return len(groups) > 0 && !isTolerated(groups[0])

@@ -27,7 +27,7 @@ func readCauses(ctx context.Context, e *dial.Engine, n node) *heddlev1.BatchServ
 	return res.Msg
 }
 
-// isTolerated reports whether all jobs of a group are in batches or workflows that have succeeded. The group may be nil.
+// isTolerated reports whether all jobs of a group are tolerated, as the engine has counted them. The group may be nil.
 func isTolerated(g *heddlev1.FailureGroup) bool {
 	return g.GetTolerated() > 0 && g.GetTolerated() == g.GetJobs().GetN()
 }

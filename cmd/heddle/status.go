@@ -117,7 +117,13 @@ func onlyEngineText(ctx context.Context, e *dial.Engine, health *heddlev1.Health
 func (p *program) showProblems(o *heddlev1.Overview) error {
 	ongoing := output.Grid{Columns: []output.Column{{Title: "what is wrong", Cut: true}, {Title: "count"}, {Title: "since"}, {Title: "cause", Cut: true}}}
 	past := output.Grid{Columns: []output.Column{{Title: "failed earlier", Cut: true}, {Title: "jobs"}, {Title: "last"}, {Title: "cause", Cut: true}}}
+	tolerated := &heddlev1.Count{}
 	for _, problem := range o.GetProblems() {
+		if isTolerated(problem.GetFailures()) {
+			tolerated.N += problem.GetCount().GetN()
+			tolerated.More = tolerated.GetMore() || problem.GetCount().GetMore()
+			continue
+		}
 		count := ""
 		cause := flow.ShownError(cmp.Or(problem.GetFailures().GetCommonError(), problem.GetCause()))
 		if n := problem.GetCount(); n != nil {
@@ -129,16 +135,20 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 		if until := problem.GetUntil(); until != nil {
 			cause = strings.TrimPrefix(cause+"; opens "+when.Ago(until.AsTime(), p.now), "; ")
 		}
-		if isTolerated(problem.GetFailures()) {
-			past.Rows = append(past.Rows, []string{builtin.ShownKind(problem.GetSubject()), count + " (tolerated)", p.agoText(problem.GetLast()), cause})
-		} else if problem.GetOngoing() {
+		if problem.GetOngoing() {
 			ongoing.Rows = append(ongoing.Rows, []string{builtin.ShownTitle(problem.GetTitle(), problem.GetSubject()), count, p.agoText(problem.GetFirst()), cause})
 		} else {
 			past.Rows = append(past.Rows, []string{builtin.ShownKind(problem.GetSubject()), count, p.agoText(problem.GetLast()), cause})
 		}
 	}
+	if o.GetProblemsIncomplete() {
+		defer p.say("the search for problems reached a limit, so other problems and failed runs may be missing; see " + p.commandLine("list", "--by", "error"))
+	}
 	if err := cmp.Or(p.printFailedRuns(o), p.printBelow(ongoing)); err != nil {
 		return err
+	}
+	if tolerated.GetN() > 0 {
+		defer p.say(fmt.Sprintf("tolerated failures, which need no repair: %s; see %s", atLeast(tolerated.GetN(), tolerated.GetMore()), p.commandLine("list", "--by", "error")))
 	}
 	if more := o.GetMoreProblems(); more > 0 {
 		defer p.say(fmt.Sprintf("%s not listed; see %s", howMany(int64(more), "more problem"), p.commandLine("list", "--by", "error")))

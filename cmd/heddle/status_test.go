@@ -25,3 +25,16 @@ func TestStatusTellsWhatHasStopped(t *testing.T) {
 		t.Errorf("%v:\n%s", err, &out)
 	}
 }
+
+func TestStatusSaysThatTheSearchWasIncomplete(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	p := program{out: output.Screen{Writer: &out}, stderr: &out, now: now}
+	bounces := &heddlev1.Count{N: 1000, More: true}
+	err := p.showProblems(&heddlev1.Overview{ProblemsIncomplete: true, Problems: []*heddlev1.Problem{
+		{Subject: "send", Title: "send fails", Count: bounces, Failures: &heddlev1.FailureGroup{Jobs: bounces, Tolerated: 1000}},
+	}})
+	if got := out.String(); err != nil || !strings.Contains(got, "may be missing") || !strings.Contains(got, "need no repair: 1,000+") || strings.Contains(got, "send") {
+		t.Errorf("%v:\n%s", err, got)
+	}
+}

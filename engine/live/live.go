@@ -234,7 +234,8 @@ func (p *Pages) overview(ctx context.Context) (*heddlev1.Overview, error) {
 	}
 	o.Failures = problems.Failures[:min(len(problems.Failures), overviewFailures)]
 	o.Problems = shownProblems(problems.All)
-	o.MoreProblems = int32(len(problems.All) - len(o.Problems))
+	o.MoreProblems = countProblems(problems.All) - countProblems(o.Problems)
+	o.ProblemsIncomplete = problems.IsIncomplete()
 	o.FailedRuns, o.MoreFailedRuns = problems.FailedRuns, problems.MoreFailedRuns
 	o.Slowest, err = p.slowest.Recent(ctx)
 	if err != nil {

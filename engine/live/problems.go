@@ -30,7 +30,7 @@ func Share[T any](p *Pages, every time.Duration, read func(context.Context) (T, 
 func shownProblems(all []*heddlev1.Problem) (shown []*heddlev1.Problem) {
 	small := map[string]int{}
 	for _, p := range all {
-		if p.GetFailures() != nil && p.GetCount().GetN() < minJobsOfLargeCause {
+		if p.GetFailures() != nil && !model.IsTolerated(p) && p.GetCount().GetN() < minJobsOfLargeCause {
 			small[p.GetSubject()]++
 			if small[p.GetSubject()] > maxSmallCausesPerKind {
 				continue
@@ -42,4 +42,14 @@ func shownProblems(all []*heddlev1.Problem) (shown []*heddlev1.Problem) {
 		}
 	}
 	return shown
+}
+
+// countProblems does not count the groups of tolerated failures.
+func countProblems(all []*heddlev1.Problem) (n int32) {
+	for _, p := range all {
+		if !model.IsTolerated(p) {
+			n++
+		}
+	}
+	return n
 }

@@ -2,6 +2,7 @@ package model
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -62,9 +63,51 @@ type Problems struct {
 	// FailedRuns and MoreFailedRuns are as in heddle.v1.Overview.
 	FailedRuns     []*heddlev1.FailedRuns
 	MoreFailedRuns int32
-	// Partial means that there were too many recent failures, stuck flows or open marks to read them all.
-	Partial bool
+
+	// The remaining fields say what the search has not read, because it has reached a limit.
+
+	// UnreadTypes are the types of which any problem may be missing.
+	UnreadTypes []heddlev1.ProblemType
+	// KindsWithUnreadBackoff are the kinds with too many jobs in backoff to read them all.
+	KindsWithUnreadBackoff []string
+	// FailuresUnreadUntil is the time up to which failed jobs may be missing, other than those that wait for a person.
+	FailuresUnreadUntil time.Time
 }
+
+// OngoingWithoutSuccess is how long a cause of failures stays ongoing while no job of its kind succeeds. It outlasts the
+// next run of a daily job.
+const OngoingWithoutSuccess = 36 * time.Hour
+
+// MarkUnread records that problems of some types may be missing.
+func (found *Problems) MarkUnread(types ...heddlev1.ProblemType) {
+	found.UnreadTypes = append(found.UnreadTypes, types...)
+}
+
+// IsIncomplete reports whether any problem or failed run may be missing.
+func (found *Problems) IsIncomplete() bool {
+	return len(found.UnreadTypes)+len(found.KindsWithUnreadBackoff) > 0 || !found.FailuresUnreadUntil.IsZero()
+}
+
+// MayMiss reports whether an ongoing problem of a type may be missing. The unspecified type stands for all types.
+func (found *Problems) MayMiss(t heddlev1.ProblemType) bool {
+	mayMissFailures := len(found.KindsWithUnreadBackoff) > 0 || found.At.Sub(found.FailuresUnreadUntil) < OngoingWithoutSuccess
+	if t == heddlev1.ProblemType_PROBLEM_TYPE_UNSPECIFIED {
+		return mayMissFailures || len(found.UnreadTypes) > 0
+	}
+	return slices.Contains(found.UnreadTypes, t) || t == heddlev1.ProblemType_PROBLEM_TYPE_FAILURES && mayMissFailures
+}
+
+// MayHide reports whether a problem from an earlier search may still be ongoing, even if this search has not found it.
+func (found *Problems) MayHide(p *heddlev1.Problem) bool {
+	if t := p.GetType(); t != heddlev1.ProblemType_PROBLEM_TYPE_FAILURES || slices.Contains(found.UnreadTypes, t) {
+		return found.MayMiss(t)
+	}
+	last := p.GetLast().AsTime()
+	return slices.Contains(found.KindsWithUnreadBackoff, p.GetSubject()) || !last.After(found.FailuresUnreadUntil) && found.At.Sub(last) < OngoingWithoutSuccess
+}
+
+// IsTolerated reports whether an entry of the overview is a group of tolerated failures, and therefore not a problem.
+func IsTolerated(p *heddlev1.Problem) bool { return p.GetFailures().GetTolerated() > 0 }
 
 // DeclinedGrace is how long work may wait for newer code before it causes an alert. Shorter waits are part of a rolling deploy.
 const DeclinedGrace = 10 * time.Minute

@@ -24,7 +24,7 @@ const (
 	maxHoldingNodes = 3
 	// pacePeriod is the period over which the speed of a batch is measured.
 	pacePeriod = 5 * time.Minute
-	// maxStreamsCounted bounds the streams that Due and the search for problems read.
+	// maxStreamsCounted bounds the streams that Due reads.
 	maxStreamsCounted = 2000
 )
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -81,15 +82,19 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 	return found, found.applyDecisions(ctx, v.readDB)
 }
 
-// findFailedOfPart finds up to maxGroupedRows jobs. If there are more, it searches again outside the batches that
-// have succeeded, so that their tolerated failures cannot hide the others. more reports whether such others may be missing.
+// findFailedOfPart finds up to maxGroupedRows jobs. If there are more, it searches again outside the
+// tolerant batches, so that their tolerated failures cannot hide the others. more reports whether such others may be missing.
 func (v *Views) findFailedOfPart(ctx context.Context, f *jobFilter) (found *foundJobs, more bool, err error) {
 	f.deadline = time.Now().Add(batchFailuresBudget)
 	found, err = v.findJobs(ctx, f, "", maxGroupedRows)
-	if err != nil || found.token == "" || len(f.tolerant) == 0 {
-		return found, err == nil && found.token != "", err
+	if err != nil || found.token == "" {
+		return found, false, err
 	}
-	for _, batch := range f.tolerant {
+	tolerant, err := tolerantAmong(ctx, v.readDB, *f.workflow, slices.Collect(maps.Keys(f.batchesWithin)))
+	if err != nil || len(tolerant) == 0 {
+		return found, true, err
+	}
+	for _, batch := range tolerant {
 		delete(f.batchesWithin, batch)
 	}
 	f.deadline = time.Now().Add(batchFailuresBudget)

@@ -93,7 +93,7 @@ type failure struct {
 	node        nestedNode // set only if it has failed for good
 	hasOpenMark bool       // it is a flow with an open mark, or lies inside one
 	isOnHold    bool       // it, or a batch around it, holds back the rest of an open workflow
-	isTolerated bool       // a batch or the workflow around it has succeeded
+	isTolerated bool       // see package tolerance
 	isUndone    bool       // it is a flow that has undone its work
 
 	isInFailedRun bool // the overview lists its run
@@ -104,9 +104,20 @@ type failures struct {
 	all []failure
 	// around has the batches and flows around those that have failed for good.
 	around containers
-	// resolved is how many failures applyDecisions has removed.
-	resolved int64
-	// mayHaveMoreUntolerated is set if the search in one run has not read all failures outside the batches that have succeeded.
+	// batches has the counters of those that are batches, and of the roots.
+	batches map[uid.Job]*countedBatch
+	// tolerantBatches has batches with several failed members, in which the failure of every ordinary member is tolerated.
+	tolerantBatches map[uid.Job]bool
+	// resolved is how many failures applyDecisions has removed. tolerated is how many it has flagged, including resolved ones.
+	resolved  int64
+	tolerated int
+	// groupsToleratedApart keeps tolerated failures and others with the same error in separate groups.
+	groupsToleratedApart bool
+	// mayHaveMoreTolerated is set if the search may have skipped tolerated failures.
+	mayHaveMoreTolerated bool
+	// skippedRoutes are the routes whose jobs in backoff were not all read.
+	skippedRoutes []int32
+	// mayHaveMoreUntolerated is set if the search in one run has not read all failures outside the tolerant batches.
 	mayHaveMoreUntolerated bool
 	// failedSearchedTo is the end time at which the search for jobs that have failed for good stopped.
 	// retryingSearchedTo is the creation time at which the search for the others stopped. Each is zero
@@ -138,38 +149,57 @@ func (fs *failures) addFailed(ctx context.Context, q *db.Queries, f *jobFilter) 
 	search := paging.Search[db.FailedErrorsRow, paging.EndKey]{
 		Bound: unsuccessfulBound(q, f, dag.Failed, paging.EndKey{At: time.Unix(0, 0)}),
 		Between: func(ctx context.Context, from, low paging.EndKey, limit int) ([]db.FailedErrorsRow, error) {
-			return q.FailedErrors(ctx, db.FailedErrorsParams{
-				FinishedAt:    tables.TimeParam(from.At),
-				WorkflowID:    from.ID,
-				Node:          from.Node,
-				LowFinishedAt: tables.TimeParam(low.At),
-				LowWorkflowID: low.ID,
-				LowNode:       low.Node,
-				AnyRoute:      f.anyRoute,
-				Routes:        f.routes,
-				MaxRows:       int32(limit),
-			})
+			params := failedErrorsOf(f)
+			params.FinishedAt, params.WorkflowID, params.Node = tables.TimeParam(from.At), from.ID, from.Node
+			params.LowFinishedAt, params.LowWorkflowID, params.LowNode = tables.TimeParam(low.At), low.ID, low.Node
+			params.MaxRows = int32(limit)
+			return q.FailedErrors(ctx, params)
 		},
-		Position: func(r *db.FailedErrorsRow) paging.EndKey {
-			return paging.EndKey{At: r.FinishedAt.Time, Key: paging.Key{ID: r.WorkflowID, Node: r.Node}}
-		},
+		Position: positionOfFailed,
 	}
 	rows, next, err := search.Scan(ctx, paging.LastEnd, maxGroupedRows, time.Now().Add(paging.Budget))
-	for _, r := range rows {
-		fs.all = append(fs.all, failure{
-			job:   uid.Job{Workflow: r.WorkflowID, Node: r.Node},
-			route: r.Route,
-			key:   r.Key,
-			error: r.Error,
-			first: r.FinishedAt.Time,
-			last:  r.FinishedAt.Time,
-			node:  nestedNode{container: r.Batch, flags: r.Flags, outcome: dag.Failed},
-		})
+	for i := range rows {
+		fs.all = append(fs.all, failureOfFailed(&rows[i]))
 	}
 	if next != nil {
 		fs.failedSearchedTo = next.At
 	}
 	return err
+}
+
+// failedErrorsOf returns the parameters that select all failed jobs in the routes of a filter.
+func failedErrorsOf(f *jobFilter) db.FailedErrorsParams {
+	return db.FailedErrorsParams{AnyRoute: f.anyRoute, Routes: f.routes, LastID: paging.LastKey.ID, LastNode: maxNode, LowFinishedAt: tables.TimeParam(time.Unix(0, 0))}
+}
+
+func positionOfFailed(r *db.FailedErrorsRow) paging.EndKey {
+	return paging.EndKey{At: r.FinishedAt.Time, Key: paging.Key{ID: r.WorkflowID, Node: r.Node}}
+}
+
+func failureOfFailed(r *db.FailedErrorsRow) failure {
+	return failure{
+		job:   uid.Job{Workflow: r.WorkflowID, Node: r.Node},
+		route: r.Route,
+		key:   r.Key,
+		error: r.Error,
+		first: r.FinishedAt.Time,
+		last:  r.FinishedAt.Time,
+		node:  nestedNode{container: r.Batch, flags: r.Flags, outcome: dag.Failed},
+	}
+}
+
+func failureOfRetrying(r *db.RetryingErrorsRow) failure {
+	return failure{
+		job:      uid.Job{Workflow: r.WorkflowID, Node: r.Node},
+		route:    r.Route,
+		key:      r.Key,
+		error:    r.Error,
+		first:    r.Since.Time,
+		last:     r.FinishedAt.Time,
+		attempts: r.Attempt,
+		due:      r.Due,
+		stuck:    r.Stuck,
+	}
 }
 
 func (fs *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilter) error {
@@ -187,21 +217,12 @@ func (fs *failures) addRetrying(ctx context.Context, q *db.Queries, f *jobFilter
 				MaxRows:       int32(limit),
 			})
 		},
+		Keep:     func(r *db.RetryingErrorsRow) bool { return r.Failed },
 		Position: func(r *db.RetryingErrorsRow) paging.Key { return paging.Key{ID: r.WorkflowID, Node: r.Node} },
 	}
 	rows, next, err := search.Scan(ctx, paging.LastKey, maxGroupedRows, time.Now().Add(paging.Budget))
-	for _, r := range rows {
-		fs.all = append(fs.all, failure{
-			job:      uid.Job{Workflow: r.WorkflowID, Node: r.Node},
-			route:    r.Route,
-			key:      r.Key,
-			error:    r.Error,
-			first:    r.Since.Time,
-			last:     r.FinishedAt.Time,
-			attempts: r.Attempt,
-			due:      r.Due,
-			stuck:    r.Stuck,
-		})
+	for i := range rows {
+		fs.all = append(fs.all, failureOfRetrying(&rows[i]))
 	}
 	if next != nil {
 		fs.retryingSearchedTo = uid.Time(next.ID)
@@ -230,7 +251,10 @@ type cause struct {
 func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, error) {
 	slices.SortStableFunc(found.all, func(a, b failure) int { return b.last.Compare(a.last) })
 	var causes []*cause
-	type causeKey struct{ kind, error string }
+	type causeKey struct {
+		kind, error string
+		isTolerated bool
+	}
 	byKey := map[causeKey]*cause{}
 	for _, f := range found.all {
 		route, err := v.writer.Route(ctx, f.route)
@@ -240,7 +264,7 @@ func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, er
 		if !isWaitRoute(f.route) && !scopeOf(ctx).HasQueue(route.Queue) {
 			continue
 		}
-		key := causeKey{kind: route.Kind, error: tables.ErrorGroup(f.error)}
+		key := causeKey{kind: route.Kind, error: tables.ErrorGroup(f.error), isTolerated: f.isTolerated && found.groupsToleratedApart}
 		uses := resource.Unpack(f.key).Uses
 		c := byKey[key]
 		if c == nil {
@@ -267,9 +291,9 @@ func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, er
 // mayHaveMoreLike reports whether the search that found a failure has stopped before its end.
 func (fs *failures) mayHaveMoreLike(f *failure) bool {
 	if f.attempts == 0 {
-		return !fs.failedSearchedTo.IsZero()
+		return !fs.failedSearchedTo.IsZero() || f.isTolerated && fs.mayHaveMoreTolerated
 	}
-	return !fs.retryingSearchedTo.IsZero()
+	return !fs.retryingSearchedTo.IsZero() || slices.Contains(fs.skippedRoutes, f.route)
 }
 
 // add counts a failure whose job uses the given resources. Failures must be added newest first.
@@ -334,7 +358,7 @@ func (v *Views) backdateCauses(ctx context.Context, causes []*cause) error {
 	var params db.FirstFailuresParams
 	var asked []*cause
 	for _, c := range causes {
-		if f := c.earliest; f != nil && len(asked) < maxGroups {
+		if f := c.earliest; f != nil && !f.isTolerated && len(asked) < maxGroups {
 			params.Ids = append(params.Ids, f.job.Workflow)
 			params.Nodes = append(params.Nodes, f.job.Node)
 			params.Errors = append(params.Errors, f.error)

@@ -19,11 +19,12 @@ import (
 // that were tolerated, those that are on hold, and those whose flows have undone their work.
 func (fs *failures) applyDecisions(ctx context.Context, q *db.Queries) error {
 	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return f.node.flags&tables.FlagReplaced != 0 })
-	for _, step := range []func(context.Context, *db.Queries) error{fs.dropResolved, fs.flagTolerated, fs.flagHolds, fs.flagUndone} {
+	for _, step := range []func(context.Context, *db.Queries) error{fs.flagTolerated, fs.dropResolved, fs.flagUndone} {
 		if err := step(ctx, q); err != nil {
 			return fmt.Errorf("read the resolution status of failed jobs: %w", err)
 		}
 	}
+	fs.flagHolds()
 	return nil
 }
 
@@ -63,51 +64,17 @@ func (fs *failures) dropResolved(ctx context.Context, q *db.Queries) error {
 	return err
 }
 
-func (fs *failures) flagTolerated(ctx context.Context, q *db.Queries) error {
-	ids := fs.runsOf(func(*failure) bool { return true })
-	if len(ids) == 0 {
-		return nil
-	}
-	succeeded, err := q.SucceededWorkflowsAmong(ctx, ids)
-	hasSucceeded := make(map[uid.Workflow]bool, len(succeeded))
-	for _, id := range succeeded {
-		hasSucceeded[id] = true
-	}
+func (fs *failures) flagHolds() {
 	for i := range fs.all {
 		f := &fs.all[i]
-		if f.node.outcome != dag.Failed || f.hasOpenMark {
+		if root := fs.rootOf(f); root == nil || root.State == dag.Ended || f.isTolerated {
 			continue
 		}
-		f.isTolerated = hasSucceeded[f.job.Workflow]
 		for _, node := range fs.outwardsFrom(f) {
-			f.isTolerated = f.isTolerated || node.outcome == dag.Succeeded
+			f.isOnHold = f.isOnHold || node.outcome == dag.Failed && node.flags&tables.FlagHold != 0
 		}
+		f.isUndone = f.isUndone && !f.isOnHold
 	}
-	return err
-}
-
-func (fs *failures) flagHolds(ctx context.Context, q *db.Queries) error {
-	hasHold := func(f *failure) bool {
-		for _, node := range fs.outwardsFrom(f) {
-			if node.outcome == dag.Failed && node.flags&tables.FlagHold != 0 {
-				return true
-			}
-		}
-		return false
-	}
-	ids := fs.runsOf(hasHold)
-	if len(ids) == 0 {
-		return nil
-	}
-	open, err := q.OpenWorkflowsAmong(ctx, ids)
-	isOpen := make(map[uid.Workflow]bool, len(open))
-	for _, id := range open {
-		isOpen[id] = true
-	}
-	for i := range fs.all {
-		fs.all[i].isOnHold = isOpen[fs.all[i].job.Workflow] && hasHold(&fs.all[i])
-	}
-	return err
 }
 
 func (fs *failures) flagUndone(ctx context.Context, q *db.Queries) error {
@@ -122,7 +89,7 @@ func (fs *failures) flagUndone(ctx context.Context, q *db.Queries) error {
 	}
 	for i := range fs.all {
 		f := &fs.all[i]
-		f.isUndone = f.node.outcome == dag.Failed && isUndone[f.job] && !f.isOnHold && !f.hasOpenMark
+		f.isUndone = f.node.outcome == dag.Failed && isUndone[f.job] && !f.hasOpenMark
 	}
 	return err
 }
@@ -139,7 +106,7 @@ func (fs *failures) dropWaitsForListed(ctx context.Context, q *db.Queries) error
 		if f.route == model.RouteEnded && len(failedWaits) < maxFailedWaitsRead {
 			failedWaits = append(failedWaits, f.job)
 		}
-		if f.isUndone { // It leaves the overview by itself, and would take its waits along.
+		if f.isUndone || f.isTolerated { // It is not a lasting problem, and would take its waits along.
 			continue
 		}
 		if first, has := firstFailureIn[f.job.Workflow]; !has || f.last.Before(first) {

@@ -18,8 +18,6 @@ const cardsOfAdminPage = 1000
 type partFilter struct {
 	// batchesWithin is nil unless a job must be a direct member of one of these batches.
 	batchesWithin map[int32]bool
-	// tolerant has those of them that have succeeded, or are inside one that has.
-	tolerant []int32
 	// cards is nil unless a job must be on the card with the index card.
 	cards *cardSet
 	card  int32
@@ -74,10 +72,7 @@ func (f *jobFilter) narrowToBatchesWithin(ctx context.Context, v *Views, batch i
 	batches, err := v.readDB.BatchesWithin(ctx, params)
 	f.batchesWithin = make(map[int32]bool, len(batches))
 	for _, b := range batches {
-		f.batchesWithin[b.Node] = true
-		if b.Tolerates {
-			f.tolerant = append(f.tolerant, b.Node)
-		}
+		f.batchesWithin[b] = true
 	}
 	return err
 }

@@ -86,7 +86,7 @@ func (f *standingFilter) dropStandingElsewhere(ctx context.Context, q *db.Querie
 		return nil
 	}
 	if f.mailboxFilling {
-		filling, _, err := readFillingMailboxes(ctx, q)
+		filling, _, err := readFillingMailboxes(ctx, q, maxCount)
 		if err != nil {
 			return err
 		}
@@ -185,7 +185,7 @@ func (v *Views) groupsToSearch(ctx context.Context, f *standingFilter, routes []
 // standingKeys returns the keys of all flows that may match, newest first. If there are too many, ok is false.
 func (v *Views) standingKeys(ctx context.Context, f *standingFilter, groups []standingGroup) (keys []paging.Key, ok bool, err error) {
 	if f.mailboxFilling {
-		filling, _, err := readFillingMailboxes(ctx, v.readDB)
+		filling, _, err := readFillingMailboxes(ctx, v.readDB, maxCount)
 		return slices.SortedFunc(maps.Keys(filling), func(a, b paging.Key) int { return b.Compare(a) }), true, err
 	}
 	childMayFail := false

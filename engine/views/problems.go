@@ -12,7 +12,6 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
@@ -22,10 +21,9 @@ import (
 const (
 	// firstFailureGrace is how long a cause may last before it is a problem, if only first attempts have failed.
 	firstFailureGrace = 10 * time.Second
-	// A cause of failures counts as ongoing for ongoingAfterFailure after its last failure. While no job
-	// of its kind succeeds, it does for ongoingWithoutSuccess, which outlasts the next run of a daily job.
-	ongoingAfterFailure   = 5 * time.Minute
-	ongoingWithoutSuccess = 36 * time.Hour
+	// ongoingAfterFailure is how long a cause of failures counts as ongoing after its last failure. See also
+	// model.OngoingWithoutSuccess.
+	ongoingAfterFailure = 5 * time.Minute
 	// maxKindsNamed bounds the kinds in a sentence.
 	maxKindsNamed = 5
 )
@@ -42,7 +40,7 @@ var urgency = map[heddlev1.ProblemType]int{
 }
 
 // Problems returns the problems for the overview. The ongoing ones come first, by their urgency and then the newest.
-// Each of its reads is bounded. Each function in its list keeps to the caller's scope.
+// Tolerated failures come last. Each function in its list keeps to the caller's scope, and records if it has reached a limit.
 func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*model.Problems, error) {
 	now, err := v.clock.Now(ctx)
 	if err != nil {
@@ -72,6 +70,10 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 			return -1
 		case b.Ongoing && !a.Ongoing:
 			return 1
+		case model.IsTolerated(a) && !model.IsTolerated(b):
+			return 1
+		case model.IsTolerated(b) && !model.IsTolerated(a):
+			return -1
 		case a.Ongoing:
 			return cmp.Or(cmp.Compare(urgency[b.Type], urgency[a.Type]), b.First.AsTime().Compare(a.First.AsTime()), cmp.Compare(a.Path, b.Path), cmp.Compare(a.Title, b.Title))
 		}
@@ -82,25 +84,18 @@ func (v *Views) Problems(ctx context.Context, search model.ProblemSearch) (*mode
 
 // addFailureProblems adds a problem for each cause of failures. Stuck flows are a problem of their own.
 func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
-	own := &jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey}
-	if err := own.narrowToScope(ctx, v); err != nil {
-		return err
-	}
-	failed, err := v.readFailures(ctx, own)
+	failed, err := v.searchFailures(ctx, found)
 	if err != nil {
 		return err
 	}
 	failed.all = slices.DeleteFunc(failed.all, func(f failure) bool { return f.stuck || search.WithoutKey != "" && f.key == search.WithoutKey })
-	if err := failed.applyDecisions(ctx, v.readDB); err != nil {
-		return err
-	}
 	if err := failed.dropWaitsForListed(ctx, v.readDB); err != nil {
 		return err
 	}
 	if err := v.addFailedRuns(ctx, failed, found); err != nil {
 		return err
 	}
-	found.Partial = !failed.retryingSearchedTo.IsZero() || found.At.Sub(failed.failedSearchedTo) < ongoingAfterFailure
+	failed.groupsToleratedApart = true
 	causes, err := v.groupByCause(ctx, failed)
 	if err != nil {
 		return err
@@ -109,6 +104,7 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 		return err
 	}
 	found.Failures = mostFrequent(causes)
+	slices.SortStableFunc(found.Failures, func(a, b *heddlev1.FailureGroup) int { return cmp.Compare(min(a.Tolerated, 1), min(b.Tolerated, 1)) })
 	var notRecent []*heddlev1.Problem
 	for _, c := range causes {
 		c.setFilter(nil)
@@ -127,7 +123,7 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 			Count:    c.Jobs,
 			First:    tables.ProtoTime(c.began),
 			Last:     c.Last,
-			Ongoing:  c.Retrying > 0 || c.waitsForPerson || since < ongoingAfterFailure,
+			Ongoing:  c.Tolerated == 0 && (c.Retrying > 0 || c.waitsForPerson || since < ongoingAfterFailure),
 			Path:     failuresPath(c.FailureGroup),
 			Failures: c.FailureGroup,
 
@@ -139,7 +135,7 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 			p.Title += fmt.Sprintf(", and blocks %d runs", len(held))
 		}
 		found.All = append(found.All, p)
-		if !p.Ongoing && since < ongoingWithoutSuccess {
+		if !p.Ongoing && since < model.OngoingWithoutSuccess && c.Tolerated == 0 {
 			notRecent = append(notRecent, p)
 		}
 	}

@@ -12,15 +12,15 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxCircleSearches bounds the waits from which the search for problems follows the nodes.
-const maxCircleSearches = 10
-
 // addCircleProblems adds a problem for each circle of waits that nothing else can end. It first finds the runs that wait for each
 // other, which is cheap, and only then follows their nodes.
 func (v *Views) addCircleProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
-	waits, err := v.readDB.EndlessRunWaits(ctx, maxGroupedRows)
+	waits, err := v.readDB.EndlessRunWaits(ctx, int32(v.thresholds.MaxTroubledFlows))
 	if err != nil {
 		return err
+	}
+	if len(waits) == v.thresholds.MaxTroubledFlows {
+		found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE)
 	}
 	isEndless := make(map[uid.Job]bool, len(waits))
 	for _, w := range waits {
@@ -30,8 +30,12 @@ func (v *Views) addCircleProblems(ctx context.Context, _ model.ProblemSearch, fo
 	visited := map[uid.Job]bool{} // the searches share it, so that each circle is found once
 	for _, w := range waitsLeadingToCircles(waits) {
 		start := uid.Job{Workflow: w.WorkflowID, Node: w.Node}
-		if visited[start] || searches == maxCircleSearches {
+		if visited[start] {
 			continue
+		}
+		if searches == v.thresholds.MaxCircleSearches {
+			found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE)
+			break
 		}
 		searches++
 		s := v.newCircleSearch(visited)

@@ -13,17 +13,16 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxUnreadFailuresRead bounds the flows that are read for the problems of unread failures.
-const maxUnreadFailuresRead = 1000
-
 // addStuckFlowProblems adds a problem for each kind of stuck flows and each cause, and one for each kind of declined flows.
 func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
-	rows, err := v.readDB.StuckFlows(ctx, maxGroupedRows)
+	rows, err := v.readDB.StuckFlows(ctx, int32(v.thresholds.MaxTroubledFlows))
 	if err != nil {
 		return err
 	}
-	more := len(rows) == maxGroupedRows
-	found.Partial = found.Partial || more
+	more := len(rows) == v.thresholds.MaxTroubledFlows
+	if more {
+		found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_STUCK, heddlev1.ProblemType_PROBLEM_TYPE_DECLINED)
+	}
 	stuck := &failures{}
 	var declined []declinedWork
 	for _, r := range rows {
@@ -70,7 +69,7 @@ func (v *Views) addStuckFlowProblems(ctx context.Context, search model.ProblemSe
 
 // addOpenMarkProblems adds a problem for each kind of flows and each open mark.
 func (v *Views) addOpenMarkProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
-	rows, err := v.readDB.OpenMarks(ctx, maxGroupedRows)
+	rows, err := v.readDB.OpenMarks(ctx, int32(v.thresholds.MaxTroubledFlows))
 	if err != nil {
 		return err
 	}
@@ -78,8 +77,10 @@ func (v *Views) addOpenMarkProblems(ctx context.Context, _ model.ProblemSearch, 
 	for _, r := range rows {
 		total += r.Flows
 	}
-	more := total == maxGroupedRows
-	found.Partial = found.Partial || more
+	more := total == int64(v.thresholds.MaxTroubledFlows)
+	if more {
+		found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_MARKED)
+	}
 	byTitle := map[string]*heddlev1.Problem{}
 	for _, r := range rows { // a kind has a row for each of its queues
 		route, err := v.writer.Route(ctx, r.Route)
@@ -122,9 +123,13 @@ func (v *Views) addOpenMarkProblems(ctx context.Context, _ model.ProblemSearch, 
 
 // addUnreadFailureProblems adds a problem for each kind of flows that have lately succeeded without reading a failed call.
 func (v *Views) addUnreadFailureProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
-	rows, err := v.readDB.UnreadFailures(ctx, maxUnreadFailuresRead)
+	rows, err := v.readDB.UnreadFailures(ctx, int32(v.thresholds.MaxUnreadFailures))
 	if err != nil {
 		return err
+	}
+	more := len(rows) == v.thresholds.MaxUnreadFailures
+	if more {
+		found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_UNREAD_FAILURE)
 	}
 	byKind := map[string]*heddlev1.Problem{}
 	for _, r := range rows { // the newest comes first
@@ -147,7 +152,7 @@ func (v *Views) addUnreadFailureProblems(ctx context.Context, _ model.ProblemSea
 				Subject: route.Kind,
 				Title:   route.Kind + " ignores failed calls",
 				Cause:   fmt.Sprintf("%s succeeded, but its function never checked the result of a call that failed; call Get on every call that the flow starts, and handle the error", keys.nameOf(run).GetName()),
-				Count:   &heddlev1.Count{More: len(rows) == maxUnreadFailuresRead},
+				Count:   &heddlev1.Count{More: more},
 				Last:    tables.ProtoTimeOfColumn(r.At),
 				Ongoing: true,
 				Path:    runPath(r.Run),

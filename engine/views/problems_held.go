@@ -3,6 +3,7 @@ package views
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -24,11 +25,10 @@ import (
 
 // Jobs that are held back have not failed, so no index has just them. The search samples the parts
 // of their streams where they were put. If their resource was closed, that is among the jobs due
-// since the closing began. Otherwise it is among the next jobs that become due.
+// since the closing began. Otherwise it is among the next jobs that become due. In a route with many streams,
+// the search first finds the streams that have a postponed job.
 
 const (
-	// maxClosingsRead bounds the closed resources.
-	maxClosingsRead = 1000
 	// A search reads at least minSampledJobs jobs of each stream, and at most maxSampledJobs.
 	// The search for the cause of a closing reads at most maxSampledJobsOfClosing.
 	minSampledJobs          = 5
@@ -41,25 +41,62 @@ var heldBackCodes = []string{errcode.Held, errcode.Codec}
 
 // addClosedAndHeldBackProblems adds a problem for each closed resource, and for each kind whose jobs are held back until a later time.
 func (v *Views) addClosedAndHeldBackProblems(ctx context.Context, search model.ProblemSearch, found *model.Problems) error {
-	streams, err := v.readDB.StreamEnds(ctx, maxStreamsCounted)
-	if err != nil {
+	if err := v.addClosedProblems(ctx, found); err != nil {
 		return err
 	}
-	own, err := v.filterOfScope(ctx)
+	streams, err := v.streamsInScope(ctx, v.thresholds.StreamsProbed)
 	if err != nil {
-		return err
-	}
-	streams = slices.DeleteFunc(streams, func(s db.StreamEndsRow) bool { return !own.allowsRoute(s.Route) })
-	if err := v.addClosedProblems(ctx, streams, found); err != nil {
 		return err
 	}
 	var notDue streamSample
-	for _, s := range streams {
-		if s.Last.Time.After(found.At) && (search.WithoutKey == "" || s.Key != search.WithoutKey) {
-			notDue.add(s, time.Time{})
+	for _, route := range slices.Sorted(maps.Keys(streams)) {
+		if err := v.addNotDueStreams(ctx, &notDue, streams[route], search, found); err != nil {
+			return err
 		}
 	}
 	return v.addHeldBackProblems(ctx, &notDue, found)
+}
+
+// streamsInScope returns up to maxPerRoute streams of each route in the caller's scope.
+func (v *Views) streamsInScope(ctx context.Context, maxPerRoute int) (map[int32][]db.StreamEndsRow, error) {
+	own, err := v.filterOfScope(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := v.readDB.StreamEnds(ctx, int32(maxPerRoute))
+	streams := map[int32][]db.StreamEndsRow{}
+	for _, s := range rows {
+		if own.allowsRoute(s.Route) {
+			streams[s.Route] = append(streams[s.Route], s)
+		}
+	}
+	return streams, err
+}
+
+// addNotDueStreams adds those streams of one route to a sample that may have jobs which are held back.
+func (v *Views) addNotDueStreams(ctx context.Context, notDue *streamSample, probed []db.StreamEndsRow, search model.ProblemSearch, found *model.Problems) error {
+	add := func(s db.StreamEndsRow, from time.Time) {
+		if search.WithoutKey == "" || s.Key != search.WithoutKey {
+			notDue.add(s, from)
+		}
+	}
+	if len(probed) < v.thresholds.StreamsProbed {
+		for _, s := range probed {
+			if s.Last.Time.After(found.At) {
+				add(s, time.Time{})
+			}
+		}
+		return nil
+	}
+	route := probed[0].Route
+	postponed, err := v.readDB.PostponedStreams(ctx, db.PostponedStreamsParams{Route: route, MaxStreams: int32(v.thresholds.MaxStreamsRead)})
+	for _, s := range postponed {
+		add(db.StreamEndsRow{Route: route, Key: s.Key, Priority: s.Priority}, s.First.Time)
+	}
+	if len(postponed) == v.thresholds.MaxStreamsRead {
+		found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK, heddlev1.ProblemType_PROBLEM_TYPE_DECLINED)
+	}
+	return err
 }
 
 // streamSample is a list of parts of streams in which to look for jobs that are held back.
@@ -85,23 +122,19 @@ func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, codes []
 
 // addClosedProblems adds a problem for each closed resource, with who closed it or what the provider answered.
 // A caller with a scope gets those for which its own streams are waiting.
-func (v *Views) addClosedProblems(ctx context.Context, streams []db.StreamEndsRow, found *model.Problems) error {
+func (v *Views) addClosedProblems(ctx context.Context, found *model.Problems) error {
 	closings, err := v.Closings(ctx)
-	if err != nil {
+	if err != nil || len(closings) == 0 {
 		return err
 	}
+	if len(closings) == v.thresholds.MaxClosings {
+		found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_CLOSED)
+	}
 	if !scopeOf(ctx).IsZero() {
-		isUsed := map[string]bool{}
-		for _, s := range streams {
-			names, err := v.resourcesOfStream(ctx, s)
-			if err != nil {
-				return err
-			}
-			for _, name := range names {
-				isUsed[name] = true
-			}
+		closings, err = v.closingsInScope(ctx, closings, found)
+		if err != nil {
+			return err
 		}
-		closings = slices.DeleteFunc(closings, func(c model.Closing) bool { return !isUsed[c.Resource] })
 	}
 	for _, c := range closings {
 		p := &heddlev1.Problem{
@@ -122,6 +155,30 @@ func (v *Views) addClosedProblems(ctx context.Context, streams []db.StreamEndsRo
 	return nil
 }
 
+// closingsInScope returns those of the closings for which the caller's streams are waiting.
+func (v *Views) closingsInScope(ctx context.Context, closings []model.Closing, found *model.Problems) ([]model.Closing, error) {
+	streams, err := v.streamsInScope(ctx, v.thresholds.MaxStreamsRead)
+	if err != nil {
+		return nil, err
+	}
+	isUsed := map[string]bool{}
+	for _, ofRoute := range streams {
+		if len(ofRoute) == v.thresholds.MaxStreamsRead {
+			found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_CLOSED)
+		}
+		for _, s := range ofRoute {
+			names, err := v.resourcesOfStream(ctx, s)
+			if err != nil {
+				return nil, err
+			}
+			for _, name := range names {
+				isUsed[name] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(closings, func(c model.Closing) bool { return !isUsed[c.Resource] }), nil
+}
+
 // resourcesOfStream returns the names of all resources that the jobs of a stream use.
 func (v *Views) resourcesOfStream(ctx context.Context, s db.StreamEndsRow) ([]string, error) {
 	route, err := v.writer.Route(ctx, s.Route)
@@ -132,7 +189,7 @@ func (v *Views) resourcesOfStream(ctx context.Context, s db.StreamEndsRow) ([]st
 // Closings returns the resources that are closed, and why. A restricted caller does not learn why, since the cause comes
 // from the audit, or from the error of a job that may be anybody's.
 func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
-	rows, err := v.readDB.LatestClosings(ctx, maxClosingsRead)
+	rows, err := v.readDB.LatestClosings(ctx, int32(v.thresholds.MaxClosings))
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -145,7 +202,7 @@ func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 	if access.From(ctx).IsRestricted() {
 		return all, nil
 	}
-	closers, err := v.readDB.Closers(ctx, db.ClosersParams{Since: rows[len(rows)-1].Since, MaxRows: maxClosingsRead})
+	closers, err := v.readDB.Closers(ctx, db.ClosersParams{Since: rows[len(rows)-1].Since, MaxRows: int32(v.thresholds.MaxClosings)})
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +219,7 @@ func (v *Views) Closings(ctx context.Context) ([]model.Closing, error) {
 // addRefusals sets the cause of each closing that no person has made. It is the provider's
 // refusal in the error of a job that uses the resource.
 func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closing) error {
-	streams, err := v.readDB.StreamEnds(ctx, maxStreamsCounted)
+	streams, err := v.readDB.StreamEnds(ctx, int32(v.thresholds.MaxStreamsRead))
 	if err != nil {
 		return err
 	}
@@ -174,7 +231,7 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 			return err
 		}
 		for _, name := range names {
-			if closing := byName[name]; closing != nil && closing.Cause == "" && len(closingOfPart) < maxStreamsCounted {
+			if closing := byName[name]; closing != nil && closing.Cause == "" && len(closingOfPart) < v.thresholds.MaxStreamsRead {
 				sinceClosing.add(s, closing.Since)
 				closingOfPart = append(closingOfPart, closing)
 			}

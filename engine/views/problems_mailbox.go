@@ -21,8 +21,8 @@ const maxSignalsExplained = 10
 
 // readFillingMailboxes returns the open flows whose mailboxes are filling up, each with one of the signals
 // that fill it. If more is true, there may be others.
-func readFillingMailboxes(ctx context.Context, q *db.Queries) (byFlow map[paging.Key]db.FillingMailboxesRow, more bool, err error) {
-	rows, err := q.FillingMailboxes(ctx, maxCount)
+func readFillingMailboxes(ctx context.Context, q *db.Queries, maxRows int) (byFlow map[paging.Key]db.FillingMailboxesRow, more bool, err error) {
+	rows, err := q.FillingMailboxes(ctx, int32(maxRows))
 	if err != nil {
 		return nil, false, fmt.Errorf("mailboxes that are filling: %w", err)
 	}
@@ -30,16 +30,18 @@ func readFillingMailboxes(ctx context.Context, q *db.Queries) (byFlow map[paging
 	for _, r := range rows {
 		byFlow[paging.Key{ID: r.WorkflowID, Node: r.Node}] = r
 	}
-	return byFlow, len(rows) == maxCount, nil
+	return byFlow, len(rows) == maxRows, nil
 }
 
 // addMailboxProblems adds a problem for each kind of flows whose mailboxes are filling up.
 func (v *Views) addMailboxProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
-	byFlow, more, err := readFillingMailboxes(ctx, v.readDB)
+	byFlow, more, err := readFillingMailboxes(ctx, v.readDB, v.thresholds.MaxTroubledFlows)
 	if err != nil {
 		return err
 	}
-	found.Partial = found.Partial || more
+	if more {
+		found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX)
+	}
 	byKind := map[string]*heddlev1.Problem{}
 	for _, k := range slices.SortedFunc(maps.Keys(byFlow), paging.Key.Compare) {
 		r := byFlow[k]
@@ -107,7 +109,7 @@ func (v *Views) MailByKind(ctx context.Context) (map[string]MailOfKind, error) {
 	if err != nil {
 		return nil, fmt.Errorf("count unread messages: %w", err)
 	}
-	filling, _, err := readFillingMailboxes(ctx, v.readDB)
+	filling, _, err := readFillingMailboxes(ctx, v.readDB, v.thresholds.MaxTroubledFlows)
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,7 @@ func (v *Views) addFailedRuns(ctx context.Context, failed *failures, found *mode
 	}
 	found.MoreFailedRuns = int32(len(byName) - len(ids))
 	for i := range failed.all {
-		failed.all[i].isInFailedRun = isListed[failed.all[i].job.Workflow]
+		failed.all[i].isInFailedRun = isListed[failed.all[i].job.Workflow] && !failed.all[i].isTolerated
 	}
 	return errors.Join(keys.fill(ctx, v.readDB), v.showSchedules(ctx, ids, latest))
 }

@@ -15,13 +15,6 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-const (
-	// maxStalledRoutes bounds the routes that the search for stalled queues examines.
-	maxStalledRoutes = 50
-	// maxRunningPassedOver bounds the running jobs of a route behind which it looks for one that waits.
-	maxRunningPassedOver = 1000
-)
-
 // addStalledProblems adds a problem for each queue that stands still although it has workers. For search.StalledAfter, a job
 // has been due, no attempt has ended, and the jobs in its way have been running without a time limit that would still end them.
 func (v *Views) addStalledProblems(ctx context.Context, search model.ProblemSearch, due []dispatch.Route, found *model.Problems) error {
@@ -29,7 +22,7 @@ func (v *Views) addStalledProblems(ctx context.Context, search model.ProblemSear
 		return nil
 	}
 	since := found.At.Add(-search.StalledAfter)
-	waiting, err := v.longWaitingJobs(ctx, search, due, since)
+	waiting, err := v.longWaitingJobs(ctx, search, due, since, found)
 	if err != nil || len(waiting) == 0 {
 		return err
 	}
@@ -65,15 +58,15 @@ func (v *Views) addStalledProblems(ctx context.Context, search model.ProblemSear
 
 // longWaitingJobs returns one job for each route that has workers, if it has been due since a time and no attempt has ended in
 // its queue meanwhile. The oldest comes first.
-func (v *Views) longWaitingJobs(ctx context.Context, search model.ProblemSearch, due []dispatch.Route, since time.Time) ([]uid.Job, error) {
+func (v *Views) longWaitingJobs(ctx context.Context, search model.ProblemSearch, due []dispatch.Route, since time.Time, found *model.Problems) ([]uid.Job, error) {
 	moving, err := v.readDB.QueuesWithEnds(ctx, tables.TimeParam(since.Truncate(time.Minute)))
 	if err != nil {
 		return nil, err
 	}
 	leases := v.leases()
-	params := db.LongDueJobsParams{Since: tables.TimeParam(since), MaxRows: int32(min(leases.LeaseCount(), maxRunningPassedOver) + 1)}
+	params := db.LongDueJobsParams{Since: tables.TimeParam(since), MaxRows: int32(min(leases.LeaseCount(), v.thresholds.MaxRunningPassedOver) + 1)}
 	for _, r := range due {
-		if _, handled := search.Serves(r.Queue, r.Kind); handled && !slices.Contains(moving, r.Queue) && len(params.Routes) < maxStalledRoutes {
+		if _, handled := search.Serves(r.Queue, r.Kind); handled && !slices.Contains(moving, r.Queue) {
 			params.Routes = append(params.Routes, r.ID)
 		}
 	}
@@ -82,12 +75,16 @@ func (v *Views) longWaitingJobs(ctx context.Context, search model.ProblemSearch,
 	}
 	rows, err := v.readDB.LongDueJobs(ctx, params)
 	var waiting []uid.Job
-	hasJob := map[int32]bool{}
+	hasJob, jobsRead := map[int32]bool{}, map[int32]int{}
 	for _, r := range rows {
 		job := uid.Job{Workflow: r.WorkflowID, Node: r.Node}
 		if _, _, isRunning := leases.LeaseOf(job); !isRunning && !hasJob[r.Route] {
 			hasJob[r.Route] = true
 			waiting = append(waiting, job)
+		}
+		jobsRead[r.Route]++
+		if !hasJob[r.Route] && jobsRead[r.Route] > v.thresholds.MaxRunningPassedOver {
+			found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_STALLED)
 		}
 	}
 	return waiting, err

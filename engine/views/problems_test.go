@@ -53,7 +53,7 @@ func TestProblems(t *testing.T) {
 
 	search := model.ProblemSearch{Serves: func(_, kind string) (bool, bool) { return true, kind != "backup" }, WithoutKey: "own"}
 	found, err := s.Problems(ctx, search)
-	if err != nil || found.Partial {
+	if err != nil || found.IsIncomplete() {
 		t.Fatal(found, err)
 	}
 	var got []string

@@ -136,12 +136,9 @@ func (v *Views) endedPerSecond(ctx context.Context, now time.Time) (map[int32]fl
 	return out, nil
 }
 
-// maxDueStreams bounds the streams that DueRoutes reads.
-const maxDueStreams = 1000
-
 // DueRoutes returns the routes that have due jobs, except those of paused queues.
 func (v *Views) DueRoutes(ctx context.Context) ([]dispatch.Route, error) {
-	rows, err := v.readDB.DueRoutes(ctx, maxDueStreams)
+	rows, err := v.readDB.DueRoutes(ctx, int32(v.thresholds.StreamsProbed))
 	if err != nil {
 		return nil, fmt.Errorf("routes with due jobs: %w", err)
 	}

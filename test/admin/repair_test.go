@@ -180,7 +180,7 @@ func TestTheOverviewDoesNotReopenFinishedCampaigns(t *testing.T) {
 	s.finishBatch("christmas", heddle.Succeeded, 1, "offer", "broken old")
 	s.finishBatch("new-year", heddle.Failed, 1, "broken 1", "broken 2")
 	p := open(t, s.url, "/?fold=causes", wide)
-	p.sees("3 jobs")
+	p.sees("2 jobs", "1 tolerated failure")
 	p.remedy("the server is down", "Retry")
 	p.until(`document.querySelector("dialog[open] .notes")?.innerText.includes("new-year")`)
 	p.looked("repair-overview")

@@ -22,13 +22,15 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/thresholds"
 )
 
 // Teller submits the messages.
 type Teller struct {
-	Job   *Job
-	Store *store.Store
-	Pool  *pgxpool.Pool
+	Job    *Job
+	Store  *store.Store
+	Pool   *pgxpool.Pool
+	Limits thresholds.Problems
 	// Find looks for what is wrong. It leaves out the jobs with the key Key.
 	Find func(ctx context.Context) (*model.Problems, error)
 }
@@ -46,7 +48,7 @@ func (t *Teller) Look(ctx context.Context, reign model.Reign, w *Watch) ([]model
 	if err != nil {
 		return nil, err
 	}
-	if changed, _ := w.decide(known, due, found); len(changed) == 0 {
+	if changed, _ := w.decide(known, due, found, &t.Limits); len(changed) == 0 {
 		return nil, nil
 	}
 	var made *store.Creation
@@ -62,7 +64,7 @@ func (t *Teller) Look(ctx context.Context, reign model.Reign, w *Watch) ([]model
 		if err != nil {
 			return err
 		}
-		changed, messages := w.decide(known, due, found)
+		changed, messages := w.decide(known, due, found, &t.Limits)
 		if err := keepTold(ctx, q, changed); err != nil || len(messages) == 0 {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/thresholds"
 )
 
 const (
@@ -21,12 +22,8 @@ const (
 	// remembered is how long after its end a problem that comes back is the same one.
 	remembered = 24 * time.Hour
 
-	// Beyond these bounds, problems share one message. Failures of fewer than largeCause jobs get
-	// causesOfKind messages for each kind while they are remembered.
-	mostOpen       = 30
-	mostRemembered = 500
-	causesOfKind   = 10
-	largeCause     = 10
+	// largeCause is the number of jobs from which a cause of failures no longer shares the allowance of the small causes.
+	largeCause = 10
 )
 
 // calm is how long a problem must be gone before it has ended, by how often it has come back.
@@ -83,19 +80,40 @@ func keyOf(p *heddlev1.Problem) string {
 	return hex.EncodeToString(sum[:12])
 }
 
+// class is a group of problems that share an allowance of messages, so that a flood of one class silences no other.
+type class struct {
+	problemType  heddlev1.ProblemType
+	inFailedRuns bool
+}
+
+func classOf(p *heddlev1.Problem) class { return class{p.GetType(), p.GetInFailedRuns()} }
+
+// kindClass has the large or the small causes of one job kind in a class.
+type kindClass struct {
+	class
+	kind    string
+	isLarge bool
+}
+
+func kindClassOf(p *heddlev1.Problem) kindClass {
+	return kindClass{classOf(p), p.GetSubject(), p.GetCount().GetN() >= largeCause}
+}
+
 // ledger is what was told, while a look changes it.
 type ledger struct {
-	now     time.Time
-	rows    map[string]*told
-	open    int
-	ofKind  map[string]int
-	changed []*told
-	say     []message
+	now    time.Time
+	rows   map[string]*told
+	limits *thresholds.Problems
+	// open and known count the rows of each class, and ofKind those of each job kind.
+	open, known map[class]int
+	ofKind      map[kindClass]int
+	changed     []*told
+	say         []message
 }
 
 // decide returns the rows that change and the messages to send. It changes none of its arguments.
-func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Problems) ([]*told, []message) {
-	l := ledger{now: found.At, rows: map[string]*told{}, ofKind: map[string]int{}}
+func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Problems, limits *thresholds.Problems) ([]*told, []message) {
+	l := ledger{now: found.At, rows: map[string]*told{}, limits: limits, open: map[class]int{}, known: map[class]int{}, ofKind: map[kindClass]int{}}
 	for _, k := range known {
 		if k.ended.IsZero() || l.now.Sub(k.ended) < remembered {
 			l.add(*k)
@@ -118,13 +136,10 @@ func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Prob
 	}
 	for _, k := range known {
 		row := l.rows[k.key]
-		if row == nil || !row.ended.IsZero() {
+		if row == nil || !row.ended.IsZero() || found.MayHide(row.problem) {
 			continue
 		}
 		wait := calm[min(int(row.returns), len(calm)-1)]
-		if found.Partial && readInPart(row.problem.GetType()) {
-			wait = remembered // it may be among those that were not read
-		}
 		// A new leader first looks for itself: no job may have run before it.
 		if l.now.Sub(row.seen) >= wait && l.now.Sub(w.began) >= calm[0] {
 			row.ended = l.now
@@ -134,30 +149,25 @@ func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Prob
 	return l.changed, l.say
 }
 
-// readInPart reports whether a look finds the problems of a type among a limited number of jobs.
-func readInPart(t heddlev1.ProblemType) bool {
-	return t <= heddlev1.ProblemType_PROBLEM_TYPE_FAILURES || t == heddlev1.ProblemType_PROBLEM_TYPE_STUCK || t == heddlev1.ProblemType_PROBLEM_TYPE_MARKED ||
-		t == heddlev1.ProblemType_PROBLEM_TYPE_MAILBOX || t == heddlev1.ProblemType_PROBLEM_TYPE_DECLINED
-}
-
 func (l *ledger) add(row told) *told {
 	l.rows[row.key] = &row
+	l.known[classOf(row.problem)]++
 	if row.ended.IsZero() {
-		l.open++
+		l.open[classOf(row.problem)]++
 	}
 	if row.problem.GetFailures() != nil {
-		l.ofKind[row.problem.GetSubject()]++
+		l.ofKind[kindClassOf(row.problem)]++
 	}
 	return &row
 }
 
 // hasRoom reports whether a problem may have messages of its own.
 func (l *ledger) hasRoom(key string, p *heddlev1.Problem) bool {
+	mayOpen := l.open[classOf(p)] < l.limits.MaxOpenNotified
 	if row := l.rows[key]; row != nil {
-		return row.ended.IsZero() || l.open < mostOpen
+		return row.ended.IsZero() || mayOpen
 	}
-	small := p.GetFailures() != nil && p.GetCount().GetN() < largeCause
-	return l.open < mostOpen && len(l.rows) < mostRemembered && (!small || l.ofKind[p.GetSubject()] < causesOfKind)
+	return mayOpen && l.known[classOf(p)] < l.limits.MaxNotifiedPerDay && l.ofKind[kindClassOf(p)] < l.limits.MaxCausesOfKind
 }
 
 // see notes that a problem goes on.
@@ -169,7 +179,7 @@ func (l *ledger) see(key string, p *heddlev1.Problem) {
 		l.say = append(l.say, message{false, p})
 	case !row.ended.IsZero():
 		row.ended, row.returns = time.Time{}, row.returns+1
-		l.open++
+		l.open[classOf(p)]++
 		l.say = append(l.say, message{false, p})
 	}
 	row.seen, row.problem = l.now, p

@@ -12,7 +12,10 @@ import (
 
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/thresholds"
 )
+
+var limits = thresholds.Default().Problems
 
 // scene plays looks, ten seconds apart, on a table in memory.
 type scene struct {
@@ -27,8 +30,11 @@ func newScene() *scene { return &scene{now: time.Unix(1e9, 0), rows: map[string]
 // pass lets time pass with these problems, and returns the titles of the messages.
 func (s *scene) pass(d time.Duration, all ...*heddlev1.Problem) (said []string) {
 	for end := s.now.Add(d); s.now.Before(end); s.now = s.now.Add(10 * time.Second) {
-		found := &model.Problems{At: s.now, All: all, Partial: s.partial}
-		changed, messages := s.watch.decide(slices.Collect(maps.Values(s.rows)), s.watch.due(found, &Job{kind: "http", queue: "default"}), found)
+		found := &model.Problems{At: s.now, All: all}
+		if s.partial {
+			found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_FAILURES, heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK)
+		}
+		changed, messages := s.watch.decide(slices.Collect(maps.Values(s.rows)), s.watch.due(found, &Job{kind: "http", queue: "default"}), found, &limits)
 		for _, c := range changed {
 			s.rows[c.key] = c
 		}
@@ -121,7 +127,7 @@ func TestFloodsShareAMessage(t *testing.T) {
 	for i := range 200 { // errors that differ in a name
 		said = append(said, s.pass(time.Minute, failing("import", fmt.Sprint("no such user ", i), 1))...)
 	}
-	if len(said) != 2*causesOfKind+1 {
+	if len(said) != 2*limits.MaxCausesOfKind+1 {
 		t.Errorf("200 causes of one kind: %q", said)
 	}
 	want(t, "a large cause of that kind", s.pass(time.Minute, failing("import", "disk full", 50)), "import")
@@ -130,7 +136,7 @@ func TestFloodsShareAMessage(t *testing.T) {
 	for i := range 1000 {
 		all = append(all, failing(fmt.Sprint("kind ", i), "no database", 50))
 	}
-	if said := newScene().pass(time.Minute, all...); len(said) != mostOpen+1 || !strings.HasPrefix(said[mostOpen], "Too many problems to report individually") {
+	if said := newScene().pass(time.Minute, all...); len(said) != limits.MaxOpenNotified+1 || !strings.HasPrefix(said[limits.MaxOpenNotified], "Too many problems to report individually") {
 		t.Errorf("1000 kinds: %q", said)
 	}
 }
@@ -145,4 +151,34 @@ func TestStuckFlowsAndEachMarkHaveMessagesOfTheirOwn(t *testing.T) {
 	if said := newScene().pass(time.Hour, all...); len(said) != len(all) {
 		t.Errorf("the messages are %q", said)
 	}
+}
+
+func TestAnIncompleteSearchEndsNoProblemThatItMayHaveMissed(t *testing.T) {
+	s := newScene()
+	held := &heddlev1.Problem{Type: heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK, Title: "held", Ongoing: true}
+	queue := &heddlev1.Problem{Type: heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER, Title: "queue", Ongoing: true}
+	want(t, "begin", s.pass(time.Minute, failing("pay", "expired", 1), held, queue), "pay", "held", "queue")
+	s.partial = true
+	want(t, "two days of incomplete searches", s.pass(48*time.Hour), "Over: queue")
+	s.partial = false
+	want(t, "a complete search", slices.Sorted(slices.Values(s.pass(time.Minute))), "Over: held", "Over: pay")
+}
+
+func TestAFloodSilencesNoOtherClassOfProblems(t *testing.T) {
+	s := newScene()
+	var all []*heddlev1.Problem
+	for i := range 40 {
+		all = append(all, failing("send", fmt.Sprint("wording ", i), 10))
+	}
+	s.pass(time.Minute, all...)
+	all = append(all, failing("sync", "down", 1))
+	want(t, "another kind", s.pass(time.Minute, all...), "sync")
+	for i := range 40 {
+		all = append(all, failing(fmt.Sprint("kind ", i), "down", 10))
+	}
+	s.pass(time.Minute, all...)
+	payroll := failing("pay", "rejected", 1)
+	payroll.InFailedRuns = true
+	queue := &heddlev1.Problem{Type: heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER, Title: "queue", Ongoing: true}
+	want(t, "a held run and a queue", s.pass(time.Minute, append(all, payroll, queue)...), "pay", "queue")
 }

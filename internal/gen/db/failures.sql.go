@@ -12,6 +12,78 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const batchCounters = `-- name: BatchCounters :many
+SELECT r.id::uuid AS id, r.node::int4 AS node, b.state, b.outcome, b.total, b.failed, b.cancelled, b.tolerance_count, b.tolerance_percent, b.details,
+       EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child BETWEEN b.lo AND b.hi AND e.workflow_id BETWEEN $1::uuid AND $2::uuid OFFSET 0) AS has_inner_edges
+  FROM (SELECT unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node) r
+ CROSS JOIN LATERAL (
+    SELECT i.state, i.outcome, i.total, i.failed, i.cancelled, i.tolerance_count, i.tolerance_percent, i.details, i.lo, i.hi
+      FROM batches i WHERE r.node > 0 AND i.workflow_id = r.id AND i.node = r.node
+    UNION ALL
+    SELECT w.state, w.outcome, w.total, w.failed, w.cancelled, w.tolerance_count, w.tolerance_percent, w.details, 1, w.next_node
+      FROM workflows w WHERE r.node = 0 AND w.id = r.id
+    LIMIT 1) b
+`
+
+type BatchCountersParams struct {
+	First uid.Workflow
+	Last  uid.Workflow
+	Ids   []uid.Workflow
+	Nodes []int32
+}
+
+type BatchCountersRow struct {
+	ID               uid.Workflow
+	Node             int32
+	State            int16
+	Outcome          int16
+	Total            int32
+	Failed           int32
+	Cancelled        int32
+	ToleranceCount   int32
+	TolerancePercent float64
+	Details          []byte
+	HasInnerEdges    bool
+}
+
+// The counters of some batches. Node 0 is the root.
+func (q *Queries) BatchCounters(ctx context.Context, arg BatchCountersParams) ([]BatchCountersRow, error) {
+	rows, err := q.db.Query(ctx, batchCounters,
+		arg.First,
+		arg.Last,
+		arg.Ids,
+		arg.Nodes,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []BatchCountersRow
+	for rows.Next() {
+		var i BatchCountersRow
+		if err := rows.Scan(
+			&i.ID,
+			&i.Node,
+			&i.State,
+			&i.Outcome,
+			&i.Total,
+			&i.Failed,
+			&i.Cancelled,
+			&i.ToleranceCount,
+			&i.TolerancePercent,
+			&i.Details,
+			&i.HasInnerEdges,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const containers = `-- name: Containers :many
 WITH RECURSIVE up AS (
     SELECT r.id, 0::int4 AS node, r.node AS holder, 0::int4 AS flags, 0::int2 AS state, 0::int2 AS outcome
@@ -70,6 +142,72 @@ func (q *Queries) Containers(ctx context.Context, arg ContainersParams) ([]Conta
 			&i.Flags,
 			&i.State,
 			&i.Outcome,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const failedErrorsOfRuns = `-- name: FailedErrorsOfRuns :many
+SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error,
+       COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags
+  FROM unnest($1::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.route, i.key, i.finished_at, i.error, i.batch, i.flags FROM finished_jobs i
+                      WHERE i.workflow_id = r.id AND i.workflow_id BETWEEN $2::uuid AND $3::uuid AND i.outcome + 0 = 2 OFFSET 0) f
+ WHERE f.finished_at <= $4::timestamptz AND ($5::bool OR f.route = ANY($6::int4[]))
+`
+
+type FailedErrorsOfRunsParams struct {
+	Ids      []uid.Workflow
+	First    uid.Workflow
+	Last     uid.Workflow
+	EndedBy  pgtype.Timestamptz
+	AnyRoute bool
+	Routes   []int32
+}
+
+type FailedErrorsOfRunsRow struct {
+	WorkflowID uid.Workflow
+	Node       int32
+	Route      int32
+	Key        string
+	FinishedAt pgtype.Timestamptz
+	Error      string
+	Batch      int32
+	Flags      int32
+}
+
+// As FailedErrors, for small runs. It reads all of their jobs.
+func (q *Queries) FailedErrorsOfRuns(ctx context.Context, arg FailedErrorsOfRunsParams) ([]FailedErrorsOfRunsRow, error) {
+	rows, err := q.db.Query(ctx, failedErrorsOfRuns,
+		arg.Ids,
+		arg.First,
+		arg.Last,
+		arg.EndedBy,
+		arg.AnyRoute,
+		arg.Routes,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []FailedErrorsOfRunsRow
+	for rows.Next() {
+		var i FailedErrorsOfRunsRow
+		if err := rows.Scan(
+			&i.WorkflowID,
+			&i.Node,
+			&i.Route,
+			&i.Key,
+			&i.FinishedAt,
+			&i.Error,
+			&i.Batch,
+			&i.Flags,
 		); err != nil {
 			return nil, err
 		}
@@ -312,30 +450,6 @@ func (q *Queries) MembersWithDecisions(ctx context.Context, arg MembersWithDecis
 	return items, nil
 }
 
-const openWorkflowsAmong = `-- name: OpenWorkflowsAmong :many
-SELECT w.id FROM workflows w WHERE w.id = ANY($1::uuid[]) AND w.state + 0 <> 2
-`
-
-func (q *Queries) OpenWorkflowsAmong(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
-	rows, err := q.db.Query(ctx, openWorkflowsAmong, ids)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []uid.Workflow
-	for rows.Next() {
-		var id uid.Workflow
-		if err := rows.Scan(&id); err != nil {
-			return nil, err
-		}
-		items = append(items, id)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
 const owingFlows = `-- name: OwingFlows :many
 SELECT x.workflow_id, x.node FROM flows x WHERE x.mark_open AND x.workflow_id = ANY($1::uuid[])
 `
@@ -441,22 +555,25 @@ func (q *Queries) ResolvedAmong(ctx context.Context, arg ResolvedAmongParams) ([
 }
 
 const retryingErrors = `-- name: RetryingErrors :many
-SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, j.run_at <= now() AS due, (j.stuck_at IS NOT NULL)::bool AS stuck, a.finished_at, left(COALESCE(a.error, ''), 1000)::text AS error,
+SELECT j.workflow_id, j.node, j.route, j.key, j.attempt, COALESCE(a.how IN (1, 2, 5), false)::bool AS failed,
+       j.run_at <= now() AS due, (j.stuck_at IS NOT NULL)::bool AS stuck, a.finished_at, left(COALESCE(a.error, ''), 1000)::text AS error,
        COALESCE((SELECT min(e.finished_at)
                    FROM (SELECT i.finished_at, i.error FROM attempts i WHERE j.attempt > 1 AND i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 30) e
                   WHERE translate(left(e.error, 200), '0123456789abcdef', '') = translate(left(a.error, 200), '0123456789abcdef', '')), a.finished_at)::timestamptz AS since
   FROM (SELECT workflow_id, run_at, expires_at, deadline_at, node, route, turn, batch, released_by, flags, need, slack, join_k, life, state, priority, attempt, losses, max_attempts, key, name, args, opts, entered, writes, members, listens, stuck_at, call_bytes, stand_since, stand_turn, stand_writes, stand_for, stand_undoing, stand_call, order_flags FROM jobs i WHERE i.state = 1 AND i.attempt > 0 AND (i.workflow_id, i.node) < ($1, $2::int4) AND i.workflow_id >= $3
-         ORDER BY i.workflow_id DESC, i.node DESC LIMIT $4) j
- CROSS JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
- WHERE (j.workflow_id, j.node) >= ($3, $5::int4)
-   AND ($6::bool OR j.route = ANY($7::int4[])) AND a.how IN (1, 2, 5)
- ORDER BY j.workflow_id DESC, j.node DESC LIMIT $8
+           AND i.route <> ALL(COALESCE($4::int4[], '{}'))
+         ORDER BY i.workflow_id DESC, i.node DESC LIMIT $5) j
+  LEFT JOIN LATERAL (SELECT i.how, i.error, i.finished_at FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a ON true
+ WHERE (j.workflow_id, j.node) >= ($3, $6::int4)
+   AND ($7::bool OR j.route = ANY($8::int4[]))
+ ORDER BY j.workflow_id DESC, j.node DESC LIMIT $9
 `
 
 type RetryingErrorsParams struct {
 	WorkflowID    uid.Workflow
 	Node          int32
 	LowWorkflowID uid.Workflow
+	SkippedRoutes []int32
 	ChunkRows     int32
 	LowNode       int32
 	AnyRoute      bool
@@ -470,6 +587,7 @@ type RetryingErrorsRow struct {
 	Route      int32
 	Key        string
 	Attempt    int16
+	Failed     bool
 	Due        bool
 	Stuck      bool
 	FinishedAt pgtype.Timestamptz
@@ -478,12 +596,13 @@ type RetryingErrorsRow struct {
 }
 
 // Their errors between two positions, the newest job first. since is when the job first failed with
-// that text, numbers aside, among its last 30 attempts.
+// that text, numbers aside, among its last 30 attempts. failed is false if the last attempt ended in another way.
 func (q *Queries) RetryingErrors(ctx context.Context, arg RetryingErrorsParams) ([]RetryingErrorsRow, error) {
 	rows, err := q.db.Query(ctx, retryingErrors,
 		arg.WorkflowID,
 		arg.Node,
 		arg.LowWorkflowID,
+		arg.SkippedRoutes,
 		arg.ChunkRows,
 		arg.LowNode,
 		arg.AnyRoute,
@@ -503,6 +622,7 @@ func (q *Queries) RetryingErrors(ctx context.Context, arg RetryingErrorsParams) 
 			&i.Route,
 			&i.Key,
 			&i.Attempt,
+			&i.Failed,
 			&i.Due,
 			&i.Stuck,
 			&i.FinishedAt,
@@ -545,23 +665,84 @@ func (q *Queries) RunsWithDecisions(ctx context.Context, ids []uid.Workflow) ([]
 	return items, nil
 }
 
-const succeededWorkflowsAmong = `-- name: SucceededWorkflowsAmong :many
-SELECT w.id FROM workflows w WHERE w.id = ANY($1::uuid[]) AND w.state + 0 = 2 AND w.outcome + 0 = 1
+const runsWithFailureEdges = `-- name: RunsWithFailureEdges :many
+SELECT r.id::uuid FROM unnest($1::uuid[]) r (id)
+ WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.workflow_id BETWEEN $2::uuid AND $3::uuid AND e.on_set & 1 = 0 OFFSET 0)
 `
 
-func (q *Queries) SucceededWorkflowsAmong(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
-	rows, err := q.db.Query(ctx, succeededWorkflowsAmong, ids)
+type RunsWithFailureEdgesParams struct {
+	Ids   []uid.Workflow
+	First uid.Workflow
+	Last  uid.Workflow
+}
+
+// Those of some runs that have an edge which a success does not satisfy. The others have no failure branch.
+func (q *Queries) RunsWithFailureEdges(ctx context.Context, arg RunsWithFailureEdgesParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsWithFailureEdges, arg.Ids, arg.First, arg.Last)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 	var items []uid.Workflow
 	for rows.Next() {
-		var id uid.Workflow
-		if err := rows.Scan(&id); err != nil {
+		var r_id uid.Workflow
+		if err := rows.Scan(&r_id); err != nil {
 			return nil, err
 		}
-		items = append(items, id)
+		items = append(items, r_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const runsWithFailures = `-- name: RunsWithFailures :many
+(SELECT w.id, w.next_node - 1 AS nodes, true AS may_need_person FROM workflows w
+  WHERE w.state = 1 AND w.flags & 4096 = 0 AND w.created_at <= $1::timestamptz
+    AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 OFFSET 0))
+  ORDER BY w.id DESC LIMIT $2::int4)
+UNION ALL
+SELECT w.id, w.next_node - 1, true
+  FROM (SELECT DISTINCT x.workflow_id FROM flows x WHERE x.mark_open ORDER BY x.workflow_id DESC LIMIT $2::int4) m
+ CROSS JOIN LATERAL (SELECT i.id, i.next_node FROM workflows i WHERE i.id = m.workflow_id LIMIT 1) w
+UNION ALL
+SELECT e.id, e.nodes, false FROM unnest(ARRAY[2, 4]::int2[]) o (outcome) CROSS JOIN LATERAL (
+    SELECT w.id, w.next_node - 1 AS nodes FROM workflows w
+     WHERE w.outcome = o.outcome AND w.outcome > 1 AND w.created_at <= $1::timestamptz
+       AND (w.flags & 4096 = 0 OR $3::bool AND w.failed > 0)
+       AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 OFFSET 0))
+       AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.id AND a.action = 'give up' AND a.node = 0 AND a.at > w.finished_at OFFSET 0)
+     ORDER BY w.id DESC LIMIT $2::int4) e
+`
+
+type RunsWithFailuresParams struct {
+	CreatedBy       pgtype.Timestamptz
+	MaxRows         int32
+	WithFailedFlows bool
+}
+
+type RunsWithFailuresRow struct {
+	ID            uid.Workflow
+	Nodes         int32
+	MayNeedPerson bool
+}
+
+// The newest runs with failed members. Unfinished graphs and runs with an open mark may need a person. They have their own
+// limit, as have the failed and the cancelled runs. Runs that were given up after their end are omitted.
+func (q *Queries) RunsWithFailures(ctx context.Context, arg RunsWithFailuresParams) ([]RunsWithFailuresRow, error) {
+	rows, err := q.db.Query(ctx, runsWithFailures, arg.CreatedBy, arg.MaxRows, arg.WithFailedFlows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []RunsWithFailuresRow
+	for rows.Next() {
+		var i RunsWithFailuresRow
+		if err := rows.Scan(&i.ID, &i.Nodes, &i.MayNeedPerson); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

@@ -51,21 +51,26 @@ func (q *Queries) ArgsOf(ctx context.Context, arg ArgsOfParams) ([]ArgsOfRow, er
 
 const dueRoutes = `-- name: DueRoutes :many
 WITH RECURSIVE l AS (
-    (SELECT j.route, j.key, j.priority, j.run_at FROM jobs j WHERE j.state = 1 ORDER BY j.route, j.key, j.priority, j.run_at LIMIT 1)
+    SELECT r.id AS route, 1 AS streams, n.key, n.priority, n.run_at FROM routes r CROSS JOIN LATERAL (
+        SELECT j.key, j.priority, j.run_at FROM jobs j WHERE j.state = 1 AND j.route = r.id ORDER BY j.key, j.priority, j.run_at LIMIT 1) n
+     WHERE r.id > 0
     UNION ALL
-    SELECT n.route, n.key, n.priority, n.run_at FROM l CROSS JOIN LATERAL (
+    SELECT l.route, l.streams + 1, n.key, n.priority, n.run_at FROM l CROSS JOIN LATERAL (
         SELECT j.route, j.key, j.priority, j.run_at FROM jobs j
          WHERE j.state = 1 AND (j.route, j.key, j.priority) > (l.route, l.key, l.priority)
          ORDER BY j.route, j.key, j.priority, j.run_at LIMIT 1) n
+     WHERE l.run_at > now() AND l.streams < $1::int4 AND n.route = l.route
 )
-SELECT r.id, r.queue, r.kind FROM routes r LEFT JOIN queues q ON q.name = r.queue
- WHERE q.paused_at IS NULL AND r.id > 0 AND r.id IN (SELECT s.route FROM (SELECT l.route, l.run_at FROM l LIMIT $1) s WHERE s.run_at <= now())
+SELECT r.id, r.queue, r.kind FROM l JOIN routes r ON r.id = l.route LEFT JOIN queues q ON q.name = r.queue
+ WHERE q.paused_at IS NULL
+   AND (l.run_at <= now() OR l.streams = $1::int4
+        AND (SELECT j.run_at FROM jobs j WHERE j.state = 1 AND j.route = l.route AND j.run_at <= now() ORDER BY j.key, j.priority, j.run_at LIMIT 1) IS NOT NULL)
 `
 
-// Routes of queues that are not paused with a job that is due, by the first row of
-// each stream, at most @max_streams of them.
-func (q *Queries) DueRoutes(ctx context.Context, maxStreams int32) ([]Route, error) {
-	rows, err := q.db.Query(ctx, dueRoutes, maxStreams)
+// Routes of queues that are not paused with a job that is due. It probes the first job of each of a route's first streams.
+// If the route has more streams, it searches the route's index entries, which is faster than a probe for each.
+func (q *Queries) DueRoutes(ctx context.Context, probedStreams int32) ([]Route, error) {
+	rows, err := q.db.Query(ctx, dueRoutes, probedStreams)
 	if err != nil {
 		return nil, err
 	}

@@ -16,22 +16,31 @@ const failedErrors = `-- name: FailedErrors :many
 SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error,
        COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags
   FROM finished_jobs f
- WHERE f.outcome = 2 AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < ($1::timestamptz, $2::uuid, $3::int4)
-   AND (f.finished_at, f.workflow_id, f.node) >= ($4::timestamptz, $5::uuid, $6::int4)
-   AND ($7::bool OR f.route = ANY($8::int4[]))
- ORDER BY f.finished_at DESC, f.workflow_id DESC, f.node DESC LIMIT $9
+ WHERE f.workflow_id BETWEEN $1::uuid AND $2::uuid AND f.node <= $3::int4
+   AND (COALESCE(f.flags, 0) & 268435456 = 0 OR f.flags & 33554432 = 0)
+   AND (COALESCE(f.flags, 0) & (8 | 4 | 65536 | 4096) <> 0
+        OR (COALESCE(f.batch, 0), f.workflow_id) NOT IN (SELECT unnest($4::int4[]), unnest($5::uuid[])))
+   AND f.outcome = 2 AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < ($6::timestamptz, $7::uuid, $8::int4)
+   AND (f.finished_at, f.workflow_id, f.node) >= ($9::timestamptz, $10::uuid, $11::int4)
+   AND ($12::bool OR f.route = ANY($13::int4[]))
+ ORDER BY f.finished_at DESC, f.workflow_id DESC, f.node DESC LIMIT $14
 `
 
 type FailedErrorsParams struct {
-	FinishedAt    pgtype.Timestamptz
-	WorkflowID    uid.Workflow
-	Node          int32
-	LowFinishedAt pgtype.Timestamptz
-	LowWorkflowID uid.Workflow
-	LowNode       int32
-	AnyRoute      bool
-	Routes        []int32
-	MaxRows       int32
+	FirstID         uid.Workflow
+	LastID          uid.Workflow
+	LastNode        int32
+	TolerantBatches []int32
+	TolerantIds     []uid.Workflow
+	FinishedAt      pgtype.Timestamptz
+	WorkflowID      uid.Workflow
+	Node            int32
+	LowFinishedAt   pgtype.Timestamptz
+	LowWorkflowID   uid.Workflow
+	LowNode         int32
+	AnyRoute        bool
+	Routes          []int32
+	MaxRows         int32
 }
 
 type FailedErrorsRow struct {
@@ -45,9 +54,15 @@ type FailedErrorsRow struct {
 	Flags      int32
 }
 
-// Errors of failed jobs between two positions, the latest first.
+// Errors of failed jobs between two positions, the latest first. It skips the calls that flows have handled, and the ordinary
+// members of the tolerant batches.
 func (q *Queries) FailedErrors(ctx context.Context, arg FailedErrorsParams) ([]FailedErrorsRow, error) {
 	rows, err := q.db.Query(ctx, failedErrors,
+		arg.FirstID,
+		arg.LastID,
+		arg.LastNode,
+		arg.TolerantBatches,
+		arg.TolerantIds,
 		arg.FinishedAt,
 		arg.WorkflowID,
 		arg.Node,

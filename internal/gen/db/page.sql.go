@@ -539,12 +539,12 @@ func (q *Queries) BatchesListBound(ctx context.Context, arg BatchesListBoundPara
 
 const batchesWithin = `-- name: BatchesWithin :many
 WITH RECURSIVE inside AS (
-    SELECT $1::int4 AS node, $2::int4 AS lo, $3::int4 AS hi, false AS tolerates
+    SELECT $1::int4 AS node, $2::int4 AS lo, $3::int4 AS hi
     UNION ALL
-    SELECT n.node, n.lo, n.hi, i.tolerates OR n.outcome = 1 FROM inside i CROSS JOIN LATERAL (
-        SELECT b.node, b.lo, b.hi, b.outcome FROM batches b WHERE b.workflow_id = $4 AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
+    SELECT n.node, n.lo, n.hi FROM inside i CROSS JOIN LATERAL (
+        SELECT b.node, b.lo, b.hi FROM batches b WHERE b.workflow_id = $4 AND b.node BETWEEN i.lo AND i.hi AND b.parent = i.node OFFSET 0) n
 )
-SELECT (inside.node)::int4 AS node, (inside.tolerates)::bool AS tolerates FROM inside
+SELECT (inside.node)::int4 AS node FROM inside
 `
 
 type BatchesWithinParams struct {
@@ -554,13 +554,8 @@ type BatchesWithinParams struct {
 	WorkflowID uid.Workflow
 }
 
-type BatchesWithinRow struct {
-	Node      int32
-	Tolerates bool
-}
-
-// A batch and those inside it, at any depth, but not those of flows. tolerates is set for an inner batch that has succeeded, and inside it.
-func (q *Queries) BatchesWithin(ctx context.Context, arg BatchesWithinParams) ([]BatchesWithinRow, error) {
+// A batch and those inside it, at any depth, but not those of flows.
+func (q *Queries) BatchesWithin(ctx context.Context, arg BatchesWithinParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, batchesWithin,
 		arg.Batch,
 		arg.Lo,
@@ -571,13 +566,13 @@ func (q *Queries) BatchesWithin(ctx context.Context, arg BatchesWithinParams) ([
 		return nil, err
 	}
 	defer rows.Close()
-	var items []BatchesWithinRow
+	var items []int32
 	for rows.Next() {
-		var i BatchesWithinRow
-		if err := rows.Scan(&i.Node, &i.Tolerates); err != nil {
+		var node int32
+		if err := rows.Scan(&node); err != nil {
 			return nil, err
 		}
-		items = append(items, i)
+		items = append(items, node)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

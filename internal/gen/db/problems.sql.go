@@ -373,15 +373,14 @@ func (q *Queries) LockProblems(ctx context.Context) error {
 const longDueJobs = `-- name: LongDueJobs :many
 SELECT r.route::int4 AS route, d.workflow_id, d.node, d.run_at
   FROM unnest($1::int4[]) AS r (route)
- CROSS JOIN LATERAL (SELECT j.workflow_id, j.node, j.run_at FROM jobs j WHERE j.state = 1 AND j.route = r.route AND j.run_at <= now() LIMIT $2) d
- WHERE d.run_at <= $3::timestamptz
+ CROSS JOIN LATERAL (SELECT j.workflow_id, j.node, j.run_at FROM jobs j WHERE j.state = 1 AND j.route = r.route AND j.run_at <= $2::timestamptz LIMIT $3) d
  ORDER BY d.run_at
 `
 
 type LongDueJobsParams struct {
 	Routes  []int32
-	MaxRows int32
 	Since   pgtype.Timestamptz
+	MaxRows int32
 }
 
 type LongDueJobsRow struct {
@@ -391,9 +390,9 @@ type LongDueJobsRow struct {
 	RunAt      pgtype.Timestamptz
 }
 
-// Among the first jobs of each of these routes, those that have been due since a time.
+// The first jobs of each of these routes that have been due since a time.
 func (q *Queries) LongDueJobs(ctx context.Context, arg LongDueJobsParams) ([]LongDueJobsRow, error) {
-	rows, err := q.db.Query(ctx, longDueJobs, arg.Routes, arg.MaxRows, arg.Since)
+	rows, err := q.db.Query(ctx, longDueJobs, arg.Routes, arg.Since, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
@@ -407,6 +406,45 @@ func (q *Queries) LongDueJobs(ctx context.Context, arg LongDueJobsParams) ([]Lon
 			&i.Node,
 			&i.RunAt,
 		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const postponedStreams = `-- name: PostponedStreams :many
+SELECT j.key, j.priority, min(j.run_at)::timestamptz AS first FROM jobs j
+ WHERE j.state = 1 AND j.route = $1::int4 AND j.run_at > now() AND j.turn > j.attempt
+ GROUP BY j.key, j.priority ORDER BY j.key, j.priority LIMIT $2::int4
+`
+
+type PostponedStreamsParams struct {
+	Route      int32
+	MaxStreams int32
+}
+
+type PostponedStreamsRow struct {
+	Key      string
+	Priority int16
+	First    pgtype.Timestamptz
+}
+
+// Up to @max_streams streams of a route with a job that is not due, and that was put back without using up an attempt.
+// first is when the first such job is due.
+func (q *Queries) PostponedStreams(ctx context.Context, arg PostponedStreamsParams) ([]PostponedStreamsRow, error) {
+	rows, err := q.db.Query(ctx, postponedStreams, arg.Route, arg.MaxStreams)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []PostponedStreamsRow
+	for rows.Next() {
+		var i PostponedStreamsRow
+		if err := rows.Scan(&i.Key, &i.Priority, &i.First); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -443,16 +481,18 @@ func (q *Queries) QueuesWithEnds(ctx context.Context, since pgtype.Timestamptz) 
 }
 
 const streamEnds = `-- name: StreamEnds :many
-WITH RECURSIVE streams AS (
-    (SELECT j.route, j.key, j.priority, j.run_at FROM jobs j WHERE j.state = 1 ORDER BY j.route DESC, j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1)
+WITH RECURSIVE l AS (
+    SELECT r.id AS route, 1 AS streams, n.key, n.priority, n.run_at FROM routes r CROSS JOIN LATERAL (
+        SELECT j.key, j.priority, j.run_at FROM jobs j WHERE j.state = 1 AND j.route = r.id ORDER BY j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1) n
+     WHERE r.id > 0
     UNION ALL
-    SELECT n.route, n.key, n.priority, n.run_at FROM streams s CROSS JOIN LATERAL (
+    SELECT l.route, l.streams + 1, n.key, n.priority, n.run_at FROM l CROSS JOIN LATERAL (
         SELECT j.route, j.key, j.priority, j.run_at FROM jobs j
-         WHERE j.state = 1 AND (j.route, j.key, j.priority) < (s.route, s.key, s.priority)
+         WHERE j.state = 1 AND (j.route, j.key, j.priority) < (l.route, l.key, l.priority)
          ORDER BY j.route DESC, j.key DESC, j.priority DESC, j.run_at DESC LIMIT 1) n
-     WHERE s.route > 0
+     WHERE l.streams < $1::int4 AND n.route = l.route
 )
-SELECT s.route, s.key, s.priority, s.run_at AS last FROM streams s WHERE s.route > 0 LIMIT $1
+SELECT l.route, l.key, l.priority, l.run_at AS last FROM l
 `
 
 type StreamEndsRow struct {
@@ -462,9 +502,9 @@ type StreamEndsRow struct {
 	Last     pgtype.Timestamptz
 }
 
-// Streams, and when the last job of each is due.
-func (q *Queries) StreamEnds(ctx context.Context, mostStreams int32) ([]StreamEndsRow, error) {
-	rows, err := q.db.Query(ctx, streamEnds, mostStreams)
+// Up to @max_streams streams of each route, and when the last job of each is due.
+func (q *Queries) StreamEnds(ctx context.Context, maxStreams int32) ([]StreamEndsRow, error) {
+	rows, err := q.db.Query(ctx, streamEnds, maxStreams)
 	if err != nil {
 		return nil, err
 	}
@@ -606,10 +646,11 @@ func (q *Queries) TurnedAwayFrom(ctx context.Context, arg TurnedAwayFromParams) 
 
 const unreadFailures = `-- name: UnreadFailures :many
 SELECT u.at, u.run, u.route
-  FROM (SELECT i.at, i.run, i.node, i.route FROM unread_failures i WHERE i.at >= now() - interval '1 day' ORDER BY i.at DESC LIMIT $1) u
- WHERE EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = u.run AND f.node = u.node OFFSET 0)
-    OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = u.run AND j.node = u.node OFFSET 0)
- ORDER BY u.at DESC
+  FROM unread_failures u
+ WHERE u.at >= now() - interval '1 day'
+   AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = u.run AND f.node = u.node OFFSET 0)
+        OR EXISTS (SELECT FROM jobs j WHERE j.workflow_id = u.run AND j.node = u.node OFFSET 0))
+ ORDER BY u.at DESC LIMIT $1
 `
 
 type UnreadFailuresRow struct {

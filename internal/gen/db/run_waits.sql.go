@@ -14,7 +14,7 @@ import (
 
 const endlessRunWaits = `-- name: EndlessRunWaits :many
 SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
-  FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node LIMIT $1) w
+  FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node OFFSET 0) w
  CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.flags, i.batch FROM jobs i WHERE i.workflow_id = w.workflow_id AND i.node = w.node OFFSET 0) j
  WHERE w.found AND j.state = 1 AND j.run_at >= '9999-01-01'
    AND (coalesce(j.flags, 0) & 268435456 = 0 OR EXISTS (
@@ -23,6 +23,7 @@ SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
                 OR f.members = 1 AND f.stand_since < now() - interval '1 minute'
                    AND f.route IN (SELECT r.id FROM routes r WHERE r.kind IN ('flow:sdklock.acquire', 'flow:sdklock.keeper')))
         OFFSET 0))
+ ORDER BY w.workflow_id, w.node LIMIT $1
 `
 
 type EndlessRunWaitsRow struct {
@@ -31,7 +32,7 @@ type EndlessRunWaitsRow struct {
 	Target     uid.Workflow
 }
 
-// Among the oldest open waits, those that only their targets can end: they are released and have no limit. If one is a
+// The oldest open waits that only their targets can end: they are released and have no limit. If one is a
 // call, its flow waits for nothing else. target is the live run.
 // The claims and keepers of locks also listen for messages. But those come only from the flows that they are waiting for, so
 // their one wait counts too, once no such message can be on its way.

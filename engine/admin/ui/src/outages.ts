@@ -15,7 +15,7 @@ export function failedOf(g: FailureGroup): number {
   return Number(g.jobs?.n ?? 0) - Number(g.retrying ?? 0);
 }
 
-/** Whether all jobs of a group are in batches or runs that have succeeded. */
+/** Whether the engine has counted all jobs of a group as tolerated. */
 export function isTolerated(g: FailureGroup | undefined): boolean {
   return Boolean(g?.tolerated) && g?.tolerated === g?.jobs?.n;
 }

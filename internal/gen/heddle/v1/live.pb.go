@@ -831,9 +831,9 @@ type Overview struct {
 	// The backlog over time: counts of unfinished jobs by state, sampled once a minute, oldest first.
 	Open []*OpenSample `protobuf:"bytes,6,rep,name=open,proto3" json:"open,omitempty"`
 	// The problems, at most 100. Ongoing problems come first, most recently started first, followed by failures that
-	// have stopped.
+	// have stopped. Groups of tolerated failures come last. They are not problems, and are never ongoing.
 	Problems []*Problem `protobuf:"bytes,7,rep,name=problems,proto3" json:"problems,omitempty"`
-	// The number of additional problems that were omitted.
+	// The number of additional problems that were omitted, not counting groups of tolerated failures.
 	MoreProblems int32 `protobuf:"varint,8,opt,name=more_problems,json=moreProblems,proto3" json:"more_problems,omitempty"`
 	// The IDs of the runs with out-of-date results, among the 20 most recently repaired workflows of the last day. Set
 	// only by Look.
@@ -846,8 +846,11 @@ type Overview struct {
 	// The runs with incomplete compensation or cleanup, among the same workflows as `out_of_date_runs`. Each has only its
 	// `id`, `name` and `incomplete`. Set only by Look.
 	IncompleteRuns []*Workflow `protobuf:"bytes,12,rep,name=incomplete_runs,json=incompleteRuns,proto3" json:"incomplete_runs,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// True if the search for problems reached one of its limits. `problems` and `failed_runs` may then lack entries, so
+	// empty lists do not mean that nothing is wrong.
+	ProblemsIncomplete bool `protobuf:"varint,14,opt,name=problems_incomplete,json=problemsIncomplete,proto3" json:"problems_incomplete,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Overview) Reset() {
@@ -962,6 +965,13 @@ func (x *Overview) GetIncompleteRuns() []*Workflow {
 		return x.IncompleteRuns
 	}
 	return nil
+}
+
+func (x *Overview) GetProblemsIncomplete() bool {
+	if x != nil {
+		return x.ProblemsIncomplete
+	}
+	return false
 }
 
 // FailedRuns describes the failed workflows that share a name.
@@ -1467,7 +1477,8 @@ type FailureGroup struct {
 	// A filter that selects the group's unresolved jobs with no attempts left, for use in a bulk operation such as a
 	// retry. Unset if there are no such jobs or their error is empty. StatsService.Failures never sets it.
 	Filter *JobFilter `protobuf:"bytes,10,opt,name=filter,proto3" json:"filter,omitempty"`
-	// The number of jobs whose batch or workflow succeeded despite their failure.
+	// The number of jobs with no attempts left whose batch or workflow has succeeded despite their failure, or still can.
+	// The recommended repair omits them. In an overview, either all jobs of a group are tolerated, or none.
 	Tolerated int64 `protobuf:"varint,11,opt,name=tolerated,proto3" json:"tolerated,omitempty"`
 	// The first line of the error, if it is identical for all jobs in the group.
 	CommonError   string `protobuf:"bytes,12,opt,name=common_error,json=commonError,proto3" json:"common_error,omitempty"`
@@ -1797,7 +1808,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\treachable\x18\x06 \x01(\x05R\treachable\x12\x18\n" +
 	"\atrouble\x18\a \x01(\tR\atrouble\x12\x1b\n" +
 	"\tread_only\x18\b \x01(\bR\breadOnly\x12\x14\n" +
-	"\x05moved\x18\t \x01(\tR\x05moved\"\xb7\x04\n" +
+	"\x05moved\x18\t \x01(\tR\x05moved\"\xe8\x04\n" +
 	"\bOverview\x12%\n" +
 	"\x05rates\x18\x01 \x03(\v2\x0f.heddle.v1.RateR\x05rates\x12+\n" +
 	"\aminutes\x18\x02 \x03(\v2\x11.heddle.v1.MinuteR\aminutes\x123\n" +
@@ -1812,7 +1823,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	" \x03(\v2\x15.heddle.v1.FailedRunsR\n" +
 	"failedRuns\x12(\n" +
 	"\x10more_failed_runs\x18\v \x01(\x05R\x0emoreFailedRuns\x12<\n" +
-	"\x0fincomplete_runs\x18\f \x03(\v2\x13.heddle.v1.WorkflowR\x0eincompleteRuns\"\x80\x01\n" +
+	"\x0fincomplete_runs\x18\f \x03(\v2\x13.heddle.v1.WorkflowR\x0eincompleteRuns\x12/\n" +
+	"\x13problems_incomplete\x18\x0e \x01(\bR\x12problemsIncomplete\"\x80\x01\n" +
 	"\n" +
 	"FailedRuns\x12+\n" +
 	"\x06latest\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\x06latest\x12\x12\n" +

@@ -2582,10 +2582,10 @@ export interface Overview {
   open?: OpenSample[];
   /**
    * The problems, at most 100. Ongoing problems come first, most recently started first, followed by failures that
-   * have stopped.
+   * have stopped. Groups of tolerated failures come last. They are not problems, and are never ongoing.
    */
   problems?: Problem[];
-  /** The number of additional problems that were omitted. */
+  /** The number of additional problems that were omitted, not counting groups of tolerated failures. */
   moreProblems?: number;
   /**
    * The IDs of the runs with out-of-date results, among the 20 most recently repaired workflows of the last day. Set
@@ -2604,6 +2604,11 @@ export interface Overview {
    * `id`, `name` and `incomplete`. Set only by Look.
    */
   incompleteRuns?: Workflow[];
+  /**
+   * True if the search for problems reached one of its limits. `problems` and `failed_runs` may then lack entries, so
+   * empty lists do not mean that nothing is wrong.
+   */
+  problemsIncomplete?: boolean;
 }
 
 /** FailedRuns describes the failed workflows that share a name. */
@@ -2706,7 +2711,10 @@ export interface FailureGroup {
    * retry. Unset if there are no such jobs or their error is empty. StatsService.Failures never sets it.
    */
   filter?: JobFilter;
-  /** The number of jobs whose batch or workflow succeeded despite their failure. */
+  /**
+   * The number of jobs with no attempts left whose batch or workflow has succeeded despite their failure, or still can.
+   * The recommended repair omits them. In an overview, either all jobs of a group are tolerated, or none.
+   */
   tolerated?: Int64;
   /** The first line of the error, if it is identical for all jobs in the group. */
   commonError?: string;

@@ -39,10 +39,11 @@ export function Problems({ o }: { o: Overview }): JSX.Element {
       {o.moreFailedRuns ? <p class="pager"><a href={href("/workflows", { state: "failed" })}>Failed runs with {plural(o.moreFailedRuns, "other name")}</a></p> : null}
       {ofRuns.length > 0 ? <Fold class="fold tolerated" name="causes" summary="The failures of these runs, by cause">{table("Problems of failed runs", ofRuns)}</Fold> : null}
       {all.length > 0 ? table("Problems", open ? all : all.slice(0, INITIAL_PROBLEMS)) : null}
-      {serious.length + runs.length === 0 ? <p class="body muted">Nothing is failing, closed or waiting for a worker.</p> : null}
+      {o.problemsIncomplete ? <p class="body" role="status">The search for problems reached a limit, so other problems and failed runs may be missing. See All failures.</p> : null}
+      {serious.length + runs.length === 0 && !o.problemsIncomplete ? <p class="body muted">Nothing is failing, closed or waiting for a worker.</p> : null}
       {isOperator.value ? outages(serious.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => <OutageRetry key={out.uses} of={out} />) : null}
       {tolerated.length > 0 ? (
-        <Fold class="fold tolerated" name="tolerated" summary={`${plural(tolerated.reduce((n, p) => n + Number(p.count?.n ?? 0), 0), "tolerated failure")} in batches that succeeded`}>
+        <Fold class="fold tolerated" name="tolerated" summary={toleratedSummary(tolerated)}>
           {table("Tolerated failures", tolerated)}
         </Fold>
       ) : null}
@@ -54,6 +55,11 @@ export function Problems({ o }: { o: Overview }): JSX.Element {
       ) : null}
     </section>
   );
+}
+
+function toleratedSummary(groups: Problem[]): string {
+  const failures = plural(groups.reduce((n, p) => n + Number(p.count?.n ?? 0), 0), "tolerated failure");
+  return groups.some((p) => p.count?.more) ? `At least ${failures}` : failures;
 }
 
 function idOf(p: Problem): string {
@@ -92,7 +98,7 @@ const runColumns: Column<FailedRuns>[] = [
 ];
 
 const columns: Column<Problem>[] = [
-  { head: "Problem", class: "bare whole quarter", cell: (p) => <b>{p.ongoing && !isTolerated(p.failures) ? titleOf(p) : `${kindLabel(p.subject)} failed`}</b> },
+  { head: "Problem", class: "bare whole quarter", cell: (p) => <b>{p.ongoing ? titleOf(p) : `${kindLabel(p.subject)} failed`}</b> },
   {
     head: "Cause", class: "bare whole wide",
     cell: (p) => (p.failures ? <span class="error-line mono" title={errorOf(p)}>{errorOf(p) || "(no text)"}</span> : p.until ? <>{p.cause ? `${p.cause}; ` : ""}opens <Ago at={p.until} /></> : p.cause),

@@ -1,0 +1,155 @@
+package views
+
+import (
+	"context"
+	"slices"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/internal/tolerance"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// specialMemberFlags mark the jobs whose failure a batch may not tolerate, although it tolerates those of its other members.
+// The query FailedErrors names the same flags.
+const specialMemberFlags = tables.FlagCleanup | tables.FlagHold | tables.FlagProducer | tables.FlagFlow
+
+// countedBatch is a batch or a root with its counters.
+type countedBatch struct {
+	dag.Node
+	// hasInnerEdges is true if a node in the batch has dependencies of its own.
+	hasInnerEdges bool
+}
+
+// flagTolerated flags the failures that the recommended repair omits as tolerated.
+func (fs *failures) flagTolerated(ctx context.Context, q *db.Queries) error {
+	if err := fs.readBatches(ctx, q); err != nil {
+		return err
+	}
+	for i := range fs.all {
+		fs.all[i].isTolerated = fs.isTolerated(&fs.all[i], nil)
+	}
+	// Only the edges show whether a tolerated job belongs to a failure branch.
+	upstream, err := fs.readUpstreamOfTolerated(ctx, q)
+	fs.tolerantBatches = map[uid.Job]bool{}
+	for i := range fs.all {
+		f := &fs.all[i]
+		links := upstream[f.job.Workflow]
+		if f.isTolerated && links != nil {
+			f.isTolerated = fs.isTolerated(f, links)
+		}
+		if !f.isTolerated {
+			continue
+		}
+		fs.tolerated++
+		id := uid.Job{Workflow: f.job.Workflow, Node: f.node.container}
+		if b := fs.batches[id]; b != nil && b.NumFailed > 1 && f.node.flags&specialMemberFlags == 0 && (links == nil || !b.hasInnerEdges) {
+			fs.tolerantBatches[id] = true
+		}
+	}
+	return err
+}
+
+// readBatches reads the counters of the batches and roots around the failed jobs.
+func (fs *failures) readBatches(ctx context.Context, q *db.Queries) error {
+	params := db.BatchCountersParams{}
+	for _, run := range fs.runsOf(func(*failure) bool { return true }) {
+		params.Ids, params.Nodes = append(params.Ids, run), append(params.Nodes, int32(dag.Root))
+	}
+	if len(params.Ids) == 0 {
+		return nil
+	}
+	for id := range fs.around {
+		params.Ids, params.Nodes = append(params.Ids, id.Workflow), append(params.Nodes, id.Node)
+	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	rows, err := q.BatchCounters(ctx, params)
+	fs.batches = make(map[uid.Job]*countedBatch, len(rows))
+	for _, r := range rows {
+		b := &countedBatch{hasInnerEdges: r.HasInnerEdges, Node: dag.Node{
+			IsBatch: true, State: dag.State(r.State), Outcome: dag.Outcome(r.Outcome), Total: r.Total, NumFailed: r.Failed, NumCancelled: r.Cancelled,
+			Tolerance: dag.Tolerance{Count: r.ToleranceCount, Percent: r.TolerancePercent},
+		}}
+		tables.DecodeDetails(&b.Node, r.Details)
+		fs.batches[uid.Job{Workflow: r.ID, Node: r.Node}] = b
+	}
+	return err
+}
+
+// rootOf returns the root of a failure's run. It is nil for a standalone job.
+func (fs *failures) rootOf(f *failure) *countedBatch {
+	return fs.batches[uid.Job{Workflow: f.job.Workflow}]
+}
+
+func (fs *failures) isTolerated(f *failure, upstream tolerance.Upstream) bool {
+	root := fs.rootOf(f)
+	if root == nil || f.node.outcome != dag.Failed || f.hasOpenMark {
+		return false
+	}
+	path := tolerance.Path{Upstream: upstream, RunHasEnded: root.State == dag.Ended}
+	for id, n := range fs.outwardsFrom(f) {
+		node := dag.Node{
+			ID: dag.ID(id.Node), Cleanup: n.flags&tables.FlagCleanup != 0, Hold: n.flags&tables.FlagHold != 0, HasChildren: n.flags&tables.FlagChildren != 0,
+			Producer: fs.batches[id] == nil && n.flags&tables.FlagProducer != 0,
+		}
+		if n.outcome != dag.None {
+			node.State = dag.Ended
+		}
+		outer := &dag.Node{} // a flow
+		if b := fs.batches[uid.Job{Workflow: id.Workflow, Node: max(n.container, 0)}]; b != nil {
+			outer = &b.Node
+		}
+		if path.Step(&node, outer) {
+			return true
+		}
+	}
+	return false
+}
+
+// readUpstreamOfTolerated reads the edges upstream of the flagged failures. It omits the runs that have no failure branch.
+func (fs *failures) readUpstreamOfTolerated(ctx context.Context, q *db.Queries) (map[uid.Workflow]tolerance.Upstream, error) {
+	runs := fs.runsOf(func(f *failure) bool { return f.isTolerated })
+	if len(runs) == 0 {
+		return nil, nil
+	}
+	runs, err := q.RunsWithFailureEdges(ctx, db.RunsWithFailureEdgesParams(tables.SpanOf(runs)))
+	if err != nil || len(runs) == 0 {
+		return nil, err
+	}
+	var params db.UpstreamLinksParams
+	isAsked := map[uid.Job]bool{}
+	for _, f := range fs.all {
+		start := uid.Job{Workflow: f.job.Workflow, Node: f.node.container}
+		if b := fs.batches[start]; b == nil || b.hasInnerEdges {
+			start = f.job
+		}
+		if f.isTolerated && !isAsked[start] && slices.Contains(runs, start.Workflow) {
+			isAsked[start] = true
+			params.Ids, params.Nodes = append(params.Ids, start.Workflow), append(params.Nodes, start.Node)
+		}
+	}
+	params.First, params.Last = tables.BoundsOf(params.Ids)
+	rows, err := q.UpstreamLinks(ctx, params)
+	return tolerance.UpstreamByRun(rows), err
+}
+
+// tolerantAmong returns those of a run's batches in which the failure of an ordinary member is tolerated.
+func tolerantAmong(ctx context.Context, q *db.Queries, run uid.Workflow, batches []int32) (tolerant []int32, err error) {
+	fs, nodes := &failures{}, map[uid.Job]nestedNode{}
+	for _, batch := range batches {
+		member := failure{job: uid.Job{Workflow: run, Node: -1 - batch}, node: nestedNode{container: batch, outcome: dag.Failed}} // no node has this number
+		fs.all, nodes[member.job] = append(fs.all, member), member.node
+	}
+	fs.around, err = readContainers(ctx, q, nodes)
+	if err != nil {
+		return nil, err
+	}
+	err = fs.flagTolerated(ctx, q)
+	for _, member := range fs.all {
+		if member.isTolerated {
+			tolerant = append(tolerant, member.node.container)
+		}
+	}
+	return tolerant, err
+}

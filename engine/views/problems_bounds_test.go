@@ -1,0 +1,278 @@
+package views
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/thresholds"
+	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/dispatch"
+)
+
+// problemScene fills a database with problems and with noise.
+type problemScene struct {
+	*opened
+	t     *testing.T
+	reign model.Reign
+}
+
+func newProblemScene(t *testing.T) *problemScene {
+	s := openStore(t)
+	return &problemScene{s, t, newReign(t, s)}
+}
+
+// fail submits work, and fails the last attempts of some of its jobs, in this order.
+func (s *problemScene) fail(sub model.Submission, text string, nodes ...int32) uid.Workflow {
+	s.t.Helper()
+	submitOne(s.t, s, sub)
+	for _, node := range nodes {
+		s.report(sub.ID, node, model.EndFailed, text)
+	}
+	return sub.ID
+}
+
+func (s *problemScene) report(run uid.Workflow, node int32, how model.Ending, text string) {
+	s.t.Helper()
+	ready := readyOf(s.t, s, run)
+	f := finish(ready[slices.IndexFunc(ready, func(r dispatch.Row) bool { return r.Job.Node == node })], how)
+	f.Error = text
+	mustFlush(s.t, s, s.reign, f)
+}
+
+func namedRun(name string, nodes []model.NewNode, edges ...dag.Edge) model.Submission {
+	for _, e := range edges {
+		nodes[e.Parent-1].Children++
+		nodes[e.Child-1].Parents++
+	}
+	sub := graphOf(nodes, edges...)
+	sub.Name = name
+	return sub
+}
+
+// tolerantBatch returns the nodes of a batch, which is node 1, with its emails and other members.
+func tolerantBatch(allowed int32, emails int, others ...model.NewNode) []model.NewNode {
+	nodes := []model.NewNode{batch("emails")}
+	nodes[0].Batch.Tolerance.Count = allowed
+	for _, n := range append(slices.Repeat([]model.NewNode{job("send")}, emails), others...) {
+		nodes = append(nodes, in(1, n))
+	}
+	return nodes
+}
+
+func holding(n model.NewNode) model.NewNode {
+	n.Hold = true
+	return n
+}
+
+func (s *problemScene) addHeldAndFailedRun() {
+	s.fail(namedRun("payroll", []model.NewNode{holding(job("pay")), job("book")}, dag.Edge{Parent: 1, Child: 2, On: dag.Succeeded}), "rejected", 1)
+	s.fail(namedRun("invoices", []model.NewNode{job("bill"), job("print")}, dag.Edge{Parent: 1, Child: 2, On: dag.Succeeded}), "no paper", 1)
+}
+
+// addBounces fails the first emails of a run, each with its own wording.
+func (s *problemScene) addBounces(run uid.Workflow, bounces int32) {
+	for n := range bounces {
+		s.report(run, n+2, model.EndFailed, "no such user "+strings.Repeat("x", int(n)))
+	}
+}
+
+func (s *problemScene) addBackoff(kind string, jobs int) {
+	for range jobs {
+		tried(s.t, s.opened, s.reign, submitOne(s.t, s, lone(kind)).Ready[0], model.EndFailed, "busy", time.Hour)
+	}
+	exec(s.t, s, `UPDATE attempts SET finished_at = least(finished_at, now() - interval '1 minute')`)
+}
+
+// addFutureJobs schedules jobs with their own keys.
+func (s *problemScene) addFutureJobs(kind, keyPrefix string) {
+	for n := range 8 {
+		exec(s.t, s, `UPDATE jobs SET key = $2, run_at = now() + interval '3 days' WHERE workflow_id = $1`, submitOne(s.t, s, lone(kind)).Ready[0].Job.Workflow, fmt.Sprint(keyPrefix, n))
+	}
+}
+
+// addNoise adds a finished and an unfinished campaign with tolerated failures, and future jobs.
+func (s *problemScene) addNoise() {
+	s.addBounces(s.fail(namedRun("spring", tolerantBatch(12, 12)), ""), 12)
+	s.addBounces(s.fail(namedRun("summer", tolerantBatch(12, 13)), ""), 12)
+	for _, kind := range []string{"remind", "charge", "call"} {
+		s.addFutureJobs(kind, "a")
+		s.addFutureJobs(kind, "z")
+	}
+}
+
+func (s *problemScene) passDays(days int) {
+	exec(s.t, s, `UPDATE finished_jobs SET finished_at = finished_at - $1 * interval '1 day'`, days)
+	exec(s.t, s, `UPDATE workflows SET created_at = created_at - $1 * interval '1 day', finished_at = finished_at - $1 * interval '1 day'`, days)
+}
+
+// look searches for problems with some thresholds. No worker handles the kind "charge".
+func (s *problemScene) look(limits thresholds.Problems) *model.Problems {
+	s.t.Helper()
+	v := *s.Views
+	v.thresholds.Problems = limits
+	found, err := v.Problems(s.t.Context(), model.ProblemSearch{Serves: func(_, kind string) (bool, bool) { return true, kind != "charge" }})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return found
+}
+
+// limitsOf sets all limits of the search to one number, and leaves it enough time.
+func limitsOf(n int) thresholds.Problems {
+	return thresholds.Problems{
+		MaxFailures: n, FailurePage: n, FailureSearchTime: time.Hour, MaxUnsuccessfulRuns: n, SmallRunNodes: int32(n), MaxTroubledFlows: n,
+		MaxUnreadFailures: n, MaxCircleSearches: n, MaxClosings: n, StreamsProbed: n, MaxStreamsRead: n, MaxRunningPassedOver: n,
+	}
+}
+
+const unbounded = 1_000_000
+
+// summaryOf describes the failed runs and the problems, without tolerated failures.
+func summaryOf(found *model.Problems) string {
+	var lines []string
+	for _, r := range found.FailedRuns {
+		lines = append(lines, fmt.Sprintf("run %s: %s, %d", r.GetLatest().GetName(), r.GetLatest().GetError(), r.GetFailedJobs().GetN()))
+	}
+	for _, p := range found.All {
+		if p.GetFailures().GetTolerated() == 0 || p.GetOngoing() {
+			lines = append(lines, fmt.Sprintf("%s: %s, %d, %v", p.GetTitle(), p.GetCause(), p.GetCount().GetN(), found.MayAlert(p)))
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+// Each scene has as many failures that need a repair as a reader with a limit of 3 can take.
+var problemScenes = map[string]func(s *problemScene){
+	"a held and a failed run": (*problemScene).addHeldAndFailedRun,
+	"old runs and an old job": func(s *problemScene) {
+		s.addHeldAndFailedRun()
+		s.fail(lone("backup"), "disk full", 1)
+		s.passDays(3)
+	},
+	"a hold among bounces": func(s *problemScene) {
+		run := s.fail(namedRun("offers", tolerantBatch(20, 10, holding(job("pay")), job("book")), dag.Edge{Parent: 12, Child: 13, On: dag.Succeeded}), "rejected", 12)
+		s.addBounces(run, 10)
+		s.passDays(3)
+	},
+	"a failed refund and cleanup among bounces": func(s *problemScene) {
+		cleanup := job("clean")
+		cleanup.Cleanup = true
+		run := s.fail(namedRun("orders", tolerantBatch(20, 10, job("ship"), job("refund"), cleanup), dag.Edge{Parent: 12, Child: 13, On: dag.Failed}), "down", 12, 13, 14)
+		s.addBounces(run, 10)
+	},
+	"a missing worker, a throttled job and a job in backoff": func(s *problemScene) {
+		s.addFutureJobs("remind", "first")
+		throttled := tried(s.t, s.opened, s.reign, submitOne(s.t, s, lone("call")).Ready[0], model.EndThrottled, "busy", time.Hour)
+		due := submitOne(s.t, s, lone("charge")).Ready[0]
+		exec(s.t, s, `UPDATE jobs SET key = 'm' WHERE workflow_id IN ($1, $2)`, throttled.Job.Workflow, due.Job.Workflow)
+		s.addBackoff("sync", 1)
+	},
+}
+
+func TestNoiseHidesNoProblem(t *testing.T) {
+	for name, fill := range problemScenes {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newProblemScene(t)
+			fill(s)
+			want := summaryOf(s.look(limitsOf(unbounded)))
+			if want == "" {
+				t.Fatal("the scene has no problem")
+			}
+			s.addNoise()
+			for _, limit := range []int{3, unbounded} {
+				if found := s.look(limitsOf(limit)); summaryOf(found) != want || found.IsIncomplete() {
+					t.Errorf("limit %d, incomplete: %v\n%s\nwant\n%s", limit, found.IsIncomplete(), summaryOf(found), want)
+				}
+			}
+		})
+	}
+}
+
+func TestABoundedSearchIsCompleteOrSaysThatItIsNot(t *testing.T) {
+	s := newProblemScene(t)
+	compare := func(after string) {
+		whole := s.look(limitsOf(unbounded))
+		if whole.IsIncomplete() {
+			t.Fatalf("after %s, the unbounded search is incomplete", after)
+		}
+		hurried := limitsOf(unbounded)
+		hurried.FailurePage, hurried.FailureSearchTime = 2, 0
+		for _, limits := range []thresholds.Problems{limitsOf(1), limitsOf(2), limitsOf(3), hurried} {
+			found := s.look(limits)
+			if summaryOf(found) != summaryOf(whole) && !found.IsIncomplete() {
+				t.Errorf("after %s, with %+v:\n%s\nwant\n%s", after, limits, summaryOf(found), summaryOf(whole))
+			}
+			for _, p := range whole.All {
+				isFound := slices.ContainsFunc(found.All, func(other *heddlev1.Problem) bool {
+					return other.GetType() == p.GetType() && other.GetSubject() == p.GetSubject() && other.GetOngoing()
+				})
+				if p.GetOngoing() && !isFound && !found.MayHide(p) {
+					t.Errorf("after %s, with %+v, %q seems to have ended", after, limits, p.GetTitle())
+				}
+			}
+		}
+	}
+	exec(t, s, `INSERT INTO closings SELECT 'smtp/' || n, now() + interval '1 hour', now() FROM generate_series(1, 3) n`)
+	compare("closings")
+	exec(t, s, `DELETE FROM closings`)
+	for name, fill := range problemScenes {
+		fill(s)
+		compare(name)
+	}
+	s.addNoise()
+	compare("noise")
+	s.addBackoff("fetch", 5)
+	compare("backoff")
+}
+
+// The search is incomplete, but it has read all jobs in backoff of the other kinds, and all runs.
+func TestOneLargeOutageHidesNoOtherProblem(t *testing.T) {
+	s := newProblemScene(t)
+	s.addHeldAndFailedRun()
+	s.addBackoff("sync", 1)
+	want := strings.Split(summaryOf(s.look(limitsOf(unbounded))), "\n")
+	s.addBackoff("fetch", 8)
+	for range 8 {
+		s.fail(lone("import"), "disk full", 1)
+	}
+	found := s.look(limitsOf(3))
+	for _, line := range want {
+		if !strings.Contains(summaryOf(found), line) {
+			t.Errorf("%q is not among\n%s", line, summaryOf(found))
+		}
+	}
+	ended := &heddlev1.Problem{Type: heddlev1.ProblemType_PROBLEM_TYPE_FAILURES, Subject: "repaired", Last: tables.ProtoTime(found.At)}
+	if !found.IsIncomplete() || found.MayHide(ended) {
+		t.Errorf("incomplete: %v; an ended problem may be hidden: %v", found.IsIncomplete(), found.MayHide(ended))
+	}
+}
+
+func TestFailuresAreToleratedUntilTheirBatchCannotSucceed(t *testing.T) {
+	s := newProblemScene(t)
+	run := s.fail(namedRun("summer", tolerantBatch(2, 5)), "busy", 2, 3)
+	check := func(want string, tolerated int64) {
+		t.Helper()
+		if got := summaryOf(s.look(limitsOf(unbounded))); got != want {
+			t.Errorf("the problems are %q, want %q", got, want)
+		}
+		causes, err := s.BatchFailures(t.Context(), run, &heddlev1.BatchServiceFailuresRequest{})
+		if err != nil || causes.GetGroups()[0].GetTolerated() != tolerated {
+			t.Errorf("the causes are %v, %v; want %d tolerated failures", causes, err, tolerated)
+		}
+	}
+	check("", 2)
+	tried(t, s.opened, s.reign, readyOf(t, s, run)[2], model.EndFailed, "busy", time.Hour)
+	exec(t, s, `UPDATE attempts SET finished_at = now() - interval '1 minute'`)
+	check("send fails: busy, 1, true", 2)
+	s.report(run, 4, model.EndFailed, "busy")
+	check("send fails: busy, 4, true", 0)
+}
