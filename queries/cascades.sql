@@ -15,6 +15,27 @@ SELECT workflow_id, node FROM cascades ORDER BY created_at, workflow_id, node LI
 -- name: WorkflowsWithCascades :many
 SELECT DISTINCT workflow_id FROM cascades WHERE kind = ANY(@kinds::int2[]);
 
+-- name: RunsBeingUpdated :many
+-- The runs that have unfinished chunks. A small batch that fails fast does not count, because in an outage a run can have
+-- new ones all the time; a large one has another kind.
+SELECT c.workflow_id FROM cascades c WHERE c.workflow_id = ANY(@ids::uuid[]) AND c.kind <> CascadeStop()
+ UNION
+SELECT p.workflow_id FROM addition_parts p WHERE p.workflow_id = ANY(@ids::uuid[]) AND p.batch IS NOT NULL;
+
+-- name: AllRunsBeingUpdated :many
+SELECT c.workflow_id FROM cascades c WHERE c.kind <> CascadeStop()
+ UNION
+SELECT p.workflow_id FROM addition_parts p WHERE p.batch IS NOT NULL;
+
+-- name: DetailsOfUpdatedBatches :many
+-- The batches of a run that may have a pending reset.
+SELECT c.node, (CASE WHEN c.node = 0 THEN (SELECT w.details FROM workflows w WHERE w.id = c.workflow_id)
+                     ELSE (SELECT b.details FROM batches b WHERE b.workflow_id = c.workflow_id AND b.node = c.node) END)::bytea AS details
+  FROM cascades c WHERE c.workflow_id = @id AND c.kind <> CascadeStop();
+
+-- name: RunsLargerThan :many
+SELECT w.id FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.next_node - 1 > @nodes::int4;
+
 -- name: Cascades :many
 SELECT node, cursor FROM cascades WHERE workflow_id = @id AND node = ANY(@nodes::int4[]) ORDER BY node;
 

@@ -39,13 +39,7 @@ SELECT n.batch::int4 AS batch, n.outcome::int2 AS outcome, count(*)::int4 AS job
  GROUP BY 1, 2 ORDER BY 1, 2;
 
 -- name: NoteRetriedLater :exec
--- A job that an earlier pending retry has yet to reach stays due, even if this retry omits it.
-UPDATE cascades c SET retried_at = clock_timestamp(), excepted = ARRAY(
-           SELECT n.node FROM unnest(@excepted::int4[]) n (node)
-           EXCEPT
-           SELECT e.node FROM (SELECT unnest(@excepted::int4[]) AS node EXCEPT SELECT unnest(c.excepted)) e
-            WHERE c.retried_at IS NOT NULL
-              AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = e.node AND f.finished_at <= c.retried_at OFFSET 0))
+UPDATE cascades c SET retried_at = clock_timestamp(), excepted = @excepted::int4[]
  WHERE c.workflow_id = @id AND c.node = @batch::int4;
 
 -- name: MembersToReset :many

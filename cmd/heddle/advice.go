@@ -55,7 +55,7 @@ func planRepair(ctx context.Context, e *dial.Engine, n node) advisedRetry {
 // planOfRetry addresses a request to a node, and returns its plan or nil.
 func planOfRetry(ctx context.Context, e *dial.Engine, n node, retry *heddlev1.RetryRequest) *heddlev1.Plan {
 	retry.WorkflowId, retry.Node = n.workflow, n.numberOrRoot()
-	return planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: retry}})
+	return planForAdvice(ctx, e, n.workflow, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: retry}})
 }
 
 func isAccepted(plan *heddlev1.Plan) bool { return plan != nil && plan.GetRefused() == "" }
@@ -128,6 +128,16 @@ func (p *program) repairText(ctx context.Context, e *dial.Engine, j *heddlev1.Jo
 		}
 	}
 	return "", false
+}
+
+// planForAdvice is like planOrNil, but returns nil at once while the run is being updated, because a plan would wait for that.
+func planForAdvice(ctx context.Context, e *dial.Engine, run string, command *heddlev1.PlannedCommand) *heddlev1.Plan {
+	w := runOrNil(ctx, e, run)
+	isGrowing := w.GetIncoming() > 0 || slices.ContainsFunc(w.GetBatches(), func(b *heddlev1.Batch) bool { return b.GetIncoming() > 0 })
+	if isGrowing || w.GetMembersToUpdate() > 0 {
+		return nil
+	}
+	return planOrNil(ctx, e, command)
 }
 
 // planOrNil returns the plan of one command, or nil after any error. It is for remarks that may be left out.

@@ -54,7 +54,7 @@ func (p *program) outOfDateRunsText(runs []string) string {
 // sent emails. One command names them all, because a node that is rerun alone may read the stale result of another.
 func (p *program) offerRerun(ctx context.Context, e *dial.Engine, run string, nodes []int32) string {
 	request := &heddlev1.RerunRequest{WorkflowId: run, Node: nodes[0], OtherNodes: nodes[1:]}
-	plan := planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Rerun{Rerun: request}})
+	plan := planForAdvice(ctx, e, run, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Rerun{Rerun: request}})
 	if plan.GetRefused() != "" {
 		return "(an upstream job ran again; a rerun is not possible now: " + plan.GetRefused() + ")"
 	}
@@ -72,7 +72,7 @@ func (p *program) offerRestart(ctx context.Context, e *dial.Engine, w *heddlev1.
 		return "; first rerun the out-of-date jobs in the batch"
 	}
 	request := &heddlev1.RetryRequest{WorkflowId: w.GetId(), Node: call.GetFlow(), FromCall: call.GetFromCall()}
-	plan := planOrNil(ctx, e, &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: request}})
+	plan := planForAdvice(ctx, e, w.GetId(), &heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: request}})
 	if plan.GetRefused() != "" {
 		return "; a restart is not possible now: " + plan.GetRefused()
 	}

@@ -108,6 +108,7 @@ func (p *program) openEngine() (*dial.Engine, error) {
 	if err != nil {
 		return nil, usageError{err}
 	}
+	engine.Say = p.say
 	if p.verbose {
 		engine.Verbose = p.stderr
 	}

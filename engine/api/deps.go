@@ -193,6 +193,8 @@ type Append struct {
 // If the context has a model.Plan, then Cancel, the retries, Dismiss, DismissMark and RunNow change
 // nothing, and fill in the plan instead.
 type Commander interface {
+	// AwaitUpdates waits until a run has no unfinished chunks. If that takes too long, it returns model.ErrBeingUpdated.
+	AwaitUpdates(ctx context.Context, id uid.Workflow) error
 	// Append returns the number of the first new node, and how many there are. created is false
 	// if an earlier append with the same key has added them.
 	Append(ctx context.Context, req Append) (first dag.ID, n int32, created bool, err error)

@@ -51,6 +51,7 @@ var errorMappings = []errorMapping{
 	{model.ErrDoubt, connect.CodeUnavailable, time.Second},
 	{model.ErrOutdated, connect.CodeUnavailable, 200 * time.Millisecond},
 	{model.ErrKeyBusy, connect.CodeUnavailable, 200 * time.Millisecond},
+	{model.ErrBeingUpdated, connect.CodeUnavailable, time.Second},
 	{model.ErrNotStarted, connect.CodeUnavailable, 200 * time.Millisecond},
 	{model.ErrFlowLocked, connect.CodeUnavailable, time.Second},
 	{model.ErrMailboxFull, connect.CodeResourceExhausted, time.Second},
@@ -127,6 +128,9 @@ func toConnectError(err error) *connect.Error {
 			converted = withRetryAfter(connect.NewError(mapping.code, publicError(mapping, err)), mapping.retryAfter)
 			if errors.Is(mapping.sentinel, model.ErrDoubt) {
 				converted.Meta().Set(header.Doubt, "1")
+			}
+			if errors.Is(mapping.sentinel, model.ErrBeingUpdated) {
+				converted.Meta().Set(header.BeingUpdated, "1")
 			}
 			if blocked, ok := errors.AsType[*model.BlockedByRunError](err); ok {
 				converted.Meta().Set(header.BlockedBy, blocked.Run.String())

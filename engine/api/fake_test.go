@@ -299,6 +299,8 @@ func (f *fake) Append(_ context.Context, req Append) (dag.ID, int32, bool, error
 
 func (f *fake) AppendPart(_ context.Context, part *model.Part, _ *LeaseRef) error { return f.ask(part) }
 
+func (f *fake) AwaitUpdates(context.Context, uid.Workflow) error { return nil }
+
 func (f *fake) Cancel(ctx context.Context, _ uid.Workflow, node dag.ID, force bool) error {
 	return f.ask(command{"cancel", node, force, access.Note(ctx)})
 }

@@ -18,7 +18,7 @@ func (s *workflowService) Cancel(ctx context.Context, req *connect.Request[heddl
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.resolveTarget(ctx, req.Msg)
+	id, node, err := s.resolveCommandTarget(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (s *workflowService) Dismiss(ctx context.Context, req *connect.Request[hedd
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.resolveTarget(ctx, m)
+	id, node, err := s.resolveCommandTarget(ctx, m)
 	if errors.Is(err, model.ErrNotFound) && m.GetPath() != "" && m.GetStep() == "" {
 		// The path leads to no node, but it may name something inside a flow. If it does not, the
 		// first error is the better one, since it names the whole path.

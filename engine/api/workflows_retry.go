@@ -49,7 +49,7 @@ func (s *workflowService) Rerun(ctx context.Context, req *connect.Request[heddle
 	if err != nil {
 		return nil, err
 	}
-	id, node, err := s.resolveTarget(ctx, m)
+	id, node, err := s.resolveCommandTarget(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (s *workflowService) retry(ctx context.Context, m *heddlev1.RetryRequest) (
 	if m.GetFromCall() != "" {
 		retry.From = &model.Rewind{Call: m.GetFromCall(), EvenOpen: true}
 	}
-	id, node, targetErr := s.resolveTarget(ctx, m)
+	id, node, targetErr := s.resolveCommandTarget(ctx, m)
 	err = targetErr
 	if errors.Is(targetErr, model.ErrNotFound) && retry.Downstream && retry.From == nil && len(m.GetOtherNodes()) == 0 {
 		// The path leads to no node, but it may name a call without one, such as a step.

@@ -2,9 +2,11 @@ package api
 
 import (
 	"context"
+	"errors"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -37,6 +39,18 @@ func (s *workflowService) resolveTarget(ctx context.Context, m nodeRequest) (uid
 	node, _, err = s.reader.Resolve(ctx, id, dag.Root, m.GetPath())
 	auditNode(ctx, id, node)
 	return id, node, err
+}
+
+// resolveCommandTarget is like resolveTarget, but also finds a job that a large addition has yet to store.
+func (s *workflowService) resolveCommandTarget(ctx context.Context, m nodeRequest) (uid.Workflow, dag.ID, error) {
+	id, node, err := s.resolveTarget(ctx, m)
+	if !errors.Is(err, model.ErrNotFound) {
+		return id, node, err
+	}
+	if err := s.commander.AwaitUpdates(ctx, id); err != nil {
+		return id, 0, err
+	}
+	return s.resolveTarget(ctx, m)
 }
 
 // resolveTargetInReach is like resolveTarget, but first refuses a run that is out of the caller's reach.

@@ -14,12 +14,15 @@ import (
 // It does one chunk per transaction, until ctx ends.
 func (l *Leader) runCascades(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "cascade")
+	var more bool
 	for {
-		var more bool
 		failed, stop := loop.try(ctx, func() error {
 			moreCascades, cascadeErr := l.advanceCascade(ctx)
 			releaseErr := l.node.ReleaseCancelHolds(ctx)
 			moreParts, partErr := l.joinNextPart(ctx)
+			if more && !moreCascades && !moreParts {
+				pace.Wake(l.wakes.operations) // one may be waiting for these chunks
+			}
 			more = moreCascades || moreParts
 			return errors.Join(cascadeErr, releaseErr, partErr)
 		})

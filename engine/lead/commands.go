@@ -33,12 +33,26 @@ var _ api.Commander = commander{}
 type commandFunc func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error)
 
 // runCommand runs a command for a workflow, within commandTimeout. If the workflow is not found, it imports the
-// inbox and tries again.
+// inbox and tries again. If the command meets the unfinished chunks of an earlier change, it waits for them, unless ctx
+// ends first, and tries again.
 func (l *Leader) runCommand(ctx context.Context, id uid.Workflow, run commandFunc) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
-	defer cancel()
-	_, err := Find(ctx, l, id, func() (none struct{}, err error) { return none, l.runCommandOnce(ctx, id, run) })
-	return err
+	deadline := l.views.UpdateDeadline()
+	for {
+		txCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
+		_, err := Find(txCtx, l, id, func() (none struct{}, err error) { return none, l.runCommandOnce(txCtx, id, run) })
+		cancel()
+		if !errors.Is(err, model.ErrBeingUpdated) {
+			return err
+		}
+		if err := l.views.AwaitUpdates(ctx, deadline, id); err != nil {
+			return err
+		}
+	}
+}
+
+// AwaitUpdates implements api.Commander.
+func (c commander) AwaitUpdates(ctx context.Context, id uid.Workflow) error {
+	return c.leader.views.AwaitUpdates(ctx, c.leader.views.UpdateDeadline(), id)
 }
 
 // runCommandOnce calls run while the dispatcher grants no job of the workflow, and passes on the effects.
@@ -321,6 +335,9 @@ func (c commander) Drain(ctx context.Context, session uint64) error {
 
 // Delete implements api.Commander.
 func (c commander) Delete(ctx context.Context, id uid.Workflow) error {
+	if err := c.AwaitUpdates(ctx, id); err != nil { // a cancelled run finishes only with its last chunk
+		return err
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commandTimeout)
 	defer cancel()
 	_, err := Find(ctx, c.leader, id, func() (none struct{}, err error) { return none, c.leader.store.Delete(ctx, id) })
@@ -332,6 +349,9 @@ func (c commander) Delete(ctx context.Context, id uid.Workflow) error {
 
 // DeleteFlow implements api.Commander. Each part of a chain has a transaction and a time limit of its own.
 func (c commander) DeleteFlow(ctx context.Context, id uid.Workflow) (runs int, err error) {
+	if err := c.AwaitUpdates(ctx, id); err != nil {
+		return 0, err
+	}
 	for done := false; !done; {
 		if err := ctx.Err(); err != nil {
 			return runs, err

@@ -3,10 +3,13 @@ package lead
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/views"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 	"github.com/heddle-io/heddle/raftsched/fsm"
 )
@@ -51,4 +54,54 @@ func (h *jobHolds) release() {
 	for _, release := range h.releases {
 		release()
 	}
+}
+
+// operationHolds has, by operation, the function that releases the runs which it holds from one page to the next.
+// Only the goroutine of runOperations uses it.
+type operationHolds map[uid.Workflow]func()
+
+// keepOnly releases the runs of all other operations. An operation that is no longer active holds nothing.
+func (h operationHolds) keepOnly(active []*views.RunningOperation) {
+	for id, release := range h {
+		if !slices.ContainsFunc(active, func(op *views.RunningOperation) bool { return op.ID == id }) {
+			release()
+			delete(h, id)
+		}
+	}
+}
+
+// holdBetweenPages holds the large runs of a page of a bulk cancellation or dismissal until the operation has moved on to
+// other runs. Otherwise, workers would take the jobs that the next page cancels, or those that follow the
+// failures which it dismisses.
+func (l *Leader) holdBetweenPages(ctx context.Context, holds operationHolds, op *views.RunningOperation, page *model.OperationPage) error {
+	action := op.Request.GetAction()
+	if action != heddlev1.Action_ACTION_CANCEL && action != heddlev1.Action_ACTION_DISMISS {
+		return nil
+	}
+	staysInOneRun := op.Request.GetSelection().GetFilter().GetWorkflowId() != ""
+	if page.Last || len(page.Jobs) == 0 && staysInOneRun { // the present holds remain until the operation has finished
+		return nil
+	}
+	var runs []uid.Workflow
+	for _, job := range page.Jobs {
+		if !job.Lone {
+			runs = append(runs, job.ID.Workflow)
+		}
+	}
+	var large []model.OperationJob
+	if len(runs) > 0 {
+		runs, err := l.views.RunsLargerThanPage(ctx, runs)
+		if err != nil {
+			return err
+		}
+		for _, run := range runs {
+			large = append(large, model.OperationJob{ID: uid.Job{Workflow: run}})
+		}
+	}
+	held := l.holdJobs(ctx, large)
+	if release := holds[op.ID]; release != nil {
+		release()
+	}
+	holds[op.ID] = held.release
+	return held.err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views"
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -40,11 +41,29 @@ func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCou
 			return nil, err
 		}
 	}
-	return o.leader.views.CountOperation(ctx, req, o.leader.planStep)
+	updating, err := o.leader.views.RunsBeingUpdated(ctx, req.GetSelection())
+	if err != nil {
+		return nil, err
+	}
+	// Clients also count before they cancel a whole run or batch, which must not wait. That count is a lower bound instead.
+	if isImmediate := req.GetAction() == heddlev1.Action_ACTION_CANCEL || req.GetAction() == heddlev1.Action_ACTION_POST; !isImmediate {
+		if err := o.leader.views.AwaitUpdates(ctx, o.leader.views.UpdateDeadline(), updating...); err != nil {
+			return nil, err
+		}
+		updating = nil
+	}
+	res, err := o.leader.views.CountOperation(ctx, req, o.leader.planStep)
+	if err == nil && len(updating) > 0 {
+		res.More = true
+	}
+	return res, err
 }
 
 // PlanDelete implements api.Operations.
 func (o operations) PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow bool) (model.Plan, error) {
+	if err := (commander{o.leader}).AwaitUpdates(ctx, id); err != nil {
+		return model.Plan{}, err
+	}
 	plan, err := Find(ctx, o.leader, id, func() (model.Plan, error) { return o.leader.store.PlanDelete(ctx, id, wholeFlow) })
 	if err == nil {
 		plan.StartedRuns, err = o.leader.views.StartedRuns(ctx, heddlev1.Action_ACTION_DELETE, []uid.Workflow{id})
@@ -95,12 +114,34 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 	if _, err := o.leader.FollowFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err
 	}
+	if err := o.awaitUpdates(ctx, req); err != nil {
+		return nil, err
+	}
 	id, err := o.leader.store.StartOperation(ctx, req, access.From(ctx).Name, o.leader.views)
 	if err != nil {
 		return nil, err
 	}
 	pace.Wake(o.leader.wakes.operations)
 	return o.leader.views.Operation(ctx, id)
+}
+
+// awaitUpdates waits for the unfinished chunks of the runs that an operation may select, so that its snapshot has all
+// of each earlier change. Messages, the cancellation of whole runs, and the repeat of a stored request do not wait.
+func (o operations) awaitUpdates(ctx context.Context, req *heddlev1.OperationServiceStartRequest) error {
+	cancelsRuns := req.GetAction() == heddlev1.Action_ACTION_CANCEL && req.GetSelection().GetTaggedWorkflows()
+	if cancelsRuns || req.GetAction() == heddlev1.Action_ACTION_POST {
+		return nil
+	}
+	updating, err := o.leader.views.RunsBeingUpdated(ctx, req.GetSelection())
+	if err != nil || len(updating) == 0 {
+		return err
+	}
+	if id, err := tables.ParseWorkflowID(req.GetId()); err == nil {
+		if _, err := o.Get(ctx, id); err == nil {
+			return nil
+		}
+	}
+	return o.leader.views.AwaitUpdates(ctx, o.leader.views.UpdateDeadline(), updating...)
 }
 
 // Get implements api.Operations.
@@ -130,10 +171,15 @@ func (o operations) Stop(ctx context.Context, id uid.Workflow) error {
 // runOperations carries out the running operations, page by page, until ctx ends.
 func (l *Leader) runOperations(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "processing of bulk operations")
+	holds := operationHolds{}
+	defer holds.keepOnly(nil)
 	for {
 		var more bool
 		failed, stop := loop.try(ctx, func() (err error) {
-			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress))
+			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress), holds)
+			if err != nil { // the backoff delays all operations
+				holds.keepOnly(nil)
+			}
 			return err
 		})
 		switch {
@@ -147,7 +193,7 @@ func (l *Leader) runOperations(ctx context.Context) {
 }
 
 // operationsPause returns how long to sleep when no operation can advance. An operation that is still running then
-// waits for the jobs that it has tried first, or for the end of a scheduled run.
+// waits for the jobs that it has tried first, for the end of a scheduled run, or for the chunks of a large run.
 func (l *Leader) operationsPause(ctx context.Context) time.Duration {
 	running, err := l.views.Operations(ctx, &heddlev1.OperationServiceListRequest{Running: true, PageSize: 1})
 	if err == nil && len(running.GetOperations()) > 0 {
@@ -156,24 +202,27 @@ func (l *Leader) operationsPause(ctx context.Context) time.Duration {
 	return operationPoll
 }
 
-// advanceOperations does one page of each active operation. more is true if there was such an operation.
-func (l *Leader) advanceOperations(ctx context.Context) (more bool, err error) {
+// advanceOperations does one page of each active operation. more is true if one of them has advanced.
+func (l *Leader) advanceOperations(ctx context.Context, holds operationHolds) (more bool, err error) {
 	ops, err := l.views.RunningOperations(ctx, maxActiveOperations)
 	if err != nil {
 		return false, err
 	}
+	holds.keepOnly(ops)
 	for _, op := range ops { // the failure of one must not stop the others
-		err = errors.Join(err, l.runOperationPage(ctx, op))
+		if pageErr := l.runOperationPage(ctx, op, holds); !errors.Is(pageErr, model.ErrBeingUpdated) {
+			more, err = true, errors.Join(err, pageErr)
+		}
 		if op.Request.GetValueJson() != "" {
 			err = errors.Join(err, l.store.ErasePostedValue(ctx, op.ID))
 		}
 	}
-	return len(ops) > 0, err
+	return more, err
 }
 
 // runOperationPage applies an operation to its next page of jobs. It ends the operation instead if somebody has
 // stopped it, or if the jobs that it has tried first have failed.
-func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation) error {
+func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation, holds operationHolds) error {
 	if op.StopRequested {
 		return l.runOperationTx(ctx, op, nil, nil)
 	}
@@ -199,6 +248,9 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	}
 	if op.IsStoringSelection {
 		return l.storeSelection(ctx, op, page)
+	}
+	if err := l.holdBetweenPages(ctx, holds, op, page); err != nil {
+		return err
 	}
 	// Posts have their own transactions, and are counted with the cursor. A trial chooses among all runs of its page.
 	parts := [][]model.OperationJob{page.Jobs}

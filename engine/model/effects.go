@@ -20,7 +20,7 @@ type Effects struct {
 	Replies        []Reply                 // replies that flows have stored; their runs are in Touched
 	Touched        []uid.Workflow          // workflows in which anything has changed
 	Resumed        []uid.Workflow          // workflows whose pause was lifted by a cancel
-	Cancelling     []uid.Workflow          // workflows in which a cascade has begun to cancel a batch
+	Cancelling     []uid.Workflow          // workflows in which chunks have begun to cancel or withdraw jobs
 	Cascades       bool                    // the transaction has started cascades
 	Deliveries     bool                    // the transaction has added rows to the outbox
 	// FirstTimerAt is when the earliest timer of the flows that were parked is over, in microseconds since the Unix epoch.

@@ -29,6 +29,9 @@ var (
 	ErrOutdated = errors.New("the database has gone back to an earlier state")
 	// ErrKeyBusy means that a unique key is passing from one run to the next. The request can be repeated in a moment.
 	ErrKeyBusy = errors.New("the run that holds the unique key is just ending; try again")
+	// ErrBeingUpdated means that the engine has yet to write some chunks of an earlier change to a run. Nothing was
+	// written, and the request can be repeated.
+	ErrBeingUpdated = errors.New("the engine is still applying an earlier change to a large run, so this request has changed nothing; try again in a moment")
 	// ErrDoubt means that a COMMIT was not confirmed, so the transaction may or may not be durable (C11).
 	ErrDoubt = errors.New("commit in doubt")
 )

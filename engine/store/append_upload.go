@@ -237,25 +237,3 @@ func (u *checkedUpload) discard(ctx context.Context, tx *pipelinedTx) error {
 	tx.queue(db.DropUploadSQL, u.workflow, uid.Workflow(u.chunk.Parts.Upload))
 	return tx.commit(ctx)
 }
-
-// runsBeingFilled returns those of the graphs in which a retry with downstream has to wait, with the reasons.
-// Such a retry replaces what jobs have added, but it cannot reach the jobs that have yet to join their batches.
-func runsBeingFilled(ctx context.Context, tx *pipelinedTx, graphs []*graph) (map[uid.Workflow]error, error) {
-	refused := map[uid.Workflow]error{}
-	for _, g := range graphs {
-		if !g.mayReplaceNodes() {
-			continue
-		}
-		if err := tx.send(ctx); err != nil {
-			return nil, err
-		}
-		incoming, err := db.New(tx.conn).IncomingJobs(ctx, g.id)
-		if err != nil {
-			return nil, err
-		}
-		if incoming > 0 {
-			refused[g.id] = fmt.Errorf("%w: %d jobs are still being added to the workflow; try again in a moment", model.ErrRefused, incoming)
-		}
-	}
-	return refused, nil
-}

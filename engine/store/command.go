@@ -21,9 +21,12 @@ import (
 // With force, cleanup jobs are cancelled too, and flows end without their undo functions.
 func (s *Store) Cancel(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, force bool, leases Leases) (model.Effects, error) {
 	c := command{
-		name: nameCancel, id: id, node: node, leases: leases, forced: force,
+		name: nameCancel, id: id, node: node, leases: leases, forced: force, isImmediate: true,
 		prepare: func(cmd *lockedCommand) error {
 			if err := cmd.includeWait(); err != nil {
+				return err
+			}
+			if err := cmd.checkJobNotBeingUpdated(); err != nil {
 				return err
 			}
 			cmd.liftFlowPause()
@@ -57,7 +60,7 @@ func (s *Store) GiveUp(ctx context.Context, reign model.Reign, id uid.Workflow, 
 // Seal declares that an open batch gets no further members, so that it can end; node 0 is the workflow.
 func (s *Store) Seal(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (effects model.Effects, err error) {
 	c := command{
-		name: "seal", id: id, node: node,
+		name: "seal", id: id, node: node, isImmediate: true,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Seal, Node: node}} },
 	}
 	effects, _, err = s.runCommand(ctx, reign, &c)
@@ -84,6 +87,10 @@ type command struct {
 	forced      bool // somebody has asked for a cancel with force, and the audit says so
 	givesResult bool // a dismissal stores a result
 	skipAudit   bool // no person has asked for the command, or it writes its own entry
+
+	// isImmediate is set for a command that does not wait for the unfinished chunks of its run. The rules must be able to
+	// combine it with any of them.
+	isImmediate bool
 
 	// precheck, if set, runs right after the workflow is locked. An error refuses the command.
 	precheck func(tx *pipelinedTx) error
@@ -189,6 +196,11 @@ func (cmd *lockedCommand) decideAndCommit(c *command) error {
 
 // decide lets the rules decide about a command, and passes their decision to the writer.
 func (cmd *lockedCommand) decide(c *command) error {
+	if !c.isImmediate {
+		if err := cmd.graphs.checkNotBeingUpdated(cmd.ctx, cmd.tx); err != nil {
+			return err
+		}
+	}
 	if c.prepare == nil {
 		cmd.graph.events = c.events(cmd.node)
 	} else if err := c.prepare(cmd); err != nil {

@@ -17,7 +17,7 @@ func (s *Store) DropLateRun(ctx context.Context, reign model.Reign, id uid.Workf
 		return false, effects, nil
 	}
 	c := command{
-		name: nameCancel, id: id,
+		name: nameCancel, id: id, isImmediate: true,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
 		precheck: func(tx *pipelinedTx) error {
 			q := db.New(tx.conn)

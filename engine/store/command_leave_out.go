@@ -21,7 +21,7 @@ import (
 // one of those keys are left out too. A repeat changes nothing.
 func (s *Store) LeaveOut(ctx context.Context, reign model.Reign, id uid.Workflow, req model.LeaveOut, leases Leases) (model.LeftOut, model.Effects, error) {
 	var result model.LeftOut
-	c := command{name: "leave out jobs of", id: id, leases: leases, skipAudit: true}
+	c := command{name: "leave out jobs of", id: id, leases: leases, skipAudit: true, isImmediate: true}
 	c.prepare = func(cmd *lockedCommand) (err error) {
 		cmd.promoteLoneJob()
 		cmd.queueLeftOutKeys(req.Keys)

@@ -240,15 +240,10 @@ func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 // completeRetries does what remains after the rules have decided retries: it drops the nodes that retried jobs will
 // add again, and returns revived runs to their schedules. It returns the runs that must not be revived, with the reasons.
 func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, turns turnPolicy, leasesOf func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
-	refused, err = runsBeingFilled(ctx, tx, graphs.sorted())
-	if err != nil {
-		return nil, err
-	}
 	if err := graphs.dropReplacedNodes(ctx, tx, leasesOf); err != nil {
 		return nil, err
 	}
-	overlapping, err := rejoinSchedules(ctx, tx, turns, graphs.sorted()...)
-	maps.Copy(refused, overlapping)
+	refused, err = rejoinSchedules(ctx, tx, turns, graphs.sorted()...)
 	if err != nil || tx.plan == nil {
 		return refused, err
 	}

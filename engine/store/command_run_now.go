@@ -55,6 +55,9 @@ func (s *Store) tryRunNow(ctx context.Context, tx *pipelinedTx, job uid.Job, lea
 	if len(missing) > 0 {
 		return effects, errJobPromoted
 	}
+	if err := graphs.checkNotBeingUpdated(ctx, tx); err != nil {
+		return effects, err
+	}
 	row, known := graphs.get(job.Workflow).rows[dag.ID(job.Node)]
 	switch {
 	case !known:

@@ -14,7 +14,7 @@ import (
 // waiting for other nodes of its run, awaited has them; see dag.StopAwaiting.
 func (s *Store) StopAwaiting(ctx context.Context, reign model.Reign, job uid.Job, awaited []dag.ID, leases Leases) (model.Effects, error) {
 	c := command{
-		name: "stop waiting for", id: job.Workflow, node: dag.ID(job.Node), leases: leases, skipAudit: true,
+		name: "stop waiting for", id: job.Workflow, isImmediate: true, node: dag.ID(job.Node), leases: leases, skipAudit: true,
 		events: func(node dag.ID) []dag.Event {
 			return []dag.Event{{Kind: dag.StopAwaiting, Node: node, Members: awaited}}
 		},

@@ -402,6 +402,11 @@ func (tw *twin) repeat(items []model.Finish, refused []bool) {
 }
 
 func (tw *twin) command(e dag.Event, run func(context.Context) error) {
+	storeErr := run(context.Background())
+	if errors.Is(storeErr, model.ErrBeingUpdated) && len(tw.sim.Cascades()) > 0 {
+		tw.compare(fmt.Sprintf("%+v, which has to wait", e))
+		return
+	}
 	before := slices.Clone(tw.sim.Nodes())
 	events := []dag.Event{e}
 	added, replaced := maps.Clone(tw.added), slices.Clone(tw.replaced)
@@ -414,7 +419,7 @@ func (tw *twin) command(e dag.Event, run func(context.Context) error) {
 	if simErr != nil {
 		tw.added, tw.replaced = added, replaced
 	}
-	tw.agree(fmt.Sprintf("%+v", e), simErr, run(context.Background()))
+	tw.agree(fmt.Sprintf("%+v", e), simErr, storeErr)
 }
 
 // withReplaced completes a rerun, or a retry with downstream, so that it drops the nodes that are replaced.

@@ -24,6 +24,7 @@ func Transient(err error) bool {
 		errors.Is(err, errRowsKeepChanging) ||
 		errors.Is(err, model.ErrOutdated) ||
 		errors.Is(err, model.ErrKeyBusy) ||
+		errors.Is(err, model.ErrBeingUpdated) ||
 		errors.Is(err, model.ErrFlowLocked)
 }
 

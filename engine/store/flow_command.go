@@ -16,7 +16,7 @@ import (
 // the round is still current. leases are those of the flow's workflow.
 func (s *Store) CancelCalls(ctx context.Context, reign model.Reign, lease fsm.Lease, calls []dag.ID, leases Leases) (model.Effects, error) {
 	flowNode := dag.ID(lease.Job.Node)
-	c := command{name: "cancel", id: lease.Job.Workflow, node: flowNode, leases: leases, skipAudit: true}
+	c := command{name: "cancel", id: lease.Job.Workflow, isImmediate: true, node: flowNode, leases: leases, skipAudit: true}
 	c.prepare = func(cmd *lockedCommand) error {
 		g := cmd.graph
 		if err := cmd.loadNodes(append([]dag.ID{flowNode}, calls...)...); err != nil {
@@ -40,7 +40,7 @@ func (s *Store) CancelCalls(ctx context.Context, reign model.Reign, lease fsm.Le
 // StopOverdue cancels a flow whose deadline has passed, so that it undoes its work. It then ends as failed, unless it
 // succeeds after all. StopOverdue changes nothing if the flow is stopping already, or has no work to undo.
 func (s *Store) StopOverdue(ctx context.Context, reign model.Reign, job uid.Job, leases Leases) (model.Effects, error) {
-	c := command{name: "cancel", id: job.Workflow, node: dag.ID(job.Node), leases: leases, skipAudit: true}
+	c := command{name: "cancel", id: job.Workflow, isImmediate: true, node: dag.ID(job.Node), leases: leases, skipAudit: true}
 	c.prepare = func(cmd *lockedCommand) error {
 		if err := cmd.loadNodes(cmd.node); err != nil {
 			return err

@@ -22,7 +22,7 @@ const (
 // cancelCascades are the values of cascades.kind during which no job of the workflow is dispatched.
 var cancelCascades = []int16{int16(dag.CascadeCancel), int16(dag.CascadeForceCancel)}
 
-// Cancelling returns the workflows in which a cascade is cancelling a batch, or holding jobs back for a repair.
+// Cancelling returns the workflows in which chunks are cancelling or otherwise withdrawing jobs; see withdrawsJobs.
 func (s *Store) Cancelling(ctx context.Context) ([]uid.Workflow, error) {
 	return s.urgentQueries.WorkflowsWithCascades(ctx, cancelCascades)
 }

@@ -114,6 +114,12 @@ func (s *Store) operate(ctx context.Context, reign model.Reign, op *model.Operat
 	if len(missing) > 0 && !lastTry {
 		return fail(errJobPromoted)
 	}
+	// The operation has waited before it selected its jobs. A repair must also wait for what has begun since.
+	if isRepair := op.IsRetry() || op.Request.GetAction() == heddlev1.Action_ACTION_DISMISS; isRepair {
+		if err := graphs.checkNotBeingUpdated(ctx, tx); err != nil {
+			return fail(err)
+		}
+	}
 	var result stepResult
 	var effects model.Effects
 	switch op.Request.GetAction() {

@@ -111,7 +111,7 @@ func (s *Store) Replace(ctx context.Context, reign model.Reign, holder uid.Workf
 	}
 	sub.Owner = s.ownerOf(sub.By, access.From(ctx).Name)
 	c := command{
-		name: nameCancel, id: holder,
+		name: nameCancel, id: holder, isImmediate: true,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Cancel, Node: node, Force: true}} },
 		precheck: func(tx *pipelinedTx) error {
 			q := db.New(tx.conn)

@@ -50,6 +50,13 @@ func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 	if err != nil {
 		return nil, err
 	}
+	var resets pendingResets
+	if node != dag.Root {
+		resets, err = v.readPendingResets(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+	}
 	rows, err := v.mainDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: job.Node})
 	if err != nil {
 		return nil, fmt.Errorf("job %s: %w", job, err)
@@ -74,6 +81,9 @@ func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 			return nil, notFoundWorkflow(id)
 		}
 		return out, err
+	}
+	if r.State == tables.StateEnded && resets.reverts(r.Batch, job.Node, dag.Outcome(r.Outcome)) {
+		return &heddlev1.WaitResponse{State: heddlev1.State_STATE_BLOCKED}, nil
 	}
 	out := &heddlev1.WaitResponse{
 		State:   jobState(r, now),

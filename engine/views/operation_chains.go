@@ -120,7 +120,7 @@ func (v *Views) deleteOtherRunsFirst(ctx context.Context, op *RunningOperation, 
 	for _, j := range page.Jobs {
 		runs = append(runs, j.ID.Workflow)
 	}
-	others, open, err := v.otherRunsToDelete(ctx, op.Request.GetSelection(), runs, operationPageSize)
+	others, open, err := v.otherRunsToDelete(ctx, op.Request.GetSelection(), runs, v.thresholds.OperationPage)
 	if err != nil {
 		return nil, err
 	}
@@ -328,7 +328,7 @@ func (v *Views) findNewRuns(ctx context.Context, op *RunningOperation) ([]model.
 	}
 	for token := ""; ; {
 		recent.deadline = time.Now().Add(paging.Budget)
-		found, err := v.findJobs(ctx, recent, token, operationPageSize)
+		found, err := v.findJobs(ctx, recent, token, v.operationPageSize())
 		if err != nil {
 			return nil, err
 		}
@@ -336,7 +336,7 @@ func (v *Views) findNewRuns(ctx context.Context, op *RunningOperation) ([]model.
 			return nil, err
 		}
 		token = found.token
-		if token == "" || len(newRuns) >= operationPageSize {
+		if token == "" || len(newRuns) >= v.operationPageSize() {
 			return newRuns, nil
 		}
 	}

@@ -110,12 +110,12 @@ func (d *dryRun) isRetry() bool { return d != nil && d.req.GetAction() == heddle
 // pagesOf divides rows as the operation would.
 func (d *dryRun) pagesOf(rows []jobRow) iter.Seq[[]jobRow] {
 	if !d.isRetry() {
-		return slices.Chunk(rows, operationPageSize)
+		return slices.Chunk(rows, d.v.operationPageSize())
 	}
 	slices.SortFunc(rows, func(a, b jobRow) int { return rowKey(&a).Compare(rowKey(&b)) })
 	return func(yield func([]jobRow) bool) {
 		for len(rows) > 0 {
-			end := min(operationPageSize, len(rows))
+			end := min(d.v.operationPageSize(), len(rows))
 			for end < len(rows) && rows[end].WorkflowID == rows[end-1].WorkflowID {
 				end++
 			}

@@ -67,7 +67,7 @@ func (v *Views) RunningOperations(ctx context.Context, limit int32) ([]*RunningO
 }
 
 // operationPageSize is how many jobs an operation looks at together.
-const operationPageSize = 500
+func (v *Views) operationPageSize() int { return int(v.thresholds.OperationPage) }
 
 // OperationPage returns the next jobs of an operation. A filter selects only the jobs that matched
 // it when the operation started. After a failover, the last page is read again, and must not offer work that was already repeated.
@@ -117,7 +117,7 @@ func (v *Views) pageOfFilter(ctx context.Context, op *RunningOperation, filter *
 			return nil, err
 		}
 	}
-	found, err := v.findJobs(ctx, f, token, op.pageSize())
+	found, err := v.findJobs(ctx, f, token, v.nextPageSize(op))
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +165,7 @@ func (v *Views) pageOfIDs(ctx context.Context, op *RunningOperation) (*model.Ope
 		}
 		from = n
 	}
-	to := min(from+op.pageSize(), len(ids))
+	to := min(from+v.nextPageSize(op), len(ids))
 	page := &model.OperationPage{Cursor: strconv.Itoa(to), Last: to == len(ids)}
 	keys := make([]paging.Key, 0, to-from)
 	for _, id := range ids[from:to] {

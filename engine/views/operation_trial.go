@@ -32,9 +32,9 @@ func withoutTrialPass(cursor string) string {
 	return cursor
 }
 
-// pageSize is how many jobs an operation takes next.
-func (op *RunningOperation) pageSize() int {
-	size := operationPageSize
+// nextPageSize is how many jobs an operation takes next.
+func (v *Views) nextPageSize(op *RunningOperation) int {
+	size := v.operationPageSize()
 	if n := op.trialJobsLeft(); n > 0 && !op.IsStoringSelection {
 		size = n
 	}

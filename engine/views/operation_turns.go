@@ -15,7 +15,7 @@ import (
 
 // pageOfTurns returns the runs whose turn has come. Each such page counts as the last, and ends the operation if no turn is left.
 func (v *Views) pageOfTurns(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
-	turns, err := v.mainDB.DueTurns(ctx, db.DueTurnsParams{OperationID: op.ID, MaxRows: operationPageSize})
+	turns, err := v.mainDB.DueTurns(ctx, db.DueTurnsParams{OperationID: op.ID, MaxRows: v.thresholds.OperationPage})
 	if err != nil {
 		return nil, err
 	}

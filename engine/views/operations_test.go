@@ -167,7 +167,7 @@ func TestOperationResumes(t *testing.T) {
 	failRows(t, s, reign, g.Ready)
 	op := startOp(t, s, actRetry, filterOf(&heddlev1.JobFilter{WorkflowId: new(g.ID.String())}))
 	running, page := nextPage(t, s)
-	if len(page.Jobs) != operationPageSize || page.Last {
+	if len(page.Jobs) != s.operationPageSize() || page.Last {
 		t.Fatalf("%d jobs, last %t", len(page.Jobs), page.Last)
 	}
 	// A part of the first page, then a crash before the rest of it.

@@ -97,7 +97,7 @@ func (v *Views) showMembersToUpdate(ctx context.Context, id uid.Workflow, w *hed
 		if batch.PendingReset.Exists() {
 			numbersLeft = max(c.Hi-int32(batch.PendingReset.Next)+1, 1)
 		}
-		if dag.Cascade(c.Kind) != dag.NoCascade {
+		if dag.Cascade(c.Kind) != dag.NoCascade && !batch.PendingReset.Replaces { // a replacement has a kind, but no cascade
 			numbersLeft = max(numbersLeft, c.Hi-c.Cursor+1, 1)
 		}
 		// The range of a batch also contains replaced jobs, and the nodes of other batches.

@@ -37,13 +37,22 @@ func (v *Views) Results(ctx context.Context, q model.ResultsQuery, send func(*he
 	if err != nil {
 		return err
 	}
+	// A handler needs no check, because it starts only after the chunks that reset its dependencies.
+	var resets pendingResets
+	if isWholeRunAJob := !isBatch && (q.Path == "" || q.Path == pathOfSingleJob); q.From == dag.Root && !isWholeRunAJob {
+		resets, err = v.readPendingResets(ctx, q.Workflow)
+		if err != nil {
+			return err
+		}
+	}
 	if !isBatch {
-		return v.sendJobResult(ctx, q, node, send)
+		return v.sendJobResult(ctx, q, node, resets, send)
 	}
 	batch, err := v.openBatchResults(ctx, q, node)
 	if err != nil {
 		return fmt.Errorf("read the results of batch %d of workflow %s: %w", node, q.Workflow, err)
 	}
+	batch.resets = resets
 	hasSent := false
 	sendPage := func(results []*heddlev1.Result) error {
 		hasSent = true
@@ -110,7 +119,7 @@ func (v *Views) resolveResults(ctx context.Context, q model.ResultsQuery) (node 
 }
 
 // sendJobResult sends one response, which has no result if the job has not ended.
-func (v *Views) sendJobResult(ctx context.Context, q model.ResultsQuery, node dag.ID, send func(*heddlev1.ResultsResponse) error) error {
+func (v *Views) sendJobResult(ctx context.Context, q model.ResultsQuery, node dag.ID, resets pendingResets, send func(*heddlev1.ResultsResponse) error) error {
 	rows, err := v.mainDB.OneResult(ctx, db.OneResultParams{WorkflowID: q.Workflow, Node: int32(node)})
 	if err != nil {
 		return fmt.Errorf("read the result of job %d of workflow %s: %w", node, q.Workflow, err)
@@ -118,7 +127,7 @@ func (v *Views) sendJobResult(ctx context.Context, q model.ResultsQuery, node da
 	sendPage := func(results []*heddlev1.Result) error {
 		return send(&heddlev1.ResultsResponse{Results: results, Kind: q.Kind})
 	}
-	if len(rows) == 0 {
+	if len(rows) == 0 || resets.reverts(rows[0].Batch, rows[0].Node, dag.Outcome(rows[0].Outcome)) {
 		return sendPage(nil)
 	}
 	return v.sendResults(ctx, q.Workflow, []storedResult{{ResultsRow: db.ResultsRow(rows[0])}}, sendPage)

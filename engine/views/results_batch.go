@@ -25,6 +25,7 @@ type batchResults struct {
 	kind     string
 	params   db.ResultsParams  // selects the next page
 	replaced []db.AdditionsRow // the additions that a retry has replaced
+	resets   pendingResets
 	// pathPrefix is what the paths of the direct members begin with. It is set only if there is a kind.
 	pathPrefix string
 	// hasInnerBatches is set only if there is no kind.
@@ -148,7 +149,7 @@ func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, ha
 	}
 	for _, row := range rows {
 		prefix, isInside := prefixes[row.Batch]
-		if !isInside || b.isReplaced(row.Node) {
+		if !isInside || b.isReplaced(row.Node) || b.resets.reverts(row.Batch, row.Node, dag.Outcome(row.Outcome)) {
 			continue
 		}
 		if b.repeats != nil && row.FinishedAt.Time.UnixMicro() > b.repeats.GetAtUs() {

@@ -1,6 +1,10 @@
 package thresholds
 
-import "github.com/heddle-io/heddle/dag"
+import (
+	"time"
+
+	"github.com/heddle-io/heddle/dag"
+)
 
 // Writes has the thresholds above which a change takes several transactions.
 type Writes struct {
@@ -10,13 +14,20 @@ type Writes struct {
 	ResetLimit int32
 	// CascadeChunk is how many members each later transaction updates.
 	CascadeChunk int32
+	// OperationPage is how many jobs one transaction of a bulk operation changes.
+	OperationPage int32
+	// ChunkWait is how long one request waits for the chunks of an earlier change. It leaves time for the command
+	// itself within the timeouts of clients and proxies.
+	ChunkWait time.Duration
 }
 
 var defaultWrites = Writes{
-	CascadeLimit: dag.CascadeLimit,
-	ResetLimit:   dag.ResetLimit,
-	CascadeChunk: 10_000, // takes about 60 ms
+	CascadeLimit:  dag.CascadeLimit,
+	ResetLimit:    dag.ResetLimit,
+	CascadeChunk:  10_000, // takes about 60 ms
+	OperationPage: 500,
+	ChunkWait:     10 * time.Second,
 }
 
 // TinyWrites makes the engine write in chunks of two.
-var TinyWrites = Writes{CascadeLimit: 2, ResetLimit: 2, CascadeChunk: 2}
+var TinyWrites = Writes{CascadeLimit: 2, ResetLimit: 2, CascadeChunk: 2, OperationPage: 2, ChunkWait: defaultWrites.ChunkWait}

@@ -17,17 +17,20 @@ var sources = []struct {
 }{
 	{"engine/tables/flags.go", (*types.Const).Name},                   // FlagFlow, StateEnded
 	{"engine/model/flow.go", (*types.Const).Name},                     // package tables takes a few flags from here
-	{"dag/dag.go", outcomeName},                                       // OutcomeFailed
+	{"dag/dag.go", dagName},                                           // OutcomeFailed, CascadeStop
 	{"internal/gen/heddle/v1/common.pb.go", enumName("", "Mark")},     // MarkUndoFailed
 	{"internal/gen/heddle/v1/schedule.pb.go", enumName("", "Fate")},   // FateStarted
 	{"internal/gen/heddle/v1/common.pb.go", enumName("API", "State")}, // APIStateRunning
 }
 
-func outcomeName(c *types.Const) string {
-	if !strings.HasSuffix(c.Type().String(), ".Outcome") {
-		return ""
+func dagName(c *types.Const) string {
+	switch kind := c.Type().String(); {
+	case strings.HasSuffix(kind, ".Outcome"):
+		return "Outcome" + c.Name()
+	case strings.HasSuffix(kind, ".Cascade"):
+		return c.Name()
 	}
-	return "Outcome" + c.Name()
+	return ""
 }
 
 // enumName names the values of a protobuf enum: Mark_MARK_UNDO_FAILED becomes MarkUndoFailed.

@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	constantName = regexp.MustCompile(`\b((?:Flag|State|APIState|Outcome|Mark|Fate)[A-Z]\w*)\(\)`)
+	constantName = regexp.MustCompile(`\b((?:Flag|State|APIState|Outcome|Mark|Fate|Cascade)[A-Z]\w*)\(\)`)
 	outcomeSet   = regexp.MustCompile(`\((Outcome\w+)\(\) \| (Outcome\w+)\(\)\)`)
 	goComment    = regexp.MustCompile(`(?m)^\s*//.*`)
 	cutOffTest   = regexp.MustCompile(`\bHasFlagCutOff\(([\w.]+)\)`)

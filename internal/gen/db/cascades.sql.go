@@ -11,6 +11,32 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
+const allRunsBeingUpdated = `-- name: AllRunsBeingUpdated :many
+SELECT c.workflow_id FROM cascades c WHERE c.kind <> 5
+ UNION
+SELECT p.workflow_id FROM addition_parts p WHERE p.batch IS NOT NULL
+`
+
+func (q *Queries) AllRunsBeingUpdated(ctx context.Context) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, allRunsBeingUpdated)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var workflow_id uid.Workflow
+		if err := rows.Scan(&workflow_id); err != nil {
+			return nil, err
+		}
+		items = append(items, workflow_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const cascadeProgress = `-- name: CascadeProgress :many
 SELECT c.kind, c.cursor, coalesce(b.hi, w.next_node - 1)::int4 AS hi, coalesce(b.total, w.total)::int4 AS total,
        (CASE WHEN c.node = 0 THEN w.details ELSE b.details END)::bytea AS details
@@ -84,6 +110,38 @@ func (q *Queries) Cascades(ctx context.Context, arg CascadesParams) ([]CascadesR
 	for rows.Next() {
 		var i CascadesRow
 		if err := rows.Scan(&i.Node, &i.Cursor); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const detailsOfUpdatedBatches = `-- name: DetailsOfUpdatedBatches :many
+SELECT c.node, (CASE WHEN c.node = 0 THEN (SELECT w.details FROM workflows w WHERE w.id = c.workflow_id)
+                     ELSE (SELECT b.details FROM batches b WHERE b.workflow_id = c.workflow_id AND b.node = c.node) END)::bytea AS details
+  FROM cascades c WHERE c.workflow_id = $1 AND c.kind <> 5
+`
+
+type DetailsOfUpdatedBatchesRow struct {
+	Node    int32
+	Details []byte
+}
+
+// The batches of a run that may have a pending reset.
+func (q *Queries) DetailsOfUpdatedBatches(ctx context.Context, id uid.Workflow) ([]DetailsOfUpdatedBatchesRow, error) {
+	rows, err := q.db.Query(ctx, detailsOfUpdatedBatches, id)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []DetailsOfUpdatedBatchesRow
+	for rows.Next() {
+		var i DetailsOfUpdatedBatchesRow
+		if err := rows.Scan(&i.Node, &i.Details); err != nil {
 			return nil, err
 		}
 		items = append(items, i)
@@ -275,6 +333,63 @@ func (q *Queries) PutCascades(ctx context.Context, arg PutCascadesParams) error 
 		arg.Cursors,
 	)
 	return err
+}
+
+const runsBeingUpdated = `-- name: RunsBeingUpdated :many
+SELECT c.workflow_id FROM cascades c WHERE c.workflow_id = ANY($1::uuid[]) AND c.kind <> 5
+ UNION
+SELECT p.workflow_id FROM addition_parts p WHERE p.workflow_id = ANY($1::uuid[]) AND p.batch IS NOT NULL
+`
+
+// The runs that have unfinished chunks. A small batch that fails fast does not count, because in an outage a run can have
+// new ones all the time; a large one has another kind.
+func (q *Queries) RunsBeingUpdated(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsBeingUpdated, ids)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var workflow_id uid.Workflow
+		if err := rows.Scan(&workflow_id); err != nil {
+			return nil, err
+		}
+		items = append(items, workflow_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const runsLargerThan = `-- name: RunsLargerThan :many
+SELECT w.id FROM workflows w WHERE w.id = ANY($1::uuid[]) AND w.next_node - 1 > $2::int4
+`
+
+type RunsLargerThanParams struct {
+	Ids   []uid.Workflow
+	Nodes int32
+}
+
+func (q *Queries) RunsLargerThan(ctx context.Context, arg RunsLargerThanParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsLargerThan, arg.Ids, arg.Nodes)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var id uid.Workflow
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		items = append(items, id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }
 
 const workflowsWithCascades = `-- name: WorkflowsWithCascades :many

@@ -278,12 +278,7 @@ func (q *Queries) MembersToReset(ctx context.Context, arg MembersToResetParams) 
 }
 
 const noteRetriedLater = `-- name: NoteRetriedLater :exec
-UPDATE cascades c SET retried_at = clock_timestamp(), excepted = ARRAY(
-           SELECT n.node FROM unnest($1::int4[]) n (node)
-           EXCEPT
-           SELECT e.node FROM (SELECT unnest($1::int4[]) AS node EXCEPT SELECT unnest(c.excepted)) e
-            WHERE c.retried_at IS NOT NULL
-              AND EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = e.node AND f.finished_at <= c.retried_at OFFSET 0))
+UPDATE cascades c SET retried_at = clock_timestamp(), excepted = $1::int4[]
  WHERE c.workflow_id = $2 AND c.node = $3::int4
 `
 
@@ -293,7 +288,6 @@ type NoteRetriedLaterParams struct {
 	Batch    int32
 }
 
-// A job that an earlier pending retry has yet to reach stays due, even if this retry omits it.
 func (q *Queries) NoteRetriedLater(ctx context.Context, arg NoteRetriedLaterParams) error {
 	_, err := q.db.Exec(ctx, noteRetriedLater, arg.Excepted, arg.ID, arg.Batch)
 	return err

@@ -15,6 +15,8 @@ const (
 	Forwarded = "Heddle-Forwarded"
 	// Doubt, on an error: what was asked for may have been done all the same.
 	Doubt = "Heddle-Doubt"
+	// BeingUpdated is set on the error of a request that has waited in vain for the chunks of a large run.
+	BeingUpdated = "Heddle-Being-Updated"
 	// BlockedBy, on the refusal of a retry or rerun, is the ID of the open run that prevents it.
 	BlockedBy = "Heddle-Blocked-By"
 	// Nodes is how many nodes a streamed workflow has at least. If that is too many, the engine

@@ -24,6 +24,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/network/dialer"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 // Target is where to call, and as whom.
@@ -37,6 +38,8 @@ type Target struct {
 	CA, Cert, Key string
 	// Verbose gets a line about each call, unless it is nil.
 	Verbose io.Writer
+	// Say tells the user why a call is taking long, unless it is nil.
+	Say func(lines ...string)
 	// Payloads encodes and decodes the payloads of calls, unless it is nil.
 	Payloads connect.Interceptor
 }
@@ -97,7 +100,7 @@ func (t Target) Open() (*Engine, error) {
 	}
 	caller := &http.Client{Transport: &firstReached{urls: urls, next: transport}, CheckRedirect: refuseRedirect}
 	// Answers in JSON have arguments and results as text.
-	options := []connect.ClientOption{connect.WithProtoJSON(), connect.WithInterceptors(t.Payloads, t.interceptor())}
+	options := []connect.ClientOption{connect.WithProtoJSON(), connect.WithInterceptors(t.Payloads, t.repeatWhileUpdating(), t.interceptor())}
 	at := urls[0].String()
 	return &Engine{
 		Access:     heddlev1connect.NewAccessServiceClient(caller, at, options...),
@@ -170,6 +173,27 @@ func refuseRedirect(to *http.Request, via []*http.Request) error {
 func procedure(path string) string {
 	service := strings.LastIndexByte(path[:max(strings.LastIndexByte(path, '/'), 0)], '/')
 	return path[max(service, 0):]
+}
+
+// maxUpdateTries is how often a request is sent while the engine is updating a large run. The engine waits for ten seconds each time.
+const maxUpdateTries = 30
+
+// repeatWhileUpdating repeats a request that has waited in vain for an earlier change to a large run.
+func (t Target) repeatWhileUpdating() connect.UnaryInterceptorFunc {
+	return func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			for try := 1; ; try++ {
+				res, err := next(ctx, req)
+				refusal, isRefused := errors.AsType[*connect.Error](err)
+				if !isRefused || refusal.Meta().Get(header.BeingUpdated) == "" || try == maxUpdateTries {
+					return res, err
+				}
+				if try == 1 && t.Say != nil {
+					t.Say("waiting for the engine to finish an earlier change to a large run")
+				}
+			}
+		}
+	}
 }
 
 // interceptor sends the token and, if that is wanted, tells of each call.

@@ -1,0 +1,97 @@
+package views
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
+	"github.com/heddle-io/heddle/internal/concurrency/pace"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// A run is being updated while the leader writes the chunks of a large change: a cascade, a pending reset, or the parts
+// of an addition. Until the last chunk, the rows of its jobs show only a part of that change.
+
+// The pause between two checks of AwaitUpdates grows from firstUpdatePoll to maxUpdatePoll.
+const (
+	firstUpdatePoll = 5 * time.Millisecond
+	maxUpdatePoll   = 200 * time.Millisecond
+)
+
+// UpdateDeadline returns until when a request that begins now may wait for updates.
+func (v *Views) UpdateDeadline() time.Time { return time.Now().Add(v.thresholds.ChunkWait) }
+
+// AwaitUpdates waits until it has seen each of the runs without unfinished chunks. It holds no lock and no connection
+// meanwhile. After the deadline, it returns model.ErrBeingUpdated.
+func (v *Views) AwaitUpdates(ctx context.Context, deadline time.Time, runs ...uid.Workflow) (err error) {
+	backoff := pace.NewBackoff(firstUpdatePoll, maxUpdatePoll)
+	for len(runs) > 0 {
+		if time.Now().After(deadline) {
+			return model.ErrBeingUpdated
+		}
+		runs, err = v.mainDB.RunsBeingUpdated(ctx, runs)
+		if err != nil {
+			return fmt.Errorf("wait for the updates of large runs: %w", err)
+		}
+		if len(runs) > 0 && !backoff.Sleep(ctx.Done()) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// RunsBeingUpdated returns the runs that are being updated, and whose jobs a selection may include. A filter that
+// names no run may include any of them.
+func (v *Views) RunsBeingUpdated(ctx context.Context, sel *heddlev1.Selection) ([]uid.Workflow, error) {
+	runs, err := v.mainDB.AllRunsBeingUpdated(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read the runs that are being updated: %w", err)
+	}
+	if len(runs) == 0 || !namesRuns(sel) {
+		return runs, nil
+	}
+	sel, err = v.withLiveRuns(ctx, sel, nil)
+	if err != nil {
+		return nil, err
+	}
+	isNamed := map[uid.Workflow]bool{}
+	for _, id := range append(sel.GetIds(), sel.GetFilter().GetWorkflowId(), sel.GetFilter().GetId()) {
+		if job, err := tables.ParseJobID(id); err == nil { // Freeze reports invalid IDs
+			isNamed[job.Workflow] = true
+		}
+	}
+	return slices.DeleteFunc(runs, func(run uid.Workflow) bool { return !isNamed[run] }), nil
+}
+
+// RunsLargerThanPage returns those of the runs that have more nodes than one page of an operation.
+func (v *Views) RunsLargerThanPage(ctx context.Context, runs []uid.Workflow) ([]uid.Workflow, error) {
+	return v.mainDB.RunsLargerThan(ctx, db.RunsLargerThanParams{Ids: runs, Nodes: v.thresholds.OperationPage})
+}
+
+// pendingResets has, by batch, what the retries and reruns of a run have yet to reset.
+type pendingResets map[int32]dag.PendingReset
+
+// readPendingResets must be called before the jobs are read. Otherwise, the last chunk could commit in between.
+func (v *Views) readPendingResets(ctx context.Context, id uid.Workflow) (pendingResets, error) {
+	batches, err := v.mainDB.DetailsOfUpdatedBatches(ctx, id)
+	if err != nil {
+		return nil, fmt.Errorf("read the pending resets of workflow %s: %w", id, err)
+	}
+	resets := pendingResets{}
+	for _, batch := range batches {
+		resets[batch.Node] = decodeDetails(batch.Details).PendingReset
+	}
+	return resets, nil
+}
+
+// reverts reports whether a later chunk may revert the outcome of a finished job. Such a job counts as unfinished.
+func (resets pendingResets) reverts(batch, job int32, outcome dag.Outcome) bool {
+	reset := resets[batch]
+	return reset.Restart.Has(dag.ID(job)) || reset.Retry.Has(dag.ID(job)) && outcome&(dag.Failed|dag.Cancelled) != 0
+}
