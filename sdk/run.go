@@ -399,7 +399,8 @@ func (r *Run) callForPaths(ctx context.Context, op string, safety rpc.Safety, pa
 
 // Cancel cancels the nodes at the given paths, or the whole workflow if there are no paths. Waiting jobs are cancelled
 // directly, and running jobs have their context cancelled. Cleanup nodes still run when their dependencies are met.
-// Cancelling a finished node has no effect and is not an error.
+// Cancelling a finished node has no effect and is not an error. The cancellation of a single job first waits until the
+// engine has applied any earlier large change to the run, such as a retry of over 10,000 jobs.
 //
 // A cancelled flow runs its undo functions before it finishes. If the flow is stuck, the cancellation may not complete
 // until you fix its code; [Run.Get] and [Run.Explain] report this.
