@@ -23,7 +23,7 @@ func TestOrdersAndCausesOfALargeRun(t *testing.T) {
 		       CASE WHEN g % 5 = 0 OR g = $4 THEN 2 ELSE 1 END, 2, 1, 1, '', CASE WHEN g = $4 THEN 'the disk is full' WHEN g % 5 = 0 THEN 'no such user' END
 		  FROM generate_series($3::int4, $4::int4) g`, id, emails, firstEmail, last, last/2)
 	exec(t, s, `UPDATE batches SET hi = $2::int4 - 1, state = 2, outcome = 1 WHERE workflow_id = $1 AND parent = 0`, id, last)
-	exec(t, s, `UPDATE workflows SET next_node = $2::int4 + 1 WHERE id = $1`, id, last)
+	exec(t, s, `UPDATE workflows SET next_node = $2::int4 + 1, failed = 1 WHERE id = $1`, id, last)
 	exec(t, s, `ANALYZE finished_jobs`)
 
 	list := func(order heddlev1.JobOrder, token string) *heddlev1.JobServiceListResponse {
