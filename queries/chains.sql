@@ -80,27 +80,43 @@ SELECT d.workflow_id FROM keyed d
  ORDER BY d.workflow_id DESC LIMIT @max_rows;
 
 -- name: FailedNodes :many
--- Batches and jobs of failed workflows that have failed, the jobs in the order of their ends. Of each workflow, it reads
--- so many jobs from its first node on. If it has more, it also reads as many failures of all workflows of these days before its end.
-SELECT (r.id)::uuid AS id, n.node, n.holder, n.is_batch, n.flags, n.error
-  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@sizes::int4[]) AS size, unnest(@ends::timestamptz[]) AS ended_at) r
- CROSS JOIN LATERAL (
-    (SELECT b.node, b.parent AS holder, true AS is_batch, b.flags, ''::text AS error, b.finished_at
-       FROM batches b WHERE b.workflow_id = r.id AND b.outcome = OutcomeFailed() ORDER BY b.node LIMIT @max_rows::int4)
+-- The first failed jobs of failed workflows, with the batches and flows around them, in the order of their ends. It omits a
+-- job unless all of those have failed too. Of each workflow, it reads so many jobs from its first node on. If it has more,
+-- it also reads as many failures of all workflows of these days before its end.
+WITH RECURSIVE up AS (
+    SELECT r.id, failed.node AS job, failed.finished_at, failed.node
+      FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@sizes::int4[]) AS size, unnest(@ends::timestamptz[]) AS ended_at) r
+     CROSS JOIN LATERAL (
+        SELECT i.node, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node <= @max_read::int4 AND i.outcome + 0 = OutcomeFailed()
+           AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
+        UNION
+        SELECT o.node, o.finished_at
+          FROM (SELECT i.workflow_id, i.node, i.finished_at FROM finished_jobs i
+                 WHERE r.size > @max_read::int4 AND i.outcome = OutcomeFailed() AND i.outcome <> OutcomeSucceeded() AND i.finished_at <= r.ended_at
+                   AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
+                 ORDER BY i.finished_at DESC LIMIT @max_read::int4) o
+         WHERE o.workflow_id = r.id) failed
     UNION ALL
-    (SELECT f.node, coalesce(f.batch, 0)::int4, false, coalesce(f.flags, 0)::int4, left(coalesce(f.error, ''), 2000)::text, f.finished_at
-       FROM (SELECT i.node, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node <= @max_read::int4 AND i.outcome + 0 = OutcomeFailed()
-                AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
-             UNION
-             SELECT o.node, o.finished_at
-               FROM (SELECT i.workflow_id, i.node, i.finished_at FROM finished_jobs i
-                      WHERE r.size > @max_read::int4 AND i.outcome = OutcomeFailed() AND i.outcome <> OutcomeSucceeded() AND i.finished_at <= r.ended_at
-                        AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
-                      ORDER BY i.finished_at DESC LIMIT @max_read::int4) o
-              WHERE o.workflow_id = r.id) failed
-      CROSS JOIN LATERAL (SELECT i.node, i.batch, i.flags, i.error, i.finished_at FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = failed.node
-                             AND i.workflow_id BETWEEN @first::uuid AND @last::uuid LIMIT 1) f
-      ORDER BY f.flags & FlagFlow() = 0, f.finished_at, f.node LIMIT @max_rows::int4)) n
+    SELECT up.id, up.job, up.finished_at, p.holder FROM up CROSS JOIN LATERAL (
+        SELECT b.parent AS holder, b.outcome FROM batches b WHERE b.workflow_id = up.id AND b.node = up.node
+        UNION ALL
+        SELECT coalesce(f.batch, 0), f.outcome FROM finished_jobs f WHERE f.workflow_id = up.id AND f.node = up.node
+           AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
+        LIMIT 1) p
+     WHERE up.node > 0 AND p.outcome = OutcomeFailed()
+), causes AS (
+    SELECT up.id, array_agg(up.node) AS nodes, row_number() OVER (PARTITION BY up.id ORDER BY up.finished_at, up.job) AS place
+      FROM up GROUP BY up.id, up.job, up.finished_at HAVING min(up.node) = 0
+)
+SELECT (r.id)::uuid AS id, n.node, n.holder, n.is_batch, n.flags, n.error
+  FROM (SELECT DISTINCT c.id, unnest(c.nodes) AS node FROM causes c WHERE c.place <= @max_rows::int4) r
+ CROSS JOIN LATERAL (
+    SELECT b.node, b.parent AS holder, true AS is_batch, b.flags, ''::text AS error, b.finished_at
+      FROM batches b WHERE b.workflow_id = r.id AND b.node = r.node
+    UNION ALL
+    SELECT f.node, coalesce(f.batch, 0)::int4, false, coalesce(f.flags, 0)::int4, left(coalesce(f.error, ''), 2000)::text, f.finished_at
+      FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = r.node AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
+    LIMIT 1) n
  ORDER BY n.finished_at, n.node;
 
 -- name: ListeningFlows :many

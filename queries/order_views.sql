@@ -111,10 +111,9 @@ SELECT w.node::int4 AS node FROM (SELECT i.node FROM waiters i WHERE i.workflow_
 
 -- name: ObsoleteBranches :many
 -- The finished obsolete nodes with an edge that accepts an outcome other than success, without the members of obsolete batches.
--- It finds them through the first max_edges edges, so that it does not read the members of large batches.
+-- It finds them through the first max_edges such edges, so that it does not read the members of large batches.
 SELECT e.child::int4 AS node
-  FROM (SELECT DISTINCT head.child FROM (SELECT i.child, i.on_set FROM edges i WHERE i.workflow_id = @workflow_id LIMIT @max_edges::int4) head
-         WHERE head.on_set <> 1) e
+  FROM (SELECT DISTINCT head.child FROM (SELECT i.child, i.on_set FROM edges i WHERE i.workflow_id = @workflow_id AND i.on_set <> 1 LIMIT @max_edges::int4) head) e
  CROSS JOIN LATERAL (
     SELECT f.batch, f.order_flags FROM finished_jobs f
      WHERE f.workflow_id = @workflow_id AND f.node = e.child AND coalesce(f.flags, 0) & (FlagReplaced() | FlagLeftOut()) = 0
@@ -124,14 +123,17 @@ SELECT e.child::int4 AS node
  WHERE n.order_flags & FlagObsolete() <> 0
    AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = @workflow_id AND o.node = n.batch AND o.order_flags & FlagObsolete() <> 0 OFFSET 0);
 
+-- name: CountFailureEdges :one
+SELECT count(*) FROM (SELECT FROM edges i WHERE i.workflow_id = @workflow_id AND i.on_set <> 1 LIMIT @max_edges::int4) head;
+
 -- name: StoppedInChains :many
 -- The nodes at which the failure branches of repaired nodes have stopped. They were skipped for their branch and not for their
 -- own edges, or they have failed or were cancelled, and the repaired node has succeeded. follows_work says that a job before
--- the node has succeeded, or has added it, and is_only_added that just the latter holds. The walk starts at the failure edges
--- among the first max_edges edges, follows finished nodes and their additions, and visits at most max_edges nodes.
+-- the node has succeeded, or has added it, and is_only_added that just the latter holds. The walk starts at the first max_edges
+-- edges that accept a failure, follows finished nodes and their additions, and visits at most max_edges nodes.
 WITH RECURSIVE branch AS (
     SELECT head.child AS node, false AS follows_work, false AS is_added, origin.outcome = OutcomeSucceeded() AS is_repaired
-      FROM (SELECT i.parent, i.child, i.on_set FROM edges i WHERE i.workflow_id = @workflow_id LIMIT @max_edges::int4) head
+      FROM (SELECT i.parent, i.child, i.on_set FROM edges i WHERE i.workflow_id = @workflow_id AND i.on_set <> 1 LIMIT @max_edges::int4) head
      CROSS JOIN LATERAL (
         SELECT f.outcome, f.life FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = head.parent
         UNION ALL

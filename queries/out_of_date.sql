@@ -4,7 +4,7 @@
 -- The graphs among some runs that were repaired, or that have a wait for a repaired run. No other run can be out of date.
 SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
  WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
-   AND EXISTS (SELECT FROM (SELECT r.id AS run UNION ALL (SELECT i.target FROM run_waits i WHERE i.workflow_id = r.id LIMIT @max_rows::int4)) t
+   AND EXISTS (SELECT FROM (SELECT r.id AS run UNION ALL (SELECT i.target FROM run_waits i WHERE i.workflow_id = r.id OFFSET 0)) t
                 WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = t.run AND a.action IN ('retry', 'rerun', 'dismiss') OFFSET 0) OFFSET 0);
 
 -- name: MayBeOutOfDate :one
@@ -13,25 +13,33 @@ SELECT (EXISTS (SELECT FROM run_waits w WHERE w.workflow_id = @id AND w.node = @
      OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = @id AND a.action IN ('retry', 'rerun', 'dismiss'))
     AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.child = @node::int4))::bool;
 
--- name: RecentlyRepairedRuns :many
--- The runs with a repair among the newest audit entries of the last day, latest first. The inner condition is that of the index audit_by_time.
-SELECT a.workflow_id
-  FROM (SELECT i.workflow_id, i.action, i.at FROM audit i
-         WHERE i.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND i.at > now() - interval '1 day'
-         ORDER BY i.at DESC LIMIT @max_entries::int4) a
- WHERE a.action IN ('retry', 'rerun', 'dismiss')
- GROUP BY a.workflow_id ORDER BY max(a.at) DESC LIMIT @max_rows::int4;
+-- name: RecentlyRepairedRuns :one
+-- The graphs with a repair among the newest audit entries of the last day, latest first, and how many entries were read.
+-- The first condition is that of the index audit_by_time.
+WITH newest AS (
+    SELECT i.workflow_id, i.action, i.at FROM audit i
+     WHERE i.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND i.at > now() - interval '1 day'
+     ORDER BY i.at DESC LIMIT @max_entries::int4
+)
+SELECT (SELECT count(*) FROM newest)::int4 AS entries,
+       ARRAY(SELECT r.workflow_id
+               FROM (SELECT a.workflow_id, max(a.at) AS at FROM newest a WHERE a.action IN ('retry', 'rerun', 'dismiss') GROUP BY a.workflow_id) r
+              WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id OFFSET 0)
+              ORDER BY r.at DESC LIMIT @max_rows::int4)::uuid[] AS runs;
 
 -- name: ResetParents :many
 -- The reset nodes that have children. finished_at is infinity for an unfinished batch. Unfinished jobs are omitted.
--- Beyond the first max_rows edges, it finds only those jobs that had run before their reset.
+-- It looks up the parents of the first max_rows edges, and scans the jobs from there to the last parent.
 WITH first_edges AS (
-    SELECT e.parent FROM edges e WHERE e.workflow_id = @id LIMIT @max_rows::int4
+    SELECT e.parent FROM edges e WHERE e.workflow_id = @id ORDER BY e.parent LIMIT @max_rows::int4
 ), parents AS (
     SELECT e.parent AS node FROM first_edges e
     UNION
-    (SELECT a.node FROM attempts a
-      WHERE a.workflow_id = @id AND a.undone_at IS NOT NULL AND (SELECT count(*) FROM first_edges) = @max_rows::int4 LIMIT @max_rows::int4)
+    (SELECT a.node FROM finished_jobs a
+      WHERE (SELECT count(*) FROM first_edges) = @max_rows::int4 AND a.workflow_id = @id
+        AND a.node > (SELECT max(e.parent) FROM first_edges e)
+        AND a.node <= (SELECT e.parent FROM edges e WHERE e.workflow_id = @id ORDER BY e.parent DESC LIMIT 1)
+        AND a.life > 0 AND a.flags & FlagChildren() <> 0 LIMIT @max_rows::int4)
 )
 SELECT b.node, coalesce(b.finished_at, 'infinity')::timestamptz AS finished_at FROM batches b
  WHERE b.workflow_id = @id AND b.life > 0 AND b.flags & FlagChildren() <> 0
@@ -64,38 +72,61 @@ SELECT reached.source::int4 AS source, reached.node::int4 AS node, reached.has_r
   FROM reached WHERE NOT reached.passes_on LIMIT @max_rows::int4;
 
 -- name: StartsOfKeptWork :many
--- When the oldest work that each node keeps was started: a successful attempt, or a stored step. A batch is
--- represented by its first successful jobs, since a retry resets its own start time. A flow also has its first call, unless that is large.
--- ready_at is the current time for a job that is due or running.
+-- When the oldest work that each job keeps was started: a successful attempt, or a stored step. A flow also has its first
+-- call, unless that is large. Batches have no row. ready_at is the current time for a job that is due or running.
 -- started_at is computed from a worker's durations, so run_at bounds it. See internal/payload/failedstep for chr(21).
-WITH RECURSIVE inside AS (
-    SELECT r.node AS top, b.node AS batch, coalesce(b.lo, r.node) AS lo, coalesce(b.hi, r.node) AS hi
-      FROM (SELECT unnest(@nodes::int4[]) AS node) r
-      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = @id AND i.node = r.node LIMIT 1) b ON true
-    UNION ALL
-    SELECT o.top, b.node, b.lo, b.hi FROM inside o CROSS JOIN LATERAL (
-        SELECT i.node, i.lo, i.hi FROM batches i
-         WHERE i.workflow_id = @id AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.flags & FlagBatchReplaced() = 0 LIMIT @max_members::int4) b
-)
-SELECT o.top::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz AS ready_at,
+SELECT r.node::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz AS ready_at,
        least(w.started_at, (SELECT min(s.stored_at - s.ran_us * interval '1 microsecond') FROM steps s
-                             WHERE s.workflow_id = @id AND s.node = w.node AND ascii(s.name) <> 21 AND NOT w.is_dismissed))::timestamptz AS started_at,
+                             WHERE s.workflow_id = @id AND s.node = r.node AND ascii(s.name) <> 21 AND NOT w.is_dismissed))::timestamptz AS started_at,
        (SELECT c.body FROM calls c
-         WHERE c.workflow_id = @id AND c.node = w.node AND c.place = 0 AND octet_length(c.body) <= 8192 AND NOT w.is_dismissed)::bytea AS first_call
-  FROM inside o CROSS JOIN LATERAL (
-    (SELECT f.node, false AS is_ready, f.outcome = OutcomeSucceeded() AND f.started_at IS NULL AS is_dismissed,
-            CASE WHEN f.outcome = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
-       FROM finished_jobs f
-      WHERE f.workflow_id = @id AND f.node BETWEEN o.lo AND o.hi AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0
-        AND (o.batch IS NULL OR f.batch + 0 = o.batch AND (f.outcome + 0 = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0))
-      ORDER BY f.node LIMIT @max_members::int4)
+         WHERE c.workflow_id = @id AND c.node = r.node AND c.place = 0 AND octet_length(c.body) <= 8192 AND NOT w.is_dismissed)::bytea AS first_call
+  FROM (SELECT unnest(@nodes::int4[]) AS node) r CROSS JOIN LATERAL (
+    SELECT false AS is_ready, f.outcome = OutcomeSucceeded() AND f.started_at IS NULL AS is_dismissed,
+           CASE WHEN f.outcome = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
+      FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = r.node AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0
     UNION ALL
-    SELECT j.node, j.state = StateReleased() AND j.run_at <= now(), false, NULL FROM jobs j WHERE o.batch IS NULL AND j.workflow_id = @id AND j.node = o.top) w
+    SELECT j.state = StateReleased() AND j.run_at <= now(), false, NULL FROM jobs j WHERE j.workflow_id = @id AND j.node = r.node
+    LIMIT 1) w;
+
+-- name: BatchesFrom :one
+-- The batches of a run from a node on, in order, without replaced ones.
+SELECT array_agg(b.node ORDER BY b.node)::int4[] AS nodes, array_agg(b.parent ORDER BY b.node)::int4[] AS parents,
+       array_agg(b.lo ORDER BY b.node)::int4[] AS los, array_agg(b.hi ORDER BY b.node)::int4[] AS his
+  FROM batches b WHERE b.workflow_id = @id AND b.node >= @first_node::int4 AND b.flags & FlagBatchReplaced() = 0;
+
+-- name: StartsOfKeptMembers :one
+-- StartsOfKeptWork for the jobs with a result in some ranges, without first calls. It returns the earliest start for each batch.
+SELECT array_agg(m.batch)::int4[] AS batches, array_agg(m.started_at)::timestamptz[] AS starts
+  FROM (SELECT w.batch, min(w.started_at) AS started_at
+          FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r CROSS JOIN LATERAL (
+            SELECT f.batch, greatest(f.run_at, coalesce(f.started_at, f.finished_at)) AS started_at FROM finished_jobs f
+             WHERE f.workflow_id = @id AND f.node BETWEEN r.lo AND r.hi AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0
+               AND (f.outcome + 0 = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0)
+            UNION ALL
+            SELECT f.batch, s.started_at
+              FROM (SELECT i.node, min(i.stored_at - i.ran_us * interval '1 microsecond') AS started_at FROM steps i
+                     WHERE i.workflow_id = @id AND i.node BETWEEN r.lo AND r.hi AND ascii(i.name) <> 21 GROUP BY i.node) s
+             CROSS JOIN LATERAL (SELECT i.batch FROM finished_jobs i
+                                  WHERE i.workflow_id = @id AND i.node = s.node AND coalesce(i.flags, 0) & FlagReplaced() = 0
+                                    AND (i.outcome + 0 = OutcomeSucceeded() AND i.started_at IS NOT NULL OR i.flags & FlagSelfSkipped() <> 0) LIMIT 1) f
+            OFFSET 0) w
+         WHERE coalesce(w.batch, 0) > 0 GROUP BY w.batch) m;
+
+-- name: FirstCallsOfKeptMembers :many
+-- The first calls of the flows with a result in some ranges, unless they are large.
+SELECT coalesce(f.batch, 0)::int4 AS batch, c.body::bytea AS body
+  FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r
+ CROSS JOIN LATERAL (SELECT i.node, i.body FROM calls i
+                      WHERE i.workflow_id = @id AND i.node BETWEEN r.lo AND r.hi AND i.place = 0 AND octet_length(i.body) <= 8192 OFFSET 0) c
+ CROSS JOIN LATERAL (SELECT i.batch FROM finished_jobs i
+                      WHERE i.workflow_id = @id AND i.node = c.node AND coalesce(i.flags, 0) & (FlagReplaced() | FlagCall()) = 0
+                        AND (i.outcome + 0 = OutcomeSucceeded() AND i.started_at IS NOT NULL OR i.flags & FlagSelfSkipped() <> 0) LIMIT 1) f
  LIMIT @max_rows::int4;
 
 -- name: LastChanges :many
 -- When a reset job last produced a result, for each node that is or contains such a job. Node 0 is the run.
--- In a large batch, it examines the jobs that had run before their reset, and the last members, since a cancel hits those first.
+-- In a batch of max_members or more, it examines only the jobs that had run before their reset, and the last members, since a
+-- cancel hits those first. The time is then a lower bound.
 WITH RECURSIVE inside AS (
     SELECT r.node AS top, CASE WHEN r.node = 0 THEN 0 ELSE b.node END AS batch, coalesce(b.lo, r.node) AS lo,
            CASE WHEN r.node = 0 THEN 2147483647 ELSE coalesce(b.hi, r.node) END AS hi, coalesce(b.total, @max_members::int4) AS total
@@ -123,7 +154,7 @@ SELECT o.top::int4 AS node, max(m.finished_at)::timestamptz AS changed_at
 -- The waits that succeeded before the other run was repaired. Calls of flows and replaced waits are omitted, because they cannot be rerun.
 SELECT w.node, ended.finished_at, w.target::uuid AS target,
        (CASE WHEN w.path = '' THEN w.target_node ELSE coalesce(heddle_node_at(w.target, w.path), -1) END)::int4 AS target_node
-  FROM (SELECT i.node, i.target, i.target_node, i.path FROM run_waits i WHERE i.workflow_id = @id LIMIT @max_waits::int4) w
+  FROM (SELECT i.node, i.target, i.target_node, i.path FROM run_waits i WHERE i.workflow_id = @id OFFSET 0) w
  CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
                       WHERE f.workflow_id = @id AND f.node = w.node AND f.outcome + 0 = OutcomeSucceeded() AND coalesce(f.flags, 0) & (FlagReplaced() | FlagCall()) = 0 LIMIT 1) ended
  WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > ended.finished_at OFFSET 0)

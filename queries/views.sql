@@ -254,15 +254,15 @@ SELECT s.workflow_id, n.outcome, count(*) AS jobs
  GROUP BY 1, 2;
 
 -- name: OpenJobCounts :many
--- Open jobs of one workflow by batch (-1: any below the root, unless @each) and
+-- Open jobs of one workflow by batch (-1: any after @last_batch) and
 -- state; those in @leased run. Calls are not members of a batch.
-SELECT (CASE WHEN @each::bool OR batch = 0 THEN COALESCE(batch, 0) ELSE -1 END)::int4 AS in_batch,
+SELECT (CASE WHEN COALESCE(batch, 0) <= @last_batch::int4 THEN COALESCE(batch, 0) ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = StateBlocked() THEN APIStateBlocked() WHEN node = ANY(@leased::int4[]) THEN APIStateRunning() WHEN run_at <= @now::timestamptz THEN APIStateAvailable() WHEN attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state,
        count(*) AS jobs
   FROM jobs WHERE workflow_id = @workflow_id AND COALESCE(flags, 0) & FlagCall() = 0 GROUP BY 1, 2;
 
 -- name: OpenBatchCounts :many
-SELECT (CASE WHEN @each::bool OR parent = 0 THEN parent ELSE -1 END)::int4 AS in_batch,
+SELECT (CASE WHEN parent <= @last_batch::int4 THEN parent ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = StateBlocked() THEN APIStateBlocked() ELSE APIStateRunning() END)::int4 AS state, count(*) AS batches
   FROM batches WHERE workflow_id = @workflow_id AND state <> StateEnded() AND flags & FlagCall() = 0 GROUP BY 1, 2;
 

@@ -72,7 +72,7 @@ func (c *Client) RetryJobs(ctx context.Context, f JobFilter, opts ...RetryJobsOp
 const retryNotesTimeout = 10 * time.Second
 
 // retryNotes returns the engine's warnings about a bulk retry that has not started yet. It returns nil for other
-// operations, and after any error, because a missing warning must not prevent the retry.
+// operations. An error becomes a warning too, because a missing check must not prevent the retry.
 func (c *Client) retryNotes(ctx context.Context, req *heddlev1.OperationServiceStartRequest) []string {
 	isRetry := req.GetAction() == heddlev1.Action_ACTION_RETRY || req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM
 	if !isRetry || ctx == nil { // call reports a nil context
@@ -84,12 +84,15 @@ func (c *Client) retryNotes(ctx context.Context, req *heddlev1.OperationServiceS
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	count, _ := call(ctx, c, "count jobs", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceCountResponse, error) {
+	count, err := call(ctx, c, "count jobs", rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceCountResponse, error) {
 		return messageOf(rpc.API(e).Operations.Count(ctx, connect.NewRequest(&heddlev1.OperationServiceCountRequest{
 			Action: req.GetAction(), Selection: req.GetSelection(), Downstream: req.GetDownstream(),
 			FromCall: req.GetFromCall(), Recommended: req.GetRecommended(),
 		})))
 	})
+	if err != nil {
+		return []string{"The engine could not check what this retry would do, so warnings may be missing: " + err.Error()}
+	}
 	return count.GetNotes()
 }
 

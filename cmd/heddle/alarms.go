@@ -31,18 +31,16 @@ func hasReacted(alarm *heddlev1.Card) bool {
 // warnOfSpentAlarms names the on-failure jobs that have already reacted to the failures being changed.
 func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan) {
 	targets := c.changedNodes(ctx, pl)
-	hasWarned := false
 	for _, target := range targets[:min(len(targets), maxRunsCompared)] {
 		alarms := spentAlarms(ctx, c.e, target)
 		if len(alarms) == 0 {
 			continue
 		}
-		hasWarned = true
 		c.p.say(fmt.Sprintf("warning: in %s, these on-failure jobs have already run, and will not run again at the next failure: %s", c.p.shortID(target.workflow), labelsOf(alarms)))
 		c.p.say(c.p.laterFailuresAdvice())
 	}
-	if hasWarned && len(targets) > maxRunsCompared {
-		c.p.say(fmt.Sprintf("  only the first %d runs were checked for on-failure jobs", maxRunsCompared))
+	if len(targets) > maxRunsCompared {
+		c.p.say(fmt.Sprintf("only the first %d runs or IDs were checked for on-failure jobs that have already run", maxRunsCompared))
 	}
 }
 
@@ -76,17 +74,22 @@ func alarmsIn(graph *heddlev1.GraphResponse) []*heddlev1.Card {
 	})
 }
 
-// changedNodes returns what the ids name or, for search words, the runs of the first jobs that match.
+// changedNodes returns what the ids name or, for search words, the runs of the jobs that match. It stops at one
+// run more than maxRunsCompared.
 func (c *change) changedNodes(ctx context.Context, pl *changePlan) (targets []node) {
 	if len(pl.named) > 0 || len(pl.selections) == 0 {
 		return mapped(pl.named, func(s snapshot) node { return s.node })
 	}
-	jobs, _, _ := jobPageReader(ctx, c.e, pl.selections[0].GetFilter(), false)(500, "") // The change itself reports an error.
-	for _, job := range jobs {
+	// The change itself reports an error.
+	_ = c.p.eachJobOf(ctx, c.e, pl.selections[0].GetFilter(), "runs", func(job *heddlev1.Job) error {
 		if run := (node{job.GetWorkflowId(), wholeRun}); job.GetNode() > 1 && !slices.Contains(targets, run) {
 			targets = append(targets, run)
 		}
-	}
+		if len(targets) > maxRunsCompared {
+			return errSearchLimit
+		}
+		return nil
+	})
 	return targets
 }
 

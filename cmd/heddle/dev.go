@@ -186,7 +186,7 @@ func (d *devWorker) warnOfUnreadFiles(ctx context.Context, url string) {
 	if err != nil {
 		return
 	}
-	warnings := d.p.warningsForUnserved(ctx, e, waitingReaders(ctx, e, ""))
+	warnings := d.p.warningsForUnserved(ctx, e, firstReader(ctx, e, readerFilter("")))
 	for _, warning := range append(warnings, unservedScheduleWarnings(ctx, e)...) {
 		fmt.Fprintln(d.p.out, output.Plain(warning))
 	}

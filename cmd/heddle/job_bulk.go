@@ -63,8 +63,6 @@ type change struct {
 	tryFirst          int32
 	fromCall          string
 	signal, valueJSON string
-	// repeatsOnPurpose is set if a flag asks for work to be done again that has succeeded.
-	repeatsOnPurpose bool
 	// idsCameFromSearch is set if the user has not typed the ids, and so has to confirm them.
 	idsCameFromSearch bool
 	// otherNodes has, by run, the nodes that a rerun changes together with the first one that was named.
@@ -84,6 +82,7 @@ type changePlan struct {
 	usesOperations    bool                          // if false, each of named gets a call of its own
 	needsConfirmation bool
 	warnings          []string
+	isUnchecked       bool                                    // a check was incomplete, so a terminal asks
 	counted           *heddlev1.OperationServiceCountResponse // nil until count has asked the engine
 	enginePlans       []*heddlev1.Plan                        // one for each of named; nil until readEnginePlans has asked the engine
 }

@@ -73,6 +73,7 @@ func (c *change) count(ctx context.Context, pl *changePlan) (*heddlev1.Operation
 		sum.Jobs = planned.GetJobs()
 		sum.More = false
 	}
+	sum.Incomplete = planned.GetMore()
 	sum.Repeats = planned.GetRepeats()
 	sum.PassedOver = 0
 	sum.Notes = planned.GetNotes()
@@ -159,6 +160,7 @@ func (c *change) countSelections(ctx context.Context, pl *changePlan) (*heddlev1
 		sum.Jobs = sum.GetJobs() + n.GetJobs()
 		sum.Workflows = sum.GetWorkflows() + n.GetWorkflows()
 		sum.More = sum.GetMore() || n.GetMore()
+		sum.Incomplete = sum.GetIncomplete() || n.GetIncomplete()
 		sum.Spared += n.GetSpared()
 		sum.OpenMarks += n.GetOpenMarks()
 		sum.Repeats += n.GetRepeats()
@@ -175,7 +177,8 @@ func (c *change) countSelections(ctx context.Context, pl *changePlan) (*heddlev1
 }
 
 // warnOfSideEffects says what work would be repeated, skipped or left alone, for a change that needs no confirmation
-// otherwise. On a terminal, it asks before work is repeated or a cancel is taken back. Scripts are not asked.
+// otherwise. On a terminal, it asks before work is repeated or a cancellation is reverted, and if the plan cannot rule
+// that out. Scripts are not asked.
 func (c *change) warnOfSideEffects(ctx context.Context, pl *changePlan) error {
 	switch {
 	case c.action == heddlev1.Action_ACTION_DELETE || c.action == heddlev1.Action_ACTION_DISMISS_MARK:
@@ -185,8 +188,7 @@ func (c *change) warnOfSideEffects(ctx context.Context, pl *changePlan) error {
 		if err != nil {
 			return err
 		}
-		const needsQuestion = false
-		return c.sayNotesAndAsk(count, needsQuestion)
+		return c.sayNotesAndAsk(count, pl.isUnchecked)
 	case !c.force && !c.isRetry() && !c.affectsFollowers(pl):
 		return nil
 	}
@@ -203,14 +205,15 @@ func (c *change) warnOfSideEffects(ctx context.Context, pl *changePlan) error {
 		}
 	}
 	count := c.sumOfPlans(allowed, allowed.enginePlans)
-	mayRepeat := count.GetRepeats() > 0 || count.GetMore() && c.repeatsOnPurpose
 	takesBackCancel := slices.ContainsFunc(allowed.enginePlans, func(p *heddlev1.Plan) bool { return p.GetCancelsTakenBack() > 0 })
-	return c.sayNotesAndAsk(count, mayRepeat || takesBackCancel)
+	return c.sayNotesAndAsk(count, count.GetRepeats() > 0 || takesBackCancel || pl.isUnchecked)
 }
 
 // sayNotesAndAsk prints the notes. On a terminal, it then asks if the caller or a warning of the engine requires that.
 func (c *change) sayNotesAndAsk(count *heddlev1.OperationServiceCountResponse, needsQuestion bool) error {
-	asks := (needsQuestion || count.GetInDoubt() > 0 || count.GetRetryWarning() != "") && c.p.canAsk && !c.yes
+	// Even the complete plan of a cancellation would not ask.
+	isIncomplete := (count.GetMore() || count.GetIncomplete()) && (c.isRetry() || c.action == heddlev1.Action_ACTION_DISMISS)
+	asks := (needsQuestion || isIncomplete || count.GetInDoubt() > 0 || count.GetRetryWarning() != "") && c.p.canAsk && !c.yes
 	c.sayNotes(count, asks)
 	if !asks {
 		return nil

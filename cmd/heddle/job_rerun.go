@@ -28,7 +28,7 @@ type rerunChange struct {
 func (p *program) rerunCommand() *cobra.Command {
 	r := &rerunChange{}
 	r.change = change{
-		p: p, action: heddlev1.Action_ACTION_RETRY, verb: "rerun", pastTense: "rerun", repeatsOnPurpose: true,
+		p: p, action: heddlev1.Action_ACTION_RETRY, verb: "rerun", pastTense: "rerun",
 		allowedStates: append([]heddlev1.State{heddlev1.State_STATE_SUCCEEDED}, failedOrCancelled...),
 	}
 	r.findIDs, r.review, r.afterwards = r.idsOfMatches, r.reviewPlan, r.followIfWaiting

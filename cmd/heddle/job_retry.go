@@ -103,8 +103,8 @@ heddle retry kind:flow:sell at:label --from label --dry-run`,
 }
 
 func (r *retryChange) checkFlags() error {
-	r.repeatsOnPurpose = r.downstream || r.fresh || r.fromCall != ""
-	if r.recommended && (r.repeatsOnPurpose || r.args != "" || len(r.set) > 0) {
+	repeatsOnPurpose := r.downstream || r.fresh || r.fromCall != ""
+	if r.recommended && (repeatsOnPurpose || r.args != "" || len(r.set) > 0) {
 		return usageErrorf("--recommended cannot be combined with --downstream, --fresh, --from, --args or --set")
 	}
 	if r.fromCall == "" {

@@ -104,7 +104,12 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 		}
 	}
 	runs := slices.Sorted(maps.Keys(rows.runs))
+	if rows.isIncomplete {
+		pl.isUnchecked = true
+		r.p.say(fmt.Sprintf("only the first %s jobs were checked for rows of workflow files, which may have been edited, cancelled or excluded", numberText(maxJobsSearched)))
+	}
 	if len(runs) > maxRunsCompared {
+		pl.isUnchecked = true
 		r.p.say(fmt.Sprintf("warning: the rows of %d runs keep their original template and suppression list, even if you have edited the files; "+
 			"to see which edits a run would miss, %s that run by itself", len(runs), r.verb))
 		return nil

@@ -50,6 +50,18 @@ func (p *program) outOfDateRunsText(runs []string) string {
 	}), "\n")
 }
 
+// uncheckedRunsText says that the lists of out-of-date and incomplete runs may lack some. The count is nil if they do not.
+func (p *program) uncheckedRunsText(runs *heddlev1.Count) string {
+	if runs == nil {
+		return ""
+	}
+	amount := howMany(runs.GetN(), "repaired run")
+	if runs.GetMore() {
+		amount = "earlier repaired runs"
+	}
+	return amount + " may have out-of-date results or incomplete compensation; check a run with " + p.commandLine("show", "RUN")
+}
+
 // offerRerun says why nodes of a run are out of date, and how to repeat them. The rerun is only offered, since they may have
 // sent emails. One command names them all, because a node that is rerun alone may read the stale result of another.
 func (p *program) offerRerun(ctx context.Context, e *dial.Engine, run string, nodes []int32) string {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -23,17 +24,18 @@ import (
 
 // This file has the warnings about workflow files that a run or a schedule reads later.
 
-// maxReadersListed bounds the waiting jobs that are read for a warning.
-const maxReadersListed = 200
-
-// waitingReaders returns the first jobs that have yet to read a file, in one run or in all. A caller who may not list
-// them gets none.
-func waitingReaders(ctx context.Context, e *dial.Engine, run string) []*heddlev1.Job {
+// readerFilter matches the jobs that have yet to read a file, in one run or in all.
+func readerFilter(run string) *heddlev1.JobFilter {
 	filter := &heddlev1.JobFilter{Kind: new(placeholder.RunKind), States: openStates}
 	if run != "" {
 		filter.WorkflowId = &run
 	}
-	jobs, _, _ := jobPageReader(ctx, e, filter, false)(maxReadersListed, "")
+	return filter
+}
+
+// firstReader returns a list with the first job of a filter, if there is one. A caller who may not list jobs gets none.
+func firstReader(ctx context.Context, e *dial.Engine, filter *heddlev1.JobFilter) []*heddlev1.Job {
+	jobs, _, _ := readPages(1, jobPageReader(ctx, e, filter, false))
 	return jobs
 }
 
@@ -57,7 +59,8 @@ func isSameFile(a, b string) bool {
 // unservedReaderWarnings returns a warning if a run will have to read a file, and no worker may. An empty run means all
 // runs.
 func (p *program) unservedReaderWarnings(ctx context.Context, e *dial.Engine, run string) []string {
-	jobs := waitingReaders(ctx, e, run)
+	filter := readerFilter(run)
+	jobs := firstReader(ctx, e, filter)
 	if len(jobs) == 0 {
 		return nil
 	}
@@ -65,9 +68,26 @@ func (p *program) unservedReaderWarnings(ctx context.Context, e *dial.Engine, ru
 	if err != nil {
 		return nil
 	}
-	return p.warningsForUnserved(ctx, e, slices.DeleteFunc(jobs, func(job *heddlev1.Job) bool {
-		return slices.ContainsFunc(workers, func(w *heddlev1.Session) bool { return serves(w, placeholder.RunKind, job.GetQueue()) })
-	}))
+	isServed := func(queue string) bool {
+		return slices.ContainsFunc(workers, func(w *heddlev1.Session) bool { return serves(w, placeholder.RunKind, queue) })
+	}
+	if !isServed(jobs[0].GetQueue()) {
+		return p.warningsForUnserved(ctx, e, jobs)
+	}
+	queues, err := e.Queues.List(ctx, connect.NewRequest(&heddlev1.QueueServiceListRequest{}))
+	if err != nil {
+		return nil
+	}
+	for _, queue := range queues.Msg.GetQueues() {
+		if isServed(queue.GetName()) {
+			continue
+		}
+		filter.Queue = new(queue.GetName())
+		if jobs := firstReader(ctx, e, filter); len(jobs) > 0 {
+			return p.warningsForUnserved(ctx, e, jobs)
+		}
+	}
+	return nil
 }
 
 // warningsForUnserved returns the warning for jobs that no worker would take.
@@ -140,20 +160,26 @@ func (r *fileRun) confirmIfSentTwice(ctx context.Context) error {
 	return r.confirm(false, "Send it to the whole list now?")
 }
 
-// warnOfWaitingRun reports whether an open run will run this very file, and says so.
+// warnOfWaitingRun reports whether an open run will run this very file, or whether that is unknown, and says so.
 func (r *fileRun) warnOfWaitingRun(ctx context.Context) bool {
-	for _, listed := range waitingReaders(ctx, r.e, "") {
-		if listed.GetName() != filepath.Base(r.file.Path) {
-			continue
-		}
+	filter := readerFilter("")
+	filter.Name = new(filepath.Base(r.file.Path))
+	err := r.eachJobOf(ctx, r.e, filter, "runs of this file", func(listed *heddlev1.Job) error {
 		job, err := getJob(ctx, r.e, node{listed.GetWorkflowId(), listed.GetNode()})
-		if err == nil && isSameFile(runArgsOf(job).File, r.file.Path) {
-			id := r.shortID(job.GetWorkflowId())
-			r.sayf("warning: the run %s will also run %s later, as a nested workflow. The file's `once` key does not prevent that, "+
-				"so the recipients would be emailed twice; to make that run send now, instead of starting another: %s",
-				id, r.file.Path, r.commandLine("trigger", id))
-			return true
+		if err != nil || !isSameFile(runArgsOf(job).File, r.file.Path) {
+			return err
 		}
+		id := r.shortID(job.GetWorkflowId())
+		r.sayf("warning: the run %s will also run %s later, as a nested workflow. The file's `once` key does not prevent that, "+
+			"so the recipients would be emailed twice; to make that run send now, instead of starting another: %s",
+			id, r.file.Path, r.commandLine("trigger", id))
+		return errSearchLimit
+	})
+	if err == nil || isDenied(err) {
+		return false
 	}
-	return false
+	if !errors.Is(err, errSearchLimit) {
+		r.sayf("warning: cannot check whether another run will also run %s: %v", r.file.Path, err)
+	}
+	return true
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -22,7 +23,9 @@ func (p *program) warnOfMovedSeries(ctx context.Context, e *dial.Engine, file *w
 		}
 		name, path := entry.Run.Ahead.Name, entry.Run.File
 		runsByPath, err := openRowsByPath(ctx, e, name)
-		if err != nil && !isDenied(err) {
+		if errors.Is(err, errSearchLimit) {
+			p.sayf("only the first %s waiting jobs were checked for rows of %s that use an old location of its files", numberText(maxJobsSearched), name)
+		} else if err != nil && !isDenied(err) {
 			return err
 		}
 		for _, other := range slices.Sorted(maps.Keys(runsByPath)) {
@@ -39,11 +42,12 @@ func (p *program) warnOfMovedSeries(ctx context.Context, e *dial.Engine, file *w
 }
 
 // openRowsByPath returns the ids of the runs of a series that have yet to read its file, by the path of that file.
+// With errSearchLimit, there may be more.
 func openRowsByPath(ctx context.Context, e *dial.Engine, name string) (map[string]map[string]bool, error) {
 	const pageSize = 500
 	runsByPath := map[string]map[string]bool{}
 	readPage := jobPageReader(ctx, e, &heddlev1.JobFilter{Kind: new(placeholder.RunKind), States: openStates}, true)
-	for token, searched := "", 0; searched < maxJobsSearched; searched += pageSize {
+	for token, searched := "", 0; searched < maxJobsSearched; {
 		jobs, next, err := readPage(pageSize, token)
 		if err != nil {
 			return nil, err
@@ -59,9 +63,9 @@ func openRowsByPath(ctx context.Context, e *dial.Engine, name string) (map[strin
 			runsByPath[args.File][job.GetWorkflowId()] = true
 		}
 		if next == "" {
-			break
+			return runsByPath, nil
 		}
-		token = next
+		token, searched = next, searched+len(jobs)
 	}
-	return runsByPath, nil
+	return runsByPath, errSearchLimit
 }

@@ -61,10 +61,14 @@ func readCompensationWaits(ctx context.Context, e *dial.Engine, w *heddlev1.Work
 // incompleteText names the compensation and cleanup of a run that need their own retry, one per line, with the commands.
 // The run may be nil.
 func (p *program) incompleteText(w *heddlev1.Workflow) string {
-	return strings.Join(mapped(w.GetIncomplete(), func(n *heddlev1.IncompleteNode) string {
+	lines := mapped(w.GetIncomplete(), func(n *heddlev1.IncompleteNode) string {
 		id := p.shortID(w.GetId()) + "/" + cmp.Or(n.GetPath(), decimal(n.GetNode()))
 		return n.GetText() + " (to finish it: " + p.commandLine("retry", output.ShellWord(id)) + ")"
-	}), "\n")
+	})
+	if w.GetMoreIncomplete() {
+		lines = append(lines, "the run is too large to check in full, so unlisted compensations may be half done")
+	}
+	return strings.Join(lines, "\n")
 }
 
 // errorLabel names a job's error field, which holds the reason if the job has skipped itself.

@@ -82,6 +82,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 		{"questions", countUnlessZero(t.GetApprovals().GetN(), "waiting; see "+p.commandLine("approval", "list"))},
 		{"incomplete", strings.Join(mapped(s.GetOverview().GetIncompleteRuns(), p.incompleteRunText), "\n")},
 		{"out of date", p.outOfDateRunsText(s.GetOverview().GetOutOfDateRuns())},
+		{"not checked", p.uncheckedRunsText(s.GetOverview().GetUncheckedRepairedRuns())},
 	}); err != nil {
 		return err
 	}

@@ -58,8 +58,7 @@ type Store interface {
 	LastDay(ctx context.Context) (*heddlev1.Minute, error)
 	LastMinutes(ctx context.Context, n int) ([]*heddlev1.Minute, error)
 	Problems(ctx context.Context, search model.ProblemSearch) (*model.Problems, error)
-	OutOfDateRuns(ctx context.Context) ([]string, error)
-	IncompleteRuns(ctx context.Context) ([]*heddlev1.Workflow, error)
+	RepairedRuns(ctx context.Context) (*model.RepairedRuns, error)
 	Queues(ctx context.Context) ([]*heddlev1.Queue, error)
 	Workflows(ctx context.Context, req *heddlev1.ListRequest) (*heddlev1.ListResponse, error)
 	WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int, hideReplaced bool) (*heddlev1.Workflow, *heddlev1.GraphResponse, error)
@@ -103,8 +102,7 @@ type Pages struct {
 	running  *pace.Reading[[]*heddlev1.Workflow]
 	due      *pace.Reading[*forecast.Due]
 
-	outOfDate  *pace.Reading[[]string]
-	incomplete *pace.Reading[[]*heddlev1.Workflow]
+	repaired *pace.Reading[*model.RepairedRuns]
 
 	commands atomic.Uint64 // how often NoteCommand was called
 
@@ -132,8 +130,7 @@ func newPages(ctx context.Context, store Store, node Node, wg *sync.WaitGroup) *
 	p.problems = newReading(p, problemsInterval, func(ctx context.Context) (*model.Problems, error) {
 		return store.Problems(ctx, node.ProblemSearch())
 	})
-	p.outOfDate = newReading(p, problemsInterval, func(ctx context.Context) ([]string, error) { return store.OutOfDateRuns(ctx) })
-	p.incomplete = newReading(p, problemsInterval, func(ctx context.Context) ([]*heddlev1.Workflow, error) { return store.IncompleteRuns(ctx) })
+	p.repaired = newReading(p, problemsInterval, func(ctx context.Context) (*model.RepairedRuns, error) { return store.RepairedRuns(ctx) })
 	p.slowest = newReading(p, queuesInterval, p.readSlowest)
 	p.running = newReading(p, runningInterval, func(ctx context.Context) ([]*heddlev1.Workflow, error) {
 		res, err := store.Workflows(ctx, &heddlev1.ListRequest{States: []heddlev1.State{heddlev1.State_STATE_RUNNING}, PageSize: overviewRunning, WholeFlows: true})
@@ -257,13 +254,13 @@ func (p *Pages) Look(ctx context.Context, view *heddlev1.View) (*heddlev1.Sight,
 	if err != nil || !view.GetOverview() {
 		return sight, err
 	}
-	scoped := p.pagesFor(ctx) // these two lists are too costly to repeat in Watch
-	sight.Overview.OutOfDateRuns, err = scoped.outOfDate.Recent(ctx)
+	repaired, err := p.pagesFor(ctx).repaired.Recent(ctx) // this is too costly to repeat in Watch
 	if err != nil {
 		return sight, err
 	}
-	sight.Overview.IncompleteRuns, err = scoped.incomplete.Recent(ctx)
-	return sight, err
+	o := sight.Overview
+	o.OutOfDateRuns, o.IncompleteRuns, o.UncheckedRepairedRuns = repaired.OutOfDate, repaired.Incomplete, repaired.Unchecked
+	return sight, nil
 }
 
 // readSight returns the data that view asks for. If it names a workflow, that comes from a read which began at since

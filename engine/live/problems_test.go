@@ -8,9 +8,9 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-func (f *fakePage) OutOfDateRuns(context.Context) ([]string, error) { return nil, nil }
-
-func (f *fakePage) IncompleteRuns(context.Context) ([]*heddlev1.Workflow, error) { return nil, nil }
+func (f *fakePage) RepairedRuns(context.Context) (*model.RepairedRuns, error) {
+	return &model.RepairedRuns{}, nil
+}
 
 func (f *fakePage) Problems(context.Context, model.ProblemSearch) (*model.Problems, error) {
 	return &model.Problems{Failures: []*heddlev1.FailureGroup{{Kind: "k"}}}, nil

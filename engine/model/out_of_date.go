@@ -4,8 +4,19 @@ import (
 	"fmt"
 	"slices"
 
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
+
+// RepairedRuns is what the overview says about the recently repaired runs.
+type RepairedRuns struct {
+	// OutOfDate has the IDs of the runs with out-of-date results.
+	OutOfDate []string
+	// Incomplete are the runs with incomplete compensation or cleanup.
+	Incomplete []*heddlev1.Workflow
+	// Unchecked counts the runs that may be missing from those lists. It is nil if the lists are complete.
+	Unchecked *heddlev1.Count
+}
 
 // OutOfDateFindings are the RetryFindings about results from before a repair.
 type OutOfDateFindings struct {

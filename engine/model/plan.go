@@ -28,6 +28,8 @@ type Plan struct {
 	Jobs int64
 	// More is true if the work was too large to plan in full, so that more jobs may change.
 	More bool
+	// IsRepair is true for a retry, rerun or dismissal. It needs to be set only if the plan is incomplete.
+	IsRepair bool
 	// SkippedAfterSuccess counts those of Jobs that are skipped if the work before them succeeds.
 	SkippedAfterSuccess int64
 	// WhyNoEffect says why the command would change nothing, although it is not refused.
@@ -219,6 +221,9 @@ func (p *Plan) PassOver(job uid.Job, group, why string) {
 	}
 }
 
+// IsIncomplete reports whether some of the work was not examined, so that warnings may be missing.
+func (p *Plan) IsIncomplete() bool { return p.More || p.Unchecked > 0 }
+
 // Notes returns what people should know before the work starts, in sentences.
 func (p *Plan) Notes() []string {
 	var notes []string
@@ -301,6 +306,10 @@ func (p *Plan) Notes() []string {
 		}
 	}
 	noteCount(p.Unchecked, "job", "This plan is incomplete, because it timed out before checking %s. Fewer jobs may change than shown, and warnings may be missing.")
+	if p.IsRepair && p.IsIncomplete() {
+		notes = append(notes, "These risks were not checked in full: failure branches, such as refunds, may already have run, "+
+			"cancelled work may resume, and results may become out of date.")
+	}
 	return notes
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/thresholds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -27,11 +28,12 @@ type Keeper struct {
 	queries *db.Queries
 	// readQueries are for searches that must not hold up the work.
 	readQueries *db.Queries
+	reads       *thresholds.Reads
 }
 
 // New returns a Keeper. The work of each schedule must stay within limits, like any submission.
 func New(s *store.Store, limits wire.Limits, server *pg.Server) *Keeper {
-	return &Keeper{store: s, limits: limits, queries: db.New(server.Main), readQueries: db.New(server.Read)}
+	return &Keeper{store: s, limits: limits, queries: db.New(server.Main), readQueries: db.New(server.Read), reads: &server.Thresholds.Reads}
 }
 
 // TickResult says what a transaction on schedules has done, and what the leader has to do after its commit.

@@ -288,14 +288,13 @@ func (k *Keeper) Runs(ctx context.Context, req *heddlev1.ScheduleServiceRunsRequ
 
 // outOfDateRuns returns the runs of fires that have out-of-date results.
 func (k *Keeper) outOfDateRuns(ctx context.Context, fires []db.ScheduleFire) ([]uid.Workflow, error) {
-	const maxRepairedRuns = 50 // see Fire.out_of_date
 	var runs []uid.Workflow
 	for i := range fires {
 		if f := &fires[i]; hasRun(f) {
 			runs = append(runs, *f.Run)
 		}
 	}
-	return outofdate.Among(ctx, k.readQueries, slices.Compact(runs), maxRepairedRuns)
+	return outofdate.Among(ctx, k.readQueries, k.reads, slices.Compact(runs))
 }
 
 // parseRunsPageToken returns the columns fire_at and times of the last row of the previous page.

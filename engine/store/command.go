@@ -72,6 +72,7 @@ const (
 	nameCancel      = "cancel"
 	nameRetry       = "retry"
 	nameRerun       = "rerun"
+	nameDismiss     = "dismiss"
 	nameDismissMark = "dismiss mark"
 )
 

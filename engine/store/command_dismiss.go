@@ -33,7 +33,7 @@ func (s *Store) DismissInside(ctx context.Context, reign model.Reign, id uid.Wor
 	if len(result) > s.config.MaxBody {
 		return effects, tables.Invalid("the result has %d bytes, the limit is %d", len(result), s.config.MaxBody)
 	}
-	c := command{name: "dismiss", id: id, node: node, leases: leases, skipAudit: true, givesResult: len(result) > 0}
+	c := command{name: nameDismiss, id: id, node: node, leases: leases, skipAudit: true, givesResult: len(result) > 0}
 	c.prepare = func(cmd *lockedCommand) error {
 		d := &dismissal{lockedCommand: cmd, result: result, action: "dismiss", note: access.Note(ctx)}
 		c.queueExtraWrites = d.queueWrites

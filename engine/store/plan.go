@@ -22,12 +22,6 @@ import (
 
 const beginPlanSQL = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"
 
-// A dry run gives up when it has read more than maxPlanRows, or has taken longer than planTimeout.
-const (
-	maxPlanRows = 10_000
-	planTimeout = 2 * time.Second
-)
-
 // codeQueryCanceled is the SQLSTATE of a statement that has run out of time.
 const codeQueryCanceled = "57014"
 
@@ -39,32 +33,30 @@ func (s *Store) beginPlan(ctx context.Context, plan *model.Plan) (*pipelinedTx, 
 	if err != nil {
 		return nil, err
 	}
-	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, plan: plan, planDeadline: time.Now().Add(planTimeout)}
+	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, plan: plan, reads: &s.thresholds.Reads}
+	tx.planDeadline = time.Now().Add(tx.reads.PlanTimeout)
 	tx.batch.Queue(beginPlanSQL)
-	tx.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(planTimeout))
+	tx.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(tx.reads.PlanTimeout))
 	return tx, nil
 }
-
-// longPlanTimeout replaces planTimeout for statements that scan a large batch, but return few rows.
-const longPlanTimeout = 20 * time.Second
 
 // allowLongPlan gives a dry run the time to scan a large batch. It does nothing in other transactions.
 func (tx *pipelinedTx) allowLongPlan() {
 	if tx.plan != nil {
-		tx.planDeadline = time.Now().Add(longPlanTimeout)
-		tx.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(longPlanTimeout))
+		tx.planDeadline = time.Now().Add(tx.reads.LongPlanTimeout)
+		tx.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(tx.reads.LongPlanTimeout))
 	}
 }
 
 // queryForPlan returns a query without its lock, and with a bound on its rows. A plan has to read with the command's own
 // queries, or the two could disagree. sql is always a constant from sqlc, and values stay parameters.
-func queryForPlan(sql string) string {
-	return fmt.Sprintf("SELECT * FROM (%s\n) planned LIMIT %d", strings.ReplaceAll(sql, " FOR UPDATE", ""), maxPlanRows+1)
+func queryForPlan(sql string, maxRows int32) string {
+	return fmt.Sprintf("SELECT * FROM (%s\n) planned LIMIT %d", strings.ReplaceAll(sql, " FOR UPDATE", ""), maxRows+1)
 }
 
 // checkPlanLimits returns errTooLargeToPlan if a dry run has passed its limits, and otherwise err, the error of its round trip.
 func (tx *pipelinedTx) checkPlanLimits(err error) error {
-	pastLimits := tx.rowsRead > maxPlanRows || time.Now().After(tx.planDeadline)
+	pastLimits := tx.rowsRead > int(tx.reads.PlanRows) || time.Now().After(tx.planDeadline)
 	if pg.Code(err) == codeQueryCanceled || (err == nil && pastLimits) {
 		return errTooLargeToPlan
 	}
@@ -75,20 +67,23 @@ func (tx *pipelinedTx) checkPlanLimits(err error) error {
 // In a dry run they take no locks, and those that return no rows are left out.
 func (tx *pipelinedTx) queries() *db.Queries {
 	if tx.plan != nil {
-		return db.New(planConn{tx.conn})
+		return db.New(planConn{tx.conn, tx.reads.PlanRows})
 	}
 	return db.New(tx.conn)
 }
 
 // planConn is the connection of a dry run. It ignores Exec, and passes queries through queryForPlan.
-type planConn struct{ db.DBTX }
+type planConn struct {
+	db.DBTX
+	maxRows int32
+}
 
 func (planConn) Exec(context.Context, string, ...any) (pgconn.CommandTag, error) {
 	return pgconn.CommandTag{}, nil
 }
 
 func (c planConn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	return c.DBTX.Query(ctx, queryForPlan(sql), args...)
+	return c.DBTX.Query(ctx, queryForPlan(sql, c.maxRows), args...)
 }
 
 // tooLargeToPlan reports whether an error says that a dry run has passed its limits.

@@ -59,6 +59,7 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 func (cmd *lockedCommand) describeTooLarge(c *command) {
 	plan := cmd.tx.plan
 	*plan = model.Plan{More: true, HasUncountedSkips: cmd.graph.isForcedCancel()}
+	plan.IsRepair = c.name == nameRetry || c.name == nameRerun || c.name == nameDismiss
 	plan.MayRepeatJobs = c.name == nameRerun || cmd.graph.retriesDownstream()
 	plan.HasUncountedRepeats = len(cmd.writer.flows.forgottenCalls.Ids) > 0
 	for _, row := range cmd.graph.rows {
@@ -229,12 +230,12 @@ func (g *graph) isInCleanup(id, top dag.ID) bool {
 	return false
 }
 
-// readCascades counts the members that cascades would cancel, up to maxPlanRows.
+// readCascades counts the members that cascades would cancel, up to the rows that a plan may read.
 func (d *planDescriber) readCascades(ctx context.Context) error {
 	if len(d.cascades.Ids) == 0 {
 		return nil
 	}
-	d.cascades.MaxRows = maxPlanRows
+	d.cascades.MaxRows = d.tx.reads.PlanRows
 	n, err := d.tx.queries().CountCancelledMembers(ctx, d.cascades)
 	d.cancelledJobs += n
 	d.tx.plan.More = true
@@ -322,7 +323,7 @@ func (d *planDescriber) readForgottenCalls(ctx context.Context) error {
 	d.tx.plan.ForgottenUndos += owing
 	from.First, from.Last = tables.BoundsOf(from.Ids)
 	rows, err := d.tx.queries().CallsFrom(ctx, from)
-	d.tx.plan.HasUncountedRepeats = d.tx.plan.HasUncountedRepeats || len(rows) > maxPlanRows
+	d.tx.plan.HasUncountedRepeats = d.tx.plan.HasUncountedRepeats || len(rows) > int(d.tx.reads.PlanRows)
 	for _, r := range rows {
 		c, _ := tables.DecodeCall(r.Body, nil) // a damaged call is forgotten like any other
 		switch {
@@ -344,7 +345,7 @@ func (d *planDescriber) readForgottenSteps(ctx context.Context) error {
 	if len(jobs.ids) == 0 {
 		return nil
 	}
-	n, err := d.tx.queries().CountStoredSteps(ctx, db.CountStoredStepsParams{Ids: jobs.ids, Nodes: jobs.nodes, MaxRows: maxPlanRows})
+	n, err := d.tx.queries().CountStoredSteps(ctx, db.CountStoredStepsParams{Ids: jobs.ids, Nodes: jobs.nodes, MaxRows: d.tx.reads.PlanRows})
 	d.tx.plan.RepeatedSteps += n
 	return err
 }

@@ -11,9 +11,6 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxRunsForecast bounds the runs in which one plan looks for out-of-date results. Each takes several queries.
-const maxRunsForecast = 20
-
 // addOutdatedContinuations adds to findings what the decisions leave out of date. It must be called before they are written.
 func addOutdatedContinuations(ctx context.Context, tx *pipelinedTx, findings *model.RetryFindings, graphs []*graph) error {
 	graphs, err := graphsToForecast(ctx, tx, graphs)
@@ -26,10 +23,10 @@ func addOutdatedContinuations(ctx context.Context, tx *pipelinedTx, findings *mo
 		}
 	}
 	for _, g := range graphs {
-		if !findings.AdmitForecast(g.id, maxRunsForecast) {
+		if !findings.AdmitForecast(g.id, tx.reads.ForecastRuns) {
 			continue
 		}
-		forecast, err := outofdate.Predict(ctx, tx.queries(), g.id, g.effectsOnResults())
+		forecast, err := outofdate.Predict(ctx, tx.queries(), tx.reads, g.id, g.effectsOnResults())
 		if err != nil {
 			return err
 		}

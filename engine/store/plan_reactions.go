@@ -61,6 +61,31 @@ func addReactions(ctx context.Context, tx *pipelinedTx, findings *model.RetryFin
 	return err
 }
 
+// addLikelyReactions replaces addReactions in a plan that is too large to decide. It names the failure branches that have
+// run after the retried nodes, their members, and the batches around them.
+func (r *runRetry) addLikelyReactions(q *db.Queries, findings *model.RetryFindings) error {
+	nodes := r.request.Nodes
+	if r.isSelected {
+		nodes = r.targets
+	}
+	var ranges nodeRanges
+	for _, id := range nodes {
+		if node := r.nodeOf(id); node.IsBatch && node.Lo <= node.Hi {
+			ranges.add(node.Lo, node.Hi)
+		}
+		for ; id > dag.Root; id = r.nodeOf(id).Batch {
+			ranges.add(id, id)
+		}
+	}
+	ranges.merge()
+	params := db.StartedFailureBranchesParams{ID: r.graph.id, Los: ranges.los(), His: ranges.his(), MaxRows: maxFollowersRead}
+	branches, err := q.StartedFailureBranches(r.ctx, params)
+	for _, branch := range branches {
+		findings.Reactions.Add(nameOfContinuation(db.ContinuationsOfRow{Node: branch.Node, Name: branch.Name}))
+	}
+	return err
+}
+
 // retriesWork reports whether the decision is a retry that repeats more than the undo functions of flows.
 func (g *graph) retriesWork(onlyUndoes func(uid.Job) bool) bool {
 	if g.isRerun() || !slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Kind == dag.Retry }) {

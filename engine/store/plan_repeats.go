@@ -84,7 +84,7 @@ func (cmd *lockedCommand) describeKeptWork(plan *model.Plan, fresh bool) error {
 	if err := cmd.tx.send(cmd.ctx); err != nil || fresh {
 		return err
 	}
-	steps, err := cmd.tx.queries().CountStoredSteps(cmd.ctx, db.CountStoredStepsParams{Ids: []uid.Workflow{id}, Nodes: []int32{int32(cmd.node)}, MaxRows: maxPlanRows})
+	steps, err := cmd.tx.queries().CountStoredSteps(cmd.ctx, db.CountStoredStepsParams{Ids: []uid.Workflow{id}, Nodes: []int32{int32(cmd.node)}, MaxRows: cmd.tx.reads.PlanRows})
 	plan.KeptSteps = steps
 	return err
 }

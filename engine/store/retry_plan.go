@@ -128,6 +128,9 @@ func addEmailsInDoubt(ctx context.Context, tx *pipelinedTx, findings *model.Retr
 
 // completeLargePlan adds what is known without a decision to a plan that was too large. It must not hide emails in doubt.
 func (r *runRetry) completeLargePlan(q *db.Queries, plan *model.Plan) error {
+	if err := r.addLikelyReactions(q, &plan.Retry); err != nil {
+		return err
+	}
 	if r.request.Recommended {
 		plan.Jobs = 0
 		if r.isSelected {

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/engine/takeover"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/thresholds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -39,6 +40,8 @@ type pipelinedTx struct {
 	sender   batchSender
 	batch    *pgx.Batch // the statements that have not been sent yet
 	rowsRead int
+	// reads is nil after joinTx.
+	reads *thresholds.Reads
 
 	// beforeCommit are functions that read what the transaction has written, and may queue more statements.
 	beforeCommit []func(context.Context) error
@@ -76,7 +79,7 @@ func (s *Store) begin(ctx context.Context, reign *model.Reign) (*pipelinedTx, er
 	if err != nil {
 		return nil, err
 	}
-	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, hops: &s.hops, commits: s.Commits}
+	tx := &pipelinedTx{conn: conn, sender: conn, batch: &pgx.Batch{}, hops: &s.hops, commits: s.Commits, reads: &s.thresholds.Reads}
 	tx.batch.Queue(beginSQL)
 	if reign != nil {
 		tx.batch.Queue(db.FenceSQL, int64(reign.Epoch), reign.Timeline)
@@ -108,7 +111,7 @@ func (tx *pipelinedTx) queueCounted(rowsAffected *int64, sql string, args ...any
 // because methods cannot have type parameters.
 func queueQuery[V db.View](tx *pipelinedTx, query db.Query[V], args ...any) queuedQuery[V] {
 	if tx.plan != nil {
-		query = db.Query[V](queryForPlan(string(query)))
+		query = db.Query[V](queryForPlan(string(query), tx.reads.PlanRows))
 	}
 	return queuedQuery[V]{tx: tx, query: query, queued: tx.batch.Queue(string(query), args...)}
 }

@@ -30,10 +30,12 @@ type cardFigures struct {
 	cards   []*heddlev1.Card
 	repairs []pgtype.Timestamptz // in ascending order
 	active  []map[int]period     // by card, and by the number of earlier repairs
+	// mayLackBatches is true if the run may have more batches than it lists.
+	mayLackBatches bool
 }
 
 func (v *Views) newCardFigures(ctx context.Context, shown *shownWorkflow, run *heddlev1.Workflow, cards []*heddlev1.Card) (*cardFigures, error) {
-	f := &cardFigures{shownWorkflow: shown, run: run, cards: cards}
+	f := &cardFigures{shownWorkflow: shown, run: run, cards: cards, mayLackBatches: len(run.GetBatches()) >= int(v.thresholds.BatchesOfWorkflow)}
 	for _, card := range cards {
 		card.Current = &heddlev1.Execution{Jobs: &heddlev1.Counts{}}
 		f.active = append(f.active, map[int]period{})
@@ -42,7 +44,7 @@ func (v *Views) newCardFigures(ctx context.Context, shown *shownWorkflow, run *h
 		return f, nil
 	}
 	var err error
-	f.repairs, err = v.readDB.RepairTimes(ctx, db.RepairTimesParams{ID: shown.id, MaxRows: maxRepairEntries})
+	f.repairs, err = v.readDB.RepairTimes(ctx, db.RepairTimesParams{ID: shown.id, MaxRows: v.thresholds.RepairEntries})
 	slices.SortFunc(f.repairs, func(a, b pgtype.Timestamptz) int { return a.Time.Compare(b.Time) })
 	return f, err
 }
@@ -111,10 +113,10 @@ func (f *cardFigures) finish() {
 // countBoxesByBatches counts the jobs in boxes from the items of their batches. It is for large graphs, in which a
 // batch's jobs may be on a card outside its box.
 func (f *cardFigures) countBoxesByBatches() {
-	batches := f.run.GetBatches()
-	if len(batches) == maxBatchesOfWorkflow { // inner batches may be missing
+	if f.mayLackBatches {
 		return
 	}
+	batches := f.run.GetBatches()
 	jobsIn := make(map[int32]*heddlev1.Counts, len(batches))
 	for _, b := range batches {
 		jobsIn[b.GetNode()] = proto.CloneOf(b.GetItems())

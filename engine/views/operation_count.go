@@ -18,7 +18,6 @@ import (
 const (
 	maxOperationCount  = 1_000_000
 	countPageSize      = 5_000
-	countBudget        = 3 * time.Second
 	workflowSizesBatch = 1_000
 )
 
@@ -62,6 +61,7 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 		Jobs:       counts.jobs,
 		Workflows:  counts.workflows,
 		More:       counts.more,
+		Incomplete: check.plan.IsIncomplete(),
 		Spared:     counts.spared,
 		OpenMarks:  counts.openMarks,
 		PassedOver: counts.passedOver,
@@ -98,7 +98,7 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 		return operationCounts{}, err
 	}
 	action := req.GetAction()
-	until := time.Now().Add(countBudget)
+	until := time.Now().Add(v.thresholds.CountBudget)
 	graphs := map[uid.Workflow]int64{} // the number of selected jobs of each workflow
 	counts := operationCounts{runs: runSet{}, jobsOfGraphs: graphs}
 	var loneFlows []uid.Workflow

@@ -18,9 +18,6 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// plannerBudget is how much of a count's time goes into asking the planner.
-const plannerBudget = countBudget / 2
-
 // Planner asks the code that does the work of an operation what it would do with some jobs. It adds that to the plan, and
 // returns the jobs that would change.
 type Planner func(ctx context.Context, plan *model.Plan, req *heddlev1.OperationServiceStartRequest, jobs []uid.Job) ([]uid.Job, error)
@@ -38,10 +35,11 @@ type dryRun struct {
 }
 
 func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Planner) *dryRun {
+	repairs := []heddlev1.Action{heddlev1.Action_ACTION_RETRY, heddlev1.Action_ACTION_RETRY_FROM, heddlev1.Action_ACTION_DISMISS}
 	return &dryRun{
 		v:       v,
 		planner: planner,
-		plan:    &model.Plan{Reached: map[uid.Job]bool{}},
+		plan:    &model.Plan{Reached: map[uid.Job]bool{}, IsRepair: slices.Contains(repairs, req.GetAction())},
 		req: &heddlev1.OperationServiceStartRequest{
 			Action:      req.GetAction(),
 			Force:       req.GetForce(),
@@ -56,7 +54,7 @@ func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Pl
 }
 
 // rowsThatWouldChange returns the rows that the operation would change. It asks the planner about pages of
-// the size that the operation uses. Once plannerBudget is spent, it assumes that all rows would change.
+// the size that the operation uses. Once half of the count's time is spent, it assumes that all rows would change.
 func (d *dryRun) rowsThatWouldChange(ctx context.Context, rows []jobRow) ([]jobRow, error) {
 	action := d.req.GetAction()
 	if d.planner == nil || action == heddlev1.Action_ACTION_DELETE || action == heddlev1.Action_ACTION_DISMISS_MARK { // dag has no rules for these
@@ -74,7 +72,7 @@ func (d *dryRun) rowsThatWouldChange(ctx context.Context, rows []jobRow) ([]jobR
 	var changed []jobRow
 	for page := range d.pagesOf(rows) {
 		page = slices.DeleteFunc(page, func(r jobRow) bool { return d.plan.Reached[jobIDOf(&r)] })
-		if d.spent > plannerBudget {
+		if d.spent > d.v.thresholds.CountBudget/2 {
 			d.plan.Unchecked += int64(len(page))
 			changed = append(changed, page...)
 			for i := range page {

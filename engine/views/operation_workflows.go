@@ -181,7 +181,7 @@ func (v *Views) addWholeWorkflow(ctx context.Context, op *RunningOperation, page
 		return nil
 	}
 	var openJobs int64
-	_, err := v.forEachMatching(ctx, op.Request.GetAction(), filterWithin(op.Request.GetSelection().GetFilter(), id), time.Now().Add(countBudget), func(rows []jobRow) (err error) {
+	_, err := v.forEachMatching(ctx, op.Request.GetAction(), filterWithin(op.Request.GetSelection().GetFilter(), id), time.Now().Add(v.thresholds.CountBudget), func(rows []jobRow) (err error) {
 		if !op.Request.GetForce() {
 			rows, err = withoutCleanup(ctx, v.readDB, rows, 0)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -15,49 +16,45 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// The overview finds up to maxRepairedRuns in the newest maxRepairEntries of the audit log, and examines the first
-// maxRepairedGraphs graphs among them.
-const (
-	maxRepairEntries  = 20_000
-	maxRepairedRuns   = 500
-	maxRepairedGraphs = 20
-)
+// maxRepairedRunsListed is how many runs with findings the overview lists.
+const maxRepairedRunsListed = 20
 
-// OutOfDateRuns returns the IDs of the recently repaired runs in the caller's scope that have out-of-date results.
-func (v *Views) OutOfDateRuns(ctx context.Context) (ids []string, err error) {
-	runs, err := v.recentlyRepairedRuns(ctx)
+// RepairedRuns finds the recently repaired runs in the caller's scope that need more attention.
+func (v *Views) RepairedRuns(ctx context.Context) (*model.RepairedRuns, error) {
+	runs, hasMore, err := v.recentlyRepairedRuns(ctx)
 	if err != nil {
 		return nil, err
 	}
-	runs, err = outofdate.Among(ctx, v.readDB, runs, maxRepairedGraphs)
-	if err != nil {
-		return nil, fmt.Errorf("find out-of-date results: %w", err)
-	}
-	for _, run := range runs {
-		ids = append(ids, run.String())
-	}
-	return ids, nil
-}
-
-// IncompleteRuns returns the recently repaired runs in the caller's scope that have incomplete compensation or cleanup.
-func (v *Views) IncompleteRuns(ctx context.Context) (incomplete []*heddlev1.Workflow, err error) {
-	runs, err := v.recentlyRepairedRuns(ctx)
-	if err == nil {
-		runs, err = outofdate.Affected(ctx, v.readDB, runs...)
-	}
-	if err != nil {
-		return nil, err
-	}
-	for _, id := range runs[:min(len(runs), maxRepairedGraphs)] {
+	found := &model.RepairedRuns{}
+	unchecked := int64(len(runs))
+	until := time.Now().Add(v.thresholds.RepairedRunsBudget)
+	for _, id := range runs {
+		if max(len(found.OutOfDate), len(found.Incomplete)) >= maxRepairedRunsListed || time.Now().After(until) {
+			break
+		}
+		results, err := outofdate.Find(ctx, v.readDB, &v.thresholds.Reads, id)
+		if err != nil {
+			return nil, fmt.Errorf("find out-of-date results of %s: %w", id, err)
+		}
 		w, err := v.readIncomplete(ctx, id)
 		if err != nil {
 			return nil, fmt.Errorf("find incomplete work of %s: %w", id, err)
 		}
-		if len(w.GetIncomplete()) > 0 {
-			incomplete = append(incomplete, &heddlev1.Workflow{Id: w.GetId(), Name: w.GetName(), Incomplete: w.GetIncomplete()})
+		isOutOfDate, isIncomplete := len(results.Nodes)+len(results.Calls) > 0, len(w.GetIncomplete()) > 0
+		if isOutOfDate {
+			found.OutOfDate = append(found.OutOfDate, id.String())
+		}
+		if isIncomplete {
+			found.Incomplete = append(found.Incomplete, &heddlev1.Workflow{Id: w.GetId(), Name: w.GetName(), Incomplete: w.GetIncomplete()})
+		}
+		if (isOutOfDate || !results.More) && (isIncomplete || !w.GetMoreIncomplete()) {
+			unchecked--
 		}
 	}
-	return incomplete, nil
+	if unchecked > 0 || hasMore {
+		found.Unchecked = &heddlev1.Count{N: unchecked, More: hasMore}
+	}
+	return found, nil
 }
 
 // readIncomplete reads a workflow as far as showIncomplete needs it. It returns nil if the workflow was deleted.
@@ -77,17 +74,20 @@ func (v *Views) readIncomplete(ctx context.Context, id uid.Workflow) (*heddlev1.
 	return w, v.showIncomplete(ctx, &row, w)
 }
 
-// recentlyRepairedRuns returns the runs in the caller's scope that were repaired during the last day, latest first.
-func (v *Views) recentlyRepairedRuns(ctx context.Context) ([]uid.Workflow, error) {
-	runs, err := v.readDB.RecentlyRepairedRuns(ctx, db.RecentlyRepairedRunsParams{MaxEntries: maxRepairEntries, MaxRows: maxRepairedRuns})
+// recentlyRepairedRuns returns the graphs in the caller's scope that were repaired during the last day, latest first.
+// hasMore is true if there may be others.
+func (v *Views) recentlyRepairedRuns(ctx context.Context) (runs []uid.Workflow, hasMore bool, err error) {
+	params := db.RecentlyRepairedRunsParams{MaxEntries: v.thresholds.RepairEntries, MaxRows: v.thresholds.RepairedRuns}
+	recent, err := v.readDB.RecentlyRepairedRuns(ctx, params)
 	if err != nil {
-		return nil, fmt.Errorf("list repaired runs: %w", err)
+		return nil, false, fmt.Errorf("list repaired runs: %w", err)
 	}
+	hasMore = recent.Entries >= params.MaxEntries || len(recent.Runs) >= int(params.MaxRows)
 	if scopeOf(ctx).IsZero() {
-		return runs, nil
+		return recent.Runs, hasMore, nil
 	}
-	isInScope, err := v.runsInScope(ctx, runs)
-	return slices.DeleteFunc(runs, func(run uid.Workflow) bool { return !isInScope[run] }), err
+	isInScope, err := v.runsInScope(ctx, recent.Runs)
+	return slices.DeleteFunc(recent.Runs, func(run uid.Workflow) bool { return !isInScope[run] }), hasMore, err
 }
 
 // showOutOfDate sets the fields of a workflow that list its out-of-date results.
@@ -95,7 +95,7 @@ func (v *Views) showOutOfDate(ctx context.Context, id uid.Workflow, w *heddlev1.
 	if w.GetNodes() <= 1 {
 		return nil
 	}
-	found, err := outofdate.Find(ctx, v.readDB, id)
+	found, err := outofdate.Find(ctx, v.readDB, &v.thresholds.Reads, id)
 	for _, n := range found.Nodes {
 		w.OutOfDate = append(w.OutOfDate, n.Node)
 		w.OutOfDatePaths = append(w.OutOfDatePaths, n.Path)
@@ -114,7 +114,7 @@ func (v *Views) showIfOutOfDate(ctx context.Context, id uid.Job, job *heddlev1.J
 	if err != nil || !isPossible {
 		return err
 	}
-	found, err := outofdate.Find(ctx, v.readDB, id.Workflow)
+	found, err := outofdate.Find(ctx, v.readDB, &v.thresholds.Reads, id.Workflow)
 	job.OutOfDate = slices.ContainsFunc(found.Nodes, func(n outofdate.Node) bool { return n.Node == id.Node })
 	return err
 }

@@ -90,7 +90,7 @@ func (v *Views) showMembersToUpdate(ctx context.Context, id uid.Workflow, w *hed
 	if w.GetNodes() <= 1 || w.GetFinishedAt() != nil {
 		return nil
 	}
-	cascades, err := v.readDB.CascadeProgress(ctx, db.CascadeProgressParams{ID: id, MaxRows: maxBatchesOfWorkflow})
+	cascades, err := v.readDB.CascadeProgress(ctx, db.CascadeProgressParams{ID: id, MaxRows: v.thresholds.BatchesOfWorkflow})
 	for _, c := range cascades {
 		batch := decodeDetails(c.Details)
 		var numbersLeft int32

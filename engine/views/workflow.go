@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -17,9 +19,6 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
-
-// maxBatchesOfWorkflow bounds the batches that are shown with a workflow.
-const maxBatchesOfWorkflow = 1000
 
 // Workflow returns a workflow with its counts and batches. A lone job is shown as a workflow with one
 // node. Ended jobs are counted by the counters of the batches, so the cost depends only on the
@@ -77,7 +76,7 @@ func (v *Views) readWorkflow(ctx context.Context, id uid.Workflow) (*heddlev1.Wo
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	w := workflowFromRow(&row, sumOf(sums, id))
-	batches, err := v.readDB.ListBatches(ctx, db.ListBatchesParams{WorkflowID: id, MaxRows: maxBatchesOfWorkflow})
+	batches, err := v.readDB.ListBatches(ctx, db.ListBatchesParams{WorkflowID: id, MaxRows: v.thresholds.BatchesOfWorkflow})
 	if err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
@@ -94,8 +93,7 @@ func (v *Views) readWorkflow(ctx context.Context, id uid.Workflow) (*heddlev1.Wo
 	}
 	keys := uniqueKeyFields{}
 	keys.add(id, row.Flags, &w.Unique)
-	hasAllBatches := len(batches) < maxBatchesOfWorkflow
-	if err := errors.Join(v.countOpenNodes(ctx, id, now, hasAllBatches, own[id], w.Jobs, members), keys.fill(ctx, v.readDB), v.showIncomplete(ctx, &row, w)); err != nil {
+	if err := errors.Join(v.countOpenNodes(ctx, id, now, own[id], w.Jobs, members), keys.fill(ctx, v.readDB), v.showIncomplete(ctx, &row, w)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	if err := errors.Join(v.countItems(ctx, batches, w.Batches, now), v.showExecutions(ctx, []uid.Workflow{id}, own, []*heddlev1.Workflow{w})); err != nil {
@@ -105,12 +103,16 @@ func (v *Views) readWorkflow(ctx context.Context, id uid.Workflow) (*heddlev1.Wo
 }
 
 // countOpenNodes adds the open nodes of a workflow to its counts. jobs gets all open jobs outside flows.
-// members gets the direct members of each batch if perBatch is set, and otherwise only those of the root.
-func (v *Views) countOpenNodes(ctx context.Context, id uid.Workflow, now time.Time, perBatch bool, own ownBatches, jobs *heddlev1.Counts, members map[int32]*heddlev1.Counts) error {
+// members gets the direct members of the batches that it has.
+func (v *Views) countOpenNodes(ctx context.Context, id uid.Workflow, now time.Time, own ownBatches, jobs *heddlev1.Counts, members map[int32]*heddlev1.Counts) error {
+	lastBatch := slices.Max(slices.Collect(maps.Keys(members)))
+	if own != nil { // only its batch shows whether a job is inside a flow
+		lastBatch = math.MaxInt32
+	}
 	open, err := v.readDB.OpenJobCounts(ctx, db.OpenJobCountsParams{
 		WorkflowID: id,
 		Now:        tables.TimeParam(now),
-		Each:       perBatch || own != nil,
+		LastBatch:  lastBatch,
 		Leased:     v.leasedNodes(id),
 	})
 	if err != nil {
@@ -120,11 +122,11 @@ func (v *Views) countOpenNodes(ctx context.Context, id uid.Workflow, now time.Ti
 		if own.has(c.InBatch) {
 			tables.AddToCounts(jobs, heddlev1.State(c.State), c.Jobs)
 		}
-		if m := members[c.InBatch]; m != nil && (perBatch || c.InBatch == 0) {
+		if m := members[c.InBatch]; m != nil {
 			tables.AddToCounts(m, heddlev1.State(c.State), c.Jobs)
 		}
 	}
-	batches, err := v.readDB.OpenBatchCounts(ctx, db.OpenBatchCountsParams{WorkflowID: id, Each: perBatch})
+	batches, err := v.readDB.OpenBatchCounts(ctx, db.OpenBatchCountsParams{WorkflowID: id, LastBatch: lastBatch})
 	if err != nil {
 		return err
 	}

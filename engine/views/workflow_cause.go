@@ -3,6 +3,7 @@ package views
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -12,21 +13,29 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-const (
-	// The search for the cause of a failure reads up to maxCauseSearchJobs jobs, and considers up to maxCauseCandidates failed nodes.
-	maxCauseCandidates = 200
-	maxCauseSearchJobs = 10_000
-	// comparedErrorBytes is how many bytes of a call's error must appear in its flow's error for the call to count as the cause.
-	comparedErrorBytes = 200
-)
+// comparedErrorBytes is how many bytes of a call's error must appear in its flow's error for the call to count as the cause.
+const comparedErrorBytes = 200
 
 // showCauses fills in, for each failed workflow, the job whose failure caused that, and its error.
 // If onlyFlows is set, it does so only for flows that were submitted alone.
 func (v *Views) showCauses(ctx context.Context, ids []uid.Workflow, workflows []*heddlev1.Workflow, onlyFlows bool) error {
-	params := db.FailedNodesParams{MaxRows: maxCauseCandidates, MaxRead: maxCauseSearchJobs}
+	// The cause is usually among a run's first jobs or its last failures. Only otherwise are all of its jobs read.
+	maxRead := v.thresholds.CauseSearchJobs
+	err := v.searchCauses(ctx, ids, workflows, maxRead, func(w *heddlev1.Workflow) bool { return !onlyFlows || w.GetFlow() })
+	if err != nil {
+		return err
+	}
+	return v.searchCauses(ctx, ids, workflows, math.MaxInt32, func(w *heddlev1.Workflow) bool {
+		return (!onlyFlows || w.GetFlow()) && w.GetErrorJob() == "" && w.GetNodes() > maxRead
+	})
+}
+
+// searchCauses is showCauses for the wanted workflows, among maxRead jobs of each.
+func (v *Views) searchCauses(ctx context.Context, ids []uid.Workflow, workflows []*heddlev1.Workflow, maxRead int32, isWanted func(*heddlev1.Workflow) bool) error {
+	params := db.FailedNodesParams{MaxRows: v.thresholds.CauseCandidates, MaxRead: maxRead}
 	failed := map[uid.Workflow]*heddlev1.Workflow{}
 	for i, w := range workflows {
-		if w.GetState() != heddlev1.State_STATE_FAILED || onlyFlows && !w.GetFlow() {
+		if w.GetState() != heddlev1.State_STATE_FAILED || !isWanted(w) {
 			continue
 		}
 		failed[ids[i]] = w

@@ -13,12 +13,8 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-const (
-	// maxIncomplete bounds Workflow.incomplete.
-	maxIncomplete = 20
-	// maxEdgesForIncomplete bounds the edges that are read to find skipped compensations.
-	maxEdgesForIncomplete = 20_000
-)
+// maxIncomplete bounds Workflow.incomplete.
+const maxIncomplete = 20
 
 // showIncomplete lists the nodes that need their own retry. In a cancelled workflow, only cleanup can be retried alone.
 // It reads nothing for a workflow that was neither cancelled nor repaired, and has no early skip.
@@ -40,14 +36,19 @@ func (v *Views) showIncomplete(ctx context.Context, row *db.Workflow, w *heddlev
 // addUnfinishedCompensations adds the half-done nodes in the failure branches of repaired nodes, and the nodes at which
 // half-done chains have stopped.
 func (v *Views) addUnfinishedCompensations(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
-	candidates, err := v.readDB.ObsoleteBranches(ctx, db.ObsoleteBranchesParams{WorkflowID: id, MaxEdges: maxEdgesForIncomplete})
+	candidates, err := v.readDB.ObsoleteBranches(ctx, db.ObsoleteBranchesParams{WorkflowID: id, MaxEdges: v.thresholds.IncompleteEdges})
 	if err != nil {
 		return err
 	}
-	stops, err := v.readDB.StoppedInChains(ctx, db.StoppedInChainsParams{WorkflowID: id, MaxEdges: maxEdgesForIncomplete, MaxRows: maxIncomplete})
+	stops, err := v.readDB.StoppedInChains(ctx, db.StoppedInChainsParams{WorkflowID: id, MaxEdges: v.thresholds.IncompleteEdges, MaxRows: maxIncomplete})
 	if err != nil {
 		return err
 	}
+	edges, err := v.readDB.CountFailureEdges(ctx, db.CountFailureEdgesParams{WorkflowID: id, MaxEdges: v.thresholds.IncompleteEdges})
+	if err != nil {
+		return err
+	}
+	w.MoreIncomplete = edges >= int64(v.thresholds.IncompleteEdges)
 	formats := map[int32]string{}
 	var nodes, rests []int32
 	for _, stop := range stops {

@@ -2,40 +2,37 @@ package outofdate
 
 import (
 	"context"
-	"maps"
 	"slices"
+	"time"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-const (
-	// maxCalls bounds Results.Calls.
-	maxCalls = 20
-	// maxCallsPerPage ends the search for the call that read a batch, whose pages double in size.
-	maxCallsPerPage = 512
-)
+// maxCallsPerPage ends the search for the call that read a batch, whose pages double in size.
+const maxCallsPerPage = 512
 
 // findCalls returns the batches that changed after their flows had received their results.
 func (s *search) findCalls(ctx context.Context) (calls []*heddlev1.OutOfDateCall, err error) {
-	rows, err := s.q.DetachedCalls(ctx, db.DetachedCallsParams{ID: s.run, MaxRows: maxCalls})
+	rows, err := s.q.DetachedCalls(ctx, db.DetachedCallsParams{ID: s.run, MaxRows: s.limits.OutOfDateCalls})
 	if err != nil {
 		return nil, err
 	}
-	s.noteLimit(len(rows), maxCalls)
+	s.noteLimit(len(rows), s.limits.OutOfDateCalls)
 	batches := map[int32]db.DetachedCallsRow{}
+	received := map[int32]time.Time{}
 	for _, row := range rows {
-		batches[row.Node] = row
+		kept, _ := tables.DecodeCall(row.Answer, nil) // a damaged result counts as out of date
+		batches[row.Node], received[row.Node] = row, time.UnixMicro(kept.GetEndedUs())
 	}
-	changeTimes, err := s.readChangeTimes(ctx, s.run, slices.Collect(maps.Keys(batches))...)
+	changeTimes, err := s.readChangeTimes(ctx, s.run, received)
 	if err != nil {
 		return nil, err
 	}
 	var changed []int32
 	for node, changedAt := range changeTimes {
-		kept, _ := tables.DecodeCall(batches[node].Answer, nil) // a damaged result counts as out of date
-		if changedAt.UnixMicro() > kept.GetEndedUs() {
+		if changedAt.After(received[node]) {
 			changed = append(changed, node)
 		}
 	}

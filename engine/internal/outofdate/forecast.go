@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/thresholds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -44,13 +45,13 @@ type Forecast struct {
 }
 
 // Predict returns the forecast for a repair of a run.
-func Predict(ctx context.Context, q *db.Queries, run uid.Workflow, repair Repair) (f Forecast, err error) {
-	s := &search{q: q, run: run, repair: repair, caused: map[int32]bool{}}
+func Predict(ctx context.Context, q *db.Queries, limits *thresholds.Reads, run uid.Workflow, repair Repair) (f Forecast, err error) {
+	s := &search{q: q, limits: limits, run: run, repair: repair, caused: map[int32]bool{}}
 	outOfDate, err := s.findNodes(ctx)
 	if err != nil || len(outOfDate) == 0 {
 		return Forecast{More: s.more}, err
 	}
-	params := db.WorkDownstreamOfParams{ID: run, MaxRows: maxRows}
+	params := db.WorkDownstreamOfParams{ID: run, MaxRows: limits.OutOfDateRows}
 	for _, n := range outOfDate {
 		params.Nodes = append(params.Nodes, n.Node)
 		if s.caused[n.Node] {
@@ -63,7 +64,7 @@ func Predict(ctx context.Context, q *db.Queries, run uid.Workflow, repair Repair
 	if err != nil {
 		return Forecast{}, err
 	}
-	s.noteLimit(len(downstream), maxRows)
+	s.noteLimit(len(downstream), limits.OutOfDateRows)
 	var behind []int32
 	for _, n := range downstream {
 		if (n.IsBlocked || repair[n.Node].Succeeds) && len(behind) < maxBehind {

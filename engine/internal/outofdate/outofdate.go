@@ -10,29 +10,20 @@ package outofdate
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/thresholds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-const (
-	// maxRows bounds the rows of one query.
-	maxRows = 10_000
-	// maxListed bounds Results.Nodes.
-	maxListed = 1000
-	// maxWaits bounds the waits for repaired runs, each of which needs its own query.
-	maxWaits = 100
-	// sampledMembers is how many members of a batch are read to find out when its work started.
-	sampledMembers = 20
-	// callClockError allows for the timestamps of flow calls, which workers estimate. All other times are from Postgres.
-	callClockError = time.Second
-)
+// callClockError allows for the timestamps of flow calls, which workers estimate. All other times are from Postgres.
+const callClockError = time.Second
 
 // Node is a job or a batch, with its path.
 type Node = db.PathsOfCurrentNodesRow
@@ -50,16 +41,16 @@ func Affected(ctx context.Context, q *db.Queries, runs ...uid.Workflow) ([]uid.W
 	if len(runs) == 0 {
 		return nil, nil
 	}
-	return q.RunsAffectedByRepairs(ctx, db.RunsAffectedByRepairsParams{Ids: runs, MaxRows: maxRows})
+	return q.RunsAffectedByRepairs(ctx, runs)
 }
 
 // Find returns what is out of date in a run now.
-func Find(ctx context.Context, q *db.Queries, run uid.Workflow) (Results, error) {
+func Find(ctx context.Context, q *db.Queries, limits *thresholds.Reads, run uid.Workflow) (Results, error) {
 	affected, err := Affected(ctx, q, run)
 	if err != nil || len(affected) == 0 {
 		return Results{}, err
 	}
-	s := &search{q: q, run: run}
+	s := &search{q: q, limits: limits, run: run}
 	nodes, err := s.findNodes(ctx)
 	if err != nil {
 		return Results{}, err
@@ -68,14 +59,14 @@ func Find(ctx context.Context, q *db.Queries, run uid.Workflow) (Results, error)
 	return Results{Nodes: nodes, Calls: calls, More: s.more}, err
 }
 
-// Among returns those of the runs in which something is out of date. It examines only the first maxRuns affected runs.
-func Among(ctx context.Context, q *db.Queries, runs []uid.Workflow, maxRuns int) (outOfDate []uid.Workflow, err error) {
+// Among returns those of the runs in which something is out of date.
+func Among(ctx context.Context, q *db.Queries, limits *thresholds.Reads, runs []uid.Workflow) (outOfDate []uid.Workflow, err error) {
 	affected, err := Affected(ctx, q, runs...)
 	if err != nil {
 		return nil, err
 	}
-	for _, run := range affected[:min(len(affected), maxRuns)] {
-		found, err := Find(ctx, q, run)
+	for _, run := range affected {
+		found, err := Find(ctx, q, limits, run)
 		if err != nil {
 			return nil, err
 		}
@@ -88,8 +79,9 @@ func Among(ctx context.Context, q *db.Queries, runs []uid.Workflow, maxRuns int)
 
 // search examines one run.
 type search struct {
-	q   *db.Queries
-	run uid.Workflow
+	q      *db.Queries
+	limits *thresholds.Reads
+	run    uid.Workflow
 	// repair is nil unless the search is a forecast.
 	repair Repair
 	more   bool
@@ -98,7 +90,7 @@ type search struct {
 }
 
 // noteLimit records whether a query has returned as many rows as it may.
-func (s *search) noteLimit(rows, limit int) { s.more = s.more || rows >= limit }
+func (s *search) noteLimit(rows int, limit int32) { s.more = s.more || rows >= int(limit) }
 
 func (s *search) findNodes(ctx context.Context) ([]Node, error) {
 	readers, err := s.findReaders(ctx)
@@ -110,8 +102,8 @@ func (s *search) findNodes(ctx context.Context) ([]Node, error) {
 		return nil, err
 	}
 	nodes := distinct(append(readers, waits...))
-	s.more = s.more || len(nodes) > maxListed
-	return s.readPaths(ctx, nodes[:min(len(nodes), maxListed)])
+	s.more = s.more || len(nodes) > int(s.limits.OutOfDateNodes)
+	return s.readPaths(ctx, nodes[:min(len(nodes), int(s.limits.OutOfDateNodes))])
 }
 
 // findReaders returns the nodes that started before a parent changed.
@@ -120,32 +112,32 @@ func (s *search) findReaders(ctx context.Context) (outOfDate []int32, err error)
 	if err != nil || len(finishTimes) == 0 {
 		return nil, err
 	}
-	readers, err := s.q.ReadersOf(ctx, db.ReadersOfParams{ID: s.run, Sources: slices.Sorted(maps.Keys(finishTimes)), MaxRows: maxRows})
+	readers, err := s.q.ReadersOf(ctx, db.ReadersOfParams{ID: s.run, Sources: slices.Sorted(maps.Keys(finishTimes)), MaxRows: s.limits.OutOfDateRows})
 	if err != nil {
 		return nil, err
 	}
-	s.noteLimit(len(readers), maxRows)
+	s.noteLimit(len(readers), s.limits.OutOfDateRows)
 	readers = slices.DeleteFunc(readers, func(r db.ReadersOfRow) bool { return !s.repair.keepsResult(r) })
-	startTimes, err := s.readStartTimes(ctx, readers)
+	starts, err := s.readStartTimes(ctx, readers)
 	if err != nil {
 		return nil, err
 	}
 	// Most readers started after their parents had finished. That saves searching those parents for changes.
 	readers = slices.DeleteFunc(readers, func(r db.ReadersOfRow) bool {
-		started, hasStarted := startTimes[r.Node]
+		started, hasStarted := starts[r.Node]
 		finished := finishTimes[r.Source]
 		return !hasStarted || finished.InfinityModifier == pgtype.Finite && !finished.Time.After(started)
 	})
-	var sources []int32
+	lastStarts := map[int32]time.Time{} // of the readers of each source
 	for _, r := range readers {
-		if !s.repair[r.Source].Succeeds {
-			sources = append(sources, r.Source)
+		if !s.repair[r.Source].Succeeds && starts[r.Node].After(lastStarts[r.Source]) {
+			lastStarts[r.Source] = starts[r.Node]
 		}
 	}
-	changeTimes, err := s.readChangeTimes(ctx, s.run, distinct(sources)...)
+	changeTimes, err := s.readChangeTimes(ctx, s.run, lastStarts)
 	for _, r := range readers {
 		willChange := s.repair[r.Source].Succeeds
-		if !willChange && !changeTimes[r.Source].After(startTimes[r.Node]) {
+		if !willChange && !changeTimes[r.Source].After(starts[r.Node]) {
 			continue
 		}
 		outOfDate = append(outOfDate, r.Node)
@@ -158,8 +150,8 @@ func (s *search) findReaders(ctx context.Context) (outOfDate []int32, err error)
 
 // readParents returns the parents that may have changed or will change, with their finish times. Those in the future are infinity.
 func (s *search) readParents(ctx context.Context) (map[int32]pgtype.Timestamptz, error) {
-	rows, err := s.q.ResetParents(ctx, db.ResetParentsParams{ID: s.run, MaxRows: maxRows})
-	s.noteLimit(len(rows), maxRows)
+	rows, err := s.q.ResetParents(ctx, db.ResetParentsParams{ID: s.run, MaxRows: s.limits.OutOfDateRows})
+	s.noteLimit(len(rows), s.limits.OutOfDateRows)
 	times := map[int32]pgtype.Timestamptz{}
 	for _, row := range rows {
 		times[row.Node] = row.FinishedAt
@@ -172,59 +164,37 @@ func (s *search) readParents(ctx context.Context) (map[int32]pgtype.Timestamptz,
 	return times, err
 }
 
-// readStartTimes returns when each reader started the oldest work that it keeps. It omits those that keep none.
-func (s *search) readStartTimes(ctx context.Context, readers []db.ReadersOfRow) (map[int32]time.Time, error) {
-	if len(readers) == 0 {
-		return nil, nil
-	}
-	nodes := make([]int32, len(readers))
-	for i, r := range readers {
-		nodes[i] = r.Node
-	}
-	rows, err := s.q.StartsOfKeptWork(ctx, db.StartsOfKeptWorkParams{ID: s.run, Nodes: distinct(nodes), MaxMembers: sampledMembers, MaxRows: maxRows})
-	s.noteLimit(len(rows), maxRows)
-	times := map[int32]time.Time{}
-	keepEarliest := func(node int32, at time.Time) {
-		if earliest, isKnown := times[node]; !isKnown || at.Before(earliest) {
-			times[node] = at
+// readChangeTimes returns when some nodes of a run changed, and omits those that have not. since has the nodes, each with
+// the time after which a change matters. The result is the last change, or at least one after that time.
+func (s *search) readChangeTimes(ctx context.Context, run uid.Workflow, since map[int32]time.Time) (map[int32]time.Time, error) {
+	times := make(map[int32]time.Time, len(since))
+	nodes := slices.Sorted(maps.Keys(since))
+	// A sample of a large batch usually has such a change. Only otherwise are all members read.
+	for _, maxMembers := range []int32{s.limits.OutOfDateRows, math.MaxInt32} {
+		if len(nodes) == 0 {
+			break
 		}
-	}
-	for _, row := range rows {
-		if row.StartedAt.Valid {
-			keepEarliest(row.Node, row.StartedAt.Time)
+		rows, err := s.q.LastChanges(ctx, db.LastChangesParams{ID: run, Nodes: nodes, MaxMembers: maxMembers})
+		if err != nil {
+			return nil, err
 		}
-		if row.ReadyAt.Valid && !s.repair[row.Node].IsHeldBack {
-			keepEarliest(row.Node, row.ReadyAt.Time)
+		for _, row := range rows {
+			times[row.Node] = row.ChangedAt.Time
 		}
-		if call, _ := tables.DecodeCall(row.FirstCall, nil); call.GetAtUs() != 0 { // a damaged call has no time
-			keepEarliest(row.Node, time.UnixMicro(call.GetAtUs()).Add(callClockError))
-		}
+		nodes = slices.DeleteFunc(nodes, func(node int32) bool { return times[node].After(since[node]) })
 	}
-	return times, err
-}
-
-// readChangeTimes returns when some nodes of a run last changed. It omits those that have not.
-func (s *search) readChangeTimes(ctx context.Context, run uid.Workflow, nodes ...int32) (map[int32]time.Time, error) {
-	if len(nodes) == 0 {
-		return nil, nil
-	}
-	rows, err := s.q.LastChanges(ctx, db.LastChangesParams{ID: run, Nodes: nodes, MaxMembers: maxRows})
-	times := make(map[int32]time.Time, len(rows))
-	for _, row := range rows {
-		times[row.Node] = row.ChangedAt.Time
-	}
-	return times, err
+	return times, nil
 }
 
 // findWaits returns the waits for other runs that finished before their targets changed.
 func (s *search) findWaits(ctx context.Context) (outOfDate []int32, err error) {
-	waits, err := s.q.WaitsBeforeRepairs(ctx, db.WaitsBeforeRepairsParams{ID: s.run, MaxWaits: maxRows, MaxRows: maxWaits})
+	waits, err := s.q.WaitsBeforeRepairs(ctx, db.WaitsBeforeRepairsParams{ID: s.run, MaxRows: s.limits.OutOfDateWaits})
 	if err != nil {
 		return nil, err
 	}
-	s.noteLimit(len(waits), maxWaits)
+	s.noteLimit(len(waits), s.limits.OutOfDateWaits)
 	for _, wait := range waits {
-		changeTimes, err := s.readChangeTimes(ctx, wait.Target, wait.TargetNode)
+		changeTimes, err := s.readChangeTimes(ctx, wait.Target, map[int32]time.Time{wait.TargetNode: wait.FinishedAt.Time})
 		if err != nil {
 			return nil, err
 		}

@@ -120,6 +120,22 @@ func (q *Queries) CompensatedWaiters(ctx context.Context, arg CompensatedWaiters
 	return items, nil
 }
 
+const countFailureEdges = `-- name: CountFailureEdges :one
+SELECT count(*) FROM (SELECT FROM edges i WHERE i.workflow_id = $1 AND i.on_set <> 1 LIMIT $2::int4) head
+`
+
+type CountFailureEdgesParams struct {
+	WorkflowID uid.Workflow
+	MaxEdges   int32
+}
+
+func (q *Queries) CountFailureEdges(ctx context.Context, arg CountFailureEdgesParams) (int64, error) {
+	row := q.db.QueryRow(ctx, countFailureEdges, arg.WorkflowID, arg.MaxEdges)
+	var count int64
+	err := row.Scan(&count)
+	return count, err
+}
+
 const failedCleanups = `-- name: FailedCleanups :many
 SELECT n.node::int4 AS node FROM (
     SELECT f.node, f.batch, f.finished_at FROM finished_jobs f
@@ -263,8 +279,7 @@ func (q *Queries) NodePath(ctx context.Context, arg NodePathParams) (string, err
 
 const obsoleteBranches = `-- name: ObsoleteBranches :many
 SELECT e.child::int4 AS node
-  FROM (SELECT DISTINCT head.child FROM (SELECT i.child, i.on_set FROM edges i WHERE i.workflow_id = $1 LIMIT $2::int4) head
-         WHERE head.on_set <> 1) e
+  FROM (SELECT DISTINCT head.child FROM (SELECT i.child, i.on_set FROM edges i WHERE i.workflow_id = $1 AND i.on_set <> 1 LIMIT $2::int4) head) e
  CROSS JOIN LATERAL (
     SELECT f.batch, f.order_flags FROM finished_jobs f
      WHERE f.workflow_id = $1 AND f.node = e.child AND coalesce(f.flags, 0) & (16 | 1) = 0
@@ -281,7 +296,7 @@ type ObsoleteBranchesParams struct {
 }
 
 // The finished obsolete nodes with an edge that accepts an outcome other than success, without the members of obsolete batches.
-// It finds them through the first max_edges edges, so that it does not read the members of large batches.
+// It finds them through the first max_edges such edges, so that it does not read the members of large batches.
 func (q *Queries) ObsoleteBranches(ctx context.Context, arg ObsoleteBranchesParams) ([]int32, error) {
 	rows, err := q.db.Query(ctx, obsoleteBranches, arg.WorkflowID, arg.MaxEdges)
 	if err != nil {
@@ -375,7 +390,7 @@ func (q *Queries) OrderAncestry(ctx context.Context, arg OrderAncestryParams) ([
 const stoppedInChains = `-- name: StoppedInChains :many
 WITH RECURSIVE branch AS (
     SELECT head.child AS node, false AS follows_work, false AS is_added, origin.outcome = 1 AS is_repaired
-      FROM (SELECT i.parent, i.child, i.on_set FROM edges i WHERE i.workflow_id = $1 LIMIT $3::int4) head
+      FROM (SELECT i.parent, i.child, i.on_set FROM edges i WHERE i.workflow_id = $1 AND i.on_set <> 1 LIMIT $3::int4) head
      CROSS JOIN LATERAL (
         SELECT f.outcome, f.life FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = head.parent
         UNION ALL
@@ -440,8 +455,8 @@ type StoppedInChainsRow struct {
 
 // The nodes at which the failure branches of repaired nodes have stopped. They were skipped for their branch and not for their
 // own edges, or they have failed or were cancelled, and the repaired node has succeeded. follows_work says that a job before
-// the node has succeeded, or has added it, and is_only_added that just the latter holds. The walk starts at the failure edges
-// among the first max_edges edges, follows finished nodes and their additions, and visits at most max_edges nodes.
+// the node has succeeded, or has added it, and is_only_added that just the latter holds. The walk starts at the first max_edges
+// edges that accept a failure, follows finished nodes and their additions, and visits at most max_edges nodes.
 func (q *Queries) StoppedInChains(ctx context.Context, arg StoppedInChainsParams) ([]StoppedInChainsRow, error) {
 	rows, err := q.db.Query(ctx, stoppedInChains, arg.WorkflowID, arg.MaxRows, arg.MaxEdges)
 	if err != nil {

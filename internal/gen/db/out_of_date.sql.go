@@ -12,6 +12,37 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const batchesFrom = `-- name: BatchesFrom :one
+SELECT array_agg(b.node ORDER BY b.node)::int4[] AS nodes, array_agg(b.parent ORDER BY b.node)::int4[] AS parents,
+       array_agg(b.lo ORDER BY b.node)::int4[] AS los, array_agg(b.hi ORDER BY b.node)::int4[] AS his
+  FROM batches b WHERE b.workflow_id = $1 AND b.node >= $2::int4 AND b.flags & 8388608 = 0
+`
+
+type BatchesFromParams struct {
+	ID        uid.Workflow
+	FirstNode int32
+}
+
+type BatchesFromRow struct {
+	Nodes   []int32
+	Parents []int32
+	Los     []int32
+	His     []int32
+}
+
+// The batches of a run from a node on, in order, without replaced ones.
+func (q *Queries) BatchesFrom(ctx context.Context, arg BatchesFromParams) (BatchesFromRow, error) {
+	row := q.db.QueryRow(ctx, batchesFrom, arg.ID, arg.FirstNode)
+	var i BatchesFromRow
+	err := row.Scan(
+		&i.Nodes,
+		&i.Parents,
+		&i.Los,
+		&i.His,
+	)
+	return i, err
+}
+
 const callsAfter = `-- name: CallsAfter :many
 SELECT c.place, c.body FROM calls c WHERE c.workflow_id = $1 AND c.node = $2::int4 AND c.place > $3::int4 ORDER BY c.place LIMIT $4::int4
 `
@@ -97,6 +128,55 @@ func (q *Queries) DetachedCalls(ctx context.Context, arg DetachedCallsParams) ([
 	return items, nil
 }
 
+const firstCallsOfKeptMembers = `-- name: FirstCallsOfKeptMembers :many
+SELECT coalesce(f.batch, 0)::int4 AS batch, c.body::bytea AS body
+  FROM (SELECT unnest($1::int4[]) AS lo, unnest($2::int4[]) AS hi) r
+ CROSS JOIN LATERAL (SELECT i.node, i.body FROM calls i
+                      WHERE i.workflow_id = $3 AND i.node BETWEEN r.lo AND r.hi AND i.place = 0 AND octet_length(i.body) <= 8192 OFFSET 0) c
+ CROSS JOIN LATERAL (SELECT i.batch FROM finished_jobs i
+                      WHERE i.workflow_id = $3 AND i.node = c.node AND coalesce(i.flags, 0) & (16 | 268435456) = 0
+                        AND (i.outcome + 0 = 1 AND i.started_at IS NOT NULL OR i.flags & 67108864 <> 0) LIMIT 1) f
+ LIMIT $4::int4
+`
+
+type FirstCallsOfKeptMembersParams struct {
+	Los     []int32
+	His     []int32
+	ID      uid.Workflow
+	MaxRows int32
+}
+
+type FirstCallsOfKeptMembersRow struct {
+	Batch int32
+	Body  []byte
+}
+
+// The first calls of the flows with a result in some ranges, unless they are large.
+func (q *Queries) FirstCallsOfKeptMembers(ctx context.Context, arg FirstCallsOfKeptMembersParams) ([]FirstCallsOfKeptMembersRow, error) {
+	rows, err := q.db.Query(ctx, firstCallsOfKeptMembers,
+		arg.Los,
+		arg.His,
+		arg.ID,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []FirstCallsOfKeptMembersRow
+	for rows.Next() {
+		var i FirstCallsOfKeptMembersRow
+		if err := rows.Scan(&i.Batch, &i.Body); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const lastChanges = `-- name: LastChanges :many
 WITH RECURSIVE inside AS (
     SELECT r.node AS top, CASE WHEN r.node = 0 THEN 0 ELSE b.node END AS batch, coalesce(b.lo, r.node) AS lo,
@@ -134,7 +214,8 @@ type LastChangesRow struct {
 }
 
 // When a reset job last produced a result, for each node that is or contains such a job. Node 0 is the run.
-// In a large batch, it examines the jobs that had run before their reset, and the last members, since a cancel hits those first.
+// In a batch of max_members or more, it examines only the jobs that had run before their reset, and the last members, since a
+// cancel hits those first. The time is then a lower bound.
 func (q *Queries) LastChanges(ctx context.Context, arg LastChangesParams) ([]LastChangesRow, error) {
 	rows, err := q.db.Query(ctx, lastChanges, arg.ID, arg.MaxMembers, arg.Nodes)
 	if err != nil {
@@ -287,49 +368,49 @@ func (q *Queries) ReadersOf(ctx context.Context, arg ReadersOfParams) ([]Readers
 	return items, nil
 }
 
-const recentlyRepairedRuns = `-- name: RecentlyRepairedRuns :many
-SELECT a.workflow_id
-  FROM (SELECT i.workflow_id, i.action, i.at FROM audit i
-         WHERE i.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND i.at > now() - interval '1 day'
-         ORDER BY i.at DESC LIMIT $1::int4) a
- WHERE a.action IN ('retry', 'rerun', 'dismiss')
- GROUP BY a.workflow_id ORDER BY max(a.at) DESC LIMIT $2::int4
+const recentlyRepairedRuns = `-- name: RecentlyRepairedRuns :one
+WITH newest AS (
+    SELECT i.workflow_id, i.action, i.at FROM audit i
+     WHERE i.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND i.at > now() - interval '1 day'
+     ORDER BY i.at DESC LIMIT $2::int4
+)
+SELECT (SELECT count(*) FROM newest)::int4 AS entries,
+       ARRAY(SELECT r.workflow_id
+               FROM (SELECT a.workflow_id, max(a.at) AS at FROM newest a WHERE a.action IN ('retry', 'rerun', 'dismiss') GROUP BY a.workflow_id) r
+              WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id OFFSET 0)
+              ORDER BY r.at DESC LIMIT $1::int4)::uuid[] AS runs
 `
 
 type RecentlyRepairedRunsParams struct {
-	MaxEntries int32
 	MaxRows    int32
+	MaxEntries int32
 }
 
-// The runs with a repair among the newest audit entries of the last day, latest first. The inner condition is that of the index audit_by_time.
-func (q *Queries) RecentlyRepairedRuns(ctx context.Context, arg RecentlyRepairedRunsParams) ([]uid.Workflow, error) {
-	rows, err := q.db.Query(ctx, recentlyRepairedRuns, arg.MaxEntries, arg.MaxRows)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []uid.Workflow
-	for rows.Next() {
-		var workflow_id uid.Workflow
-		if err := rows.Scan(&workflow_id); err != nil {
-			return nil, err
-		}
-		items = append(items, workflow_id)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
+type RecentlyRepairedRunsRow struct {
+	Entries int32
+	Runs    []uid.Workflow
+}
+
+// The graphs with a repair among the newest audit entries of the last day, latest first, and how many entries were read.
+// The first condition is that of the index audit_by_time.
+func (q *Queries) RecentlyRepairedRuns(ctx context.Context, arg RecentlyRepairedRunsParams) (RecentlyRepairedRunsRow, error) {
+	row := q.db.QueryRow(ctx, recentlyRepairedRuns, arg.MaxRows, arg.MaxEntries)
+	var i RecentlyRepairedRunsRow
+	err := row.Scan(&i.Entries, &i.Runs)
+	return i, err
 }
 
 const resetParents = `-- name: ResetParents :many
 WITH first_edges AS (
-    SELECT e.parent FROM edges e WHERE e.workflow_id = $2 LIMIT $1::int4
+    SELECT e.parent FROM edges e WHERE e.workflow_id = $2 ORDER BY e.parent LIMIT $1::int4
 ), parents AS (
     SELECT e.parent AS node FROM first_edges e
     UNION
-    (SELECT a.node FROM attempts a
-      WHERE a.workflow_id = $2 AND a.undone_at IS NOT NULL AND (SELECT count(*) FROM first_edges) = $1::int4 LIMIT $1::int4)
+    (SELECT a.node FROM finished_jobs a
+      WHERE (SELECT count(*) FROM first_edges) = $1::int4 AND a.workflow_id = $2
+        AND a.node > (SELECT max(e.parent) FROM first_edges e)
+        AND a.node <= (SELECT e.parent FROM edges e WHERE e.workflow_id = $2 ORDER BY e.parent DESC LIMIT 1)
+        AND a.life > 0 AND a.flags & 2 <> 0 LIMIT $1::int4)
 )
 SELECT b.node, coalesce(b.finished_at, 'infinity')::timestamptz AS finished_at FROM batches b
  WHERE b.workflow_id = $2 AND b.life > 0 AND b.flags & 2 <> 0
@@ -351,7 +432,7 @@ type ResetParentsRow struct {
 }
 
 // The reset nodes that have children. finished_at is infinity for an unfinished batch. Unfinished jobs are omitted.
-// Beyond the first max_rows edges, it finds only those jobs that had run before their reset.
+// It looks up the parents of the first max_rows edges, and scans the jobs from there to the last parent.
 func (q *Queries) ResetParents(ctx context.Context, arg ResetParentsParams) ([]ResetParentsRow, error) {
 	rows, err := q.db.Query(ctx, resetParents, arg.MaxRows, arg.ID)
 	if err != nil {
@@ -376,19 +457,14 @@ const runsAffectedByRepairs = `-- name: RunsAffectedByRepairs :many
 
 SELECT r.id::uuid FROM unnest($1::uuid[]) r (id)
  WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
-   AND EXISTS (SELECT FROM (SELECT r.id AS run UNION ALL (SELECT i.target FROM run_waits i WHERE i.workflow_id = r.id LIMIT $2::int4)) t
+   AND EXISTS (SELECT FROM (SELECT r.id AS run UNION ALL (SELECT i.target FROM run_waits i WHERE i.workflow_id = r.id OFFSET 0)) t
                 WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = t.run AND a.action IN ('retry', 'rerun', 'dismiss') OFFSET 0) OFFSET 0)
 `
 
-type RunsAffectedByRepairsParams struct {
-	Ids     []uid.Workflow
-	MaxRows int32
-}
-
 // The facts from which package outofdate decides which results predate a repair.
 // The graphs among some runs that were repaired, or that have a wait for a repaired run. No other run can be out of date.
-func (q *Queries) RunsAffectedByRepairs(ctx context.Context, arg RunsAffectedByRepairsParams) ([]uid.Workflow, error) {
-	rows, err := q.db.Query(ctx, runsAffectedByRepairs, arg.Ids, arg.MaxRows)
+func (q *Queries) RunsAffectedByRepairs(ctx context.Context, ids []uid.Workflow) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsAffectedByRepairs, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -407,38 +483,61 @@ func (q *Queries) RunsAffectedByRepairs(ctx context.Context, arg RunsAffectedByR
 	return items, nil
 }
 
+const startsOfKeptMembers = `-- name: StartsOfKeptMembers :one
+SELECT array_agg(m.batch)::int4[] AS batches, array_agg(m.started_at)::timestamptz[] AS starts
+  FROM (SELECT w.batch, min(w.started_at) AS started_at
+          FROM (SELECT unnest($1::int4[]) AS lo, unnest($2::int4[]) AS hi) r CROSS JOIN LATERAL (
+            SELECT f.batch, greatest(f.run_at, coalesce(f.started_at, f.finished_at)) AS started_at FROM finished_jobs f
+             WHERE f.workflow_id = $3 AND f.node BETWEEN r.lo AND r.hi AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0
+               AND (f.outcome + 0 = 1 OR f.flags & 67108864 <> 0)
+            UNION ALL
+            SELECT f.batch, s.started_at
+              FROM (SELECT i.node, min(i.stored_at - i.ran_us * interval '1 microsecond') AS started_at FROM steps i
+                     WHERE i.workflow_id = $3 AND i.node BETWEEN r.lo AND r.hi AND ascii(i.name) <> 21 GROUP BY i.node) s
+             CROSS JOIN LATERAL (SELECT i.batch FROM finished_jobs i
+                                  WHERE i.workflow_id = $3 AND i.node = s.node AND coalesce(i.flags, 0) & 16 = 0
+                                    AND (i.outcome + 0 = 1 AND i.started_at IS NOT NULL OR i.flags & 67108864 <> 0) LIMIT 1) f
+            OFFSET 0) w
+         WHERE coalesce(w.batch, 0) > 0 GROUP BY w.batch) m
+`
+
+type StartsOfKeptMembersParams struct {
+	Los []int32
+	His []int32
+	ID  uid.Workflow
+}
+
+type StartsOfKeptMembersRow struct {
+	Batches []int32
+	Starts  []pgtype.Timestamptz
+}
+
+// StartsOfKeptWork for the jobs with a result in some ranges, without first calls. It returns the earliest start for each batch.
+func (q *Queries) StartsOfKeptMembers(ctx context.Context, arg StartsOfKeptMembersParams) (StartsOfKeptMembersRow, error) {
+	row := q.db.QueryRow(ctx, startsOfKeptMembers, arg.Los, arg.His, arg.ID)
+	var i StartsOfKeptMembersRow
+	err := row.Scan(&i.Batches, &i.Starts)
+	return i, err
+}
+
 const startsOfKeptWork = `-- name: StartsOfKeptWork :many
-WITH RECURSIVE inside AS (
-    SELECT r.node AS top, b.node AS batch, coalesce(b.lo, r.node) AS lo, coalesce(b.hi, r.node) AS hi
-      FROM (SELECT unnest($4::int4[]) AS node) r
-      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = $1 AND i.node = r.node LIMIT 1) b ON true
-    UNION ALL
-    SELECT o.top, b.node, b.lo, b.hi FROM inside o CROSS JOIN LATERAL (
-        SELECT i.node, i.lo, i.hi FROM batches i
-         WHERE i.workflow_id = $1 AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.flags & 8388608 = 0 LIMIT $2::int4) b
-)
-SELECT o.top::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz AS ready_at,
+SELECT r.node::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz AS ready_at,
        least(w.started_at, (SELECT min(s.stored_at - s.ran_us * interval '1 microsecond') FROM steps s
-                             WHERE s.workflow_id = $1 AND s.node = w.node AND ascii(s.name) <> 21 AND NOT w.is_dismissed))::timestamptz AS started_at,
+                             WHERE s.workflow_id = $1 AND s.node = r.node AND ascii(s.name) <> 21 AND NOT w.is_dismissed))::timestamptz AS started_at,
        (SELECT c.body FROM calls c
-         WHERE c.workflow_id = $1 AND c.node = w.node AND c.place = 0 AND octet_length(c.body) <= 8192 AND NOT w.is_dismissed)::bytea AS first_call
-  FROM inside o CROSS JOIN LATERAL (
-    (SELECT f.node, false AS is_ready, f.outcome = 1 AND f.started_at IS NULL AS is_dismissed,
-            CASE WHEN f.outcome = 1 OR f.flags & 67108864 <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
-       FROM finished_jobs f
-      WHERE f.workflow_id = $1 AND f.node BETWEEN o.lo AND o.hi AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0
-        AND (o.batch IS NULL OR f.batch + 0 = o.batch AND (f.outcome + 0 = 1 OR f.flags & 67108864 <> 0))
-      ORDER BY f.node LIMIT $2::int4)
+         WHERE c.workflow_id = $1 AND c.node = r.node AND c.place = 0 AND octet_length(c.body) <= 8192 AND NOT w.is_dismissed)::bytea AS first_call
+  FROM (SELECT unnest($2::int4[]) AS node) r CROSS JOIN LATERAL (
+    SELECT false AS is_ready, f.outcome = 1 AND f.started_at IS NULL AS is_dismissed,
+           CASE WHEN f.outcome = 1 OR f.flags & 67108864 <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
+      FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = r.node AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0
     UNION ALL
-    SELECT j.node, j.state = 1 AND j.run_at <= now(), false, NULL FROM jobs j WHERE o.batch IS NULL AND j.workflow_id = $1 AND j.node = o.top) w
- LIMIT $3::int4
+    SELECT j.state = 1 AND j.run_at <= now(), false, NULL FROM jobs j WHERE j.workflow_id = $1 AND j.node = r.node
+    LIMIT 1) w
 `
 
 type StartsOfKeptWorkParams struct {
-	ID         uid.Workflow
-	MaxMembers int32
-	MaxRows    int32
-	Nodes      []int32
+	ID    uid.Workflow
+	Nodes []int32
 }
 
 type StartsOfKeptWorkRow struct {
@@ -448,17 +547,11 @@ type StartsOfKeptWorkRow struct {
 	FirstCall []byte
 }
 
-// When the oldest work that each node keeps was started: a successful attempt, or a stored step. A batch is
-// represented by its first successful jobs, since a retry resets its own start time. A flow also has its first call, unless that is large.
-// ready_at is the current time for a job that is due or running.
+// When the oldest work that each job keeps was started: a successful attempt, or a stored step. A flow also has its first
+// call, unless that is large. Batches have no row. ready_at is the current time for a job that is due or running.
 // started_at is computed from a worker's durations, so run_at bounds it. See internal/payload/failedstep for chr(21).
 func (q *Queries) StartsOfKeptWork(ctx context.Context, arg StartsOfKeptWorkParams) ([]StartsOfKeptWorkRow, error) {
-	rows, err := q.db.Query(ctx, startsOfKeptWork,
-		arg.ID,
-		arg.MaxMembers,
-		arg.MaxRows,
-		arg.Nodes,
-	)
+	rows, err := q.db.Query(ctx, startsOfKeptWork, arg.ID, arg.Nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -485,17 +578,16 @@ func (q *Queries) StartsOfKeptWork(ctx context.Context, arg StartsOfKeptWorkPara
 const waitsBeforeRepairs = `-- name: WaitsBeforeRepairs :many
 SELECT w.node, ended.finished_at, w.target::uuid AS target,
        (CASE WHEN w.path = '' THEN w.target_node ELSE coalesce(heddle_node_at(w.target, w.path), -1) END)::int4 AS target_node
-  FROM (SELECT i.node, i.target, i.target_node, i.path FROM run_waits i WHERE i.workflow_id = $1 LIMIT $2::int4) w
+  FROM (SELECT i.node, i.target, i.target_node, i.path FROM run_waits i WHERE i.workflow_id = $1 OFFSET 0) w
  CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
                       WHERE f.workflow_id = $1 AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (16 | 268435456) = 0 LIMIT 1) ended
  WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > ended.finished_at OFFSET 0)
- LIMIT $3::int4
+ LIMIT $2::int4
 `
 
 type WaitsBeforeRepairsParams struct {
-	ID       uid.Workflow
-	MaxWaits int32
-	MaxRows  int32
+	ID      uid.Workflow
+	MaxRows int32
 }
 
 type WaitsBeforeRepairsRow struct {
@@ -507,7 +599,7 @@ type WaitsBeforeRepairsRow struct {
 
 // The waits that succeeded before the other run was repaired. Calls of flows and replaced waits are omitted, because they cannot be rerun.
 func (q *Queries) WaitsBeforeRepairs(ctx context.Context, arg WaitsBeforeRepairsParams) ([]WaitsBeforeRepairsRow, error) {
-	rows, err := q.db.Query(ctx, waitsBeforeRepairs, arg.ID, arg.MaxWaits, arg.MaxRows)
+	rows, err := q.db.Query(ctx, waitsBeforeRepairs, arg.ID, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}

@@ -1780,13 +1780,13 @@ func (q *Queries) OneResult(ctx context.Context, arg OneResultParams) ([]OneResu
 }
 
 const openBatchCounts = `-- name: OpenBatchCounts :many
-SELECT (CASE WHEN $1::bool OR parent = 0 THEN parent ELSE -1 END)::int4 AS in_batch,
+SELECT (CASE WHEN parent <= $1::int4 THEN parent ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = 0 THEN 1 ELSE 4 END)::int4 AS state, count(*) AS batches
   FROM batches WHERE workflow_id = $2 AND state <> 2 AND flags & 268435456 = 0 GROUP BY 1, 2
 `
 
 type OpenBatchCountsParams struct {
-	Each       bool
+	LastBatch  int32
 	WorkflowID uid.Workflow
 }
 
@@ -1797,7 +1797,7 @@ type OpenBatchCountsRow struct {
 }
 
 func (q *Queries) OpenBatchCounts(ctx context.Context, arg OpenBatchCountsParams) ([]OpenBatchCountsRow, error) {
-	rows, err := q.db.Query(ctx, openBatchCounts, arg.Each, arg.WorkflowID)
+	rows, err := q.db.Query(ctx, openBatchCounts, arg.LastBatch, arg.WorkflowID)
 	if err != nil {
 		return nil, err
 	}
@@ -1817,14 +1817,14 @@ func (q *Queries) OpenBatchCounts(ctx context.Context, arg OpenBatchCountsParams
 }
 
 const openJobCounts = `-- name: OpenJobCounts :many
-SELECT (CASE WHEN $1::bool OR batch = 0 THEN COALESCE(batch, 0) ELSE -1 END)::int4 AS in_batch,
+SELECT (CASE WHEN COALESCE(batch, 0) <= $1::int4 THEN COALESCE(batch, 0) ELSE -1 END)::int4 AS in_batch,
        (CASE WHEN state = 0 THEN 1 WHEN node = ANY($2::int4[]) THEN 4 WHEN run_at <= $3::timestamptz THEN 3 WHEN attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
        count(*) AS jobs
   FROM jobs WHERE workflow_id = $4 AND COALESCE(flags, 0) & 268435456 = 0 GROUP BY 1, 2
 `
 
 type OpenJobCountsParams struct {
-	Each       bool
+	LastBatch  int32
 	Leased     []int32
 	Now        pgtype.Timestamptz
 	WorkflowID uid.Workflow
@@ -1836,11 +1836,11 @@ type OpenJobCountsRow struct {
 	Jobs    int64
 }
 
-// Open jobs of one workflow by batch (-1: any below the root, unless @each) and
+// Open jobs of one workflow by batch (-1: any after @last_batch) and
 // state; those in @leased run. Calls are not members of a batch.
 func (q *Queries) OpenJobCounts(ctx context.Context, arg OpenJobCountsParams) ([]OpenJobCountsRow, error) {
 	rows, err := q.db.Query(ctx, openJobCounts,
-		arg.Each,
+		arg.LastBatch,
 		arg.Leased,
 		arg.Now,
 		arg.WorkflowID,

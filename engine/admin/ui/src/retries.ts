@@ -176,10 +176,21 @@ function explicitRetry(t: NamedNode, naming: Naming, question: RetryQuestion, sk
 }
 
 async function confirmAndRetry(t: NamedNode, question: RetryQuestion, request: (options: Options) => RetryRequest): Promise<void> {
-  const answer = await confirm({ ...question, note: true });
+  let shown: string[] = [];
+  const plan = async (options: Options, signal: AbortSignal): Promise<Plan> => {
+    const planned = (await question.plan?.(options, signal)) ?? {};
+    shown = planned.notes ?? [];
+    return planned;
+  };
+  const answer = await confirm({ ...question, plan, note: true });
   if (!answer) return;
   await perform(
     () => call("WorkflowService/Retry", { ...request(answer.options), ...noteIn(answer) }),
-    ({ jobs, notes = [] }) => (jobs ? question.outcome(jobs) : { warning: notes.join(" ") || `Nothing of ${t.label} runs again` }),
+    ({ jobs, notes = [] }) => {
+      if (!jobs) return { warning: notes.join(" ") || `Nothing of ${t.label} runs again` };
+      const unseen = notes.filter((note) => !shown.includes(note)); // an incomplete plan lacks some warnings
+      if (unseen.length > 0) toast(unseen.join(" "), "error");
+      return question.outcome(jobs);
+    },
   );
 }

@@ -835,8 +835,8 @@ type Overview struct {
 	Problems []*Problem `protobuf:"bytes,7,rep,name=problems,proto3" json:"problems,omitempty"`
 	// The number of additional problems that were omitted, not counting groups of tolerated failures.
 	MoreProblems int32 `protobuf:"varint,8,opt,name=more_problems,json=moreProblems,proto3" json:"more_problems,omitempty"`
-	// The IDs of the runs with out-of-date results, among the 20 most recently repaired workflows of the last day. Set
-	// only by Look.
+	// The IDs of the runs with out-of-date results, among the workflows that were repaired during the last day, latest
+	// first. Set only by Look.
 	OutOfDateRuns []string `protobuf:"bytes,9,rep,name=out_of_date_runs,json=outOfDateRuns,proto3" json:"out_of_date_runs,omitempty"`
 	// The workflows that have failed or are held by a failure, unless all their failures were resolved. There is one
 	// entry for each name, at most 10, with the latest failure first. Standalone jobs and flows appear only in `problems`.
@@ -849,8 +849,12 @@ type Overview struct {
 	// True if the search for problems reached one of its limits. `problems` and `failed_runs` may then lack entries, so
 	// empty lists do not mean that nothing is wrong.
 	ProblemsIncomplete bool `protobuf:"varint,14,opt,name=problems_incomplete,json=problemsIncomplete,proto3" json:"problems_incomplete,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The number of recently repaired workflows that were not examined in full, and so may be missing from
+	// `out_of_date_runs` and `incomplete_runs`. The search stops after 20 runs are listed, or after a second. Unset if both
+	// lists are complete. Set only by Look.
+	UncheckedRepairedRuns *Count `protobuf:"bytes,15,opt,name=unchecked_repaired_runs,json=uncheckedRepairedRuns,proto3" json:"unchecked_repaired_runs,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *Overview) Reset() {
@@ -972,6 +976,13 @@ func (x *Overview) GetProblemsIncomplete() bool {
 		return x.ProblemsIncomplete
 	}
 	return false
+}
+
+func (x *Overview) GetUncheckedRepairedRuns() *Count {
+	if x != nil {
+		return x.UncheckedRepairedRuns
+	}
+	return nil
 }
 
 // FailedRuns describes the failed workflows that share a name.
@@ -1808,7 +1819,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\treachable\x18\x06 \x01(\x05R\treachable\x12\x18\n" +
 	"\atrouble\x18\a \x01(\tR\atrouble\x12\x1b\n" +
 	"\tread_only\x18\b \x01(\bR\breadOnly\x12\x14\n" +
-	"\x05moved\x18\t \x01(\tR\x05moved\"\xe8\x04\n" +
+	"\x05moved\x18\t \x01(\tR\x05moved\"\xb2\x05\n" +
 	"\bOverview\x12%\n" +
 	"\x05rates\x18\x01 \x03(\v2\x0f.heddle.v1.RateR\x05rates\x12+\n" +
 	"\aminutes\x18\x02 \x03(\v2\x11.heddle.v1.MinuteR\aminutes\x123\n" +
@@ -1824,7 +1835,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"failedRuns\x12(\n" +
 	"\x10more_failed_runs\x18\v \x01(\x05R\x0emoreFailedRuns\x12<\n" +
 	"\x0fincomplete_runs\x18\f \x03(\v2\x13.heddle.v1.WorkflowR\x0eincompleteRuns\x12/\n" +
-	"\x13problems_incomplete\x18\x0e \x01(\bR\x12problemsIncomplete\"\x80\x01\n" +
+	"\x13problems_incomplete\x18\x0e \x01(\bR\x12problemsIncomplete\x12H\n" +
+	"\x17unchecked_repaired_runs\x18\x0f \x01(\v2\x10.heddle.v1.CountR\x15uncheckedRepairedRuns\"\x80\x01\n" +
 	"\n" +
 	"FailedRuns\x12+\n" +
 	"\x06latest\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\x06latest\x12\x12\n" +
@@ -1994,37 +2006,38 @@ var file_heddle_v1_live_proto_depIdxs = []int32{
 	12, // 28: heddle.v1.Overview.problems:type_name -> heddle.v1.Problem
 	11, // 29: heddle.v1.Overview.failed_runs:type_name -> heddle.v1.FailedRuns
 	21, // 30: heddle.v1.Overview.incomplete_runs:type_name -> heddle.v1.Workflow
-	21, // 31: heddle.v1.FailedRuns.latest:type_name -> heddle.v1.Workflow
-	7,  // 32: heddle.v1.FailedRuns.failed_jobs:type_name -> heddle.v1.Count
-	0,  // 33: heddle.v1.Problem.type:type_name -> heddle.v1.ProblemType
-	7,  // 34: heddle.v1.Problem.count:type_name -> heddle.v1.Count
-	19, // 35: heddle.v1.Problem.first:type_name -> google.protobuf.Timestamp
-	19, // 36: heddle.v1.Problem.last:type_name -> google.protobuf.Timestamp
-	16, // 37: heddle.v1.Problem.failures:type_name -> heddle.v1.FailureGroup
-	19, // 38: heddle.v1.Problem.until:type_name -> google.protobuf.Timestamp
-	22, // 39: heddle.v1.Problem.mark:type_name -> heddle.v1.Mark
-	19, // 40: heddle.v1.Minute.at:type_name -> google.protobuf.Timestamp
-	19, // 41: heddle.v1.OpenSample.at:type_name -> google.protobuf.Timestamp
-	7,  // 42: heddle.v1.FailureGroup.jobs:type_name -> heddle.v1.Count
-	19, // 43: heddle.v1.FailureGroup.first:type_name -> google.protobuf.Timestamp
-	19, // 44: heddle.v1.FailureGroup.last:type_name -> google.protobuf.Timestamp
-	23, // 45: heddle.v1.FailureGroup.filter:type_name -> heddle.v1.JobFilter
-	21, // 46: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
-	18, // 47: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
-	24, // 48: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
-	25, // 49: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
-	19, // 50: heddle.v1.CardCounts.started_at:type_name -> google.protobuf.Timestamp
-	19, // 51: heddle.v1.CardCounts.finished_at:type_name -> google.protobuf.Timestamp
-	26, // 52: heddle.v1.CardCounts.current:type_name -> heddle.v1.Execution
-	2,  // 53: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
-	4,  // 54: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
-	3,  // 55: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
-	5,  // 56: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
-	55, // [55:57] is the sub-list for method output_type
-	53, // [53:55] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	7,  // 31: heddle.v1.Overview.unchecked_repaired_runs:type_name -> heddle.v1.Count
+	21, // 32: heddle.v1.FailedRuns.latest:type_name -> heddle.v1.Workflow
+	7,  // 33: heddle.v1.FailedRuns.failed_jobs:type_name -> heddle.v1.Count
+	0,  // 34: heddle.v1.Problem.type:type_name -> heddle.v1.ProblemType
+	7,  // 35: heddle.v1.Problem.count:type_name -> heddle.v1.Count
+	19, // 36: heddle.v1.Problem.first:type_name -> google.protobuf.Timestamp
+	19, // 37: heddle.v1.Problem.last:type_name -> google.protobuf.Timestamp
+	16, // 38: heddle.v1.Problem.failures:type_name -> heddle.v1.FailureGroup
+	19, // 39: heddle.v1.Problem.until:type_name -> google.protobuf.Timestamp
+	22, // 40: heddle.v1.Problem.mark:type_name -> heddle.v1.Mark
+	19, // 41: heddle.v1.Minute.at:type_name -> google.protobuf.Timestamp
+	19, // 42: heddle.v1.OpenSample.at:type_name -> google.protobuf.Timestamp
+	7,  // 43: heddle.v1.FailureGroup.jobs:type_name -> heddle.v1.Count
+	19, // 44: heddle.v1.FailureGroup.first:type_name -> google.protobuf.Timestamp
+	19, // 45: heddle.v1.FailureGroup.last:type_name -> google.protobuf.Timestamp
+	23, // 46: heddle.v1.FailureGroup.filter:type_name -> heddle.v1.JobFilter
+	21, // 47: heddle.v1.WorkflowSight.workflow:type_name -> heddle.v1.Workflow
+	18, // 48: heddle.v1.WorkflowSight.cards:type_name -> heddle.v1.CardCounts
+	24, // 49: heddle.v1.CardCounts.counts:type_name -> heddle.v1.Counts
+	25, // 50: heddle.v1.CardCounts.state:type_name -> heddle.v1.State
+	19, // 51: heddle.v1.CardCounts.started_at:type_name -> google.protobuf.Timestamp
+	19, // 52: heddle.v1.CardCounts.finished_at:type_name -> google.protobuf.Timestamp
+	26, // 53: heddle.v1.CardCounts.current:type_name -> heddle.v1.Execution
+	2,  // 54: heddle.v1.LiveService.Watch:input_type -> heddle.v1.LiveServiceWatchRequest
+	4,  // 55: heddle.v1.LiveService.Look:input_type -> heddle.v1.LiveServiceLookRequest
+	3,  // 56: heddle.v1.LiveService.Watch:output_type -> heddle.v1.LiveServiceWatchResponse
+	5,  // 57: heddle.v1.LiveService.Look:output_type -> heddle.v1.LiveServiceLookResponse
+	56, // [56:58] is the sub-list for method output_type
+	54, // [54:56] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_live_proto_init() }

@@ -574,9 +574,12 @@ type OperationServiceCountResponse struct {
 	// Set for ACTION_CANCEL and ACTION_DELETE.
 	StartedRuns *StartedRuns `protobuf:"bytes,21,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`
 	// As in Plan.
-	InDoubt       int64  `protobuf:"varint,22,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`
-	RetryWarning  string `protobuf:"bytes,23,opt,name=retry_warning,json=retryWarning,proto3" json:"retry_warning,omitempty"`
-	Omitted       int64  `protobuf:"varint,24,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	InDoubt      int64  `protobuf:"varint,22,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`
+	RetryWarning string `protobuf:"bytes,23,opt,name=retry_warning,json=retryWarning,proto3" json:"retry_warning,omitempty"`
+	Omitted      int64  `protobuf:"varint,24,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	// True if the engine could not examine all of the work, so that `notes`, `repeats` and `retry_warning` may be
+	// incomplete. Ask the user to confirm such a retry or dismissal.
+	Incomplete    bool `protobuf:"varint,25,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -700,6 +703,13 @@ func (x *OperationServiceCountResponse) GetOmitted() int64 {
 		return x.Omitted
 	}
 	return 0
+}
+
+func (x *OperationServiceCountResponse) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
 }
 
 // StartedRuns lists runs that the selected runs started, directly or indirectly, but that will not be cancelled or
@@ -1611,8 +1621,8 @@ type Plan struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Why the command would be rejected or have no effect. Empty if it would be executed.
 	Refused string `protobuf:"bytes,1,opt,name=refused,proto3" json:"refused,omitempty"`
-	// The number of jobs that the command would change. If `more` is true, this is a lower bound, and `notes` may be
-	// incomplete.
+	// The number of jobs that the command would change. If `more` is true, this is a lower bound, and the other counts and
+	// the warnings may be incomplete. Ask the user to confirm such a retry, rerun or dismissal.
 	Jobs int64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	More bool  `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// Human-readable notes to review before running the command, as in OperationServiceCountResponse.
@@ -1900,7 +1910,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\tfrom_call\x18\x06 \x01(\tR\bfromCall\x12\x16\n" +
 	"\x06signal\x18\a \x01(\tR\x06signal\x12 \n" +
 	"\vrecommended\x18\b \x01(\bR\vrecommended\x12\"\n" +
-	"\rskip_in_doubt\x18\t \x01(\bR\vskipInDoubt\"\xad\x03\n" +
+	"\rskip_in_doubt\x18\t \x01(\bR\vskipInDoubt\"\xcd\x03\n" +
 	"\x1dOperationServiceCountResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
@@ -1916,7 +1926,10 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\fstarted_runs\x18\x15 \x01(\v2\x16.heddle.v1.StartedRunsR\vstartedRuns\x12\x19\n" +
 	"\bin_doubt\x18\x16 \x01(\x03R\ainDoubt\x12#\n" +
 	"\rretry_warning\x18\x17 \x01(\tR\fretryWarning\x12\x18\n" +
-	"\aomitted\x18\x18 \x01(\x03R\aomitted\"L\n" +
+	"\aomitted\x18\x18 \x01(\x03R\aomitted\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x19 \x01(\bR\n" +
+	"incomplete\"L\n" +
 	"\vStartedRuns\x12)\n" +
 	"\x04runs\x18\x01 \x03(\v2\x15.heddle.v1.StartedRunR\x04runs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\"\\\n" +

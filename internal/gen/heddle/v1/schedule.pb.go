@@ -377,8 +377,7 @@ type Fire struct {
 	// The state of the run that was started or joined: running, succeeded, failed or cancelled. Unset if there is no run,
 	// or the run is no longer retained.
 	State State `protobuf:"varint,10,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	// True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs, which examines the first 50
-	// runs of a page that a repair may have affected.
+	// True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs.
 	OutOfDate bool `protobuf:"varint,11,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	// As in Workflow. Set only by Runs, for the first 50 failed runs of a page.
 	Error         string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`

@@ -1132,9 +1132,11 @@ type Workflow struct {
 	// The run's counts and duration, as they are shown to people.
 	Current *Execution `protobuf:"bytes,43,opt,name=current,proto3" json:"current,omitempty"`
 	// The latest manual retry, rerun or dismissal in the run, if any. Only `at`, `what`, `node` and `author` are set.
-	LastRepair    *Event `protobuf:"bytes,44,opt,name=last_repair,json=lastRepair,proto3" json:"last_repair,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LastRepair *Event `protobuf:"bytes,44,opt,name=last_repair,json=lastRepair,proto3" json:"last_repair,omitempty"`
+	// True if the run has too many failure branches to search them all, so that `incomplete` may lack some nodes.
+	MoreIncomplete bool `protobuf:"varint,45,opt,name=more_incomplete,json=moreIncomplete,proto3" json:"more_incomplete,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Workflow) Reset() {
@@ -1438,6 +1440,13 @@ func (x *Workflow) GetLastRepair() *Event {
 		return x.LastRepair
 	}
 	return nil
+}
+
+func (x *Workflow) GetMoreIncomplete() bool {
+	if x != nil {
+		return x.MoreIncomplete
+	}
+	return false
 }
 
 // OutOfDateCall is a batch whose flow still uses the result from before a repair.
@@ -6078,7 +6087,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\x87\v\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xb0\v\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -6128,7 +6137,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x10more_out_of_date\x18* \x01(\bR\rmoreOutOfDate\x12.\n" +
 	"\acurrent\x18+ \x01(\v2\x14.heddle.v1.ExecutionR\acurrent\x121\n" +
 	"\vlast_repair\x18, \x01(\v2\x10.heddle.v1.EventR\n" +
-	"lastRepair\"h\n" +
+	"lastRepair\x12'\n" +
+	"\x0fmore_incomplete\x18- \x01(\bR\x0emoreIncomplete\"h\n" +
 	"\rOutOfDateCall\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +

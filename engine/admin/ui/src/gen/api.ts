@@ -1706,6 +1706,8 @@ export interface Workflow {
   current?: Execution;
   /** The latest manual retry, rerun or dismissal in the run, if any. Only `at`, `what`, `node` and `author` are set. */
   lastRepair?: Event;
+  /** True if the run has too many failure branches to search them all, so that `incomplete` may lack some nodes. */
+  moreIncomplete?: boolean;
 }
 
 /** OutOfDateCall is a batch whose flow still uses the result from before a repair. */
@@ -2588,8 +2590,8 @@ export interface Overview {
   /** The number of additional problems that were omitted, not counting groups of tolerated failures. */
   moreProblems?: number;
   /**
-   * The IDs of the runs with out-of-date results, among the 20 most recently repaired workflows of the last day. Set
-   * only by Look.
+   * The IDs of the runs with out-of-date results, among the workflows that were repaired during the last day, latest
+   * first. Set only by Look.
    */
   outOfDateRuns?: string[];
   /**
@@ -2609,6 +2611,12 @@ export interface Overview {
    * empty lists do not mean that nothing is wrong.
    */
   problemsIncomplete?: boolean;
+  /**
+   * The number of recently repaired workflows that were not examined in full, and so may be missing from
+   * `out_of_date_runs` and `incomplete_runs`. The search stops after 20 runs are listed, or after a second. Unset if both
+   * lists are complete. Set only by Look.
+   */
+  uncheckedRepairedRuns?: Count;
 }
 
 /** FailedRuns describes the failed workflows that share a name. */
@@ -4720,6 +4728,11 @@ export interface OperationServiceCountResponse {
   inDoubt?: Int64;
   retryWarning?: string;
   omitted?: Int64;
+  /**
+   * True if the engine could not examine all of the work, so that `notes`, `repeats` and `retry_warning` may be
+   * incomplete. Ask the user to confirm such a retry or dismissal.
+   */
+  incomplete?: boolean;
 }
 
 /**
@@ -4848,8 +4861,8 @@ export interface Plan {
   /** Why the command would be rejected or have no effect. Empty if it would be executed. */
   refused?: string;
   /**
-   * The number of jobs that the command would change. If `more` is true, this is a lower bound, and `notes` may be
-   * incomplete.
+   * The number of jobs that the command would change. If `more` is true, this is a lower bound, and the other counts and
+   * the warnings may be incomplete. Ask the user to confirm such a retry, rerun or dismissal.
    */
   jobs?: Int64;
   more?: boolean;
@@ -5084,10 +5097,7 @@ export interface Fire {
    * or the run is no longer retained.
    */
   state?: State;
-  /**
-   * True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs, which examines the first 50
-   * runs of a page that a repair may have affected.
-   */
+  /** True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs. */
   outOfDate?: boolean;
   /** As in Workflow. Set only by Runs, for the first 50 failed runs of a page. */
   error?: string;

@@ -191,8 +191,7 @@ export type Fire = Message<"heddle.v1.Fire"> & {
   state: State;
 
   /**
-   * True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs, which examines the first 50
-   * runs of a page that a repair may have affected.
+   * True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs.
    *
    * @generated from field: bool out_of_date = 11;
    */
