@@ -31,7 +31,7 @@ var sentinels = map[string]map[string]error{
 	"../../dag": {"ErrInvalid": dag.ErrInvalid, "ErrRefused": dag.ErrRefused},
 	"../model": {"ErrNotFound": model.ErrNotFound, "ErrAlreadyExists": model.ErrAlreadyExists, "ErrKeyTaken": model.ErrKeyTaken,
 		"ErrInvalid": model.ErrInvalid, "ErrRefused": model.ErrRefused, "ErrStale": model.ErrStale, "ErrDoubt": model.ErrDoubt, "ErrOutdated": model.ErrOutdated, "ErrChanged": model.ErrChanged,
-		"ErrDenied": model.ErrDenied, "ErrKeyBusy": model.ErrKeyBusy, "ErrFlowLocked": model.ErrFlowLocked, "ErrMailboxFull": model.ErrMailboxFull, "ErrNotStarted": model.ErrNotStarted,
+		"ErrDenied": model.ErrDenied, "ErrKeyBusy": model.ErrKeyBusy, "ErrBeingUpdated": model.ErrBeingUpdated, "ErrFlowLocked": model.ErrFlowLocked, "ErrMailboxFull": model.ErrMailboxFull, "ErrNotStarted": model.ErrNotStarted,
 		"ErrWithdrawn": model.ErrWithdrawn},
 	".": {"ErrNotLeader": ErrNotLeader, "ErrUnknownSession": ErrUnknownSession, "ErrStaleLease": ErrStaleLease,
 		"ErrUnavailable": ErrUnavailable, "ErrOverloaded": ErrOverloaded},

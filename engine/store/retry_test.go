@@ -179,8 +179,8 @@ func TestAnOmittedJobStaysResolved(t *testing.T) {
 	scene.wantRuns("b")
 }
 
-// The second retry of a large batch comes before the steps of the first have reached its jobs.
-func TestPendingRetriesAddUp(t *testing.T) {
+// Each retry of a large batch omits the jobs of the other one.
+func TestPartialRetriesOfALargeBatchAddUp(t *testing.T) {
 	s := openStore(t)
 	scene := newRetryScene(t, s, newReign(t, s), "B(a b c d e f g)", "a- b- c- d- e- f- g-", 1)
 	for _, names := range []string{"a b c", "e f g"} {
@@ -188,6 +188,7 @@ func TestPendingRetriesAddUp(t *testing.T) {
 		if err != nil || jobs != 3 {
 			t.Fatalf("the retry of %s counts %d jobs: %v", names, jobs, err)
 		}
+		scene.ok(scene.drain())
 	}
 	scene.wantRuns("a b c e f g")
 }
