@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/heddle-io/heddle/internal/test/rounds"
+	"github.com/heddle-io/heddle/internal/thresholds"
 )
 
 // builds has a func() error for each program, which builds it at most once in this process.
@@ -19,9 +20,20 @@ var builds sync.Map
 // All test packages share the executables, and Go links one again only if its sources have changed.
 func Program(t testing.TB, dir string) string {
 	t.Helper()
+	return program(t, dir, filepath.Base(dir), "")
+}
+
+// TinyWritesEngine is like Program for an engine that writes in chunks of two; see thresholds.TinyWrites.
+func TinyWritesEngine(t testing.TB) string {
+	t.Helper()
+	return program(t, "cmd/engine", "engine-tiny-writes", thresholds.TinyWritesFlag)
+}
+
+func program(t testing.TB, dir, name, linkerFlag string) string {
+	t.Helper()
 	rounds.Usual(t)
-	executable := filepath.Join(Path("bin/test"), dir, filepath.Base(dir))
-	buildOnce, _ := builds.LoadOrStore(dir, sync.OnceValue(func() error { return build(dir, executable) }))
+	executable := filepath.Join(Path("bin/test"), dir, name)
+	buildOnce, _ := builds.LoadOrStore(executable, sync.OnceValue(func() error { return build(dir, executable, linkerFlag) }))
 	if err := buildOnce.(func() error)(); err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +42,7 @@ func Program(t testing.TB, dir string) string {
 
 // build holds a file lock, so that test packages that run in parallel do not repeat each other's work.
 // Without a version control stamp, a commit or an edit elsewhere does not replace a program that tests are using.
-func build(dir, executable string) error {
+func build(dir, executable, linkerFlag string) error {
 	if err := os.MkdirAll(filepath.Dir(executable), 0o755); err != nil {
 		return err
 	}
@@ -42,7 +54,7 @@ func build(dir, executable string) error {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
-	if out, err := exec.Command("go", "build", "-C", Path(dir), "-buildvcs=false", "-ldflags=-s", "-o", executable).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-C", Path(dir), "-buildvcs=false", "-ldflags=-s "+linkerFlag, "-o", executable).CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", dir, err, out)
 	}
 	return nil

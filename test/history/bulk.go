@@ -79,7 +79,7 @@ func (p *player) startOperation(ctx context.Context, m move) (err error) {
 	return err
 }
 
-// readOperation returns the current bulk retry, or nil. It returns an error unless that has finished or is waiting for its trial.
+// readOperation returns the current bulk operation, or nil. It returns an error unless that has finished or is waiting for its trial.
 func (p *player) readOperation(ctx context.Context) (op *heddlev1.Operation, err error) {
 	if p.operation == nil {
 		return op, nil
@@ -88,9 +88,9 @@ func (p *player) readOperation(ctx context.Context) (op *heddlev1.Operation, err
 	switch {
 	case err != nil:
 	case op.GetFailed() > 0:
-		err = fmt.Errorf("the bulk retry has failed: %s", op.GetError())
+		err = fmt.Errorf("the bulk operation has failed: %s", op.GetError())
 	case op.GetFinishedAt() == nil && (!op.GetTrying() || op.GetStopRequested()):
-		err = fmt.Errorf("the bulk retry does not finish: %v", op)
+		err = fmt.Errorf("the bulk operation does not finish: %v", op)
 	}
 	return op, err
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	heddle "github.com/heddle-io/heddle/sdk"
 )
 
 // guarantee is a promise to users. README.md states each one with its exceptions.
@@ -68,6 +70,10 @@ type node struct {
 	isReplaced, isGivenUp       bool
 	isResolved                  bool
 	isHandlerRunning            bool
+	// mayRepeat is set, after a race, from a rerun or downstream retry that may reach the node until its next start.
+	mayRepeat bool
+	// mayBeDismissed is set, after a race, once a dismissal has named the node's path.
+	mayBeDismissed bool
 	// key is the last idempotency key. needsNewKey is set from a rerun until the next start.
 	key         string
 	needsNewKey bool
@@ -115,6 +121,8 @@ func (n *node) wasReopened() bool { return n.before.isFinished() && n.hasChanged
 // hasJustFinished reports whether the current step gave the node its outcome.
 func (n *node) hasJustFinished() bool { return n.after.isFinished() && n.hasChanged() }
 
+func (n *node) hasJustFailed() bool { return n.hasJustFinished() && n.after.outcome() == heddle.Failed }
+
 // checker reads a history step by step. It does not predict what the engine does; it asks whether that was allowed.
 type checker struct {
 	step
@@ -123,6 +131,8 @@ type checker struct {
 	byNumber   map[int]*node
 	isPaused   bool
 	violations []violation
+	// hasRaced is set from the first race on. The history then no longer shows what each command has changed.
+	hasRaced bool
 	// repaired has the nodes that the current step repairs. pending has the selected nodes that wait for a trial.
 	repaired, pending []*node
 }
@@ -133,14 +143,19 @@ func check(h *history) []violation {
 	for i, s := range h.steps {
 		c.index, c.step = i, s
 		c.readListing()
-		c.readCommand()
-		c.readBulkRetry()
-		c.readRepairs()
-		c.checkBranches()
-		c.checkOrder()
-		c.readEvents()
-		c.checkOutcomes()
-		c.checkProgress()
+		c.hasRaced = c.hasRaced || s.action == actRace
+		if c.hasRaced {
+			c.checkInAnyOrder(h.steps[i-1].endsPaused)
+		} else {
+			c.readCommand()
+			c.readBulkRetry()
+			c.readRepairs()
+			c.checkBranches()
+			c.checkOrder()
+			c.readEvents()
+			c.checkOutcomes()
+			c.checkProgress()
+		}
 		if len(c.violations) > 0 {
 			return c.violations
 		}

@@ -117,6 +117,7 @@ func (c *checker) readRestart(reached map[*node]bool) {
 			}
 			// A Delay that has elapsed is owed again only if a dependency finishes again.
 			keepsDependencies := n.isSatisfied(afterStep)
+			n.mayBeHeld = n.mayBeHeld || n.isReleased // only a node's first start follows nothing but its own dependencies
 			n.progress = n.afterRestart(keepsDependencies)
 			n.mayBegin, n.isRetried = false, false
 			n.repairState = repairState{mayBeHeld: n.mayBeHeld, hasEverStarted: n.hasEverStarted, isNamed: c.action == actRerun && n.isObsolete(afterStep)}

@@ -61,7 +61,7 @@ func (c *checker) checkBatch(n *node) {
 		c.report(guaranteeCounts, n, "has the counts %+v, but its members are %+v", n.after.members, counts)
 	case n.after.isFinished() && counts.Ended() < counts.Total:
 		c.report(guaranteeCompletion, n, "has finished before its members")
-	case n.hasJustFinished() && n.after.outcome()&n.allowedOutcomes() == 0:
+	case !c.hasRaced && n.hasJustFinished() && n.after.outcome()&n.allowedOutcomes() == 0:
 		c.report(guaranteeCounts, n, "is %s instead of %v", n.after.state, n.allowedOutcomes())
 	}
 }
@@ -73,7 +73,7 @@ func (c *checker) checkTotals(h *history) {
 	if counts := countOutcomes(jobs); counts != h.status.Jobs {
 		c.report(guaranteeCounts, root, "has the counts %+v, but its jobs are %+v", h.status.Jobs, counts)
 	}
-	if h.status.Outcome()&root.allowedOutcomes() == 0 {
+	if !c.hasRaced && h.status.Outcome()&root.allowedOutcomes() == 0 {
 		c.report(guaranteeCounts, root, "is %s instead of %v", h.status.State, root.allowedOutcomes())
 	}
 	for _, n := range jobs {

@@ -28,6 +28,9 @@ func (c *checker) checkOrder() {
 		if finishesFirst {
 			n.mayBegin, n.continues = true, n.continues || n.isPlainJob()
 		}
+		if n.typ == typeFlow && n.continues && n.isRetriedWithSource && n.isSatisfied(afterStep) {
+			n.mayBegin = true // it had begun in a half-done chain, and the retried node does not wait for a flow
+		}
 		isCleanup := false
 		isExempt := finishesFirst || n.isWithin(continues) || n.outlivesRepair() || n.isWait() && n.before.isActive()
 		for m := n; m != nil; m = m.outer {

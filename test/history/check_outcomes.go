@@ -100,6 +100,9 @@ func (c *checker) checkStop(n *node) {
 		case !member.outer.failFast || !member.outer.exceedsTolerance(heddle.Failed):
 		case member.isFailureBranch():
 			broken = cmp.Or(broken, guaranteeFailureBranch)
+		case n.wasReopened() && member.outer.before.isStopped && !slices.ContainsFunc(member.outer.inner, (*node).hasJustFailed):
+			c.report(guaranteeNoLostWork, n, "is stopped again after a repair, although no further member of %s has failed", c.label(member.outer))
+			return
 		default:
 			return
 		}

@@ -20,6 +20,11 @@ func (c *checker) checkProgress() {
 			n.satisfiedAt = c.began
 		}
 	}
+	c.checkRunIsOpenForAReason()
+}
+
+func (c *checker) checkRunIsOpenForAReason() {
+	root := c.nodes[rootNumber]
 	keepsRunOpen := func(n *node) bool {
 		return !n.isBatch() && n.after.isActive() || n.hold && !n.isGivenUp && n.after.outcome() == heddle.Failed
 	}
@@ -28,15 +33,25 @@ func (c *checker) checkProgress() {
 	}
 }
 
+func (c *checker) checkConcurrency(batch *node) {
+	working := 0
+	for _, m := range batch.inner {
+		if !m.producer && m.has((*node).isWorking) {
+			working++
+		}
+	}
+	if batch.concurrency > 0 && working > batch.concurrency {
+		c.report(guaranteeConcurrency, batch, "has %d members working at once", working)
+	}
+}
+
 func (c *checker) checkSlots(batch *node) {
-	var working, occupied int
+	c.checkConcurrency(batch)
+	var occupied int
 	var ready *node
 	for _, m := range batch.inner {
 		if m.producer || m.isWait() {
 			continue
-		}
-		if m.has((*node).isWorking) {
-			working++
 		}
 		if m.after.isActive() {
 			occupied++
@@ -48,8 +63,6 @@ func (c *checker) checkSlots(batch *node) {
 	switch {
 	case batch.concurrency == 0 && ready != nil:
 		c.report(guaranteeCompletion, ready, "is blocked although it has nothing to wait for")
-	case batch.concurrency > 0 && working > batch.concurrency:
-		c.report(guaranteeConcurrency, batch, "has %d members working at once", working)
 	case ready != nil && occupied < batch.concurrency:
 		c.report(guaranteeConcurrency, ready, "is blocked although its batch has a free slot")
 	}

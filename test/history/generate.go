@@ -8,13 +8,25 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
+// writeMode says how the engine writes a change to a batch of a few jobs.
+type writeMode int
+
+const (
+	inOneTransaction writeMode = iota
+	// inChunks is for an engine with tiny thresholds. Its runs have wider batches, and commands that race.
+	inChunks
+)
+
 // dice makes the random choices of one run.
 type dice struct {
 	*rand.Rand
 	features map[string]bool
+	writes   writeMode
 }
 
-func newDice(seed uint64) dice { return dice{rand.New(rand.NewPCG(seed, 0)), map[string]bool{}} }
+func newDice(seed uint64) dice {
+	return dice{Rand: rand.New(rand.NewPCG(seed, 0)), features: map[string]bool{}}
+}
 
 func (d dice) chance(percent int) bool { return d.IntN(100) < percent }
 
@@ -47,7 +59,14 @@ func generateGraph(d dice) graph {
 		g.root.tolerance = 1
 	}
 	size := 3 + g.IntN(3)
-	if g.uses(featureAftermath, 100) {
+	switch {
+	case g.widens(20):
+		g.addWideBatch()
+		size = g.IntN(3)
+	case g.widens(15):
+		g.addWideAddition()
+		size = g.IntN(2)
+	case g.uses(featureAftermath, 100):
 		g.addAftermath()
 		size = g.IntN(2)
 	}
@@ -123,6 +142,10 @@ func (g *generator) fillBatch(batch *spec, depth int) {
 	if g.uses("concurrency", 70) {
 		batch.concurrency = pick(g.dice, 1, 1, 2)
 	}
+	if g.widens(50) {
+		g.fillWideBatch(batch)
+		return
+	}
 	if batch.failFast || batch.concurrency > 0 {
 		size = 3 + g.IntN(2)
 	}
@@ -133,7 +156,11 @@ func (g *generator) fillBatch(batch *spec, depth int) {
 
 func (g *generator) drawAdditions(adder *spec, nestedPercent int) {
 	adder.addMode = pick(g.dice, addWithThen, addWithThen, addAtStart, addAtEnd)
-	for range pick(g.dice, 1, 1, 2) {
+	count := pick(g.dice, 1, 1, 2)
+	if nestedPercent > 0 && g.widens(40) {
+		count, nestedPercent = 3+g.IntN(2), 10
+	}
+	for range count {
 		added := g.newSpec(typeJob, adder.batch)
 		added.isAftermath = adder.isAftermath
 		adder.additions = append(adder.additions, added)

@@ -98,6 +98,10 @@ func (g *generator) fillStep(batch *spec, depth int) {
 	if g.uses("concurrency", 50) {
 		batch.concurrency = pick(g.dice, 1, 1, 2)
 	}
+	if g.widens(50) {
+		g.fillWideBatch(batch)
+		return
+	}
 	isChain := g.chance(40)
 	previous := g.addStep(batch, depth)
 	for range 1 + g.IntN(2) {

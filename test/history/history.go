@@ -29,6 +29,10 @@ type step struct {
 	// refused has the nodes that actRetryNodes did not retry.
 	refused []int
 	trial   trial
+	// dispatched has the jobs that may have been dispatched when the commands of a race took effect.
+	dispatched []int
+	// endsPaused is set if the engine reports the settled run as paused.
+	endsPaused bool
 }
 
 type action string
@@ -54,6 +58,10 @@ const (
 	actStopTrial       action = "stop the trial in the"
 	actRecommended     action = "recommended repair of the"
 	actBulkRecommended action = "recommended bulk repair of the"
+
+	// actRace sends commands without waiting for the run to settle. Only a race has actCancelFilter.
+	actRace         action = "race in the"
+	actCancelFilter action = "bulk cancel by filter in"
 )
 
 func (a action) isRetry() bool { return a == actRetry || a == actDownstream }
@@ -65,7 +73,7 @@ func (a action) hasSelection() bool {
 }
 
 func (a action) startsOperation() bool {
-	return a == actRetryIDs || a == actRetryFilter || a == actBulkRecommended
+	return a == actRetryIDs || a == actRetryFilter || a == actBulkRecommended || a == actCancelFilter
 }
 
 func (a action) isRecommended() bool { return a == actRecommended || a == actBulkRecommended }
@@ -80,6 +88,8 @@ type move struct {
 	selected []int
 	filter   heddle.JobFilter
 	tryFirst int
+	// commands has the commands of a race. Each is sent when the previous one has returned.
+	commands []step
 }
 
 type eventType string
@@ -110,19 +120,8 @@ func (h *history) describe(last int) string {
 	h.root.describe(&out, "")
 	var before listing
 	for i, s := range h.steps[:last+1] {
-		fmt.Fprintf(&out, "%2d. %s", i, s.action)
-		if s.action != actReturn {
-			out.WriteString(" " + s.after.label(s.target))
-		}
-		for _, number := range s.selected {
-			out.WriteString(", " + s.after.label(number))
-		}
-		for _, number := range s.trial.tried {
-			fmt.Fprintf(&out, " [trial of %s: running=%t stopped=%t]", s.after.label(number), s.trial.isRunning, s.trial.isStopped)
-		}
-		if s.refusal != nil {
-			fmt.Fprintf(&out, " (%v)", s.refusal)
-		}
+		fmt.Fprintf(&out, "%2d. ", i)
+		s.describeMove(&out, s.after)
 		for _, e := range s.events {
 			fmt.Fprintf(&out, "; %s %s", s.after.label(e.node), e.typ)
 		}
@@ -136,4 +135,25 @@ func (h *history) describe(last int) string {
 		before = s.after
 	}
 	return out.String()
+}
+
+func (s step) describeMove(out *strings.Builder, l listing) {
+	out.WriteString(string(s.action))
+	if s.action != actReturn {
+		out.WriteString(" " + l.label(s.target))
+	}
+	for _, number := range s.selected {
+		out.WriteString(", " + l.label(number))
+	}
+	for _, number := range s.trial.tried {
+		fmt.Fprintf(out, " [trial of %s: running=%t stopped=%t]", l.label(number), s.trial.isRunning, s.trial.isStopped)
+	}
+	if s.refusal != nil {
+		fmt.Fprintf(out, " (%v)", s.refusal)
+	}
+	for _, command := range s.commands {
+		out.WriteString(" [")
+		command.describeMove(out, l)
+		out.WriteString("]")
+	}
 }

@@ -41,7 +41,16 @@ func TestMain(m *testing.M) {
 }
 
 func TestGuaranteesHoldOnOneEngine(t *testing.T) {
-	verdicts := playRuns(t, startCluster(t, 1), cmp.Or(*runsFlag, rounds.Of(200, 2000)), func() {})
+	verdicts := playRuns(t, startCluster(t, 1), cmp.Or(*runsFlag, rounds.Of(200, 2000)), inOneTransaction, func() {})
+	report(t, verdicts)
+}
+
+func TestGuaranteesHoldWithTinyChunksAndRaces(t *testing.T) {
+	program := *engineFlag
+	if program == "" {
+		program = harness.TinyWritesEngine(t)
+	}
+	verdicts := playRuns(t, startClusterOf(t, program, 1), cmp.Or(*runsFlag, rounds.Of(100, 3000)), inChunks, func() {})
 	report(t, verdicts)
 }
 
@@ -50,7 +59,7 @@ func TestGuaranteesHoldWhileLeadersAreKilled(t *testing.T) {
 	cluster := startCluster(t, 3)
 	var finished atomic.Int32
 	var killing sync.Mutex
-	verdicts := playRuns(t, cluster, cmp.Or(*runsFlag, 1500), func() {
+	verdicts := playRuns(t, cluster, cmp.Or(*runsFlag, 1500), inOneTransaction, func() {
 		if finished.Add(1)%runsPerKill != runsPerKill/2 {
 			return
 		}
@@ -63,7 +72,10 @@ func TestGuaranteesHoldWhileLeadersAreKilled(t *testing.T) {
 	report(t, verdicts)
 }
 
-func startCluster(t *testing.T, size int) *rig.Cluster {
+func startCluster(t *testing.T, size int) *rig.Cluster { return startClusterOf(t, *engineFlag, size) }
+
+// startClusterOf starts a cluster of an engine program. If program is empty, the test binary plays the engines.
+func startClusterOf(t *testing.T, program string, size int) *rig.Cluster {
 	t.Setenv("GOGC", "400") // the engines have small heaps, and would spend much of their time on collections
 	// The long session TTL keeps leases alive on a busy machine.
 	cluster := &rig.Cluster{Dir: t.TempDir(), Postgres: pgtest.DSN(t), Net: rig.NewNetwork(), TTL: time.Minute, Direct: true, Migrate: true}
@@ -71,7 +83,7 @@ func startCluster(t *testing.T, size int) *rig.Cluster {
 		t.Fatal(err)
 	}
 	for _, n := range cluster.Nodes {
-		n.Program = *engineFlag
+		n.Program = program
 		t.Cleanup(func() {
 			if p := n.Process(); p.Alive() {
 				p.Kill()
@@ -107,7 +119,7 @@ func killLeader(ctx context.Context, cluster *rig.Cluster) error {
 }
 
 // playRuns plays and checks runs concurrently, and calls afterRun after each.
-func playRuns(t *testing.T, cluster *rig.Cluster, runs int, afterRun func()) []verdict {
+func playRuns(t *testing.T, cluster *rig.Cluster, runs int, writes writeMode, afterRun func()) []verdict {
 	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: cluster.URLs(), RetryFor: await.Patience, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -122,6 +134,7 @@ func playRuns(t *testing.T, cluster *rig.Cluster, runs int, afterRun func()) []v
 	for i := range players {
 		seed := *seedFlag + uint64(i)
 		d := newDice(seed)
+		d.writes = writes
 		g := generateGraph(d)
 		players[i] = &player{
 			history: &history{seed: seed, graph: g}, dice: d, client: client, api: api, recorder: newRecorder(g),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -41,8 +42,16 @@ type player struct {
 // play plays an outage with random commands, and then repairs the run. After an error, the history is incomplete but valid.
 func (p *player) play(ctx context.Context) error {
 	err := p.playMove(ctx, move{action: actSubmit})
-	for moves := 4 + p.IntN(14); moves > 0 && err == nil; moves-- {
-		err = p.playMove(ctx, p.drawMove())
+	moves, racingMoves := 4+p.IntN(14), 0
+	if p.writes == inChunks && p.chance(75) {
+		racingMoves = 1 + p.IntN(moves-1)
+	}
+	for ; moves > 0 && err == nil; moves-- {
+		draw := p.drawMove
+		if moves <= racingMoves {
+			draw = p.drawRacingMove
+		}
+		err = p.playMove(ctx, draw())
 		for err == nil && p.operation != nil {
 			err = p.playMove(ctx, p.drawTrialMove())
 		}
@@ -99,13 +108,13 @@ func (p *player) readResults(ctx context.Context) error {
 }
 
 func (p *player) playMove(ctx context.Context, m move) error {
-	if p.operation != nil || m.action.startsOperation() {
+	if p.operation != nil || m.action.startsOperation() || slices.ContainsFunc(m.commands, func(s step) bool { return s.action.startsOperation() }) {
 		p.operationSlots <- struct{}{}
 		defer func() { <-p.operationSlots }()
 	}
 	s := step{move: m, began: time.Now()}
 	if err := p.send(ctx, &s); errors.Is(err, heddle.ErrRefused) {
-		s.refusal, s.after = err, p.nodes // if the command had an effect anyway, the next listing shows it
+		s.refusal, s.after, s.endsPaused = err, p.nodes, p.isPaused // if the command had an effect anyway, the next listing shows it
 		p.steps = append(p.steps, s)
 		return nil
 	} else if err != nil {
@@ -117,7 +126,7 @@ func (p *player) playMove(ctx context.Context, m move) error {
 		return errStalled
 	}
 	s.after, p.nodes = after, after
-	s.trial = p.trial
+	s.trial, s.endsPaused = p.trial, p.isPaused
 	if !s.trial.isRunning {
 		p.operation = nil
 	}
@@ -159,6 +168,10 @@ func (p *player) send(ctx context.Context, s *step) (err error) {
 		s.refused, err = p.api.retryNodes(ctx, p.run.ID(), m.selected)
 	case actRetryIDs, actRetryFilter, actBulkRecommended:
 		err = p.startOperation(ctx, m)
+	case actCancelFilter:
+		p.operation, err = p.client.CancelJobs(ctx, heddle.JobFilter{WorkflowID: p.run.ID(), Kind: jobKind.Name(), Batch: m.target})
+	case actRace:
+		err = p.sendRace(ctx, s)
 	case actStopTrial:
 		err = p.operation.Stop(ctx)
 	case actRerun:

@@ -60,11 +60,12 @@ func (p *player) settle(ctx context.Context) (listing, error) {
 
 // confirm covers the cases in which one listing does not show that a run has settled. FailFast stops and resumes members
 // in the background, and the idle members of a batch are held back in the same way when a retried node starts.
+// With tiny chunks, any change to a batch can continue in the background.
 // And a job that finishes during a listing can appear as available, as the jobs of a paused run do.
 func (p *player) confirm(ctx context.Context, l listing) error {
 	isStopped := func(n listedNode) bool { return n.isStopped }
 	isIdleMember := func(n listedNode) bool { return n.isPostponed() && n.spec.batch != p.root }
-	if !p.isPaused && len(l.filter(isStopped))+len(p.nodes.filter(isStopped))+len(l.filter(isIdleMember)) == 0 {
+	if p.writes != inChunks && !p.isPaused && len(l.filter(isStopped))+len(p.nodes.filter(isStopped))+len(l.filter(isIdleMember)) == 0 {
 		return nil
 	}
 	run, err := p.api.get(ctx, p.run.ID())

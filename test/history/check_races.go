@@ -1,0 +1,127 @@
+package history
+
+import (
+	"slices"
+
+	heddle "github.com/heddle-io/heddle/sdk"
+)
+
+// checkInAnyOrder checks a race, or a step after one. Its rules hold in whichever order the engine has processed the
+// commands, reports and chunks.
+func (c *checker) checkInAnyOrder(wasPaused bool) {
+	commands := c.commands
+	if c.action != actRace {
+		commands = []step{c.step}
+	}
+	commands = slices.DeleteFunc(slices.Clone(commands), func(s step) bool { return s.refusal != nil })
+	for _, command := range commands {
+		c.permit(command)
+	}
+	c.checkEventsInAnyOrder(wasPaused, commands)
+	if len(commands) > 0 {
+		c.checkLastCommand(commands[len(commands)-1])
+	}
+	for _, n := range c.nodes[1:] {
+		c.checkState(n)
+	}
+	c.checkRunIsOpenForAReason()
+}
+
+// permit notes what a command may have changed.
+func (c *checker) permit(command step) {
+	target := c.byNumber[command.target]
+	switch command.action {
+	case actRerun, actDownstream:
+		reached := c.downstreamOf(target.contains)
+		for _, n := range c.nodes {
+			n.mayRepeat = n.mayRepeat || reached[n] || target.contains(n)
+		}
+	case actDismiss:
+		for _, n := range c.nodes {
+			n.mayBeDismissed = n.mayBeDismissed || n.spec == target.spec // the path may now name a replacement
+		}
+	}
+}
+
+func (c *checker) checkEventsInAnyOrder(wasPaused bool, commands []step) {
+	pauses := slices.ContainsFunc(commands, func(s step) bool { return s.action == actPause })
+	for _, e := range c.events {
+		n := c.byNumber[e.node]
+		switch {
+		case n == nil:
+			c.report(guaranteeCounts, c.nodes[rootNumber], "does not list node %d, which %s", e.node, e.typ)
+		case e.typ == started:
+			isLate := c.action == actRace && n.typ == typeJob && !slices.Contains(c.dispatched, n.number)
+			switch {
+			case n.isHandlerRunning:
+				c.report(guaranteeOnce, n, "overlaps itself")
+			case n.ending == succeeded && !n.mayRepeat:
+				c.report(guaranteeOnce, n, "starts again although it is done")
+			case n.before.isReplaced, n.after.isReplaced && isLate:
+				c.report(guaranteeNoLostWork, n, "starts although it was replaced")
+			case n.after.isStopping && isLate && !slices.ContainsFunc(c.nodes, isStoppedByFailFast):
+				c.report(guaranteeCancel, n, "starts after its cancel has returned")
+			case c.endsPaused && (isLate || wasPaused && !pauses):
+				c.report(guaranteeCancel, n, "starts although the run is paused")
+			}
+			n.isHandlerRunning, n.mayRepeat, n.ending = true, false, ""
+		case e.typ != ranStep && e.typ != added:
+			n.isHandlerRunning, n.ending, n.result = false, e.typ, e.attempt
+		}
+	}
+}
+
+func isStoppedByFailFast(n *node) bool { return n.after.isStopped }
+
+// checkLastCommand checks that no earlier command has overridden the last one, and that the last one has missed nothing.
+func (c *checker) checkLastCommand(command step) {
+	target := c.byNumber[command.target]
+	for _, n := range c.nodes {
+		if n.isBatch() || n.typ == typeFlow || n.after.isReplaced || n.before.state == "" {
+			continue
+		}
+		switch command.action {
+		case actCancel, actCancelFilter:
+			if command.cancels(target, n) && !n.after.isFinished() && !n.after.isStopping {
+				c.report(guaranteeCancel, n, "is %s after a cancel", n.after.state)
+			}
+		case actRetry, actDownstream, actRerun:
+			// A report can arrive after the command, and a batch with dependencies can be obsolete.
+			mayBeObsolete := n.outer.isWithin(func(b *node) bool { return len(b.edges) > 0 })
+			if target.contains(n) && n.after.needsRepair() && len(c.endings) == 0 && !mayBeObsolete {
+				c.report(guaranteeNoLostWork, n, "is %s after a %s", n.after.state, command.action)
+			}
+		}
+	}
+}
+
+// cancels reports whether a cancellation of target certainly covers a job or wait.
+func (s step) cancels(target, n *node) bool {
+	mayBeCleanup := n.isWithin(func(m *node) bool { return m.origin().cleanup })
+	if s.action == actCancelFilter {
+		return n.typ == typeJob && !mayBeCleanup && (target.number == rootNumber || n.outer == target)
+	}
+	return n == target || target.contains(n) && !mayBeCleanup
+}
+
+// checkState checks the listed state of a node against its handler and its members.
+func (c *checker) checkState(n *node) {
+	n.isReplaced = n.after.isReplaced
+	hasSucceeded := n.after.outcome() == heddle.Succeeded
+	if hasSucceeded && n.ending != succeeded && n.mayBeDismissed {
+		n.ending, n.result = succeeded, dismissedResult
+	}
+	if !hasSucceeded && n.ending == succeeded && n.mayRepeat {
+		n.ending = ""
+	}
+	switch {
+	case n.isReplaced:
+	case n.isBatch():
+		c.checkBatch(n)
+		c.checkConcurrency(n)
+	case n.isHandlerRunning && !n.after.isRunning():
+		c.report(guaranteeCompletion, n, "is %s while its handler is running", n.after.state)
+	case n.typ == typeJob && hasSucceeded != (n.ending == succeeded):
+		c.report(guaranteeCounts, n, "is %s, but its last event is %q", n.after.state, n.ending)
+	}
+}
