@@ -16,18 +16,22 @@ func (d *decider) awaitsCompensation(node nodeIndex) bool {
 }
 
 // markCompensated sets AwaitsCompensation of the reset nodes that have released a failure branch, and returns them.
-// It omits the batches around a dismissed job, which may end at once.
+// It omits the batches that may end at once: those around a dismissed job, and those with nothing to repeat.
 func (d *decider) markCompensated(resets []nodeIndex) (marked []nodeIndex) {
-	var dismissed []ID
+	var dismissed, repeated []ID
 	for _, node := range resets {
 		if d.hasMark(node, markDismissing) {
 			dismissed = append(dismissed, d.nodes[node].ID)
 		}
+		if n := &d.nodes[node]; !n.IsBatch || n.Open || n.NumStopped > 0 || n.PendingReset.Exists() {
+			repeated = append(repeated, n.ID)
+		}
 	}
-	containsDismissed := d.withBatchesAround(dismissed)
+	containsDismissed, containsRepeated := d.withBatchesAround(dismissed), d.withBatchesAround(repeated)
 	for _, node := range resets {
 		n, slot := &d.nodes[node], d.slotOf(node)
-		if slot == nil || slot.node.State != Ended || !d.canBeOrdered(node) || n.AwaitsCompensation || containsDismissed[n.ID] {
+		mayEndAtOnce := containsDismissed[n.ID] || !containsRepeated[n.ID]
+		if slot == nil || slot.node.State != Ended || !d.canBeOrdered(node) || n.AwaitsCompensation || mayEndAtOnce {
 			continue
 		}
 		for edge := range concat(d.edgesOut(node)) {
