@@ -52,23 +52,27 @@ SELECT p.node, f.finished_at FROM parents p
 -- name: ReadersOf :many
 -- The nodes that can read the results of some sources: their children, with each wait replaced by its own children.
 -- A failure edge passes no result, and a node that needs only some of its parents reads the one that released it.
+-- first_started_at is set for a batch that was never reset, and so has no older work.
 WITH RECURSIVE reached AS (
-    SELECT r.node AS source, r.node, true AS passes_on, false AS has_result, false AS is_open FROM (SELECT unnest(@sources::int4[]) AS node) r
+    SELECT r.node AS source, r.node, true AS passes_on, false AS has_result, false AS is_open, NULL::timestamptz AS first_started_at
+      FROM (SELECT unnest(@sources::int4[]) AS node) r
     UNION
-    SELECT p.source, e.child, c.is_wait, c.has_result, c.is_open FROM reached p
+    SELECT p.source, e.child, c.is_wait, c.has_result, c.is_open, c.first_started_at FROM reached p
      CROSS JOIN LATERAL (SELECT i.child FROM edges i WHERE p.passes_on AND i.workflow_id = @id AND i.parent = p.node AND i.on_set & 1 <> 0 OFFSET 0) e
      CROSS JOIN LATERAL (
-        SELECT f.join_k, f.released_by, f.route < 0 AS is_wait, f.outcome = OutcomeSucceeded() OR coalesce(f.flags, 0) & FlagSelfSkipped() <> 0 AS has_result, false AS is_open
+        SELECT f.join_k, f.released_by, f.route < 0 AS is_wait, f.outcome = OutcomeSucceeded() OR coalesce(f.flags, 0) & FlagSelfSkipped() <> 0 AS has_result, false AS is_open,
+               NULL::timestamptz AS first_started_at
           FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = e.child AND coalesce(f.flags, 0) & FlagReplaced() = 0
         UNION ALL
-        SELECT b.join_k, b.released_by, false, b.outcome = OutcomeSucceeded(), b.state <> StateEnded()
+        SELECT b.join_k, b.released_by, false, b.outcome = OutcomeSucceeded(), b.state <> StateEnded(), CASE WHEN b.life = 0 THEN b.started_at END
           FROM batches b WHERE b.workflow_id = @id AND b.node = e.child AND b.flags & FlagBatchReplaced() = 0
         UNION ALL
-        SELECT j.join_k, j.released_by, j.route < 0, false, true FROM jobs j WHERE j.workflow_id = @id AND j.node = e.child
+        SELECT j.join_k, j.released_by, j.route < 0, false, true, NULL FROM jobs j WHERE j.workflow_id = @id AND j.node = e.child
         LIMIT 1) c
      WHERE coalesce(c.join_k, 0) = 0 OR c.released_by = p.node
 )
-SELECT reached.source::int4 AS source, reached.node::int4 AS node, reached.has_result::bool AS has_result, reached.is_open::bool AS is_open
+SELECT reached.source::int4 AS source, reached.node::int4 AS node, reached.has_result::bool AS has_result, reached.is_open::bool AS is_open,
+       reached.first_started_at::timestamptz AS first_started_at
   FROM reached WHERE NOT reached.passes_on LIMIT @max_rows::int4;
 
 -- name: StartsOfKeptWork :many

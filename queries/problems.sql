@@ -24,10 +24,12 @@ WITH RECURSIVE l AS (
 SELECT l.route, l.key, l.priority, l.run_at AS last FROM l;
 
 -- name: PostponedStreams :many
--- Up to @max_streams streams of a route with a job that is not due, and that was put back without using up an attempt.
+-- Up to @max_streams streams of a route with a job that is not due, and whose last attempt matches as in TurnedAwayFrom.
 -- first is when the first such job is due.
 SELECT j.key, j.priority, min(j.run_at)::timestamptz AS first FROM jobs j
  WHERE j.state = StateReleased() AND j.route = @route::int4 AND j.run_at > now() AND j.turn > j.attempt
+   AND (SELECT i.how = 8 OR i.how = 3 AND EXISTS (SELECT FROM unnest(@codes::text[]) code WHERE heddle_has_code(i.error_codes, i.error, code))
+          FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1)
  GROUP BY j.key, j.priority ORDER BY j.key, j.priority LIMIT @max_streams::int4;
 
 -- name: TurnedAwayFrom :many

@@ -42,6 +42,15 @@ func (p *program) cancelCommand() *cobra.Command {
 		}}}, nil
 	}
 	c.sendRequest = func(ctx context.Context, s snapshot, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
+		if s.ended && s.node.number > 0 && s.jobOrRun != nil {
+			// A large retry may not have reached the job yet. The plan waits for that.
+			planOrNil(ctx, c.e, command)
+			var err error
+			s, err = readSnapshot(ctx, c.e, s.node, 0)
+			if err != nil {
+				return nil, "", err
+			}
+		}
 		if s.ended {
 			return nil, "", fmt.Errorf("it has already finished: %s; nothing was changed", stateName(s.state))
 		}

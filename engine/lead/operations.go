@@ -41,7 +41,7 @@ func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCou
 			return nil, err
 		}
 	}
-	updating, err := o.leader.views.RunsBeingUpdated(ctx, req.GetSelection())
+	updating, err := o.leader.views.RunsBeingUpdated(ctx, req.GetAction(), req.GetSelection())
 	if err != nil {
 		return nil, err
 	}
@@ -128,11 +128,10 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 // awaitUpdates waits for the unfinished chunks of the runs that an operation may select, so that its snapshot has all
 // of each earlier change. Messages, the cancellation of whole runs, and the repeat of a stored request do not wait.
 func (o operations) awaitUpdates(ctx context.Context, req *heddlev1.OperationServiceStartRequest) error {
-	cancelsRuns := req.GetAction() == heddlev1.Action_ACTION_CANCEL && req.GetSelection().GetTaggedWorkflows()
-	if cancelsRuns || req.GetAction() == heddlev1.Action_ACTION_POST {
+	if req.GetAction() == heddlev1.Action_ACTION_POST {
 		return nil
 	}
-	updating, err := o.leader.views.RunsBeingUpdated(ctx, req.GetSelection())
+	updating, err := o.leader.views.RunsBeingUpdated(ctx, req.GetAction(), req.GetSelection())
 	if err != nil || len(updating) == 0 {
 		return err
 	}

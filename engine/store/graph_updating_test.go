@@ -118,6 +118,27 @@ func TestAJobThatAwaitsItsResetHasNoResult(t *testing.T) {
 	wantFinished("after its first chunk", 1)
 }
 
+func TestASkippedJobThatAwaitsItsResetHasNotFinished(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	scene := newRetryScene(t, s, reign, "x B(a b c d)<x", "x-", 2)
+	_, _, err := s.Retry(t.Context(), reign, scene.id, model.Retry{}, nil)
+	scene.ok(err)
+	if state, err := s.NodeState(t.Context(), scene.id, scene.ids["d"]); err != nil || state.GetEnded() {
+		t.Errorf("after the retry of its dependency, the job's state is %v, %v", state, err)
+	}
+}
+
+func TestACancellationByTagWaitsForRunsWithoutThatTag(t *testing.T) {
+	b := newLargeBatch(t)
+	b.retry(6)
+	byTag := &heddlev1.Selection{Filter: &heddlev1.JobFilter{Tag: new("customer/1")}, TaggedWorkflows: true}
+	runs, err := b.s.RunsBeingUpdated(t.Context(), heddlev1.Action_ACTION_CANCEL, byTag)
+	if err != nil || !slices.Contains(runs, b.id) {
+		t.Errorf("the cancellation waits for %v, %v; want %s, whose jobs may have the tag", runs, err, b.id)
+	}
+}
+
 func TestOnlyALargeBatchThatFailsFastHoldsItsRun(t *testing.T) {
 	s := openStore(t)
 	reign := newReign(t, s)

@@ -108,9 +108,8 @@ type failures struct {
 	batches map[uid.Job]*countedBatch
 	// tolerantBatches has batches with several failed members, in which the failure of every ordinary member is tolerated.
 	tolerantBatches map[uid.Job]bool
-	// resolved is how many failures applyDecisions has removed. tolerated is how many it has flagged, including resolved ones.
-	resolved  int64
-	tolerated int
+	// resolved is how many failures applyDecisions has removed.
+	resolved int64
 	// groupsToleratedApart keeps tolerated failures and others with the same error in separate groups.
 	groupsToleratedApart bool
 	// mayHaveMoreTolerated is set if the search may have skipped tolerated failures.

@@ -42,7 +42,6 @@ func (fs *failures) flagTolerated(ctx context.Context, q *db.Queries) error {
 		if !f.isTolerated {
 			continue
 		}
-		fs.tolerated++
 		id := uid.Job{Workflow: f.job.Workflow, Node: f.node.container}
 		if b := fs.batches[id]; b != nil && b.NumFailed > 1 && f.node.flags&specialMemberFlags == 0 && (links == nil || !b.hasInnerEdges) {
 			fs.tolerantBatches[id] = true

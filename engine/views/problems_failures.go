@@ -32,7 +32,7 @@ type failureSearch struct {
 	failed   failures
 	isRead   map[uid.Job]bool
 	tolerant map[uid.Job]bool
-	// counted is how many failures the present stage has read that are not tolerated.
+	// counted is how many failures the present stage has kept that are not tolerated.
 	counted int
 }
 
@@ -203,14 +203,12 @@ func (s *failureSearch) add(ctx context.Context, rows []db.FailedErrorsRow) erro
 			page.all = append(page.all, f)
 		}
 	}
-	read := len(page.all)
 	if err := page.dropHandled(ctx, s.v.readDB, s.filter.anyRoute); err != nil {
 		return err
 	}
 	if err := page.applyDecisions(ctx, s.v.readDB); err != nil {
 		return err
 	}
-	s.counted += read - page.tolerated
 	for batch := range page.tolerantBatches {
 		s.tolerant[batch] = true
 	}
@@ -219,6 +217,9 @@ func (s *failureSearch) add(ctx context.Context, rows []db.FailedErrorsRow) erro
 		isSettled := root != nil && root.Outcome == dag.Succeeded && f.last.Before(s.recentFrom) && !f.hasOpenMark
 		if f.isTolerated || !isSettled {
 			s.failed.all = append(s.failed.all, f)
+		}
+		if !f.isTolerated && !isSettled {
+			s.counted++
 		}
 	}
 	return nil

@@ -89,7 +89,9 @@ func (v *Views) addNotDueStreams(ctx context.Context, notDue *streamSample, prob
 		return nil
 	}
 	route := probed[0].Route
-	postponed, err := v.readDB.PostponedStreams(ctx, db.PostponedStreamsParams{Route: route, MaxStreams: int32(v.thresholds.MaxStreamsRead)})
+	postponed, err := v.readDB.PostponedStreams(ctx, db.PostponedStreamsParams{
+		Route: route, Codes: slices.Concat(heldBackCodes, []string{errcode.Declined}), MaxStreams: int32(v.thresholds.MaxStreamsRead),
+	})
 	for _, s := range postponed {
 		add(db.StreamEndsRow{Route: route, Key: s.Key, Priority: s.Priority}, s.First.Time)
 	}

@@ -47,11 +47,21 @@ func (v *Views) AwaitUpdates(ctx context.Context, deadline time.Time, runs ...ui
 }
 
 // RunsBeingUpdated returns the runs that are being updated, and whose jobs a selection may include. A filter that
-// names no run may include any of them.
-func (v *Views) RunsBeingUpdated(ctx context.Context, sel *heddlev1.Selection) ([]uid.Workflow, error) {
+// names no run may include any of them. It omits the runs that the action cancels as a whole.
+func (v *Views) RunsBeingUpdated(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection) ([]uid.Workflow, error) {
 	runs, err := v.mainDB.AllRunsBeingUpdated(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the runs that are being updated: %w", err)
+	}
+	if action == heddlev1.Action_ACTION_CANCEL && sel.GetTaggedWorkflows() {
+		frozen, _, err := v.Freeze(action, sel)
+		if err != nil {
+			return nil, err
+		}
+		runs = slices.DeleteFunc(runs, func(run uid.Workflow) bool {
+			w, err := v.mainDB.GetWorkflow(ctx, run) // after an error, waiting is the safe choice
+			return err == nil && asksOnlyForTag(action, frozen.GetFilter()) && slices.Contains(tagsIn(w.Headers), sel.GetFilter().GetTag())
+		})
 	}
 	if len(runs) == 0 || !namesRuns(sel) {
 		return runs, nil
@@ -93,5 +103,6 @@ func (v *Views) readPendingResets(ctx context.Context, id uid.Workflow) (pending
 // reverts reports whether a later chunk may revert the outcome of a finished job. Such a job counts as unfinished.
 func (resets pendingResets) reverts(batch, job int32, outcome dag.Outcome) bool {
 	reset := resets[batch]
-	return reset.Restart.Has(dag.ID(job)) || reset.Retry.Has(dag.ID(job)) && outcome&(dag.Failed|dag.Cancelled) != 0
+	mayBeUnskipped := outcome == dag.Skipped && reset.Exists() && dag.ID(job) >= reset.Next
+	return mayBeUnskipped || reset.Restart.Has(dag.ID(job)) || reset.Retry.Has(dag.ID(job)) && outcome&(dag.Failed|dag.Cancelled) != 0
 }

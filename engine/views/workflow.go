@@ -21,8 +21,8 @@ import (
 )
 
 // Workflow returns a workflow with its counts and batches. A lone job is shown as a workflow with one
-// node. Ended jobs are counted by the counters of the batches, so the cost depends only on the
-// number of open jobs. If there is no such run, the error is model.ErrNotFound.
+// node. Ended jobs are counted by the counters of the batches, so the cost depends on the number of open
+// jobs. Only after a repair may it read finished ones, to find out-of-date and incomplete work. If there is no such run, the error is model.ErrNotFound.
 func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
 	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {

@@ -36,15 +36,15 @@ func (v *Views) showIncomplete(ctx context.Context, row *db.Workflow, w *heddlev
 // addUnfinishedCompensations adds the half-done nodes in the failure branches of repaired nodes, and the nodes at which
 // half-done chains have stopped.
 func (v *Views) addUnfinishedCompensations(ctx context.Context, id uid.Workflow, w *heddlev1.Workflow) error {
+	edges, err := v.readDB.CountFailureEdges(ctx, db.CountFailureEdgesParams{WorkflowID: id, MaxEdges: v.thresholds.IncompleteEdges})
+	if err != nil || edges == 0 {
+		return err
+	}
 	candidates, err := v.readDB.ObsoleteBranches(ctx, db.ObsoleteBranchesParams{WorkflowID: id, MaxEdges: v.thresholds.IncompleteEdges})
 	if err != nil {
 		return err
 	}
 	stops, err := v.readDB.StoppedInChains(ctx, db.StoppedInChainsParams{WorkflowID: id, MaxEdges: v.thresholds.IncompleteEdges, MaxRows: maxIncomplete})
-	if err != nil {
-		return err
-	}
-	edges, err := v.readDB.CountFailureEdges(ctx, db.CountFailureEdgesParams{WorkflowID: id, MaxEdges: v.thresholds.IncompleteEdges})
 	if err != nil {
 		return err
 	}

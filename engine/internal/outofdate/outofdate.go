@@ -117,7 +117,14 @@ func (s *search) findReaders(ctx context.Context) (outOfDate []int32, err error)
 		return nil, err
 	}
 	s.noteLimit(len(readers), s.limits.OutOfDateRows)
-	readers = slices.DeleteFunc(readers, func(r db.ReadersOfRow) bool { return !s.repair.keepsResult(r) })
+	finishedBefore := func(source int32, at time.Time) bool {
+		finished := finishTimes[source]
+		return finished.InfinityModifier == pgtype.Finite && !finished.Time.After(at)
+	}
+	// The start of a batch often settles the question, and saves reading all of its members.
+	readers = slices.DeleteFunc(readers, func(r db.ReadersOfRow) bool {
+		return !s.repair.keepsResult(r) || r.FirstStartedAt.Valid && finishedBefore(r.Source, r.FirstStartedAt.Time)
+	})
 	starts, err := s.readStartTimes(ctx, readers)
 	if err != nil {
 		return nil, err
@@ -125,8 +132,7 @@ func (s *search) findReaders(ctx context.Context) (outOfDate []int32, err error)
 	// Most readers started after their parents had finished. That saves searching those parents for changes.
 	readers = slices.DeleteFunc(readers, func(r db.ReadersOfRow) bool {
 		started, hasStarted := starts[r.Node]
-		finished := finishTimes[r.Source]
-		return !hasStarted || finished.InfinityModifier == pgtype.Finite && !finished.Time.After(started)
+		return !hasStarted || finishedBefore(r.Source, started)
 	})
 	lastStarts := map[int32]time.Time{} // of the readers of each source
 	for _, r := range readers {

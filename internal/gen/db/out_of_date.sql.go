@@ -309,22 +309,25 @@ func (q *Queries) PathsOfCurrentNodes(ctx context.Context, arg PathsOfCurrentNod
 
 const readersOf = `-- name: ReadersOf :many
 WITH RECURSIVE reached AS (
-    SELECT r.node AS source, r.node, true AS passes_on, false AS has_result, false AS is_open FROM (SELECT unnest($2::int4[]) AS node) r
+    SELECT r.node AS source, r.node, true AS passes_on, false AS has_result, false AS is_open, NULL::timestamptz AS first_started_at
+      FROM (SELECT unnest($2::int4[]) AS node) r
     UNION
-    SELECT p.source, e.child, c.is_wait, c.has_result, c.is_open FROM reached p
+    SELECT p.source, e.child, c.is_wait, c.has_result, c.is_open, c.first_started_at FROM reached p
      CROSS JOIN LATERAL (SELECT i.child FROM edges i WHERE p.passes_on AND i.workflow_id = $3 AND i.parent = p.node AND i.on_set & 1 <> 0 OFFSET 0) e
      CROSS JOIN LATERAL (
-        SELECT f.join_k, f.released_by, f.route < 0 AS is_wait, f.outcome = 1 OR coalesce(f.flags, 0) & 67108864 <> 0 AS has_result, false AS is_open
+        SELECT f.join_k, f.released_by, f.route < 0 AS is_wait, f.outcome = 1 OR coalesce(f.flags, 0) & 67108864 <> 0 AS has_result, false AS is_open,
+               NULL::timestamptz AS first_started_at
           FROM finished_jobs f WHERE f.workflow_id = $3 AND f.node = e.child AND coalesce(f.flags, 0) & 16 = 0
         UNION ALL
-        SELECT b.join_k, b.released_by, false, b.outcome = 1, b.state <> 2
+        SELECT b.join_k, b.released_by, false, b.outcome = 1, b.state <> 2, CASE WHEN b.life = 0 THEN b.started_at END
           FROM batches b WHERE b.workflow_id = $3 AND b.node = e.child AND b.flags & 8388608 = 0
         UNION ALL
-        SELECT j.join_k, j.released_by, j.route < 0, false, true FROM jobs j WHERE j.workflow_id = $3 AND j.node = e.child
+        SELECT j.join_k, j.released_by, j.route < 0, false, true, NULL FROM jobs j WHERE j.workflow_id = $3 AND j.node = e.child
         LIMIT 1) c
      WHERE coalesce(c.join_k, 0) = 0 OR c.released_by = p.node
 )
-SELECT reached.source::int4 AS source, reached.node::int4 AS node, reached.has_result::bool AS has_result, reached.is_open::bool AS is_open
+SELECT reached.source::int4 AS source, reached.node::int4 AS node, reached.has_result::bool AS has_result, reached.is_open::bool AS is_open,
+       reached.first_started_at::timestamptz AS first_started_at
   FROM reached WHERE NOT reached.passes_on LIMIT $1::int4
 `
 
@@ -335,14 +338,16 @@ type ReadersOfParams struct {
 }
 
 type ReadersOfRow struct {
-	Source    int32
-	Node      int32
-	HasResult bool
-	IsOpen    bool
+	Source         int32
+	Node           int32
+	HasResult      bool
+	IsOpen         bool
+	FirstStartedAt pgtype.Timestamptz
 }
 
 // The nodes that can read the results of some sources: their children, with each wait replaced by its own children.
 // A failure edge passes no result, and a node that needs only some of its parents reads the one that released it.
+// first_started_at is set for a batch that was never reset, and so has no older work.
 func (q *Queries) ReadersOf(ctx context.Context, arg ReadersOfParams) ([]ReadersOfRow, error) {
 	rows, err := q.db.Query(ctx, readersOf, arg.MaxRows, arg.Sources, arg.ID)
 	if err != nil {
@@ -357,6 +362,7 @@ func (q *Queries) ReadersOf(ctx context.Context, arg ReadersOfParams) ([]Readers
 			&i.Node,
 			&i.HasResult,
 			&i.IsOpen,
+			&i.FirstStartedAt,
 		); err != nil {
 			return nil, err
 		}

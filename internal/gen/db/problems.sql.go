@@ -419,11 +419,14 @@ func (q *Queries) LongDueJobs(ctx context.Context, arg LongDueJobsParams) ([]Lon
 const postponedStreams = `-- name: PostponedStreams :many
 SELECT j.key, j.priority, min(j.run_at)::timestamptz AS first FROM jobs j
  WHERE j.state = 1 AND j.route = $1::int4 AND j.run_at > now() AND j.turn > j.attempt
- GROUP BY j.key, j.priority ORDER BY j.key, j.priority LIMIT $2::int4
+   AND (SELECT i.how = 8 OR i.how = 3 AND EXISTS (SELECT FROM unnest($2::text[]) code WHERE heddle_has_code(i.error_codes, i.error, code))
+          FROM attempts i WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1)
+ GROUP BY j.key, j.priority ORDER BY j.key, j.priority LIMIT $3::int4
 `
 
 type PostponedStreamsParams struct {
 	Route      int32
+	Codes      []string
 	MaxStreams int32
 }
 
@@ -433,10 +436,10 @@ type PostponedStreamsRow struct {
 	First    pgtype.Timestamptz
 }
 
-// Up to @max_streams streams of a route with a job that is not due, and that was put back without using up an attempt.
+// Up to @max_streams streams of a route with a job that is not due, and whose last attempt matches as in TurnedAwayFrom.
 // first is when the first such job is due.
 func (q *Queries) PostponedStreams(ctx context.Context, arg PostponedStreamsParams) ([]PostponedStreamsRow, error) {
-	rows, err := q.db.Query(ctx, postponedStreams, arg.Route, arg.MaxStreams)
+	rows, err := q.db.Query(ctx, postponedStreams, arg.Route, arg.Codes, arg.MaxStreams)
 	if err != nil {
 		return nil, err
 	}
