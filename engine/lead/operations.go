@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -386,6 +387,8 @@ func (l *Leader) runOperationTx(ctx context.Context, op *views.RunningOperation,
 	if holds.err != nil {
 		return holds.err
 	}
+	// A client can see the operation finish before afterTx runs. Its next wait must not get a run's earlier result from memory.
+	l.ends.Note(&model.Effects{Touched: slices.Collect(maps.Keys(holds.leased))})
 	if len(step.Turns) > 0 { // their jobs were checked when the page was read
 		jobs = nil
 	}

@@ -134,17 +134,49 @@ func TestNoJobStartsBetweenThePagesOfABulkCancellation(t *testing.T) {
 	wf, _ := s.newBatch(heddle.BatchOptions{})
 	run := s.submit(wf)
 	s.until("all jobs to be ready", func() bool { return s.count(`SELECT count(*) FROM heddle_jobs WHERE state = 'available'`) == chunkSceneJobs })
+	s.interruptOperation(func() (*heddle.Operation, error) {
+		return s.c.CancelJobs(s.ctx, heddle.JobFilter{WorkflowID: run.ID()})
+	}, func() { s.startWorker() })
+	s.ends(run, heddle.Cancelled)
+	s.wantStarted(0)
+}
+
+// interruptOperation runs an operation, and calls meanwhile just before its first change to a job commits.
+func (s *chunkScene) interruptOperation(start func() (*heddle.Operation, error), meanwhile func()) {
 	s.exec(`SELECT pg_advisory_lock(7)`)
-	s.intercept("UPDATE ON operations", "PERFORM pg_advisory_xact_lock(7);")
-	op, err := s.c.CancelJobs(s.ctx, heddle.JobFilter{WorkflowID: run.ID()})
+	s.intercept("UPDATE ON operations", "IF NEW.changed > 0 THEN PERFORM pg_advisory_xact_lock(7); END IF;")
+	op := must(start())
 	s.until("the first page to begin", func() bool {
 		return s.count(`SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`) > 0
 	})
-	s.startWorker()
+	meanwhile()
 	s.exec(`SELECT pg_advisory_unlock(7)`)
-	s.operated(op, err)
-	s.ends(run, heddle.Cancelled)
-	s.wantStarted(0)
+	s.operated(op, nil)
+}
+
+// A client can see an operation finish as soon as it commits, so the leader must have forgotten the run's result by then.
+func TestABulkRetryClearsTheRememberedSuccessBeforeItCommits(t *testing.T) {
+	s := openChunkScene(t)
+	s.isDown.Store(true)
+	s.startWorker()
+	id := uuid.Must(uuid.NewV7())
+	isRemembered := func() bool {
+		// For such an old run, the leader responds at once.
+		request := &heddlev1.WaitManyRequest{Runs: []*heddlev1.AwaitedRun{{WorkflowId: id[:], AgeUs: time.Hour.Microseconds()}}}
+		return viewed(s.place, s.workflows().WaitMany, request).GetEnds()[0].GetSucceeded()
+	}
+	isRemembered() // the leader remembers results only once somebody has asked
+	wf, _ := s.newBatch(heddle.BatchOptions{Tolerance: heddle.Count(chunkSceneJobs)})
+	run := s.submit(wf)
+	id = uuid.MustParse(run.ID())
+	s.until("the leader to remember the success", isRemembered)
+	s.interruptOperation(func() (*heddle.Operation, error) {
+		return s.c.RetryJobs(s.ctx, heddle.JobFilter{WorkflowID: run.ID()})
+	}, func() {
+		if isRemembered() {
+			t.Error("the leader still reports the success from memory")
+		}
+	})
 }
 
 func (s *chunkScene) count(query string) (n int) {
