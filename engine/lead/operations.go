@@ -62,7 +62,7 @@ func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCou
 
 // PlanDelete implements api.Operations.
 func (o operations) PlanDelete(ctx context.Context, id uid.Workflow, wholeFlow bool) (model.Plan, error) {
-	if err := (commander{o.leader}).AwaitUpdates(ctx, id); err != nil {
+	if err := commander(o).AwaitUpdates(ctx, id); err != nil {
 		return model.Plan{}, err
 	}
 	plan, err := Find(ctx, o.leader, id, func() (model.Plan, error) { return o.leader.store.PlanDelete(ctx, id, wholeFlow) })

@@ -22,7 +22,7 @@ import (
 // statementsOfManyRuns search, count or remove among all runs, so they lock the partitions of all days.
 var statementsOfManyRuns = strings.Fields(`
 	EndedGraphsWithRoutes EndedLoneFlowsBound FindIDsByEnd FinishedJobsBound HeldJobs JobsStartedBy
-	LastResults LastTimesThatRan LatestEndedFlows OpenMarks OtherCounts RemoveOwnersOfRemovedRuns RetainFires RetireLeases
+	LastResults LastTimesThatRan LatestEndedFlows OpenMarks OtherCounts PostponedStreams RemoveOwnersOfRemovedRuns RetainFires RetireLeases
 	RetryingErrors RunsToDelete SendersOfDeliveries StuckFlows TaggedFlowsBetween TaggedFlowsBound TaggedWorkflows TimelyRuns
 	TurnedAwayFrom UnreadFailures`)
 
