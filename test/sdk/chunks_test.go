@@ -133,7 +133,9 @@ func TestNoJobStartsBetweenThePagesOfABulkCancellation(t *testing.T) {
 	s := openChunkScene(t)
 	wf, _ := s.newBatch(heddle.BatchOptions{})
 	run := s.submit(wf)
-	s.until("all jobs to be ready", func() bool { return s.count(`SELECT count(*) FROM heddle_jobs WHERE state = 'available'`) == chunkSceneJobs })
+	s.until("all jobs to be ready", func() bool {
+		return s.count(`SELECT count(*) FROM heddle_jobs WHERE state = 'available'`) == chunkSceneJobs
+	})
 	s.interruptOperation(func() (*heddle.Operation, error) {
 		return s.c.CancelJobs(s.ctx, heddle.JobFilter{WorkflowID: run.ID()})
 	}, func() { s.startWorker() })
