@@ -88,7 +88,7 @@ func (found *Problems) IsIncomplete() bool {
 	return len(found.UnreadTypes)+len(found.KindsWithUnreadBackoff) > 0 || !found.FailuresUnreadUntil.IsZero()
 }
 
-// MayMiss reports whether an ongoing problem of a type may be missing. The unspecified type stands for all types.
+// MayMiss reports whether the search may have missed an ongoing problem of type t. If t is unspecified, it checks all types.
 func (found *Problems) MayMiss(t heddlev1.ProblemType) bool {
 	mayMissFailures := len(found.KindsWithUnreadBackoff) > 0 || found.At.Sub(found.FailuresUnreadUntil) < OngoingWithoutSuccess
 	if t == heddlev1.ProblemType_PROBLEM_TYPE_UNSPECIFIED {

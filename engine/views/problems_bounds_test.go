@@ -128,7 +128,7 @@ func (s *problemScene) look(limits thresholds.Problems) *model.Problems {
 func limitsOf(n int) thresholds.Problems {
 	return thresholds.Problems{
 		MaxFailures: n, FailurePage: n, FailureSearchTime: time.Hour, MaxUnsuccessfulRuns: n, SmallRunNodes: int32(n), MaxTroubledFlows: n,
-		MaxUnreadFailures: n, MaxCircleSearches: n, MaxClosings: n, StreamsProbed: n, MaxStreamsRead: n, MaxRunningPassedOver: n,
+		MaxUnreadFailures: n, MaxCircleSearches: n, MaxClosings: n, StreamsProbed: n, MaxStreamsRead: n, MaxRunningSkipped: n,
 	}
 }
 

@@ -64,7 +64,7 @@ func (v *Views) longWaitingJobs(ctx context.Context, search model.ProblemSearch,
 		return nil, err
 	}
 	leases := v.leases()
-	params := db.LongDueJobsParams{Since: tables.TimeParam(since), MaxRows: int32(min(leases.LeaseCount(), v.thresholds.MaxRunningPassedOver) + 1)}
+	params := db.LongDueJobsParams{Since: tables.TimeParam(since), MaxRows: int32(min(leases.LeaseCount(), v.thresholds.MaxRunningSkipped) + 1)}
 	for _, r := range due {
 		if _, handled := search.Serves(r.Queue, r.Kind); handled && !slices.Contains(moving, r.Queue) {
 			params.Routes = append(params.Routes, r.ID)
@@ -83,7 +83,7 @@ func (v *Views) longWaitingJobs(ctx context.Context, search model.ProblemSearch,
 			waiting = append(waiting, job)
 		}
 		jobsRead[r.Route]++
-		if !hasJob[r.Route] && jobsRead[r.Route] > v.thresholds.MaxRunningPassedOver {
+		if !hasJob[r.Route] && jobsRead[r.Route] > v.thresholds.MaxRunningSkipped {
 			found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_STALLED)
 		}
 	}

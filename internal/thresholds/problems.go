@@ -27,8 +27,8 @@ type Problems struct {
 	StreamsProbed int
 	// MaxStreamsRead is how many streams such a scan returns for a route.
 	MaxStreamsRead int
-	// MaxRunningPassedOver is how many running jobs of a route are passed over to find one that is waiting.
-	MaxRunningPassedOver int
+	// MaxRunningSkipped is how many running jobs of a route are skipped to find one that is waiting.
+	MaxRunningSkipped int
 
 	// MaxOpenNotified is how many ongoing problems of one class have their own notifications, and MaxNotifiedPerDay how many
 	// within a day. MaxCausesOfKind is the daily limit for the small causes of one job kind, and for its large ones.
@@ -36,19 +36,19 @@ type Problems struct {
 }
 
 var defaultProblems = Problems{
-	MaxFailures:          10_000,
-	FailurePage:          1000,
-	FailureSearchTime:    time.Second,
-	MaxUnsuccessfulRuns:  10_000,
-	SmallRunNodes:        1000,
-	MaxTroubledFlows:     10_000,
-	MaxUnreadFailures:    1000,
-	MaxCircleSearches:    10,
-	MaxClosings:          1000,
-	StreamsProbed:        100,
-	MaxStreamsRead:       2000,
-	MaxRunningPassedOver: 1000,
-	MaxOpenNotified:      30,
-	MaxNotifiedPerDay:    500,
-	MaxCausesOfKind:      10,
+	MaxFailures:         10_000,
+	FailurePage:         1000,
+	FailureSearchTime:   time.Second,
+	MaxUnsuccessfulRuns: 10_000,
+	SmallRunNodes:       1000,
+	MaxTroubledFlows:    10_000,
+	MaxUnreadFailures:   1000,
+	MaxCircleSearches:   10,
+	MaxClosings:         1000,
+	StreamsProbed:       100,
+	MaxStreamsRead:      2000,
+	MaxRunningSkipped:   1000,
+	MaxOpenNotified:     30,
+	MaxNotifiedPerDay:   500,
+	MaxCausesOfKind:     10,
 }

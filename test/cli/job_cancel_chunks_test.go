@@ -26,13 +26,13 @@ func TestCancelWaitsUntilALargeRetryHasReachedTheJob(t *testing.T) {
 	s.manual.Do(s.worker, func(context.Context, string) error { return errManual })
 	works(t, s.worker)
 	wf := heddle.NewWorkflow("campaign")
-	mails := wf.Batch("mails")
+	emails := wf.Batch("emails")
 	for _, name := range []string{"a", "b", "c", "d"} {
-		mails.Add(s.manual.Job(name, heddle.JobOptions{Name: name}))
+		emails.Add(s.manual.Job(name, heddle.JobOptions{Name: name}))
 	}
 	wf.Sleep(time.Hour) // keeps the run unfinished, so that it can be paused
 	s.submit(wf)
-	s.wantOutcome(heddle.Failed, "mails")
+	s.wantOutcome(heddle.Failed, "emails")
 	s.check(s.run.Pause(t.Context()))
 	const define = `CREATE OR REPLACE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS `
 	pgtest.Exec(t, dsn, define+`$$ BEGIN RAISE 'stalled by the test'; END $$`)
@@ -40,11 +40,11 @@ func TestCancelWaitsUntilALargeRetryHasReachedTheJob(t *testing.T) {
 	_, err := s.run.Retry(t.Context(), heddle.RetryOptions{})
 	s.check(err)
 
-	output, _, code := background(t, "cancel", "--engine", url, s.run.ID()+"/mails/d")
+	output, _, code := background(t, "cancel", "--engine", url, s.run.ID()+"/emails/d")
 	output.await(t, "waiting for the engine to finish an earlier change")
 	pgtest.Exec(t, dsn, define+`$$ BEGIN RETURN NEW; END $$`)
 	if got := await.Receive(t, "the command to exit", code); got != 0 {
 		t.Errorf("the exit code is %d", got)
 	}
-	s.wantOutcome(heddle.Cancelled, "mails/d")
+	s.wantOutcome(heddle.Cancelled, "emails/d")
 }

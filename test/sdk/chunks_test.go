@@ -81,12 +81,12 @@ func (s *chunkScene) startWorker(register ...func(*heddle.Worker)) {
 
 func (s *chunkScene) newBatch(options heddle.BatchOptions) (*heddle.Workflow, *heddle.Batch) {
 	wf := heddle.NewWorkflow("campaign")
-	mails := wf.Batch("mails", options)
+	emails := wf.Batch("emails", options)
 	for i := range chunkSceneJobs - 1 {
-		mails.Add(s.send.Job(i))
+		emails.Add(s.send.Job(i))
 	}
-	mails.Add(s.send.Job(0, heddle.JobOptions{Name: "last"}))
-	return wf, mails
+	emails.Add(s.send.Job(0, heddle.JobOptions{Name: "last"}))
+	return wf, emails
 }
 
 func (s *chunkScene) wantStarted(want int32) {
@@ -103,7 +103,7 @@ func TestCancellationsWaitForTheChunksOfARetry(t *testing.T) {
 	wf, _ := s.newBatch(heddle.BatchOptions{})
 	wf.Sleep(time.Hour) // keeps the run unfinished, so that it can be paused
 	run := s.submit(wf)
-	must(run.Wait(s.ctx, "mails"))
+	must(run.Wait(s.ctx, "emails"))
 	s.ok(run.Pause(s.ctx))
 	s.isDown.Store(false)
 	restore := s.intercept("UPDATE OF cursor ON cascades", "RAISE 'stalled by the test';")
@@ -112,7 +112,7 @@ func TestCancellationsWaitForTheChunksOfARetry(t *testing.T) {
 	impatient := must(heddle.NewClient(heddle.ClientConfig{Addrs: []string{s.addr}, RetryFor: -1}))
 	defer impatient.Close()
 	_, bulkErr := impatient.CancelJobs(s.ctx, heddle.JobFilter{Kind: "send"})
-	for _, err := range []error{bulkErr, impatient.Run(run.ID()).Cancel(s.ctx, "mails/last")} {
+	for _, err := range []error{bulkErr, impatient.Run(run.ID()).Cancel(s.ctx, "emails/last")} {
 		if !errors.Is(err, heddle.ErrUnavailable) {
 			t.Errorf("while the chunks are stalled, a cancellation returns %v, want an error that clients retry", err)
 		}
@@ -120,12 +120,12 @@ func TestCancellationsWaitForTheChunksOfARetry(t *testing.T) {
 	s.operated(impatient.CancelJobs(s.ctx, heddle.JobFilter{WorkflowID: s.submit(s.send.Job(-1)).ID()})) // another run need not wait
 
 	restore()
-	s.ok(run.Cancel(s.ctx, "mails/last"))
+	s.ok(run.Cancel(s.ctx, "emails/last"))
 	if changed := s.operated(s.c.CancelJobs(s.ctx, heddle.JobFilter{WorkflowID: run.ID(), Kind: "send"})).Changed; changed != chunkSceneJobs-1 {
 		t.Errorf("the filter has cancelled %d jobs, want %d", changed, chunkSceneJobs-1)
 	}
 	s.ok(run.Resume(s.ctx))
-	must(run.Wait(s.ctx, "mails"))
+	must(run.Wait(s.ctx, "emails"))
 	s.wantStarted(0)
 }
 
@@ -203,8 +203,8 @@ func TestAContinuationWaitsForTheLastPageOfABulkDismissal(t *testing.T) {
 	s.isDown.Store(true)
 	report := heddle.NewKind[int, heddle.None]("report")
 	s.startWorker(func(w *heddle.Worker) { report.Do(w, func(context.Context, int) error { return nil }) })
-	wf, mails := s.newBatch(heddle.BatchOptions{Tolerance: heddle.Count(chunkSceneJobs - 2)})
-	wf.Add(report.Job(0)).After(mails)
+	wf, emails := s.newBatch(heddle.BatchOptions{Tolerance: heddle.Count(chunkSceneJobs - 2)})
+	wf.Add(report.Job(0)).After(emails)
 	run := s.submit(wf)
 	s.ends(run, heddle.Failed)
 	must(heddlev1connect.NewOperationServiceClient(http.DefaultClient, s.addr).Start(s.ctx, connect.NewRequest(&heddlev1.OperationServiceStartRequest{
