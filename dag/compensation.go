@@ -242,6 +242,7 @@ func (d *decider) holdBackRestOfBranches(retried []nodeIndex, branches *branchSe
 		walk.after(node, Edge.beginsBranch)
 	}
 	hasStarted := func(inner nodeIndex) bool { return d.nodes[inner].State == Released && !d.nodes[inner].Queued }
+	hasResumedFlow := d.batchesAroundResumedFlows()
 	slices.SortFunc(rest, d.compareIDs)
 	for _, node := range slices.Compact(rest) {
 		n := &d.nodes[node]
@@ -251,7 +252,7 @@ func (d *decider) holdBackRestOfBranches(retried []nodeIndex, branches *branchSe
 		if n.AwaitsUpstream {
 			d.scheduleExamination(node) // it now waits for the retried node
 		}
-		isOpenBatch := n.IsBatch && hasStarted(node) && (!d.hasPlace(node) || d.unawaitedWorkIn(node) == Root)
+		isOpenBatch := n.IsBatch && hasStarted(node) && (!d.hasPlace(node) || !hasResumedFlow[n.ID] && d.unawaitedWorkIn(node) == Root)
 		if isOpenBatch || n.waitsForPlace() && n.BehindRepair {
 			d.edit(node).BehindRepair = true
 			d.addWaiter(node)
@@ -260,6 +261,18 @@ func (d *decider) holdBackRestOfBranches(retried []nodeIndex, branches *branchSe
 			d.holdBackMembersLater(node)
 		}
 	}
+}
+
+// batchesAroundResumedFlows returns the batches in which this decision has let a begun flow continue. Such a flow cannot
+// be held back any more, but the stored lists do not show it yet.
+func (d *decider) batchesAroundResumedFlows() map[ID]bool {
+	var flows []ID
+	for _, node := range d.edited {
+		if n := &d.nodes[node]; n.Flow && n.hasBegunWork() {
+			flows = append(flows, n.ID)
+		}
+	}
+	return d.withBatchesAround(flows)
 }
 
 // unawaitedWorkIn returns a flow, or a job with NotAwaited, that may be running inside a batch. If there is none, it returns Root.
