@@ -28,6 +28,8 @@ type heddleSystem struct {
 	discover bool
 	// silent: in the workload logs, the engine gets neither lines nor progress.
 	silent bool
+	// storesSteps makes submitMany submit jobs that store a step.
+	storesSteps bool
 	// since is the least id of the jobs of this run, if the database has others.
 	since string
 
@@ -43,6 +45,7 @@ type chainStep struct{ Chain, Left int }
 
 var (
 	noopKind  = heddle.NewKind[heddle.None, heddle.None]("noop")
+	stepKind  = heddle.NewKind[heddle.None, heddle.None]("step")
 	stampKind = heddle.NewKind[int64, heddle.None]("stamp")
 	chainKind = heddle.NewKind[chainStep, heddle.None]("chain")
 	finalKind = heddle.NewKind[heddle.None, heddle.None]("final")
@@ -113,11 +116,15 @@ func (s *heddleSystem) close() {
 }
 
 func (s *heddleSystem) submitMany(ctx context.Context, n int) error {
+	kind := noopKind
+	if s.storesSteps {
+		kind = stepKind
+	}
 	works := make([]heddle.Work, 0, min(n, statement))
 	for ; n > 0; n -= len(works) {
 		works = works[:0]
 		for range min(n, statement) {
-			works = append(works, noopKind.Job(heddle.None{}))
+			works = append(works, kind.Job(heddle.None{}))
 		}
 		if _, err := s.client.SubmitAll(ctx, works...); err != nil {
 			return err
@@ -206,6 +213,13 @@ func heddleWorker(ctx context.Context, urls string, rec *recorder) error {
 	defer c.Close()
 	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: slots})
 	noopKind.Do(w, func(context.Context, heddle.None) error {
+		rec.noop()
+		return nil
+	})
+	stepKind.Do(w, func(ctx context.Context, _ heddle.None) error {
+		if _, err := heddle.Step(ctx, "only", func(context.Context) (int, error) { return 1, nil }); err != nil {
+			return err
+		}
 		rec.noop()
 		return nil
 	})

@@ -45,7 +45,8 @@ type options struct {
 	peers      []string
 	workloads  []string
 	n          int
-	items      int // of the pipeline
+	items      int // of the pipelines; 0 selects their default sizes
+	slots      int // of a worker in this process
 	runs       int
 	seconds    int
 	callers    int
@@ -68,11 +69,13 @@ type Result struct {
 	P50ms    float64 `json:"p50_ms,omitempty"` // latency workloads
 	P99ms    float64 `json:"p99_ms,omitempty"`
 	Seconds  float64 `json:"seconds"` // of the measured part
-	Jobs     int     `json:"jobs"`
-	Callers  int     `json:"callers,omitempty"` // of short workflows
-	WALBytes float64 `json:"wal_bytes_per_job,omitempty"`
-	CPU      CPU     `json:"cpu_us_per_job"`
-	Error    string  `json:"error,omitempty"`
+	// TimesIdeal is the time of pipeline-realistic, divided by the time that its handlers alone need.
+	TimesIdeal float64 `json:"times_ideal,omitempty"`
+	Jobs       int     `json:"jobs"`
+	Callers    int     `json:"callers,omitempty"` // of short workflows
+	WALBytes   float64 `json:"wal_bytes_per_job,omitempty"`
+	CPU        CPU     `json:"cpu_us_per_job"`
+	Error      string  `json:"error,omitempty"`
 
 	Statements []Statement `json:"statements,omitempty"`
 }
@@ -91,9 +94,9 @@ func (r Result) figure() (value float64, lessIsBetter bool) {
 func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	peers := fs.String("peer", "heddle,river", "peers, comma separated: heddle, heddle-three, heddle-discover, heddle-discover-three, heddle-watched, heddle-aged, heddle-silent, river; for pipeline: heddle, heddle-three, river, dbos, restate; for short workflows: heddle, heddle-three, heddle-discover, heddle-embedded, heddle-resident, heddle-embedded-resident, dbos, restate; for long flows: the same variants of Heddle except heddle-three, temporal, temporal-disk, temporal-default; in Node.js: heddle, graphile-worker, pg-boss, dbos")
-	work := fs.String("w", "noop", "workloads, comma separated: pipeline, pipeline-bulk, noop, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow4-plain, flow10, graph4, row4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open; in Node.js: node-noop, node-flow0, node-flow4, node-flow10, node-children4")
+	work := fs.String("w", "noop", "workloads, comma separated: pipeline, pipeline-bulk, pipeline-realistic, noop, step, submit, steady, single, latency, chain, fan, logs; short workflows: job0, job4, job10, flow0, flow4, flow4-plain, flow10, graph4, row4, children4, messages; long flows: row100, row1500, replies100, replies1500, wide1000, agent200, call100, call9000, call100-open, call9000-open; in Node.js: node-noop, node-flow0, node-flow4, node-flow10, node-children4")
 	var o options
-	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop, node-noop and submit; if given, also the items of pipeline, which otherwise has 10000")
+	fs.IntVar(&o.n, "n", 50_000, "jobs of the workloads noop, step, node-noop and submit; if given, also the items of the pipelines, which otherwise have 10000, or 2000 in pipeline-realistic")
 	fs.IntVar(&o.runs, "runs", 3, "runs of each workload on each peer")
 	fs.IntVar(&o.seconds, "seconds", 10, "length of steady, single, latency, logs and the short workflows; those continue until each caller has finished five")
 	fs.IntVar(&o.callers, "callers", 200, "callers of short workflows; with 1, the median time counts instead of the rate")
@@ -108,7 +111,7 @@ func run(ctx context.Context, args []string) error {
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	o.items = pipelineItems
+	o.slots = slots
 	fs.Visit(func(given *flag.Flag) {
 		if given.Name == "n" {
 			o.items = o.n
@@ -174,6 +177,9 @@ func checkPeerServer(peer string, o options) (err error) {
 
 // peersOf returns the peers that run a workload, or nil if there is no such workload.
 func peersOf(workload string) []string {
+	if workload == realisticPipeline {
+		return []string{"heddle", "heddle-three", "river"}
+	}
 	if isPipeline(workload) {
 		return slices.Sorted(maps.Keys(pipelinePeers))
 	}
@@ -186,6 +192,9 @@ func peersOf(workload string) []string {
 			return slices.DeleteFunc(peers, isTemporal)
 		}
 		return peers
+	}
+	if workload == "step" {
+		return slices.DeleteFunc(slices.Sorted(maps.Keys(systems)), func(peer string) bool { return peer == "river" })
 	}
 	if workloads[workload] != nil {
 		return slices.Sorted(maps.Keys(systems))
@@ -260,7 +269,7 @@ func once(ctx context.Context, pg *postgres, peer, workload string, o options) R
 	r := Result{Peer: peer, Workload: workload}
 	timeout := 3*time.Minute + time.Duration(o.seconds)*time.Second
 	if isPipeline(workload) {
-		timeout += time.Duration(o.items) * 10 * time.Millisecond
+		timeout += time.Duration(pipelineOf(workload, o.items).Items) * 10 * time.Millisecond
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -351,5 +360,8 @@ func print(r Result, asJSON bool) {
 	}
 	fmt.Printf("%-13s %-24s run %d  %10.0f/s  p50 %8.3f ms  p99 %8.3f ms  %7.3f s  %6.0f B WAL/job  %v  %s\n",
 		r.Workload, r.Peer, r.Run, r.Rate, r.P50ms, r.P99ms, r.Seconds, r.WALBytes, r.CPU, r.Error)
+	if r.TimesIdeal > 0 {
+		fmt.Printf("  %.2f times the ideal time\n", r.TimesIdeal)
+	}
 	printStatements(r)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -12,6 +13,8 @@ import (
 const (
 	// pipelineItems is the size of the pipeline workload, unless -n is given.
 	pipelineItems = 10_000
+	// realisticItems is the size of the pipeline-realistic workload, unless -n is given.
+	realisticItems = 2000
 	// warmUpItems is the size of the unmeasured pipeline that opens connections and prepares statements.
 	warmUpItems = 100
 	// bulkChunkItems is how many items share a child workflow in the bulk pipelines of DBOS and Restate.
@@ -23,9 +26,21 @@ type pipelineSpec struct {
 	Items int
 	// IsBulk lets a peer regroup the work by stage or in chunks, so that an item may wait for other items.
 	IsBulk bool
+	// IsRealistic makes the handlers take time and return documents; see pipeline_realistic.go.
+	IsRealistic bool
 }
 
-func isPipeline(workload string) bool { return workload == "pipeline" || workload == "pipeline-bulk" }
+func isPipeline(workload string) bool {
+	return workload == "pipeline" || workload == "pipeline-bulk" || workload == realisticPipeline
+}
+
+// pipelineOf returns the pipeline of a workload. If items is 0, the pipeline has its default size.
+func pipelineOf(workload string, items int) pipelineSpec {
+	if workload == realisticPipeline {
+		return pipelineSpec{Items: cmp.Or(items, realisticItems), IsRealistic: true}
+	}
+	return pipelineSpec{Items: cmp.Or(items, pipelineItems), IsBulk: workload == "pipeline-bulk"}
+}
 
 // chunkItems returns how many items share a child workflow in DBOS and Restate.
 func (s pipelineSpec) chunkItems() int {
@@ -72,11 +87,14 @@ func transform(item, extracted int) int { return item * extracted }
 func measurePipeline(ctx context.Context, pg *postgres, dsn string, o options, r *Result) error {
 	peer := pipelinePeers[r.Peer]()
 	defer peer.close()
+	spec := pipelineOf(r.Workload, o.items)
+	if spec.IsRealistic {
+		o.slots = realisticSlots
+	}
 	if err := peer.open(ctx, dsn, o); err != nil {
 		return err
 	}
-	isBulk := r.Workload == "pipeline-bulk"
-	if err := checkPipeline(ctx, peer, pipelineSpec{warmUpItems, isBulk}); err != nil {
+	if err := checkPipeline(ctx, peer, pipelineOf(r.Workload, warmUpItems)); err != nil {
 		return fmt.Errorf("warm up: %w", err)
 	}
 	var profiling sync.WaitGroup
@@ -86,8 +104,12 @@ func measurePipeline(ctx context.Context, pg *postgres, dsn string, o options, r
 	}
 	all := processes{postgres: o.postgres, engines: peer.enginePids(), worker: os.Getpid()}
 	m := &meter{pg: pg, processes: all, options: o, result: r}
-	jobs := 2*o.items + 2 // with the producer and the sum
-	return m.measure(ctx, jobs, func() error { return checkPipeline(ctx, peer, pipelineSpec{o.items, isBulk}) })
+	jobs := 2*spec.Items + 2 // with the producer and the sum
+	err := m.measure(ctx, jobs, func() error { return checkPipeline(ctx, peer, spec) })
+	if spec.IsRealistic {
+		r.TimesIdeal = round(r.Seconds / idealTime(spec.Items).Seconds())
+	}
+	return err
 }
 
 // checkPipeline runs a pipeline, and returns an error if its sum is wrong.

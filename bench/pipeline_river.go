@@ -25,14 +25,16 @@ type riverPipeline struct {
 type (
 	riverList    pipelineSpec
 	riverExtract struct {
-		Run    int64
-		Item   int
-		IsBulk bool
+		Run         int64
+		Item        int
+		IsBulk      bool
+		IsRealistic bool `json:",omitempty"`
 	}
 	riverAdvance   struct{ Run int64 }
 	riverTransform struct {
 		Run             int64
 		Item, Extracted int
+		Text            string `json:",omitempty"` // the rest of the first result, in the realistic pipeline
 	}
 	riverSum struct{ Run int64 }
 )
@@ -52,11 +54,9 @@ func (p *riverPipeline) open(ctx context.Context, dsn string, o options) (err er
 	river.AddWorker(handlers, river.WorkFunc(p.list))
 	river.AddWorker(handlers, river.WorkFunc(p.extract))
 	river.AddWorker(handlers, river.WorkFunc(p.advance))
-	river.AddWorker(handlers, river.WorkFunc(func(ctx context.Context, job *river.Job[riverTransform]) error {
-		return river.RecordOutput(ctx, transform(job.Args.Item, job.Args.Extracted))
-	}))
+	river.AddWorker(handlers, river.WorkFunc(p.transform))
 	river.AddWorker(handlers, river.WorkFunc(p.sum))
-	p.worker, err = startRiver(ctx, p.pool, handlers)
+	p.worker, err = startRiver(ctx, p.pool, handlers, o.slots)
 	return err
 }
 
@@ -84,7 +84,7 @@ func (p *riverPipeline) pipeline(ctx context.Context, spec pipelineSpec) (int, e
 func (p *riverPipeline) list(ctx context.Context, job *river.Job[riverList]) error {
 	var stage []river.InsertManyParams
 	for _, item := range listItems(job.Args.Items) {
-		stage = append(stage, river.InsertManyParams{Args: riverExtract{Run: job.ID, Item: item, IsBulk: job.Args.IsBulk}})
+		stage = append(stage, river.InsertManyParams{Args: riverExtract{Run: job.ID, Item: item, IsBulk: job.Args.IsBulk, IsRealistic: job.Args.IsRealistic}})
 	}
 	last := fetchedLast(riverSum{Run: job.ID})
 	if job.Args.IsBulk {
@@ -99,8 +99,19 @@ func (p *riverPipeline) extract(ctx context.Context, job *river.Job[riverExtract
 		return river.RecordOutput(ctx, extracted)
 	}
 	next := riverTransform{Run: job.Args.Run, Item: job.Args.Item, Extracted: extracted}
+	if job.Args.IsRealistic {
+		next.Text = fetchDocument(extracted).Text
+	}
 	_, err := p.worker.Insert(ctx, next, &river.InsertOpts{UniqueOpts: river.UniqueOpts{ByArgs: true}})
 	return err
+}
+
+func (*riverPipeline) transform(ctx context.Context, job *river.Job[riverTransform]) error {
+	value := transform(job.Args.Item, job.Args.Extracted)
+	if job.Args.Text != "" {
+		return river.RecordOutput(ctx, fetchDocument(value))
+	}
+	return river.RecordOutput(ctx, value)
 }
 
 func (p *riverPipeline) advance(ctx context.Context, job *river.Job[riverAdvance]) error {
@@ -126,7 +137,7 @@ func (p *riverPipeline) sum(ctx context.Context, job *river.Job[riverSum]) error
 		return err
 	}
 	var total int
-	err := p.pool.QueryRow(ctx, `select sum((metadata->'output')::int8)::int8 from river_job
+	err := p.pool.QueryRow(ctx, `select sum(coalesce(metadata->'output'->'Value', metadata->'output')::int8)::int8 from river_job
 		where kind = 'transform' and (args->'Run')::int8 = $1`, job.Args.Run).Scan(&total)
 	if err != nil {
 		return err

@@ -230,7 +230,7 @@ func riverWorker(ctx context.Context, dsn string, rec *recorder) error {
 		rec.finale()
 		return nil
 	}))
-	client, err := startRiver(ctx, pool, ws)
+	client, err := startRiver(ctx, pool, ws, slots)
 	if err != nil {
 		return err
 	}
@@ -239,12 +239,12 @@ func riverWorker(ctx context.Context, dsn string, rec *recorder) error {
 }
 
 // startRiver starts a client that works jobs.
-func startRiver(ctx context.Context, pool *pgxpool.Pool, ws *river.Workers) (*river.Client[pgx.Tx], error) {
+func startRiver(ctx context.Context, pool *pgxpool.Pool, ws *river.Workers, maxWorkers int) (*river.Client[pgx.Tx], error) {
 	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{
 		Logger:            slog.New(slog.DiscardHandler),
 		FetchCooldown:     time.Millisecond,
 		FetchPollInterval: 2 * time.Millisecond,
-		Queues:            map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: slots}},
+		Queues:            map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: maxWorkers}},
 		Workers:           ws,
 	})
 	if err != nil {

@@ -41,11 +41,12 @@ func (h *heddleCaller) open(ctx context.Context, dsn string, o options) (err err
 	if err != nil {
 		return err
 	}
-	w := heddle.NewWorker(h.client, heddle.WorkerConfig{Slots: slots, Logger: quiet})
+	w := heddle.NewWorker(h.client, heddle.WorkerConfig{Slots: o.slots, Logger: quiet})
 	h.register(w)
 	h.registerLongFlows(w)
 	registerPipeline(w)
 	registerBulkPipeline(w)
+	registerRealisticPipeline(w)
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() { done <- w.Run(running) }()

@@ -49,7 +49,7 @@ var systems = map[string]func() system{
 }
 
 var workloads = map[string]func(context.Context, system, options, *Result) error{
-	"noop": noop, "submit": submit, "steady": steady, "single": single, "latency": latency, "chain": chain, "fan": fan, "logs": logs,
+	"noop": noop, "step": step, "submit": submit, "steady": steady, "single": single, "latency": latency, "chain": chain, "fan": fan, "logs": logs,
 }
 
 // drained waits until the worker has handled n jobs and then until the system
@@ -89,6 +89,12 @@ func noop(ctx context.Context, s system, o options, r *Result) error {
 	}
 	r.rate(o.n, start, w.processes)
 	return nil
+}
+
+// step is noop with jobs that each store one step. Only Heddle runs it.
+func step(ctx context.Context, s system, o options, r *Result) error {
+	s.(*heddleSystem).storesSteps = true
+	return noop(ctx, s, o, r)
 }
 
 // submit: how fast one atomic batch is taken in; nobody works on it.
