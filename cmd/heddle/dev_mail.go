@@ -17,8 +17,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/mailcatch"
@@ -218,8 +216,8 @@ func sayIfCaught(ctx context.Context, e *dial.Engine, workflow string, line *out
 	if page == "" {
 		return
 	}
-	res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{WorkflowId: &workflow, Kind: new("smtp"), PageSize: 1}))
-	if err == nil && len(res.Msg.GetJobs()) > 0 {
+	emails, err := firstJobs(ctx, e, &heddlev1.JobFilter{WorkflowId: &workflow, Kind: new("smtp")}, 1)
+	if err == nil && len(emails) > 0 {
 		line.Say("heddle dev catches these emails and does not send them; read them at " + page)
 	}
 }

@@ -20,20 +20,28 @@ func canDeleteWholeFlows(ctx context.Context, e *dial.Engine) (bool, error) {
 	return ability.CheckMembers(res.Msg.GetMembers(), ability.WholeFlows, "whole flows") == nil, nil
 }
 
-// listWholeFlows lists workflows with each flow once. An engine of an earlier release lists the runs that have a child instead.
-func listWholeFlows(ctx context.Context, e *dial.Engine, req *heddlev1.ListRequest) (*connect.Response[heddlev1.ListResponse], error) {
+// workflowPageReader returns a function that reads one page of workflows, with each flow once. An engine of an earlier
+// release lists the runs that have a child instead.
+func workflowPageReader(ctx context.Context, e *dial.Engine, req *heddlev1.ListRequest) func(int32, string) ([]*heddlev1.Workflow, string, error) {
 	req.WholeFlows = true
-	res, err := e.Workflows.List(ctx, connect.NewRequest(req))
-	if dial.UnknownField(err) == hideInternalsField {
-		req.HideInternals = false
-		res, err = e.Workflows.List(ctx, connect.NewRequest(req))
+	return func(size int32, token string) ([]*heddlev1.Workflow, string, error) {
+		req.PageSize = size
+		req.PageToken = token
+		res, err := e.Workflows.List(ctx, connect.NewRequest(req))
+		if dial.UnknownField(err) == hideInternalsField {
+			req.HideInternals = false
+			res, err = e.Workflows.List(ctx, connect.NewRequest(req))
+		}
+		if dial.UnknownField(err) == "wholeFlows" {
+			req.WholeFlows = false
+			req.HideInternals = false
+			res, err = e.Workflows.List(ctx, connect.NewRequest(req))
+		}
+		if err != nil {
+			return nil, "", err
+		}
+		return res.Msg.GetWorkflows(), res.Msg.GetNextPageToken(), nil
 	}
-	if dial.UnknownField(err) != "wholeFlows" {
-		return res, err
-	}
-	req.WholeFlows = false
-	req.HideInternals = false
-	return e.Workflows.List(ctx, connect.NewRequest(req))
 }
 
 // sayStateOfLiveRun tells somebody who looks at an earlier run what has become of its flow.

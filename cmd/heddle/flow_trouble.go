@@ -2,11 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
-
-	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/flow"
@@ -75,11 +74,11 @@ func troubledFlows(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) (f
 		filters = append(filters, &heddlev1.JobFilter{WorkflowId: &w.Id, MarkOpen: true})
 	}
 	for _, f := range filters {
-		res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: f, PageSize: maxRows}))
+		jobs, err := firstJobs(ctx, e, f, maxRows)
 		if err != nil {
 			return nil, err
 		}
-		flows = append(flows, res.Msg.GetJobs()...)
+		flows = append(flows, jobs...)
 	}
 	return flows, nil
 }
@@ -108,18 +107,26 @@ func (p *program) cancelText(ctx context.Context, e *dial.Engine, s snapshot, an
 
 // sayIfFlowsAreStopping says, after a cancel of many jobs, that flows among them have not ended yet.
 func (p *program) sayIfFlowsAreStopping(ctx context.Context, e *dial.Engine, pl *changePlan) {
+	findStoppingFlow := withSearchLimit(func(j *heddlev1.Job) error {
+		if j.GetCancelRequested() && strings.HasPrefix(j.GetKind(), flow.Prefix) {
+			return errFound
+		}
+		return nil
+	})
 	for _, sel := range pl.selections {
 		f := sel.GetFilter()
+		if f.GetKind() != "" && !strings.HasPrefix(f.GetKind(), flow.Prefix) {
+			continue
+		}
 		f.States = openStates
-		res, err := e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: f}))
+		err := p.eachJobOf(ctx, e, f, "cancelled flows", findStoppingFlow)
+		if errors.Is(err, errFound) {
+			p.say("some cancelled flows still have to run their undo functions, and a stuck flow may delay the cancellation; to find stuck flows: " + p.commandLine("list", "problem:stuck"))
+		} else if errors.Is(err, errSearchLimit) {
+			p.sayf("only the first %s unfinished jobs were checked for cancelled flows that still have to run their undo functions", numberText(maxJobsSearched))
+		}
 		if err != nil {
 			return // the cancel itself is done
-		}
-		for _, j := range res.Msg.GetJobs() {
-			if j.GetCancelRequested() && strings.HasPrefix(j.GetKind(), flow.Prefix) {
-				p.say("some cancelled flows still have to run their undo functions, and a stuck flow may delay the cancellation; to find stuck flows: " + p.commandLine("list", "problem:stuck"))
-				return
-			}
 		}
 	}
 }

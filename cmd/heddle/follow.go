@@ -74,6 +74,7 @@ type follower struct {
 	saidNotices     map[string]bool      // the keys of the notices that were printed
 	saidUntil       map[string]time.Time // the time that each notice has named, by its key
 	nextNoticeCheck time.Time
+	questionsToken  string // the page at which the search for open approvals continues
 }
 
 func (f *follower) run(ctx context.Context) error {

@@ -120,15 +120,21 @@ func (f *follower) sayIfHeld(ctx context.Context, b *heddlev1.Batch) {
 	f.sayOnce(key, lines...)
 }
 
-// sayOpenQuestions prints each open approval once, with the commands that answer it.
+// sayOpenQuestions prints each open approval once, with the commands that answer it. It reads only one page, so that
+// a large run does not delay the progress line. If the engine has cut that page short, the next call continues after it.
 func (f *follower) sayOpenQuestions(ctx context.Context) {
-	res, err := f.e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{
-		WorkflowId: &f.last.node.workflow, Kind: new("heddle.approval"), States: []heddlev1.State{heddlev1.State_STATE_SCHEDULED}, PageSize: 10,
-	}))
+	const maxRows = 10
+	jobs, next, err := pageReaderOf(ctx, f.e, &heddlev1.JobServiceListRequest{
+		WorkflowId: &f.last.node.workflow, Kind: new("heddle.approval"), States: []heddlev1.State{heddlev1.State_STATE_SCHEDULED},
+	})(maxRows, f.questionsToken)
+	f.questionsToken = ""
 	if err != nil {
 		return
 	}
-	for _, j := range res.Msg.GetJobs() {
+	if len(jobs) < maxRows {
+		f.questionsToken = next
+	}
+	for _, j := range jobs {
 		if f.saidNotices[j.GetId()] {
 			continue
 		}

@@ -1,21 +1,31 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
+	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 )
 
 func TestAnIncompletePlanNeverSkipsTheQuestion(t *testing.T) {
 	t.Parallel()
-	named := []snapshot{{node: node{"01a2819e-d8ec-7000-8000-000000000001", 1}}}
+	named := []snapshot{{node: node{firstRun, 1}}}
 	for name, pl := range map[string]*changePlan{
 		"a large command":      {named: named, enginePlans: []*heddlev1.Plan{{More: true}}},
 		"a large operation":    {usesOperations: true, counted: &heddlev1.OperationServiceCountResponse{More: true}},
@@ -33,29 +43,201 @@ func TestAnIncompletePlanNeverSkipsTheQuestion(t *testing.T) {
 	}
 }
 
-func TestTheDoubleSendWarningReadsPastAnEmptyPage(t *testing.T) {
-	t.Parallel()
-	const job = `{"workflowId": "01a2819e-d8ec-7000-8000-000000000001", "node": 2, "name": "reminder.yaml", "args": "eyJmaWxlIjoicmVtaW5kZXIueWFtbCJ9"}`
+const (
+	firstRun  = "01a2819e-d8ec-7000-8000-000000000001"
+	secondRun = "01a2819e-d8ec-7000-8000-000000000002"
+)
+
+// startSlowEngine starts an engine that returns fixed responses by method, and "not found" for other methods. The first
+// page of each paginated list is empty, but has a token, as when a search has used up its time budget.
+func startSlowEngine(t *testing.T, responses map[string]string) *dial.Engine {
+	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		w.Header().Set("Content-Type", "application/json")
+		method := strings.TrimPrefix(r.URL.Path, "/heddle.v1.")
+		isPaginated := slices.Contains([]string{"JobService/List", "WorkflowService/List", "ScheduleService/List"}, method)
 		switch {
-		case strings.HasSuffix(r.URL.Path, "JobService/Get"):
-			io.WriteString(w, `{"job": `+job+`}`)
-		case strings.Contains(string(body), "second"):
-			io.WriteString(w, `{"jobs": [`+job+`]}`)
+		case isPaginated && !strings.Contains(string(body), "second page"):
+			io.WriteString(w, `{"nextPageToken": "second page"}`)
+		case isPaginated || responses[method] != "":
+			io.WriteString(w, cmp.Or(responses[method], "{}"))
 		default:
-			io.WriteString(w, `{"nextPageToken": "second"}`)
+			w.WriteHeader(http.StatusNotFound)
+			io.WriteString(w, `{"code": "not_found"}`)
 		}
 	}))
-	defer server.Close()
+	t.Cleanup(server.Close)
 	e, err := dial.Target{Addrs: []string{server.URL}}.Open()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var said strings.Builder
-	r := fileRun{program: &program{stderr: &said, env: func(string) string { return "" }}, e: e, file: &workfile.File{Path: "reminder.yaml"}}
-	if !r.warnOfWaitingRun(t.Context()) || !strings.Contains(said.String(), "emailed twice") {
-		t.Errorf("the warning is %q", &said)
+	return e
+}
+
+// programPrintingTo returns a program that prints everything to w.
+func programPrintingTo(w io.Writer) *program {
+	return &program{out: output.Screen{Writer: w}, stderr: w, env: func(string) string { return "" }, now: now, format: output.Table}
+}
+
+// jobList returns a response that lists one job of firstRun with these fields.
+func jobList(fields string) string {
+	return `{"jobs": [{"id": "` + firstRun + `/2", "workflowId": "` + firstRun + `", "node": 2, ` + fields + `}]}`
+}
+
+func planOfAllJobs() *changePlan {
+	return &changePlan{usesOperations: true, selections: []*heddlev1.Selection{{Filter: &heddlev1.JobFilter{}}}}
+}
+
+func TestAnEmptyPageIsNotTakenForAnEmptyList(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	const workflows = `{"workflows": [{"id": "` + secondRun + `"}]}`
+	lookUp := func(p *program, e *dial.Engine) any {
+		n, err := p.lookUp(ctx, e, "payroll")
+		return fmt.Sprint(n, err)
+	}
+	show := func(p *program, e *dial.Engine) any {
+		cmd := &cobra.Command{}
+		cmd.SetContext(ctx)
+		return p.showWorkflow(cmd, e, firstRun)
+	}
+	for name, c := range map[string]struct {
+		responses map[string]string
+		search    func(*program, *dial.Engine) any
+		want      string // in the output or the result
+	}{
+		"a workflow by name": {map[string]string{"WorkflowService/List": workflows}, lookUp, secondRun},
+		"a job by tag":       {map[string]string{"JobService/List": jobList(`"kind": "pay"`)}, lookUp, firstRun + "/2"},
+		"other runs of a unique key": {
+			map[string]string{"WorkflowService/List": workflows},
+			func(_ *program, e *dial.Engine) any {
+				return fmt.Sprint(keyHadOtherRuns(ctx, e, &heddlev1.Workflow{Id: firstRun, Unique: "order-7"}))
+			},
+			"true",
+		},
+		"failed jobs": {
+			map[string]string{"WorkflowService/Get": `{"workflow": {"name": "payroll", "jobs": {"failed": 1}}}`, "JobService/List": jobList(`"error": "no funds"`)},
+			show, "no funds",
+		},
+		"stuck flows": {
+			map[string]string{"WorkflowService/Get": `{"workflow": {"name": "orders", "stuckFlows": 1}}`, "JobService/List": jobList(`"kind": "checkout"`)},
+			show, "checkout",
+		},
+		"cancelled flows": {
+			map[string]string{"JobService/List": jobList(`"kind": "` + flow.Prefix + `order", "cancelRequested": true`)},
+			func(p *program, e *dial.Engine) any {
+				p.sayIfFlowsAreStopping(ctx, e, planOfAllJobs())
+				return nil
+			},
+			"some cancelled flows still have to run",
+		},
+		"open approvals": {
+			map[string]string{"JobService/List": jobList(`"name": "review"`), "JobService/Explain": `{"reasons": [{"code": "approval"}]}`},
+			func(p *program, e *dial.Engine) any {
+				f := follower{p: p, e: e, line: p.progressLine(), saidNotices: map[string]bool{}}
+				f.sayOpenQuestions(ctx)
+				f.sayOpenQuestions(ctx)
+				return nil
+			},
+			"to approve:",
+		},
+		"held emails of a test send": {
+			map[string]string{"JobService/List": jobList(`"error": "` + errtext.HeldBack + `quota"`)},
+			func(p *program, e *dial.Engine) any { return (&fileRun{program: p, e: e}).checkNotHeld(ctx, firstRun) },
+			"quota",
+		},
+		"caught emails": {
+			map[string]string{"JobService/List": jobList(`"kind": "smtp"`), "SessionService/List": `{"sessions": [{"worker": "` + catchingWorkerPrefix + `PAGE"}]}`},
+			func(p *program, e *dial.Engine) any {
+				sayIfCaught(ctx, e, firstRun, p.progressLine())
+				return nil
+			},
+			"catches these emails",
+		},
+		"schedules that read files": {
+			map[string]string{
+				"ScheduleService/List": `{"schedules": [{"schedule": {"name": "nightly"}}]}`,
+				"ScheduleService/Get":  `{"schedule": {"schedule": {"work": {"graph": {"nodes": [{"job": {"kind": "` + placeholder.RunKind + `"}}]}}}}}`,
+			},
+			func(_ *program, e *dial.Engine) any { return unservedScheduleWarnings(ctx, e) },
+			"the schedule nightly runs a workflow file",
+		},
+		"runs that read files": {
+			map[string]string{"JobService/List": jobList(`"name": "reminder.yaml"`), "SessionService/List": "{}"},
+			func(p *program, e *dial.Engine) any { return p.unservedReaderWarnings(ctx, e, "") },
+			"still needs to read reminder.yaml",
+		},
+		"a run that sends the same file": {
+			map[string]string{
+				"JobService/List": jobList(`"name": "reminder.yaml"`),
+				"JobService/Get":  `{"job": {"workflowId": "` + firstRun + `", "args": "eyJmaWxlIjoicmVtaW5kZXIueWFtbCJ9"}}`,
+			},
+			func(p *program, e *dial.Engine) any {
+				r := fileRun{program: p, e: e, file: &workfile.File{Path: "reminder.yaml"}}
+				return r.warnOfWaitingRun(ctx)
+			},
+			"emailed twice; to make that run send now, instead of starting another: heddle trigger " + firstRun + "\ntrue",
+		},
+	} {
+		var said strings.Builder
+		result := c.search(programPrintingTo(&said), startSlowEngine(t, c.responses))
+		if got := said.String() + fmt.Sprint(result); !strings.Contains(got, c.want) {
+			t.Errorf("%s: want %q in:\n%s", name, c.want, got)
+		}
+	}
+}
+
+// This test is not parallel, because it shrinks the limits.
+func TestASearchThatGivesUpSaysSo(t *testing.T) {
+	ctx := t.Context()
+	defer func(jobs, runs int) { maxJobsSearched, maxRunsCompared = jobs, runs }(maxJobsSearched, maxRunsCompared)
+	const row = `"node": 2, "options": {"headers": {"` + leftout.RowHeader + `": "{}"}}`
+	const twoRows = `{"jobs": [{"id": "1", "workflowId": "` + firstRun + `", ` + row + `}, {"id": "2", "workflowId": "` + secondRun + `", ` + row + `}]}`
+	const twoJobs = `{"jobs": [{"id": "1"}, {"id": "2"}], "nextPageToken": "second page"}` // the list never ends
+	reviewFiles := func(r *retryChange, pl *changePlan) error { return r.reviewFiles(ctx, pl) }
+	for name, c := range map[string]struct {
+		maxJobs int
+		jobs    string
+		search  func(*retryChange, *changePlan) error
+		want    string
+		asks    bool // on a terminal
+	}{
+		"jobs of a retry": {1, twoJobs, reviewFiles, "only the first 1 jobs were checked", true},
+		"runs of a retry": {2, twoRows, reviewFiles, "the rows of 2 runs keep their original template", true},
+		"cancelled jobs downstream": {1, twoJobs, func(r *retryChange, pl *changePlan) error {
+			r.downstream = true
+			pl.named = []snapshot{{node: node{firstRun, 1}}}
+			return r.reviewCancelledRows(ctx, pl)
+		}, "only the first 1 cancelled jobs were checked", true},
+		"on-failure jobs": {2, twoRows, func(r *retryChange, pl *changePlan) error {
+			r.warnOfSpentAlarms(ctx, pl)
+			return nil
+		}, "only the first 1 runs or IDs were checked", false},
+		"cancelled flows": {1, twoJobs, func(r *retryChange, pl *changePlan) error {
+			r.p.sayIfFlowsAreStopping(ctx, r.e, pl)
+			return nil
+		}, "only the first 1 unfinished jobs were checked", false},
+		"a moved series": {1, twoJobs, func(r *retryChange, _ *changePlan) error {
+			run := &workfile.Run{Ahead: &workfile.File{Series: &workfile.Series{}}}
+			return r.p.warnOfMovedSeries(ctx, r.e, &workfile.File{Entries: []*workfile.Entry{{Run: run}}})
+		}, "only the first 1 waiting jobs were checked", false},
+	} {
+		maxJobsSearched, maxRunsCompared = c.maxJobs, 1
+		for _, canAsk := range []bool{true, false} {
+			var said strings.Builder
+			p := programPrintingTo(&said)
+			p.in, p.canAsk = strings.NewReader("n\n"), canAsk
+			e := startSlowEngine(t, map[string]string{"JobService/List": c.jobs})
+			r := &retryChange{change: change{p: p, e: e, action: heddlev1.Action_ACTION_RETRY, verb: "retry"}}
+			pl := planOfAllJobs()
+			pl.counted = &heddlev1.OperationServiceCountResponse{Jobs: 2}
+			if err := c.search(r, pl); err != nil || !strings.Contains(said.String(), c.want) {
+				t.Errorf("%s: the error is %v; want %q in:\n%s", name, err, c.want, &said)
+			}
+			if refusal := r.warnOfSideEffects(ctx, pl); (refusal != nil) != (c.asks && canAsk) {
+				t.Errorf("%s, on a terminal: %t: the confirmation returned %v", name, canAsk, refusal)
+			}
+		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -287,24 +286,6 @@ func (r *retryChange) hintsFor(count *heddlev1.OperationServiceCountResponse, is
 
 func (r *retryChange) eachJob(ctx context.Context, f *heddlev1.JobFilter, wanted string, do func(*heddlev1.Job) error) error {
 	return r.p.eachJobOf(ctx, r.e, f, wanted, do)
-}
-
-// eachJobOf calls do for the jobs of a filter. wanted says in the progress line what the caller looks for.
-func (p *program) eachJobOf(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, wanted string, do func(*heddlev1.Job) error) error {
-	line := p.progressLine()
-	defer line.Clear()
-	for token, read := "", int64(0); ; {
-		jobs, next, err := jobPageReader(ctx, e, f, false)(500, token)
-		for i := 0; err == nil && i < len(jobs); i++ {
-			err = do(jobs[i])
-		}
-		token = next
-		read = read + int64(len(jobs))
-		if err != nil || token == "" {
-			return err
-		}
-		line.Show(fmt.Sprintf("looking for %s: %s read", wanted, howMany(read, "job")))
-	}
 }
 
 // followIfWaiting follows the work to its end if --wait is given.

@@ -19,9 +19,6 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// maxRunsCompared is how many runs one retry compares with their files.
-const maxRunsCompared = 10
-
 // retriedRows are the rows that a retry reaches.
 type retriedRows struct {
 	// jobs has the ids of the jobs, and runs those of their runs. Rows of a series are in neither.
@@ -41,30 +38,26 @@ func (r *retryChange) repeatsSucceeded() bool {
 
 func (r *retryChange) findRetriedRows(ctx context.Context, pl *changePlan) (*retriedRows, error) {
 	rows := &retriedRows{jobs: map[string]bool{}, runs: map[string]bool{}, repeatsSucceeded: r.repeatsSucceeded()}
-	searched := 0
+	noteRow := withSearchLimit(func(j *heddlev1.Job) error {
+		headers := j.GetOptions().GetHeaders()
+		_, isRow := workfile.RowOf(headers)
+		switch {
+		case !isRow || j.GetLeftOut():
+		case headers[series.Header] == "":
+			rows.jobs[j.GetId()], rows.runs[j.GetWorkflowId()] = true, true
+		case j.GetKind() == "smtp" && j.GetState() == heddlev1.State_STATE_FAILED:
+			rows.series, rows.failedSeriesMail = headers[series.Header], j.GetId()
+		case j.GetKind() == "smtp" && j.GetState() == heddlev1.State_STATE_CANCELLED:
+			rows.series = headers[series.Header]
+		}
+		return nil
+	})
 	for _, sel := range pl.selections {
 		f := proto.CloneOf(sel.GetFilter())
 		if !pl.usesOperations { // What was skipped waits again.
 			f.States = slices.Concat(f.GetStates(), []heddlev1.State{heddlev1.State_STATE_SKIPPED})
 		}
-		err := r.eachJob(ctx, f, "rows of lists", func(j *heddlev1.Job) error {
-			headers := j.GetOptions().GetHeaders()
-			_, isRow := workfile.RowOf(headers)
-			switch {
-			case !isRow || j.GetLeftOut():
-			case headers[series.Header] == "":
-				rows.jobs[j.GetId()], rows.runs[j.GetWorkflowId()] = true, true
-			case j.GetKind() == "smtp" && j.GetState() == heddlev1.State_STATE_FAILED:
-				rows.series, rows.failedSeriesMail = headers[series.Header], j.GetId()
-			case j.GetKind() == "smtp" && j.GetState() == heddlev1.State_STATE_CANCELLED:
-				rows.series = headers[series.Header]
-			}
-			searched++
-			if searched > maxJobsSearched {
-				return errSearchLimit
-			}
-			return nil
-		})
+		err := r.eachJob(ctx, f, "rows of lists", noteRow)
 		if errors.Is(err, errSearchLimit) {
 			rows.isIncomplete = true
 			break

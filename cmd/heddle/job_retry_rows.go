@@ -13,11 +13,6 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// maxJobsSearched is how many jobs a retry searches for rows of lists.
-const maxJobsSearched = 10_000
-
-var errSearchLimit = errors.New("searched enough")
-
 // cancelledRows finds the cancelled rows of lists that a retry would run. With downstream, it may reach all of a run.
 func (r *retryChange) cancelledRows(ctx context.Context, pl *changePlan) (rows rowGroup, more bool, err error) {
 	seen := map[string]bool{}
@@ -61,6 +56,10 @@ func (r *retryChange) reviewCancelledRows(ctx context.Context, pl *changePlan) e
 		return nil // The user has asked for the cancelled rows.
 	}
 	rows, more, err := r.cancelledRows(ctx, pl)
+	if more && rows.count == 0 && !pl.isUnchecked {
+		pl.isUnchecked = true
+		r.p.sayf("only the first %s cancelled jobs were checked for rows of workflow files, which this retry may send", numberText(maxJobsSearched))
+	}
 	if err != nil || rows.count == 0 {
 		return err
 	}
@@ -100,19 +99,16 @@ func (r *retryChange) warnOfSkippedWork(ctx context.Context, pl *changePlan) err
 		return nil
 	}
 	var rows rowGroup
-	searched := 0
+	noteIfLeftOut := withSearchLimit(func(j *heddlev1.Job) error {
+		row, isRow := workfile.RowOf(j.GetOptions().GetHeaders())
+		if isRow && j.GetLeftOut() {
+			rows.add(row, true)
+		}
+		return nil
+	})
 	for _, sel := range pl.selections {
-		err := r.eachJob(ctx, sel.GetFilter(), "rows of lists", func(j *heddlev1.Job) error {
-			row, isRow := workfile.RowOf(j.GetOptions().GetHeaders())
-			if isRow && j.GetLeftOut() {
-				rows.add(row, true)
-			}
-			searched++
-			if searched > maxJobsSearched {
-				return errSearchLimit
-			}
-			return nil
-		})
+		// If these jobs exceed the limit, reviewFiles has already said so.
+		err := r.eachJob(ctx, sel.GetFilter(), "rows of lists", noteIfLeftOut)
 		if err != nil && !errors.Is(err, errSearchLimit) {
 			return err
 		}

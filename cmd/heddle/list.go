@@ -75,6 +75,13 @@ func jobPageReader(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, w
 	return pageReaderOf(ctx, e, &heddlev1.JobServiceListRequest{Filter: f, WithArgs: withArgs, ByDue: true})
 }
 
+// firstJobs returns up to maxRows jobs that match a filter. It returns fewer only if no others match, whereas one page
+// may be short or empty because the engine has used up its time budget.
+func firstJobs(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, maxRows int32) ([]*heddlev1.Job, error) {
+	jobs, _, err := readPages(maxRows, pageReaderOf(ctx, e, &heddlev1.JobServiceListRequest{Filter: f}))
+	return jobs, err
+}
+
 func pageReaderOf(ctx context.Context, e *dial.Engine, first *heddlev1.JobServiceListRequest) func(int32, string) ([]*heddlev1.Job, string, error) {
 	return func(size int32, token string) ([]*heddlev1.Job, string, error) {
 		req := proto.CloneOf(first)
@@ -138,17 +145,10 @@ func (p *program) listWorkflows(ctx context.Context, e *dial.Engine, f *heddlev1
 	if !proto.Equal(f, &heddlev1.JobFilter{States: f.GetStates(), Name: f.Name, Tag: f.Tag, Unique: f.Unique, From: f.GetFrom(), To: f.GetTo()}) {
 		return usageErrorf("--by workflow supports only the search terms name:, tag:, unique: and created:, and --state")
 	}
-	all, nextPageToken, err := readPages(maxRows, func(size int32, token string) ([]*heddlev1.Workflow, string, error) {
-		req := &heddlev1.ListRequest{
-			States: f.GetStates(), Name: f.GetName(), Tag: f.GetTag(), Unique: f.GetUnique(), From: f.GetFrom(), To: f.GetTo(), PageSize: size, PageToken: token,
-			HideInternals: p.hidesInternals(),
-		}
-		res, err := listWholeFlows(ctx, e, req)
-		if err != nil {
-			return nil, "", err
-		}
-		return res.Msg.GetWorkflows(), res.Msg.GetNextPageToken(), nil
-	})
+	all, nextPageToken, err := readPages(maxRows, workflowPageReader(ctx, e, &heddlev1.ListRequest{
+		States: f.GetStates(), Name: f.GetName(), Tag: f.GetTag(), Unique: f.GetUnique(), From: f.GetFrom(), To: f.GetTo(),
+		HideInternals: p.hidesInternals(),
+	}))
 	if err != nil {
 		return err
 	}

@@ -38,16 +38,16 @@ func (p *program) lookUp(ctx context.Context, e *dial.Engine, word string) (node
 	for _, by := range []struct {
 		word string
 		req  *heddlev1.ListRequest
-	}{{"tag:", &heddlev1.ListRequest{Tag: word, PageSize: 2}}, {"name:", &heddlev1.ListRequest{Name: word, PageSize: 2}}} {
-		res, err := listWholeFlows(ctx, e, by.req)
+	}{{"tag:", &heddlev1.ListRequest{Tag: word}}, {"name:", &heddlev1.ListRequest{Name: word}}} {
+		runs, _, err := readPages(2, workflowPageReader(ctx, e, by.req))
 		if err != nil {
 			return node{}, err
 		}
-		if ids := mapped(res.Msg.GetWorkflows(), (*heddlev1.Workflow).GetId); len(ids) > 0 {
+		if ids := mapped(runs, (*heddlev1.Workflow).GetId); len(ids) > 0 {
 			return newest(ids, "--by", "workflow", by.word+word)
 		}
 	}
-	jobs, _, err := jobPageReader(ctx, e, &heddlev1.JobFilter{Tag: &word}, false)(2, "")
+	jobs, err := firstJobs(ctx, e, &heddlev1.JobFilter{Tag: &word}, 2)
 	if err != nil {
 		return node{}, err
 	}

@@ -136,16 +136,13 @@ func (r *fileRun) checkResourcesOpen(ctx context.Context, resources []string) er
 
 // checkNotHeld returns an error if a mail of the trial is held back. Workers of earlier releases do that.
 func (r *fileRun) checkNotHeld(ctx context.Context, id string) error {
-	res, err := r.e.Jobs.List(ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{WorkflowId: &id, States: []heddlev1.State{heddlev1.State_STATE_SCHEDULED}}))
-	if err != nil {
-		return err
-	}
-	for _, j := range res.Msg.GetJobs() {
+	scheduled := &heddlev1.JobFilter{WorkflowId: &id, States: []heddlev1.State{heddlev1.State_STATE_SCHEDULED}}
+	return r.eachJobOf(ctx, r.e, scheduled, "held emails", func(j *heddlev1.Job) error {
 		if errtext.IsHeldBack(j.GetError()) {
 			return exitError{exitFailed, fmt.Errorf("%s is %s", j.GetName(), j.GetError())}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // cancelTrial cancels a trial, even after Ctrl+C.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -35,7 +36,7 @@ func readerFilter(run string) *heddlev1.JobFilter {
 
 // firstReader returns a list with the first job of a filter, if there is one. A caller who may not list jobs gets none.
 func firstReader(ctx context.Context, e *dial.Engine, filter *heddlev1.JobFilter) []*heddlev1.Job {
-	jobs, _, _ := readPages(1, jobPageReader(ctx, e, filter, false))
+	jobs, _ := firstJobs(ctx, e, filter, 1)
 	return jobs
 }
 
@@ -106,12 +107,12 @@ func (p *program) warningsForUnserved(ctx context.Context, e *dial.Engine, jobs 
 
 // unservedScheduleWarnings returns a warning if a schedule runs a file. The caller must know that no worker may read files.
 func unservedScheduleWarnings(ctx context.Context, e *dial.Engine) []string {
-	listed, err := e.Schedules.List(ctx, connect.NewRequest(&heddlev1.ScheduleServiceListRequest{}))
+	schedules, _, err := readPages(math.MaxInt32, schedulePageReader(ctx, e, "", ""))
 	if err != nil {
 		return nil
 	}
 	readsFile := func(n *heddlev1.NodeSpec) bool { return n.GetJob().GetKind() == placeholder.RunKind }
-	for _, view := range listed.Msg.GetSchedules() {
+	for _, view := range schedules {
 		name := view.GetSchedule().GetName()
 		whole, err := e.Schedules.Get(ctx, connect.NewRequest(&heddlev1.ScheduleServiceGetRequest{Name: name}))
 		if err == nil && slices.ContainsFunc(whole.Msg.GetSchedule().GetSchedule().GetWork().GetGraph().GetNodes(), readsFile) {
@@ -173,12 +174,12 @@ func (r *fileRun) warnOfWaitingRun(ctx context.Context) bool {
 		r.sayf("warning: the run %s will also run %s later, as a nested workflow. The file's `once` key does not prevent that, "+
 			"so the recipients would be emailed twice; to make that run send now, instead of starting another: %s",
 			id, r.file.Path, r.commandLine("trigger", id))
-		return errSearchLimit
+		return errFound
 	})
 	if err == nil || isDenied(err) {
 		return false
 	}
-	if !errors.Is(err, errSearchLimit) {
+	if !errors.Is(err, errFound) {
 		r.sayf("warning: cannot check whether another run will also run %s: %v", r.file.Path, err)
 	}
 	return true

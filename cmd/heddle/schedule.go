@@ -76,15 +76,7 @@ func (p *program) scheduleListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, nextPageToken, err := readPages(maxRows, func(size int32, token string) ([]*heddlev1.ScheduleView, string, error) {
-				res, err := e.Schedules.List(cmd.Context(), connect.NewRequest(&heddlev1.ScheduleServiceListRequest{
-					Search: strings.Join(args, " "), Owner: owner, PageSize: size, PageToken: token,
-				}))
-				if err != nil {
-					return nil, "", err
-				}
-				return res.Msg.GetSchedules(), res.Msg.GetNextPageToken(), nil
-			})
+			all, nextPageToken, err := readPages(maxRows, schedulePageReader(cmd.Context(), e, strings.Join(args, " "), owner))
 			if err != nil {
 				return err
 			}
@@ -95,6 +87,17 @@ func (p *program) scheduleListCommand() *cobra.Command {
 	cmd.Flags().StringVar(&owner, "owner", "", "show only the schedules of this `owner`, as given to \"heddle schedule apply\"")
 	addRowsFlag(cmd, &maxRows, 50)
 	return cmd
+}
+
+// schedulePageReader returns a function that reads one page of schedules. The search text and the owner may be empty.
+func schedulePageReader(ctx context.Context, e *dial.Engine, search, owner string) func(int32, string) ([]*heddlev1.ScheduleView, string, error) {
+	return func(size int32, token string) ([]*heddlev1.ScheduleView, string, error) {
+		res, err := e.Schedules.List(ctx, connect.NewRequest(&heddlev1.ScheduleServiceListRequest{Search: search, Owner: owner, PageSize: size, PageToken: token}))
+		if err != nil {
+			return nil, "", err
+		}
+		return res.Msg.GetSchedules(), res.Msg.GetNextPageToken(), nil
+	}
 }
 
 func (p *program) printSchedules(all []*heddlev1.ScheduleView, nextPageToken string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
@@ -14,23 +15,16 @@ import (
 )
 
 // runsOfRow returns the runs of the rows that have an id in any spelling, in all series, newest first.
-func runsOfRow(ctx context.Context, e *dial.Engine, id string) (runs []*heddlev1.Workflow, err error) {
-	req := &heddlev1.ListRequest{Tag: workfile.RowTag(id), PageSize: 100}
-	for more := req.GetTag() != ""; more; more = req.GetPageToken() != "" {
-		res, err := listWholeFlows(ctx, e, req)
-		if isDenied(err) {
-			return nil, nil
-		} else if err != nil {
-			return nil, err
-		}
-		for _, run := range res.Msg.GetWorkflows() {
-			if series.IsKey(run.GetUnique()) {
-				runs = append(runs, run)
-			}
-		}
-		req.PageToken = res.Msg.GetNextPageToken()
+func runsOfRow(ctx context.Context, e *dial.Engine, id string) ([]*heddlev1.Workflow, error) {
+	tag := workfile.RowTag(id)
+	if tag == "" {
+		return nil, nil
 	}
-	return runs, nil
+	runs, _, err := readPages(math.MaxInt32, workflowPageReader(ctx, e, &heddlev1.ListRequest{Tag: tag}))
+	if isDenied(err) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(runs, func(run *heddlev1.Workflow) bool { return !series.IsKey(run.GetUnique()) }), err
 }
 
 // onlyTag returns the tag of a cancel or a delete that has no other condition, or an empty text.
@@ -79,11 +73,11 @@ func (c *change) runWithRespelledRows(ctx context.Context, args []string) error 
 
 // isTagOfWork reports whether a workflow or a job may have exactly this tag.
 func isTagOfWork(ctx context.Context, e *dial.Engine, tag string) (bool, error) {
-	res, err := listWholeFlows(ctx, e, &heddlev1.ListRequest{Tag: tag, PageSize: 1})
+	runs, next, err := workflowPageReader(ctx, e, &heddlev1.ListRequest{Tag: tag})(1, "")
 	if err != nil {
 		return false, err
 	}
-	if len(res.Msg.GetWorkflows()) > 0 || res.Msg.GetNextPageToken() != "" {
+	if len(runs) > 0 || next != "" {
 		return true, nil
 	}
 	jobs, next, err := jobPageReader(ctx, e, &heddlev1.JobFilter{Tag: &tag}, false)(1, "")

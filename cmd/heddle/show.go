@@ -129,9 +129,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		return cmp.Or(err, p.printJobs(flows))
 	}
 	const maxRows = 10
-	failed, err := e.Jobs.List(cmd.Context(), connect.NewRequest(&heddlev1.JobServiceListRequest{
-		WorkflowId: &id, States: []heddlev1.State{heddlev1.State_STATE_FAILED}, PageSize: maxRows,
-	}))
+	failed, err := firstJobs(cmd.Context(), e, &heddlev1.JobFilter{WorkflowId: &id, States: []heddlev1.State{heddlev1.State_STATE_FAILED}}, maxRows)
 	if err != nil {
 		return err
 	}
@@ -139,7 +137,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		defer fmt.Fprintf(p.stderr, "showing only %d of %d failed jobs\n", maxRows, w.GetJobs().GetFailed())
 	}
 	flows = slices.DeleteFunc(flows, func(j *heddlev1.Job) bool { return j.GetState() == heddlev1.State_STATE_FAILED })
-	return p.printJobs(append(flows, failed.Msg.GetJobs()...))
+	return p.printJobs(append(flows, failed...))
 }
 
 // showJob shows a job. run is its workflow if the job was submitted alone, and may be nil.

@@ -127,11 +127,8 @@ func isKindOfJobs(ctx context.Context, e *dial.Engine, kind string) (bool, error
 
 // keyHadOtherRuns reports whether runs outside the chain of a run have had its unique key.
 func keyHadOtherRuns(ctx context.Context, e *dial.Engine, run *heddlev1.Workflow) (bool, error) {
-	res, err := e.Workflows.List(ctx, connect.NewRequest(&heddlev1.ListRequest{Unique: run.GetUnique(), WholeFlows: true, PageSize: 2}))
-	if err != nil {
-		return false, err
-	}
-	return slices.ContainsFunc(res.Msg.GetWorkflows(), func(other *heddlev1.Workflow) bool { return other.GetId() != run.GetId() }), nil
+	runs, _, err := readPages(2, workflowPageReader(ctx, e, &heddlev1.ListRequest{Unique: run.GetUnique()}))
+	return slices.ContainsFunc(runs, func(other *heddlev1.Workflow) bool { return other.GetId() != run.GetId() }), err
 }
 
 func isDenied(err error) bool { return connect.CodeOf(err) == connect.CodePermissionDenied }
