@@ -267,11 +267,11 @@ func (c *Client) jobsToExplain(ctx context.Context, w *heddlev1.Workflow, path s
 			if path != "" {
 				filter.Batch = &b.Node
 			}
-			res, err := c.listJobs(ctx, "explain", &heddlev1.JobServiceListRequest{Filter: filter})
+			jobs, err := c.firstJobs(ctx, "explain", filter)
 			if err != nil {
 				return nil, err
 			}
-			for _, j := range res.GetJobs() {
+			for _, j := range jobs {
 				key := [2]string{j.GetQueue(), j.GetKind()}
 				addsNews := !seen[key] || j.GetKind() == target.Kind // each such wait names another run
 				if addsNews && len(ids) < maxExplainedJobs {

@@ -92,13 +92,19 @@ func (c *Client) jobAt(ctx context.Context, op string, w *heddlev1.Workflow, pat
 		}
 		filter.Batch = &flow.Node
 	}
+	jobs, err := c.firstJobs(ctx, op, filter)
+	if len(jobs) == 0 {
+		return nil, err
+	}
+	return jobs[0], nil
+}
+
+// firstJobs returns the first page of a filter's jobs that is not empty. It returns none only if no job matches.
+func (c *Client) firstJobs(ctx context.Context, op string, filter *heddlev1.JobFilter) ([]*heddlev1.Job, error) {
 	for token := ""; ; {
 		res, err := c.listJobs(ctx, op, &heddlev1.JobServiceListRequest{Filter: filter, PageToken: token})
-		switch {
-		case err != nil:
-			return nil, err
-		case len(res.GetJobs()) > 0:
-			return res.GetJobs()[0], nil
+		if err != nil || len(res.GetJobs()) > 0 {
+			return res.GetJobs(), err
 		}
 		token = res.GetNextPageToken()
 		if token == "" {
