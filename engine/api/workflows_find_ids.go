@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 
@@ -88,5 +89,11 @@ func (s *workflowService) nodeNumberText(ctx context.Context, id uid.Workflow, p
 		return pathOrNumber, nil
 	}
 	node, _, err := s.reader.Resolve(ctx, id, dag.Root, pathOrNumber)
+	if errors.Is(err, model.ErrNotFound) { // a large addition may have yet to store the node
+		if err := s.commander.AwaitUpdates(ctx, id); err != nil {
+			return "", err
+		}
+		node, _, err = s.reader.Resolve(ctx, id, dag.Root, pathOrNumber)
+	}
 	return strconv.Itoa(int(node)), err
 }

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,4 +49,37 @@ func TestCancelWaitsUntilALargeRetryHasReachedTheJob(t *testing.T) {
 		t.Errorf("the exit code is %d", got)
 	}
 	s.wantOutcome(heddle.Cancelled, "emails/d")
+}
+
+func TestCancelFindsAPathThatALargeAdditionHasYetToStore(t *testing.T) {
+	t.Parallel()
+	var dsn string
+	url, _ := startEngine(t, func(c *engine.Config) {
+		dsn = c.Postgres
+		thresholds.Override(dsn, func(set *thresholds.Set) { set.ChunkWait = 200 * time.Millisecond })
+	})
+	s := &stoppingScene{repairScene: newRepairSceneAt(t, url), manual: heddle.NewKind[string, heddle.None]("manual")}
+	producer := heddle.NewKind[heddle.None, heddle.None]("producer")
+	producer.Do(s.worker, func(ctx context.Context, _ heddle.None) error {
+		for n := range 40 { // too large for one request
+			heddle.Then(ctx).Add(s.manual.Job(strings.Repeat("x", 100<<10), heddle.JobOptions{Name: fmt.Sprint("job", n)}))
+		}
+		return nil
+	})
+	works(t, s.worker)
+	const define = `CREATE OR REPLACE FUNCTION stall() RETURNS trigger LANGUAGE plpgsql AS `
+	pgtest.Exec(t, dsn, define+`$$ BEGIN RAISE 'stalled by the test'; END $$`)
+	pgtest.Exec(t, dsn, `CREATE TRIGGER stall BEFORE DELETE ON heddle.addition_parts FOR EACH ROW EXECUTE FUNCTION stall()`)
+	wf := heddle.NewWorkflow("campaign")
+	wf.Batch("emails").AddFrom(producer.Job(heddle.None{}, heddle.JobOptions{Name: "producer"}))
+	s.submit(wf)
+	s.wantOutcome(heddle.Succeeded, "emails/producer")
+
+	output, _, code := background(t, "cancel", "--engine", url, s.run.ID()+"/emails/job39")
+	output.await(t, "waiting for the engine to finish an earlier change")
+	pgtest.Exec(t, dsn, define+`$$ BEGIN RETURN OLD; END $$`)
+	if got := await.Receive(t, "the command to exit", code); got != 0 {
+		t.Errorf("the exit code is %d", got)
+	}
+	s.wantOutcome(heddle.Cancelled, "emails/job39")
 }
