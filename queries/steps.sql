@@ -7,16 +7,12 @@
 -- locked is left for another time, or two who lock many would block each other. A step
 -- that comes again is written again: only then does the commit tell that it is durable.
 -- One that is there without a result is of an earlier life of the job.
-WITH held AS (
-    SELECT r.job, j.workflow_id, j.node, j.turn
-      FROM (SELECT unnest(@jobs::int4[]) AS job, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn) r
-      JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = StateReleased()
-       FOR SHARE OF j SKIP LOCKED
-)
 INSERT INTO steps AS s (workflow_id, node, turn, name, ran_us, result)
-SELECT h.workflow_id, h.node, h.turn, r.name, r.ran, r.result
-  FROM (SELECT unnest(@step_jobs::int4[]) AS job, unnest(@names::text[]) AS name, unnest(@rans::int8[]) AS ran, unnest(@results::bytea[]) AS result) r
-  JOIN held h ON h.job = r.job
+SELECT j.workflow_id, j.node, j.turn, r.name, r.ran, r.result
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@turns::int4[]) AS turn,
+               unnest(@names::text[]) AS name, unnest(@rans::int8[]) AS ran, unnest(@results::bytea[]) AS result) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = StateReleased()
+   FOR SHARE OF j SKIP LOCKED
 ON CONFLICT (workflow_id, node, name) 
    DO UPDATE SET stored_at = excluded.stored_at, ran_us = excluded.ran_us, turn = excluded.turn, result = excluded.result
                  WHERE s.result IS NULL OR s.result = excluded.result

@@ -241,7 +241,7 @@ func (s *Steps) writeTx(items []*item) error {
 	stored := make(map[stepKey]bool, len(items))
 	p := storeParams(items)
 	err := s.cfg.Pipeline(ctx, reign, func(b *pgx.Batch) {
-		db.StoreStepsQuery.Queue(b, p.StepJobs, p.Names, p.Rans, p.Results, p.Jobs, p.Ids, p.Nodes, p.Turns).ForEach(func(r db.StoreStepsView) {
+		db.StoreStepsQuery.Queue(b, p.Ids, p.Nodes, p.Turns, p.Names, p.Rans, p.Results).ForEach(func(r db.StoreStepsView) {
 			stored[stepKey{uid.Job{Workflow: r.WorkflowID(), Node: r.Node()}, r.Name()}] = true
 		})
 		if r := renewParams(items); len(r.Ids) > 0 {
@@ -318,21 +318,13 @@ func (s *Steps) respondToUnstored(ctx context.Context, items []*item) {
 	}
 }
 
-// storeParams returns the arguments of StoreSteps. Each job is listed once, and the steps refer to it by its index.
+// storeParams returns the arguments of StoreSteps.
 func storeParams(items []*item) db.StoreStepsParams {
 	var p db.StoreStepsParams
-	jobs := make(map[uid.Job]int32, len(items))
 	for _, it := range items {
-		job, known := jobs[it.Job]
-		if !known {
-			job = int32(len(jobs))
-			jobs[it.Job] = job
-			p.Jobs = append(p.Jobs, job)
-			p.Ids = append(p.Ids, it.Job.Workflow)
-			p.Nodes = append(p.Nodes, it.Job.Node)
-			p.Turns = append(p.Turns, it.lease.Turn)
-		}
-		p.StepJobs = append(p.StepJobs, job)
+		p.Ids = append(p.Ids, it.Job.Workflow)
+		p.Nodes = append(p.Nodes, it.Job.Node)
+		p.Turns = append(p.Turns, it.lease.Turn)
 		p.Names = append(p.Names, it.Name)
 		p.Rans = append(p.Rans, it.Ran.Microseconds())
 		result := it.Result

@@ -35,6 +35,7 @@ var lookupKeys = map[string][]string{
 var statementsWithoutKeyLookups = map[string]string{
 	"retention runs it in the background":                              "FindLeftovers LastOfSeveralRuns",
 	"it scans only the flows that need a person's attention":           "TakeEndedLoneJobs TakeEndedLoneJobsAmong TakeEndedWorkflows TakeEndedWorkflowsAmong",
+	"it compares each job only with the averages of a few kinds":       "SumProgress",
 	"it runs once for a command":                                       "RejectUnread ReplaceAdditions RetireLeases",
 	"it scans only if a job has logged in more attempts than are kept": "DropAttemptLogs",
 }
@@ -67,6 +68,9 @@ func (n *planNode) faults(indexes map[string][]string, joins string) (faults []s
 	for i := range n.Plans {
 		faults = append(faults, n.Plans[i].faults(indexes, joins+n.JoinFilter+n.HashCond+n.MergeCond)...)
 	}
+	if n.Type == "Nested Loop" && n.JoinFilter != "" && n.Plans[0].unnestsArray() && n.Plans[1].unnestsArray() {
+		faults = append(faults, "each element of an array is compared with many rows by "+n.JoinFilter)
+	}
 	table := strings.TrimSuffix(n.Relation, tables.DayOf(daysAgo(0)).Suffix())
 	if lookupKeys[table] == nil || !strings.HasSuffix(n.Type, "Scan") || n.Type == "Tid Scan" {
 		return faults
@@ -94,6 +98,11 @@ func (n *planNode) faults(indexes map[string][]string, joins string) (faults []s
 		return faults
 	}
 	return append(faults, fmt.Sprintf("%s %s is searched by %v in %s, instead of by [%s]", table, n.Alias, searched, cmp.Or(index, n.Type), missed))
+}
+
+// unnestsArray reports whether a node's rows may come from an array, whose length the planner does not know.
+func (n *planNode) unnestsArray() bool {
+	return n.Type == "ProjectSet" || n.Type == "CTE Scan" || slices.ContainsFunc(n.Plans, func(inner planNode) bool { return inner.unnestsArray() })
 }
 
 // equatedColumns returns the columns of a table that some conditions compare for equality.

@@ -499,18 +499,23 @@ WITH RECURSIVE job AS (
         SELECT coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = o.id AND f.node = o.node AND f.workflow_id BETWEEN $3::uuid AND $4::uuid
         LIMIT 1) n
      WHERE o.node > 0
-), chain AS (
-    SELECT o.id, o.batch, array_agg(o.node) AS nodes FROM around o GROUP BY 1, 2
+), nested AS (
+    -- This gives each job the nodes around it. A join of job and around would compare every job with every batch.
+    SELECT u.id, u.node, u.outcome, u.finished_at, array_agg(u.holder) FILTER (WHERE u.holder IS NOT NULL) OVER (PARTITION BY u.id, u.batch) AS holders
+      FROM (SELECT j.id, j.batch, j.node, j.outcome, j.finished_at, NULL::int4 AS holder FROM job j
+            UNION ALL
+            SELECT o.id, o.batch, NULL, NULL, NULL, o.node FROM around o) u
 )
-SELECT j.id::uuid AS id, j.node::int4 AS node FROM job j JOIN chain c ON c.id = j.id AND c.batch = j.batch
+SELECT j.id::uuid AS id, j.node::int4 AS node FROM nested j
  CROSS JOIN LATERAL (
     SELECT max(a.at) FILTER (WHERE a.action IN ('give up', 'dismiss mark')) AS settled_at,
            max(a.at) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled_at,
            max(a.at) FILTER (WHERE a.action IN ('retry', 'rerun') AND a.at <= j.finished_at) AS retried_at
       FROM audit a
-     WHERE a.workflow_id = j.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel', 'retry', 'rerun') AND a.node = ANY(c.nodes || j.node)) d
- WHERE d.settled_at > j.finished_at
-    OR CASE WHEN j.outcome = 4 THEN d.cancelled_at >= coalesce(d.retried_at, '-infinity') ELSE d.cancelled_at > j.finished_at END
+     WHERE a.workflow_id = j.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel', 'retry', 'rerun') AND a.node = ANY(j.holders || j.node)) d
+ WHERE j.node IS NOT NULL
+   AND (d.settled_at > j.finished_at
+        OR CASE WHEN j.outcome = 4 THEN d.cancelled_at >= coalesce(d.retried_at, '-infinity') ELSE d.cancelled_at > j.finished_at END)
 `
 
 type ResolvedAmongParams struct {

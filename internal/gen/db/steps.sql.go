@@ -413,16 +413,12 @@ func (q *Queries) StepsOfJobs(ctx context.Context, arg StepsOfJobsParams) ([]Ste
 
 const storeSteps = `-- name: StoreSteps :many
 
-WITH held AS (
-    SELECT r.job, j.workflow_id, j.node, j.turn
-      FROM (SELECT unnest($5::int4[]) AS job, unnest($6::uuid[]) AS id, unnest($7::int4[]) AS node, unnest($8::int4[]) AS turn) r
-      JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1
-       FOR SHARE OF j SKIP LOCKED
-)
 INSERT INTO steps AS s (workflow_id, node, turn, name, ran_us, result)
-SELECT h.workflow_id, h.node, h.turn, r.name, r.ran, r.result
-  FROM (SELECT unnest($1::int4[]) AS job, unnest($2::text[]) AS name, unnest($3::int8[]) AS ran, unnest($4::bytea[]) AS result) r
-  JOIN held h ON h.job = r.job
+SELECT j.workflow_id, j.node, j.turn, r.name, r.ran, r.result
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int4[]) AS turn,
+               unnest($4::text[]) AS name, unnest($5::int8[]) AS ran, unnest($6::bytea[]) AS result) r
+  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node AND j.turn = r.turn AND j.state + 0 = 1
+   FOR SHARE OF j SKIP LOCKED
 ON CONFLICT (workflow_id, node, name) 
    DO UPDATE SET stored_at = excluded.stored_at, ran_us = excluded.ran_us, turn = excluded.turn, result = excluded.result
                  WHERE s.result IS NULL OR s.result = excluded.result
@@ -430,14 +426,12 @@ RETURNING workflow_id, node, name
 `
 
 type StoreStepsParams struct {
-	StepJobs []int32
-	Names    []string
-	Rans     []int64
-	Results  [][]byte
-	Jobs     []int32
-	Ids      []uid.Workflow
-	Nodes    []int32
-	Turns    []int32
+	Ids     []uid.Workflow
+	Nodes   []int32
+	Turns   []int32
+	Names   []string
+	Rans    []int64
+	Results [][]byte
 }
 
 type StoreStepsRow struct {
@@ -455,14 +449,12 @@ type StoreStepsRow struct {
 // One that is there without a result is of an earlier life of the job.
 func (q *Queries) StoreSteps(ctx context.Context, arg StoreStepsParams) ([]StoreStepsRow, error) {
 	rows, err := q.db.Query(ctx, storeSteps,
-		arg.StepJobs,
-		arg.Names,
-		arg.Rans,
-		arg.Results,
-		arg.Jobs,
 		arg.Ids,
 		arg.Nodes,
 		arg.Turns,
+		arg.Names,
+		arg.Rans,
+		arg.Results,
 	)
 	if err != nil {
 		return nil, err
