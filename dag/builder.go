@@ -95,15 +95,9 @@ func beginColumn[T any](root T) []T { return append(make([]T, 0, 4), root) }
 func newBuilderFor(g *Graph) *Builder {
 	b := NewBuilder(Limits{}, g.Tolerance, g.Open)
 	n := len(g.Nodes)
-	b.batchOf = append(make([]int32, 0, n+1), b.batchOf...)
-	b.flags = append(make([]builderFlags, 0, n+1), b.flags...)
-	b.nameEnd = append(make([]int, 0, n+1), b.nameEnd...)
-	b.kindOf = append(make([]int32, 0, n+1), b.kindOf...)
+	b.reserve(g)
 	b.numParents = make([]int32, n+1)
 	b.numChildren = make([]int32, n+1)
-	b.edgeParent = make([]int32, 0, len(g.Edges))
-	b.edgeChild = make([]int32, 0, len(g.Edges))
-	b.edgeOn = make([]Outcome, 0, len(g.Edges))
 	for _, e := range g.Edges {
 		if e.Child > 0 && int(e.Child) <= n {
 			b.numParents[e.Child]++
@@ -113,6 +107,20 @@ func newBuilderFor(g *Graph) *Builder {
 		}
 	}
 	return b
+}
+
+// reserve allocates memory for the nodes and edges of g. The Builder must not have any yet.
+func (b *Builder) reserve(g *Graph) {
+	nodes, edges, batches := len(g.Nodes), len(g.Edges), 0
+	for i := range g.Nodes {
+		if g.Nodes[i].IsBatch {
+			batches++
+		}
+	}
+	b.batchOf, b.flags = slices.Grow(b.batchOf, nodes), slices.Grow(b.flags, nodes)
+	b.nameEnd, b.kindOf = slices.Grow(b.nameEnd, nodes), slices.Grow(b.kindOf, nodes)
+	b.edgeParent, b.edgeChild, b.edgeOn = make([]int32, 0, edges), make([]int32, 0, edges), make([]Outcome, 0, edges)
+	b.batches = slices.Grow(b.batches, batches)
 }
 
 // Add numbers the next node in depth-first order, and returns it as it is to be written. The range

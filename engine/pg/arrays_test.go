@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
@@ -31,6 +32,10 @@ func TestArrays(t *testing.T) {
 		{pgtype.TextArrayOID, []string(nil)},
 		{pgtype.ByteaArrayOID, [][]byte{nil, {}, {0}, bytes.Repeat([]byte{255}, 300)}},
 		{pgtype.ByteaArrayOID, [][]byte{{}}},
+		{pgtype.TimestamptzArrayOID, []pgtype.Timestamptz{
+			{}, {Time: time.UnixMicro(1), Valid: true}, {Time: time.Unix(1_800_000_000, 123_456_789), Valid: true},
+			{InfinityModifier: pgtype.Infinity, Valid: true}, {InfinityModifier: pgtype.NegativeInfinity, Valid: true},
+		}},
 		{pgtype.BoolArrayOID, []bool{true, false}}, // pgx's way
 	} {
 		for _, format := range []int16{pgtype.BinaryFormatCode, pgtype.TextFormatCode} {
