@@ -1,6 +1,8 @@
 package store
 
 import (
+	"slices"
+
 	"github.com/heddle-io/heddle/engine/create"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/takeover"
@@ -24,11 +26,17 @@ func (e *effectsBuilder) addReady(row dispatch.Row) {
 	e.overflow.Add(&row)
 }
 
+// reserveReady allocates memory for n more ready jobs.
+func (e *effectsBuilder) reserveReady(n int) {
+	e.Ready = slices.Grow(e.Ready, min(n, model.ReadyLimit-len(e.Ready)))
+}
+
 // addReadyView is addReady for a row that a statement returns.
 func (e *effectsBuilder) addReadyView(row db.ReadyView) { e.addReady(takeover.ReadyRow(row)) }
 
 // addAll adds the effects of another transaction, or of another part of the same one.
 func (e *effectsBuilder) addAll(other model.Effects) {
+	e.reserveReady(len(other.Ready))
 	for _, row := range other.Ready {
 		e.addReady(row)
 	}
