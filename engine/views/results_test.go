@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -105,5 +106,35 @@ func TestResultsOfTheWhole(t *testing.T) {
 	}
 	if got, _, err := read(newID()); !errors.Is(err, model.ErrNotFound) {
 		t.Errorf("unknown workflow: %v, %v", got, err)
+	}
+}
+
+func TestPagesOfResultsFollowTheSizesOfTheirPayloads(t *testing.T) {
+	s := openStore(t)
+	for _, c := range []struct {
+		jobs, resultBytes int
+		wantPages         []int
+	}{
+		{jobs: 100, resultBytes: 2000, wantPages: []int{100}},
+		{jobs: 5, resultBytes: maxResultPageBytes / 2, wantPages: []int{2, 2, 1}},
+	} {
+		sub := graphOf(slices.Repeat([]model.NewNode{job("mail")}, c.jobs))
+		submitOne(t, s, sub)
+		exec(t, s, `WITH d AS (DELETE FROM jobs WHERE workflow_id = $1 RETURNING *),
+	p AS (INSERT INTO payloads (workflow_id, node, slot, body) SELECT workflow_id, node, $2, convert_to(repeat('1', $3), 'UTF8') FROM d)
+INSERT INTO finished_jobs (workflow_id, run_at, finished_at, node, route, turn, batch, flags, outcome, priority, attempt, max_attempts, key)
+SELECT workflow_id, run_at, now(), node, route, 1, batch, $4, 1, priority, 1, max_attempts, key FROM d`,
+			sub.ID, tables.SlotResult, c.resultBytes, tables.FlagReleased|tables.FlagResultInPayloads)
+		var pages []int
+		_, err := readResults(t.Context(), s, sub.ID, 0, "", func(page []*heddlev1.Result) error {
+			pages = append(pages, len(page))
+			if slices.ContainsFunc(page, func(r *heddlev1.Result) bool { return len(r.GetResult()) != c.resultBytes }) {
+				return errors.New("a result has the wrong size")
+			}
+			return nil
+		})
+		if err != nil || !slices.Equal(pages, c.wantPages) {
+			t.Errorf("results of %d bytes come in pages of %v, want %v; error %v", c.resultBytes, pages, c.wantPages, err)
+		}
 	}
 }
