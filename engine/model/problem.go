@@ -88,12 +88,9 @@ func (found *Problems) IsIncomplete() bool {
 	return len(found.UnreadTypes)+len(found.KindsWithUnreadBackoff) > 0 || !found.FailuresUnreadUntil.IsZero()
 }
 
-// MayMiss reports whether the search may have missed an ongoing problem of type t. If t is unspecified, it checks all types.
+// MayMiss reports whether the search may have missed an ongoing problem of type t.
 func (found *Problems) MayMiss(t heddlev1.ProblemType) bool {
 	mayMissFailures := len(found.KindsWithUnreadBackoff) > 0 || found.At.Sub(found.FailuresUnreadUntil) < OngoingWithoutSuccess
-	if t == heddlev1.ProblemType_PROBLEM_TYPE_UNSPECIFIED {
-		return mayMissFailures || len(found.UnreadTypes) > 0
-	}
 	return slices.Contains(found.UnreadTypes, t) || t == heddlev1.ProblemType_PROBLEM_TYPE_FAILURES && mayMissFailures
 }
 

@@ -136,7 +136,7 @@ func (w *Watch) decide(known []*told, due []*heddlev1.Problem, found *model.Prob
 	}
 	for _, k := range known {
 		row := l.rows[k.key]
-		if row == nil || !row.ended.IsZero() || found.MayHide(row.problem) {
+		if row == nil || !row.ended.IsZero() || l.mayBeHidden(row.problem, found) {
 			continue
 		}
 		wait := calm[min(int(row.returns), len(calm)-1)]
@@ -168,6 +168,25 @@ func (l *ledger) hasRoom(key string, p *heddlev1.Problem) bool {
 		return row.ended.IsZero() || mayOpen
 	}
 	return mayOpen && l.known[classOf(p)] < l.limits.MaxNotifiedPerDay && l.ofKind[kindClassOf(p)] < l.limits.MaxCausesOfKind
+}
+
+// mayBeHidden reports whether a problem may continue although an incomplete search has not found it. The message about too many
+// problems stands only for the types that have used up an allowance, so other types do not keep it open.
+func (l *ledger) mayBeHidden(p *heddlev1.Problem, found *model.Problems) bool {
+	if p.GetType() != heddlev1.ProblemType_PROBLEM_TYPE_UNSPECIFIED {
+		return found.MayHide(p)
+	}
+	for c, rows := range l.known {
+		if rows >= min(l.limits.MaxOpenNotified, l.limits.MaxNotifiedPerDay) && found.MayMiss(c.problemType) {
+			return true
+		}
+	}
+	for c, rows := range l.ofKind {
+		if rows >= l.limits.MaxCausesOfKind && found.MayMiss(c.problemType) {
+			return true
+		}
+	}
+	return false
 }
 
 // see notes that a problem goes on.

@@ -164,6 +164,28 @@ func TestAnIncompleteSearchEndsNoProblemThatItMayHaveMissed(t *testing.T) {
 	want(t, "a complete search", slices.Sorted(slices.Values(s.pass(time.Minute))), "Over: held", "Over: pay")
 }
 
+func TestTooManyProblemsStaysOpenOnlyForTheTypesThatItCombines(t *testing.T) {
+	for problemType, wantOver := range map[heddlev1.ProblemType]bool{
+		heddlev1.ProblemType_PROBLEM_TYPE_STUCK: true, heddlev1.ProblemType_PROBLEM_TYPE_NO_WORKER: true,
+		heddlev1.ProblemType_PROBLEM_TYPE_FAILURES: false, heddlev1.ProblemType_PROBLEM_TYPE_HELD_BACK: false,
+	} {
+		s := newScene()
+		var all []*heddlev1.Problem
+		for i := range limits.MaxOpenNotified + 1 {
+			p := &heddlev1.Problem{Type: problemType, Subject: fmt.Sprint(i), Ongoing: true}
+			if problemType == heddlev1.ProblemType_PROBLEM_TYPE_FAILURES {
+				p = failing("send", fmt.Sprint("wording ", i), 1)
+			}
+			all = append(all, p)
+		}
+		s.pass(time.Minute, all...)
+		s.watch, s.partial = Watch{}, true // a new leader
+		if said := s.pass(time.Hour); slices.Contains(said, "Over: Too many problems to report individually") != wantOver {
+			t.Errorf("%v: the messages are %q", problemType, said)
+		}
+	}
+}
+
 func TestAFloodSilencesNoOtherClassOfProblems(t *testing.T) {
 	s := newScene()
 	var all []*heddlev1.Problem
