@@ -67,7 +67,7 @@ func (tx *pipelinedTx) checkPlanLimits(err error) error {
 // In a dry run they take no locks, and those that return no rows are left out.
 func (tx *pipelinedTx) queries() *db.Queries {
 	if tx.plan != nil {
-		return db.New(planConn{tx.conn, tx.reads.PlanRows})
+		return db.New(planConn{DBTX: tx.conn, maxRows: tx.reads.PlanRows})
 	}
 	return db.New(tx.conn)
 }
@@ -76,6 +76,8 @@ func (tx *pipelinedTx) queries() *db.Queries {
 type planConn struct {
 	db.DBTX
 	maxRows int32
+	// A query with more than maxRows rows fails with errTooLargeToPlan. If truncates is set, it returns one extra row instead.
+	truncates bool
 }
 
 func (planConn) Exec(context.Context, string, ...any) (pgconn.CommandTag, error) {
@@ -83,7 +85,24 @@ func (planConn) Exec(context.Context, string, ...any) (pgconn.CommandTag, error)
 }
 
 func (c planConn) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
-	return c.DBTX.Query(ctx, queryForPlan(sql, c.maxRows), args...)
+	rows, err := c.DBTX.Query(ctx, queryForPlan(sql, c.maxRows), args...)
+	if err != nil || c.truncates {
+		return rows, err
+	}
+	return planRows{rows, c.maxRows}, nil
+}
+
+// planRows reports an error at the end of a result that queryForPlan has truncated.
+type planRows struct {
+	pgx.Rows
+	maxRows int32
+}
+
+func (r planRows) Err() error {
+	if r.CommandTag().RowsAffected() > int64(r.maxRows) {
+		return errTooLargeToPlan
+	}
+	return r.Rows.Err()
 }
 
 // tooLargeToPlan reports whether an error says that a dry run has passed its limits.

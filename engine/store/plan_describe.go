@@ -322,7 +322,7 @@ func (d *planDescriber) readForgottenCalls(ctx context.Context) error {
 	}
 	d.tx.plan.ForgottenUndos += owing
 	from.First, from.Last = tables.BoundsOf(from.Ids)
-	rows, err := d.tx.queries().CallsFrom(ctx, from)
+	rows, err := db.New(planConn{DBTX: d.tx.conn, maxRows: d.tx.reads.PlanRows, truncates: true}).CallsFrom(ctx, from)
 	d.tx.plan.HasUncountedRepeats = d.tx.plan.HasUncountedRepeats || len(rows) > int(d.tx.reads.PlanRows)
 	for _, r := range rows {
 		c, _ := tables.DecodeCall(r.Body, nil) // a damaged call is forgotten like any other

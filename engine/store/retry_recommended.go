@@ -141,8 +141,5 @@ func (set *retrySet) readUpstream(starts nodeList) (map[uid.Workflow]tolerance.U
 	params := db.UpstreamLinksParams{Ids: starts.ids, Nodes: starts.nodes}
 	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := set.tx.queries().UpstreamLinks(set.ctx, params)
-	if set.tx.plan != nil && len(rows) > int(set.tx.reads.PlanRows) {
-		return nil, errTooLargeToPlan
-	}
 	return tolerance.UpstreamByRun(rows), err
 }
