@@ -44,6 +44,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A Postgres failover lost acknowledged commits. Follow the restore checklist in docs/operations/backups.md.
+      - alert: HeddleProblemsIncomplete
+        expr: max by (job) (heddle_problems_incomplete) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: For 30 minutes, the search for problems has been reaching a limit, so other alerts may be missing. Fix the problems that the admin page shows.
       - alert: HeddleScheduleSkips
         expr: sum by (job, schedule) (increase(heddle_schedule_skipped_total[1h])) > 1.5
         labels: {severity: warning}

@@ -53,6 +53,18 @@ tests:
           - exp_labels: {job: heddle, severity: critical}
             exp_annotations:
               summary: Jobs are due, but no connected worker takes them. The admin page shows the queue.
+  - name: the search for problems reaches a limit for a moment, and later permanently
+    interval: 1m
+    input_series:
+      - {series: 'heddle_problems_incomplete{job="heddle"}', values: 0 1x5 0x3 1x40}
+    alert_rule_test:
+      - {eval_time: 35m, alertname: HeddleProblemsIncomplete}
+      - eval_time: 45m
+        alertname: HeddleProblemsIncomplete
+        exp_alerts:
+          - exp_labels: {job: heddle, severity: warning}
+            exp_annotations:
+              summary: For 30 minutes, the search for problems has been reaching a limit, so other alerts may be missing. Fix the problems that the admin page shows.
   - name: the mail server is away for a moment, and later for good, while the jobs try again now and then
     interval: 1m
     input_series:
