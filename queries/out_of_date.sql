@@ -13,19 +13,15 @@ SELECT (EXISTS (SELECT FROM run_waits w WHERE w.workflow_id = @id AND w.node = @
      OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = @id AND a.action IN ('retry', 'rerun', 'dismiss'))
     AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.child = @node::int4))::bool;
 
--- name: RecentlyRepairedRuns :one
--- The graphs with a repair among the newest audit entries of the last day, latest first, and how many entries were read.
--- The first condition is that of the index audit_by_time.
-WITH newest AS (
-    SELECT i.workflow_id, i.action, i.at FROM audit i
-     WHERE i.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND i.at > now() - interval '1 day'
-     ORDER BY i.at DESC LIMIT @max_entries::int4
-)
-SELECT (SELECT count(*) FROM newest)::int4 AS entries,
-       ARRAY(SELECT r.workflow_id
-               FROM (SELECT a.workflow_id, max(a.at) AS at FROM newest a WHERE a.action IN ('retry', 'rerun', 'dismiss') GROUP BY a.workflow_id) r
-              WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id OFFSET 0)
-              ORDER BY r.at DESC LIMIT @max_rows::int4)::uuid[] AS runs;
+-- name: RecentlyRepairedRuns :many
+-- The graphs that were repaired during the last day, latest first. The first condition is that of the index audit_by_time.
+SELECT r.workflow_id::uuid
+  FROM (SELECT a.workflow_id, max(a.at) AS at FROM audit a
+         WHERE a.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND a.at > now() - interval '1 day'
+           AND a.action IN ('retry', 'rerun', 'dismiss')
+         GROUP BY a.workflow_id ORDER BY 2 DESC OFFSET 0) r
+ WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id OFFSET 0)
+ ORDER BY r.at DESC LIMIT @max_rows::int4;
 
 -- name: ResetParents :many
 -- The reset nodes that have children. finished_at is infinity for an unfinished batch. Unfinished jobs are omitted.
@@ -99,12 +95,14 @@ SELECT array_agg(b.node ORDER BY b.node)::int4[] AS nodes, array_agg(b.parent OR
   FROM batches b WHERE b.workflow_id = @id AND b.node >= @first_node::int4 AND b.flags & FlagBatchReplaced() = 0;
 
 -- name: StartsOfKeptMembers :one
--- StartsOfKeptWork for the jobs with a result in some ranges, without first calls. It returns the earliest start for each batch.
+-- StartsOfKeptWork for the jobs with a result in some ranges, without first calls. It returns the earliest start for each batch,
+-- unless that is not before started_before. In most repaired batches it is not, and nothing has to be sorted.
 SELECT array_agg(m.batch)::int4[] AS batches, array_agg(m.started_at)::timestamptz[] AS starts
   FROM (SELECT w.batch, min(w.started_at) AS started_at
           FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r CROSS JOIN LATERAL (
             SELECT f.batch, greatest(f.run_at, coalesce(f.started_at, f.finished_at)) AS started_at FROM finished_jobs f
              WHERE f.workflow_id = @id AND f.node BETWEEN r.lo AND r.hi AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0
+               AND greatest(f.run_at, coalesce(f.started_at, f.finished_at)) < @started_before::timestamptz
                AND (f.outcome + 0 = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0)
             UNION ALL
             SELECT f.batch, s.started_at
@@ -114,7 +112,7 @@ SELECT array_agg(m.batch)::int4[] AS batches, array_agg(m.started_at)::timestamp
                                   WHERE i.workflow_id = @id AND i.node = s.node AND coalesce(i.flags, 0) & FlagReplaced() = 0
                                     AND (i.outcome + 0 = OutcomeSucceeded() AND i.started_at IS NOT NULL OR i.flags & FlagSelfSkipped() <> 0) LIMIT 1) f
             OFFSET 0) w
-         WHERE coalesce(w.batch, 0) > 0 GROUP BY w.batch) m;
+         WHERE coalesce(w.batch, 0) > 0 AND w.started_at < @started_before::timestamptz GROUP BY w.batch) m;
 
 -- name: FirstCallsOfKeptMembers :many
 -- The first calls of the flows with a result in some ranges, unless they are large.

@@ -77,17 +77,16 @@ func (v *Views) readIncomplete(ctx context.Context, id uid.Workflow) (*heddlev1.
 // recentlyRepairedRuns returns the graphs in the caller's scope that were repaired during the last day, latest first.
 // hasMore is true if there may be others.
 func (v *Views) recentlyRepairedRuns(ctx context.Context) (runs []uid.Workflow, hasMore bool, err error) {
-	params := db.RecentlyRepairedRunsParams{MaxEntries: v.thresholds.RepairEntries, MaxRows: v.thresholds.RepairedRuns}
-	recent, err := v.readDB.RecentlyRepairedRuns(ctx, params)
+	runs, err = v.readDB.RecentlyRepairedRuns(ctx, v.thresholds.RepairedRuns)
 	if err != nil {
 		return nil, false, fmt.Errorf("list repaired runs: %w", err)
 	}
-	hasMore = recent.Entries >= params.MaxEntries || len(recent.Runs) >= int(params.MaxRows)
+	hasMore = len(runs) >= int(v.thresholds.RepairedRuns)
 	if scopeOf(ctx).IsZero() {
-		return recent.Runs, hasMore, nil
+		return runs, hasMore, nil
 	}
-	isInScope, err := v.runsInScope(ctx, recent.Runs)
-	return slices.DeleteFunc(recent.Runs, func(run uid.Workflow) bool { return !isInScope[run] }), hasMore, err
+	isInScope, err := v.runsInScope(ctx, runs)
+	return slices.DeleteFunc(runs, func(run uid.Workflow) bool { return !isInScope[run] }), hasMore, err
 }
 
 // showOutOfDate sets the fields of a workflow that list its out-of-date results.

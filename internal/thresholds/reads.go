@@ -23,10 +23,11 @@ type Reads struct {
 	// IncompleteEdges bounds the failure edges that are searched for half-done compensations.
 	IncompleteEdges int32
 
-	// The overview looks for up to RepairedRuns in the newest RepairEntries of the audit log, and examines them until
-	// RepairedRunsBudget is spent.
-	RepairEntries, RepairedRuns int32
-	RepairedRunsBudget          time.Duration
+	// The overview looks for up to RepairedRuns, and examines them until RepairedRunsBudget is spent.
+	RepairedRuns       int32
+	RepairedRunsBudget time.Duration
+	// RepairEntries bounds the repairs of one run that the durations of its cards take into account.
+	RepairEntries int32
 
 	// The search for the cause of a run's failure starts with CauseSearchJobs jobs, and chooses among CauseCandidates
 	// failures that were not tolerated.

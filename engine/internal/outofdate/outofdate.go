@@ -125,7 +125,7 @@ func (s *search) findReaders(ctx context.Context) (outOfDate []int32, err error)
 	readers = slices.DeleteFunc(readers, func(r db.ReadersOfRow) bool {
 		return !s.repair.keepsResult(r) || r.FirstStartedAt.Valid && finishedBefore(r.Source, r.FirstStartedAt.Time)
 	})
-	starts, err := s.readStartTimes(ctx, readers)
+	starts, err := s.readStartTimes(ctx, readers, finishTimes)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgtype"
+
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
@@ -26,13 +28,18 @@ func (t startTimes) addFirstCall(node int32, body []byte) {
 }
 
 // readStartTimes returns when each reader started the oldest work that it keeps. It omits those that keep none.
-func (s *search) readStartTimes(ctx context.Context, readers []db.ReadersOfRow) (startTimes, error) {
+// It may also omit a batch whose work started after all sources had finished.
+func (s *search) readStartTimes(ctx context.Context, readers []db.ReadersOfRow, finishTimes map[int32]pgtype.Timestamptz) (startTimes, error) {
 	if len(readers) == 0 {
 		return nil, nil
 	}
 	nodes := make([]int32, len(readers))
+	lastFinish := finishTimes[readers[0].Source]
 	for i, r := range readers {
 		nodes[i] = r.Node
+		if at := finishTimes[r.Source]; lastFinish.InfinityModifier == pgtype.Finite && (at.InfinityModifier != pgtype.Finite || at.Time.After(lastFinish.Time)) {
+			lastFinish = at
+		}
 	}
 	nodes = distinct(nodes)
 	rows, err := s.q.StartsOfKeptWork(ctx, db.StartsOfKeptWorkParams{ID: s.run, Nodes: nodes})
@@ -52,12 +59,12 @@ func (s *search) readStartTimes(ctx context.Context, readers []db.ReadersOfRow) 
 	if len(rows) == len(nodes) { // no reader is a batch
 		return times, nil
 	}
-	return times, s.addStartsOfBatches(ctx, nodes, times)
+	return times, s.addStartsOfBatches(ctx, nodes, lastFinish, times)
 }
 
 // addStartsOfBatches adds the batches among some sorted nodes. A retry resets a batch's own start time, and any member
 // may be the oldest, so all of them are read. The ranges of batches can overlap, but each job is read only once.
-func (s *search) addStartsOfBatches(ctx context.Context, nodes []int32, times startTimes) error {
+func (s *search) addStartsOfBatches(ctx context.Context, nodes []int32, before pgtype.Timestamptz, times startTimes) error {
 	batches, err := s.q.BatchesFrom(ctx, db.BatchesFromParams{ID: s.run, FirstNode: nodes[0]})
 	if err != nil {
 		return err
@@ -71,7 +78,7 @@ func (s *search) addStartsOfBatches(ctx context.Context, nodes []int32, times st
 		}
 	}
 	los, his := mergeRanges(ranges)
-	members, err := s.q.StartsOfKeptMembers(ctx, db.StartsOfKeptMembersParams{ID: s.run, Los: los, His: his})
+	members, err := s.q.StartsOfKeptMembers(ctx, db.StartsOfKeptMembersParams{ID: s.run, Los: los, His: his, StartedBefore: before})
 	if err != nil {
 		return err
 	}

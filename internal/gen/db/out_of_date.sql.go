@@ -374,36 +374,35 @@ func (q *Queries) ReadersOf(ctx context.Context, arg ReadersOfParams) ([]Readers
 	return items, nil
 }
 
-const recentlyRepairedRuns = `-- name: RecentlyRepairedRuns :one
-WITH newest AS (
-    SELECT i.workflow_id, i.action, i.at FROM audit i
-     WHERE i.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND i.at > now() - interval '1 day'
-     ORDER BY i.at DESC LIMIT $2::int4
-)
-SELECT (SELECT count(*) FROM newest)::int4 AS entries,
-       ARRAY(SELECT r.workflow_id
-               FROM (SELECT a.workflow_id, max(a.at) AS at FROM newest a WHERE a.action IN ('retry', 'rerun', 'dismiss') GROUP BY a.workflow_id) r
-              WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id OFFSET 0)
-              ORDER BY r.at DESC LIMIT $1::int4)::uuid[] AS runs
+const recentlyRepairedRuns = `-- name: RecentlyRepairedRuns :many
+SELECT r.workflow_id::uuid
+  FROM (SELECT a.workflow_id, max(a.at) AS at FROM audit a
+         WHERE a.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND a.at > now() - interval '1 day'
+           AND a.action IN ('retry', 'rerun', 'dismiss')
+         GROUP BY a.workflow_id ORDER BY 2 DESC OFFSET 0) r
+ WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id OFFSET 0)
+ ORDER BY r.at DESC LIMIT $1::int4
 `
 
-type RecentlyRepairedRunsParams struct {
-	MaxRows    int32
-	MaxEntries int32
-}
-
-type RecentlyRepairedRunsRow struct {
-	Entries int32
-	Runs    []uid.Workflow
-}
-
-// The graphs with a repair among the newest audit entries of the last day, latest first, and how many entries were read.
-// The first condition is that of the index audit_by_time.
-func (q *Queries) RecentlyRepairedRuns(ctx context.Context, arg RecentlyRepairedRunsParams) (RecentlyRepairedRunsRow, error) {
-	row := q.db.QueryRow(ctx, recentlyRepairedRuns, arg.MaxRows, arg.MaxEntries)
-	var i RecentlyRepairedRunsRow
-	err := row.Scan(&i.Entries, &i.Runs)
-	return i, err
+// The graphs that were repaired during the last day, latest first. The first condition is that of the index audit_by_time.
+func (q *Queries) RecentlyRepairedRuns(ctx context.Context, maxRows int32) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, recentlyRepairedRuns, maxRows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var r_workflow_id uid.Workflow
+		if err := rows.Scan(&r_workflow_id); err != nil {
+			return nil, err
+		}
+		items = append(items, r_workflow_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
 }
 
 const resetParents = `-- name: ResetParents :many
@@ -495,6 +494,7 @@ SELECT array_agg(m.batch)::int4[] AS batches, array_agg(m.started_at)::timestamp
           FROM (SELECT unnest($1::int4[]) AS lo, unnest($2::int4[]) AS hi) r CROSS JOIN LATERAL (
             SELECT f.batch, greatest(f.run_at, coalesce(f.started_at, f.finished_at)) AS started_at FROM finished_jobs f
              WHERE f.workflow_id = $3 AND f.node BETWEEN r.lo AND r.hi AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0
+               AND greatest(f.run_at, coalesce(f.started_at, f.finished_at)) < $4::timestamptz
                AND (f.outcome + 0 = 1 OR f.flags & 67108864 <> 0)
             UNION ALL
             SELECT f.batch, s.started_at
@@ -504,13 +504,14 @@ SELECT array_agg(m.batch)::int4[] AS batches, array_agg(m.started_at)::timestamp
                                   WHERE i.workflow_id = $3 AND i.node = s.node AND coalesce(i.flags, 0) & 16 = 0
                                     AND (i.outcome + 0 = 1 AND i.started_at IS NOT NULL OR i.flags & 67108864 <> 0) LIMIT 1) f
             OFFSET 0) w
-         WHERE coalesce(w.batch, 0) > 0 GROUP BY w.batch) m
+         WHERE coalesce(w.batch, 0) > 0 AND w.started_at < $4::timestamptz GROUP BY w.batch) m
 `
 
 type StartsOfKeptMembersParams struct {
-	Los []int32
-	His []int32
-	ID  uid.Workflow
+	Los           []int32
+	His           []int32
+	ID            uid.Workflow
+	StartedBefore pgtype.Timestamptz
 }
 
 type StartsOfKeptMembersRow struct {
@@ -518,9 +519,15 @@ type StartsOfKeptMembersRow struct {
 	Starts  []pgtype.Timestamptz
 }
 
-// StartsOfKeptWork for the jobs with a result in some ranges, without first calls. It returns the earliest start for each batch.
+// StartsOfKeptWork for the jobs with a result in some ranges, without first calls. It returns the earliest start for each batch,
+// unless that is not before started_before. In most repaired batches it is not, and nothing has to be sorted.
 func (q *Queries) StartsOfKeptMembers(ctx context.Context, arg StartsOfKeptMembersParams) (StartsOfKeptMembersRow, error) {
-	row := q.db.QueryRow(ctx, startsOfKeptMembers, arg.Los, arg.His, arg.ID)
+	row := q.db.QueryRow(ctx, startsOfKeptMembers,
+		arg.Los,
+		arg.His,
+		arg.ID,
+		arg.StartedBefore,
+	)
 	var i StartsOfKeptMembersRow
 	err := row.Scan(&i.Batches, &i.Starts)
 	return i, err
