@@ -94,11 +94,12 @@ SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
  WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.workflow_id BETWEEN @first::uuid AND @last::uuid AND e.on_set & OutcomeSucceeded() = 0 OFFSET 0);
 
 -- name: RunsWithFailures :many
--- The newest runs with failed members. Unfinished graphs and runs with an open mark may need a person. They have their own
--- limit, as have the failed and the cancelled runs. Runs that were given up after their end are omitted.
+-- The newest runs with failed members. Unfinished runs and runs with an open mark may need a person. They have their own
+-- limit, as have the failed and the cancelled runs. It omits runs that were given up after their end, and compensated flows.
+-- An unfinished flow handles the failures of its finished calls itself, so only its unfinished batches count.
 (SELECT w.id, w.next_node - 1 AS nodes, true AS may_need_person FROM workflows w
-  WHERE w.state = StateReleased() AND w.flags & FlagFlow() = 0 AND w.created_at <= @created_by::timestamptz
-    AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 OFFSET 0))
+  WHERE w.state = StateReleased() AND w.created_at <= @created_by::timestamptz
+    AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 AND (w.flags & FlagFlow() = 0 OR b.state <> StateEnded()) OFFSET 0))
   ORDER BY w.id DESC LIMIT @max_rows::int4)
 UNION ALL
 SELECT w.id, w.next_node - 1, true
@@ -108,7 +109,8 @@ UNION ALL
 SELECT e.id, e.nodes, false FROM unnest(ARRAY[OutcomeFailed(), OutcomeCancelled()]::int2[]) o (outcome) CROSS JOIN LATERAL (
     SELECT w.id, w.next_node - 1 AS nodes FROM workflows w
      WHERE w.outcome = o.outcome AND w.outcome > OutcomeSucceeded() AND w.created_at <= @created_by::timestamptz
-       AND (w.flags & FlagFlow() = 0 OR @with_failed_flows::bool AND w.failed > 0)
+       AND (w.flags & FlagFlow() = 0 OR @with_failed_flows::bool AND w.failed > 0
+            AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.node = 1 AND x.mark + 0 = MarkUndone() OFFSET 0))
        AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 OFFSET 0))
        AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.id AND a.action = 'give up' AND a.node = 0 AND a.at > w.finished_at OFFSET 0)
      ORDER BY w.id DESC LIMIT @max_rows::int4) e;
@@ -121,6 +123,18 @@ SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.err
  CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.route, i.key, i.finished_at, i.error, i.batch, i.flags FROM finished_jobs i
                       WHERE i.workflow_id = r.id AND i.workflow_id BETWEEN @first::uuid AND @last::uuid AND i.outcome + 0 = OutcomeFailed() OFFSET 0) f
  WHERE f.finished_at <= @ended_by::timestamptz AND (@any_route::bool OR f.route = ANY(@routes::int4[]));
+
+-- name: FailedJobGroups :many
+-- The failed jobs of a run but the resolved ones, by range of numbers as in GroupCounts. A batch tolerates either all jobs of
+-- a group or none, so node, the first job, stands for them. A flow, and a job that may be in a failure branch, has its own group.
+SELECT min(f.node)::int4 AS node, COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags, count(*) AS jobs
+  FROM finished_jobs f
+ WHERE f.workflow_id = @id AND f.node <= @last_node::int4 AND f.outcome + 0 = OutcomeFailed() AND f.node NOT IN (SELECT unnest(@resolved::int4[]))
+ GROUP BY width_bucket(f.node, @los::int4[]), 2, 3,
+          CASE WHEN f.flags & FlagFlow() <> 0
+                 OR EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.on_set & OutcomeSucceeded() = 0)
+                AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.child = f.node OFFSET 0) THEN f.node END
+ ORDER BY 1;
 
 -- name: GivenUpRuns :many
 -- Those of some runs in which somebody has given up, and no job has failed since.

@@ -48,15 +48,42 @@ SELECT (SELECT count(*) FROM (SELECT FROM finished_jobs WHERE outcome = OutcomeF
        (SELECT count(*) FROM (SELECT FROM jobs WHERE state = StateReleased() AND route = -3 LIMIT @max_rows::int4) x) AS approvals;
 
 -- name: FailedErrors :many
--- Errors of failed jobs between two positions, the latest first. It skips the calls that flows have handled, and the ordinary
--- members of the tolerant batches.
+-- Errors of failed jobs between two positions, the latest first. It skips the calls that flows have handled, and the
+-- standalone flows that were compensated before undone_before.
+-- It also skips the ordinary jobs in the tolerant batches, at any depth. A job is ordinary if it and the finished batches and flows in
+-- between are not cleanup, hold nothing, owe no compensation, and cannot be in a failure branch. first and last bound tolerant_ids.
+WITH tolerant AS (
+    SELECT unnest(@tolerant_batches::int4[]) AS batch, unnest(@tolerant_ids::uuid[]) AS id, unnest(@tolerant_may_branch::bool[]) AS may_branch
+), up AS (SELECT) -- sqlc accepts the nested query of this name only if it is also declared here
 SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error,
        COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags
   FROM finished_jobs f
  WHERE f.workflow_id BETWEEN @first_id::uuid AND @last_id::uuid AND f.node <= @last_node::int4
    AND (COALESCE(f.flags, 0) & FlagCall() = 0 OR f.flags & FlagUsed() = 0)
    AND (COALESCE(f.flags, 0) & (FlagCleanup() | FlagHold() | FlagProducer() | FlagFlow()) <> 0
-        OR (COALESCE(f.batch, 0), f.workflow_id) NOT IN (SELECT unnest(@tolerant_batches::int4[]), unnest(@tolerant_ids::uuid[])))
+        OR (COALESCE(f.batch, 0), f.workflow_id) NOT IN (SELECT t.batch, t.id FROM tolerant t WHERE NOT t.may_branch))
+   AND (COALESCE(f.flags, 0) & (FlagCleanup() | FlagHold() | FlagProducer()) <> 0 OR f.workflow_id NOT IN (SELECT t.id FROM tolerant t) OR NOT EXISTS (
+        WITH RECURSIVE up AS (
+            SELECT ARRAY[f.node] AS path, COALESCE(f.batch, 0) AS holder
+            UNION ALL
+            SELECT up.path || up.holder, n.holder FROM up CROSS JOIN LATERAL (
+                SELECT b.parent AS holder, b.flags, b.state FROM batches b WHERE b.workflow_id = f.workflow_id AND b.node = up.holder
+                UNION ALL
+                SELECT COALESCE(i.batch, 0), COALESCE(i.flags, 0), StateEnded()::int2 FROM finished_jobs i
+                 WHERE i.workflow_id = f.workflow_id AND i.node = up.holder AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
+                LIMIT 1) n
+             WHERE up.holder > 0 AND n.state = StateEnded() AND n.flags & (FlagCleanup() | FlagHold()) = 0
+        )
+        SELECT FROM up
+         WHERE CASE WHEN (up.holder, f.workflow_id) NOT IN (SELECT t.batch, t.id FROM tolerant t) THEN false
+                    WHEN (f.workflow_id IN (SELECT x.workflow_id FROM flows x WHERE x.mark_open AND x.workflow_id = ANY(@tolerant_ids::uuid[])))
+                     AND EXISTS (SELECT FROM flows x WHERE x.mark_open AND x.workflow_id = f.workflow_id AND x.node = ANY(up.path) OFFSET 0) THEN false
+                    WHEN (up.holder, f.workflow_id) IN (SELECT t.batch, t.id FROM tolerant t WHERE NOT t.may_branch) THEN true
+                    ELSE NOT EXISTS (SELECT FROM edges e WHERE e.workflow_id = f.workflow_id AND e.child = ANY(up.path)
+                                        AND e.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) END))
+   AND (f.node > 1 OR COALESCE(f.flags, 0) & FlagFlow() = 0 OR f.finished_at >= COALESCE(sqlc.narg(undone_before)::timestamptz, '-infinity')
+        OR NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.node = f.node AND x.mark + 0 = MarkUndone() OFFSET 0)
+        OR EXISTS (SELECT FROM workflows w WHERE w.id = f.workflow_id AND w.flags & FlagFlow() = 0 OFFSET 0))
    AND f.outcome = OutcomeFailed() AND f.outcome <> OutcomeSucceeded() AND (f.finished_at, f.workflow_id, f.node) < (@finished_at::timestamptz, @workflow_id::uuid, @node::int4)
    AND (f.finished_at, f.workflow_id, f.node) >= (@low_finished_at::timestamptz, @low_workflow_id::uuid, @low_node::int4)
    AND (@any_route::bool OR f.route = ANY(@routes::int4[]))

@@ -131,6 +131,7 @@ SELECT count(*) FROM (SELECT FROM edges i WHERE i.workflow_id = @workflow_id AND
 -- own edges, or they have failed or were cancelled, and the repaired node has succeeded. follows_work says that a job before
 -- the node has succeeded, or has added it, and is_only_added that just the latter holds. The walk starts at the first max_edges
 -- edges that accept a failure, follows finished nodes and their additions, and visits at most max_edges nodes.
+-- If it reaches that limit, the first row has node 0.
 WITH RECURSIVE branch AS (
     SELECT head.child AS node, false AS follows_work, false AS is_added, origin.outcome = OutcomeSucceeded() AS is_repaired
       FROM (SELECT i.parent, i.child, i.on_set FROM edges i WHERE i.workflow_id = @workflow_id AND i.on_set <> 1 LIMIT @max_edges::int4) head
@@ -179,7 +180,9 @@ SELECT v.node::int4 AS node, v.follows_work::bool AS follows_work, v.is_only_add
              AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = @workflow_id AND a.action = 'give up' AND a.node IN (0, n.batch, v.node) AND a.at > n.finished_at OFFSET 0)
        END
    AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = @workflow_id AND o.node = n.batch AND o.order_flags & FlagObsolete() <> 0 OFFSET 0)
- ORDER BY v.follows_work DESC, v.node LIMIT @max_rows;
+UNION ALL
+SELECT 0, true, false, false, OutcomeNone()::int2 WHERE (SELECT count(*) FROM (SELECT FROM branch LIMIT @max_edges::int4) head) = @max_edges::int4
+ ORDER BY follows_work DESC, node LIMIT @max_rows;
 
 -- name: BranchOrigins :many
 -- The nodes in whose failure branches a node lies. The walk follows edges, batches and additions upstream, for at most

@@ -71,6 +71,7 @@ SELECT workflow_id, node FROM run_waits
 -- A row counts only if live is between first and last.
 -- A submission in the inbox replaces a refusal.
 -- A run that stands for a job which has skipped itself counts as skipped, although its graph has succeeded.
+WITH up AS (SELECT) -- sqlc accepts the nested query of this name only if it is also declared here
 SELECT c.anchor, c.live, n.node,
        (w.state IS NOT NULL OR lone.state IS NOT NULL)::bool AS is_stored,
        (CASE WHEN w.state IS NULL AND coalesce(lone.flags, FlagRefused()) & FlagRefused() <> 0
@@ -101,11 +102,17 @@ SELECT c.anchor, c.live, n.node,
                                   WHEN w.state = StateEnded() AND heddle_is_job_after_run(c.live) -- if its job was skipped, the wait says why
                                   THEN (SELECT CASE WHEN e.outcome = OutcomeSkipped() AND coalesce(e.flags, 0) & FlagSelfSkipped() = 0 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1
                                            AND e.workflow_id BETWEEN @first::uuid AND @last::uuid)
-                                  WHEN w.outcome = OutcomeFailed() AND @with_results::bool -- the first failure that no flow has handled and no batch has tolerated
+                                  WHEN w.outcome = OutcomeFailed() AND @with_results::bool -- the first failure that is not a call, and whose batches have all failed
                                   THEN (SELECT e.node FROM finished_jobs e
                                          WHERE e.workflow_id = c.live AND e.node <= 10000 AND e.outcome + 0 = OutcomeFailed()
                                            AND e.workflow_id BETWEEN @first::uuid AND @last::uuid
-                                           AND (e.batch = 0 OR (SELECT i.outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = e.batch) = 2)
+                                           AND EXISTS (WITH RECURSIVE up AS (
+                                                           SELECT e.batch AS holder
+                                                           UNION ALL
+                                                           SELECT o.parent FROM up CROSS JOIN LATERAL (
+                                                               SELECT i.parent, i.outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = up.holder LIMIT 1) o
+                                                            WHERE o.outcome = OutcomeFailed())
+                                                       SELECT FROM up WHERE up.holder = 0)
                                          ORDER BY e.node LIMIT 1)
                              END)::int4 AS node OFFSET 0) job
   LEFT JOIN LATERAL (SELECT e.outcome, e.error, e.error_codes, e.result, e.flags FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = job.node
@@ -177,21 +184,25 @@ SELECT r.ord::int4 AS ord, heddle_last_run(later.run)::uuid AS run
                       ORDER BY f.fire_at DESC LIMIT 1) later;
 
 -- name: EndlessRunWaits :many
--- The oldest open waits that only their targets can end: they are released and have no limit. If one is a
--- call, its flow waits for nothing else. target is the live run.
+-- The open waits that only their targets can end: they are released and have no limit. If one is a call, its flow waits for
+-- nothing else. target is the live run. A wait is omitted if that run has no open wait, since it cannot be in a circle then.
 -- The claims and keepers of locks also listen for messages. But those come only from the flows that they are waiting for, so
 -- their one wait counts too, once no such message can be on its way.
-SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
-  FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node OFFSET 0) w
+WITH waiting_runs AS (
+    SELECT r.id, unnest(ARRAY[r.id, (SELECT nullif(x.origin, r.id) FROM flows x WHERE x.workflow_id = r.id AND x.node = 1)]) AS anchor
+      FROM (SELECT DISTINCT i.workflow_id AS id FROM run_waits i WHERE i.open) r
+)
+SELECT w.workflow_id, w.node, w.live::uuid AS target
+  FROM (SELECT i.workflow_id, i.node, t.id AS live FROM run_waits i JOIN waiting_runs t ON t.anchor = i.target WHERE i.open AND i.found OFFSET 0) w
  CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.flags, i.batch FROM jobs i WHERE i.workflow_id = w.workflow_id AND i.node = w.node OFFSET 0) j
- WHERE w.found AND j.state = StateReleased() AND j.run_at >= '9999-01-01'
+ WHERE j.state = StateReleased() AND j.run_at >= '9999-01-01'
    AND (coalesce(j.flags, 0) & FlagCall() = 0 OR EXISTS (
         SELECT FROM jobs f WHERE f.workflow_id = w.workflow_id AND f.node = j.batch AND f.state + 0 = StateBlocked() AND f.expires_at IS NULL
            AND (f.need = w.node AND coalesce(length(f.listens), 0) = 0
                 OR f.members = 1 AND f.stand_since < now() - interval '1 minute'
                    AND f.route IN (SELECT r.id FROM routes r WHERE r.kind IN ('flow:sdklock.acquire', 'flow:sdklock.keeper')))
         OFFSET 0))
- ORDER BY w.workflow_id, w.node LIMIT @max_rows;
+ ORDER BY w.workflow_id, w.node;
 
 -- name: RunsCancelledByFailedTargets :many
 -- Those of some runs with a wait that was cancelled because the other run failed, and so skipped the awaited node.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -79,6 +78,9 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 	if err != nil {
 		return nil, err
 	}
+	if err := found.flagOpenMarks(ctx, v.readDB, found.around); err != nil {
+		return nil, err
+	}
 	return found, found.applyDecisions(ctx, v.readDB)
 }
 
@@ -90,12 +92,16 @@ func (v *Views) findFailedOfPart(ctx context.Context, f *jobFilter) (found *foun
 	if err != nil || found.token == "" {
 		return found, false, err
 	}
-	tolerant, err := tolerantAmong(ctx, v.readDB, *f.workflow, slices.Collect(maps.Keys(f.batchesWithin)))
+	var batches []uid.Job
+	for batch := range f.batchesWithin {
+		batches = append(batches, uid.Job{Workflow: *f.workflow, Node: batch})
+	}
+	tolerant, err := tolerantAmong(ctx, v.readDB, batches)
 	if err != nil || len(tolerant) == 0 {
 		return found, true, err
 	}
-	for _, batch := range tolerant {
-		delete(f.batchesWithin, batch)
+	for batch := range tolerant {
+		delete(f.batchesWithin, batch.Node)
 	}
 	f.deadline = time.Now().Add(batchFailuresBudget)
 	others, err := v.findJobs(ctx, f, "", maxGroupedRows)

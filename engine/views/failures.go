@@ -106,14 +106,14 @@ type failures struct {
 	around containers
 	// batches has the counters of those that are batches, and of the roots.
 	batches map[uid.Job]*countedBatch
-	// tolerantBatches has batches with several failed members, in which the failure of every ordinary member is tolerated.
-	tolerantBatches map[uid.Job]bool
+	// runsWithFailureEdges are those runs with a tolerated failure that may have a failure branch.
+	runsWithFailureEdges []uid.Workflow
 	// resolved is how many failures applyDecisions has removed.
 	resolved int64
 	// groupsToleratedApart keeps tolerated failures and others with the same error in separate groups.
 	groupsToleratedApart bool
-	// mayHaveMoreTolerated is set if the search may have skipped tolerated failures.
-	mayHaveMoreTolerated bool
+	// mayHaveMoreHarmless is set if the search may have skipped tolerated failures and compensated flows.
+	mayHaveMoreHarmless bool
 	// skippedRoutes are the routes whose jobs in backoff were not all read.
 	skippedRoutes []int32
 	// mayHaveMoreUntolerated is set if the search in one run has not read all failures outside the tolerant batches.
@@ -290,7 +290,7 @@ func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, er
 // mayHaveMoreLike reports whether the search that found a failure has stopped before its end.
 func (fs *failures) mayHaveMoreLike(f *failure) bool {
 	if f.attempts == 0 {
-		return !fs.failedSearchedTo.IsZero() || f.isTolerated && fs.mayHaveMoreTolerated
+		return !fs.failedSearchedTo.IsZero() || (f.isTolerated || f.isUndone) && fs.mayHaveMoreHarmless
 	}
 	return !fs.retryingSearchedTo.IsZero() || slices.Contains(fs.skippedRoutes, f.route)
 }

@@ -11,10 +11,6 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// specialMemberFlags mark the jobs whose failure a batch may not tolerate, although it tolerates those of its other members.
-// The query FailedErrors names the same flags.
-const specialMemberFlags = tables.FlagCleanup | tables.FlagHold | tables.FlagProducer | tables.FlagFlow
-
 // countedBatch is a batch or a root with its counters.
 type countedBatch struct {
 	dag.Node
@@ -32,22 +28,29 @@ func (fs *failures) flagTolerated(ctx context.Context, q *db.Queries) error {
 	}
 	// Only the edges show whether a tolerated job belongs to a failure branch.
 	upstream, err := fs.readUpstreamOfTolerated(ctx, q)
-	fs.tolerantBatches = map[uid.Job]bool{}
 	for i := range fs.all {
 		f := &fs.all[i]
-		links := upstream[f.job.Workflow]
-		if f.isTolerated && links != nil {
+		if links := upstream[f.job.Workflow]; f.isTolerated && links != nil {
 			f.isTolerated = fs.isTolerated(f, links)
-		}
-		if !f.isTolerated {
-			continue
-		}
-		id := uid.Job{Workflow: f.job.Workflow, Node: f.node.container}
-		if b := fs.batches[id]; b != nil && b.NumFailed > 1 && f.node.flags&specialMemberFlags == 0 && (links == nil || !b.hasInnerEdges) {
-			fs.tolerantBatches[id] = true
 		}
 	}
 	return err
+}
+
+// readTolerance reads what surrounds the failures, and flags the tolerated ones. It removes none.
+func (fs *failures) readTolerance(ctx context.Context, q *db.Queries) (err error) {
+	nodes := make(map[uid.Job]nestedNode, len(fs.all))
+	for _, f := range fs.all {
+		nodes[f.job] = f.node
+	}
+	fs.around, err = readContainers(ctx, q, nodes)
+	if err != nil {
+		return err
+	}
+	if err := fs.flagOpenMarks(ctx, q, fs.around); err != nil {
+		return err
+	}
+	return fs.flagTolerated(ctx, q)
 }
 
 // readBatches reads the counters of the batches and roots around the failed jobs.
@@ -116,11 +119,12 @@ func (fs *failures) readUpstreamOfTolerated(ctx context.Context, q *db.Queries) 
 	if err != nil || len(runs) == 0 {
 		return nil, err
 	}
+	fs.runsWithFailureEdges = runs
 	var params db.UpstreamLinksParams
 	isAsked := map[uid.Job]bool{}
 	for _, f := range fs.all {
 		start := uid.Job{Workflow: f.job.Workflow, Node: f.node.container}
-		if b := fs.batches[start]; b == nil || b.hasInnerEdges {
+		if b := fs.batches[start]; b == nil || b.hasInnerEdges && f.job.Node > 0 {
 			start = f.job
 		}
 		if f.isTolerated && !isAsked[start] && slices.Contains(runs, start.Workflow) {
@@ -133,21 +137,19 @@ func (fs *failures) readUpstreamOfTolerated(ctx context.Context, q *db.Queries) 
 	return tolerance.UpstreamByRun(rows), err
 }
 
-// tolerantAmong returns those of a run's batches in which the failure of an ordinary member is tolerated.
-func tolerantAmong(ctx context.Context, q *db.Queries, run uid.Workflow, batches []int32) (tolerant []int32, err error) {
-	fs, nodes := &failures{}, map[uid.Job]nestedNode{}
+// tolerantAmong returns those of some batches and roots in which the failure of an ordinary member is tolerated.
+// The value for a batch is true if it may contain a failure branch.
+func tolerantAmong(ctx context.Context, q *db.Queries, batches []uid.Job) (map[uid.Job]bool, error) {
+	fs := &failures{}
 	for _, batch := range batches {
-		member := failure{job: uid.Job{Workflow: run, Node: -1 - batch}, node: nestedNode{container: batch, outcome: dag.Failed}} // no node has this number
-		fs.all, nodes[member.job] = append(fs.all, member), member.node
+		member := uid.Job{Workflow: batch.Workflow, Node: -1 - batch.Node} // no node has this number
+		fs.all = append(fs.all, failure{job: member, node: nestedNode{container: batch.Node, outcome: dag.Failed}})
 	}
-	fs.around, err = readContainers(ctx, q, nodes)
-	if err != nil {
-		return nil, err
-	}
-	err = fs.flagTolerated(ctx, q)
-	for _, member := range fs.all {
-		if member.isTolerated {
-			tolerant = append(tolerant, member.node.container)
+	err := fs.readTolerance(ctx, q)
+	tolerant := map[uid.Job]bool{}
+	for i, batch := range batches {
+		if b := fs.batches[batch]; b != nil && fs.all[i].isTolerated {
+			tolerant[batch] = b.hasInnerEdges && slices.Contains(fs.runsWithFailureEdges, batch.Workflow)
 		}
 	}
 	return tolerant, err

@@ -63,7 +63,7 @@ func (v *Views) WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int
 		return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)
 	}
 	for _, add := range []func(context.Context, *cardFigures) error{
-		v.countJobsOnCards, v.showFlowStartsOnCards, v.showBatchesOnCards, v.addWaitsToCards, v.countResolvedOnCards,
+		v.countJobsOnCards, v.showFlowStartsOnCards, v.showBatchesOnCards, v.addWaitsToCards, v.countResolvedOnCards, v.countToleratedOnCards,
 	} {
 		if err := add(ctx, figures); err != nil {
 			return nil, nil, fmt.Errorf("graph of workflow %s: %w", id, err)

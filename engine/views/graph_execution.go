@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -32,6 +33,7 @@ type cardFigures struct {
 	active  []map[int]period     // by card, and by the number of earlier repairs
 	// mayLackBatches is true if the run may have more batches than it lists.
 	mayLackBatches bool
+	resolved       []int32 // the failed jobs that were resolved
 }
 
 func (v *Views) newCardFigures(ctx context.Context, shown *shownWorkflow, run *heddlev1.Workflow, cards []*heddlev1.Card) (*cardFigures, error) {
@@ -95,18 +97,10 @@ func (f *cardFigures) finish() {
 			card.Current.OutOfDate++
 		}
 	}
-	for _, card := range slices.Backward(f.cards) { // a box comes before its cards
+	for _, card := range f.cards {
 		f.setTimesOf(card)
-		isInSuccess := f.run.GetState() == heddlev1.State_STATE_SUCCEEDED
-		for box := range f.outwardsFrom(card.GetGroup()) {
-			isInSuccess = isInSuccess || box.GetState() == heddlev1.State_STATE_SUCCEEDED
-		}
-		if current := card.GetCurrent(); isInSuccess {
-			current.Tolerated = max(current.GetJobs().GetFailed()-current.GetResolved(), 0)
-		}
-		if card.GetBox() >= 0 {
-			f.cards[card.GetBox()].Current.Tolerated += card.GetCurrent().GetTolerated()
-		}
+		current := card.GetCurrent()
+		current.Tolerated = max(min(current.GetTolerated(), current.GetJobs().GetFailed()-current.GetResolved()), 0)
 	}
 }
 
@@ -182,11 +176,67 @@ func (v *Views) countResolvedOnCards(ctx context.Context, f *cardFigures) error 
 	}
 	resolved, err := resolvedAmong(ctx, v.readDB, failed)
 	for job := range resolved {
+		f.resolved = append(f.resolved, job.Node)
 		for card := range f.outwardsFrom(f.cardSet.cardOf(job.Node)) {
 			card.Current.Resolved++
 		}
 	}
 	return err
+}
+
+// countToleratedOnCards counts the tolerated failures that were not resolved. It stops once it has examined MaxFailures groups
+// of other failures.
+func (v *Views) countToleratedOnCards(ctx context.Context, f *cardFigures) error {
+	if !slices.ContainsFunc(f.cards, func(c *heddlev1.Card) bool { return c.GetCurrent().GetJobs().GetFailed() > 0 }) {
+		return nil
+	}
+	all, err := v.readDB.FailedJobGroups(ctx, db.FailedJobGroupsParams{ID: f.id, LastNode: f.cardSet.lastNode, Los: f.cardSet.rangeStarts, Resolved: f.resolved})
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(g db.FailedJobGroupsRow) bool { return f.cardSet.cardOf(g.Node) == noCard })
+	others := 0
+	for groups := range slices.Chunk(all, v.thresholds.MaxFailures) {
+		fs := &failures{}
+		for _, g := range groups {
+			fs.all = append(fs.all, failure{job: uid.Job{Workflow: f.id, Node: g.Node}, node: nestedNode{container: g.Batch, flags: g.Flags, outcome: dag.Failed}})
+		}
+		if err := fs.readTolerance(ctx, v.readDB); err != nil {
+			return err
+		}
+		for i, g := range groups {
+			if failed := &fs.all[i]; failed.isTolerated {
+				f.addTolerated(fs, failed, g.Jobs)
+			} else {
+				others++
+			}
+		}
+		if others >= v.thresholds.MaxFailures {
+			break
+		}
+	}
+	return nil
+}
+
+// addTolerated counts jobs on the card of the first one, and on the cards of its batches. In a large graph, those need not be
+// the boxes around that card.
+func (f *cardFigures) addTolerated(fs *failures, first *failure, jobs int64) {
+	var counted []*heddlev1.Card
+	for id := range fs.outwardsFrom(first) {
+		group := f.cardSet.cardOf(id.Node)
+		if group == noCard || id != first.job && f.cards[group].GetNode() != id.Node {
+			continue
+		}
+		for card := range f.outwardsFrom(group) {
+			if !slices.Contains(counted, card) {
+				card.Current.Tolerated += jobs
+				counted = append(counted, card)
+			}
+			if first.node.flags&tables.FlagProducer != 0 { // as in addJobs
+				return
+			}
+		}
+	}
 }
 
 // addWaitsToCards gives times to the cards with a single wait. No row stores when a wait started, since no worker runs it.

@@ -276,3 +276,114 @@ func TestFailuresAreToleratedUntilTheirBatchCannotSucceed(t *testing.T) {
 	s.report(run, 4, model.EndFailed, "busy")
 	check("send fails: busy, 4, true", 0)
 }
+
+// addNestedBounces submits a tolerant batch with one batch for each recipient, and fails the email in all but the last.
+// If withHandlers is set, each email has a failure branch, which succeeds except for the first recipient.
+func (s *problemScene) addNestedBounces(bounces int32, withHandlers bool) uid.Workflow {
+	nodes := tolerantBatch(bounces, 0)
+	var edges []dag.Edge
+	var emails []int32
+	for n := range bounces + 1 {
+		nodes = append(nodes, in(1, batch(fmt.Sprint("recipient", n))))
+		recipient := dag.ID(len(nodes))
+		nodes, emails = append(nodes, in(recipient, job("send"))), append(emails, int32(recipient+1))
+		if withHandlers {
+			nodes, edges = append(nodes, in(recipient, job("record"))), append(edges, dag.Edge{Parent: recipient + 1, Child: recipient + 2, On: dag.Failed})
+		}
+	}
+	run := s.fail(namedRun("autumn", nodes, edges...), "")
+	for i, email := range emails[:bounces] {
+		s.report(run, email, model.EndFailed, "no such user")
+		if withHandlers && i == 0 {
+			s.report(run, email+1, model.EndFailed, "down")
+		} else if withHandlers {
+			s.report(run, email+1, model.EndSucceeded, "")
+		}
+	}
+	return run
+}
+
+func TestTheSearchSkipsToleratedFailuresInNestedBatches(t *testing.T) {
+	for withHandlers, want := range map[bool]string{false: "", true: "record fails: down, 1, true"} {
+		s := newProblemScene(t)
+		s.addNestedBounces(12, withHandlers)
+		found := s.look(limitsOf(3))
+		if got := summaryOf(found); got != want || found.IsIncomplete() {
+			t.Errorf("the problems are %q, want %q; incomplete: %v", got, want, found.IsIncomplete())
+		}
+		if read := found.All[len(found.All)-1].GetCount(); read.GetN() != 3 || !read.GetMore() {
+			t.Errorf("the search has read %v tolerated failures, want only the first page", read)
+		}
+	}
+}
+
+// toleratedOnCards returns the tolerated and the failed jobs of the cards with failures, by label.
+func (s *problemScene) toleratedOnCards(run uid.Workflow) string {
+	s.t.Helper()
+	graph, err := s.Graph(s.t.Context(), run, 0, false)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	tolerated, failed := map[string]int64{}, map[string]int64{}
+	for _, card := range graph.GetCards() {
+		label := card.GetKind()
+		if card.GetNode() == 1 {
+			label = card.GetLabel()
+		}
+		if n := card.GetCurrent().GetJobs().GetFailed(); n > 0 && (!card.GetIsBatch() || card.GetNode() == 1) {
+			tolerated[label] += card.GetCurrent().GetTolerated()
+			failed[label] += n
+		}
+	}
+	return fmt.Sprint(tolerated, " of ", failed)
+}
+
+func TestCardsCountTheFailuresThatTheRecommendedRepairOmits(t *testing.T) {
+	s := newProblemScene(t)
+	check := func(what string, run uid.Workflow, want string) {
+		t.Helper()
+		if got := s.toleratedOnCards(run); got != want {
+			t.Errorf("%s: %s, want %s", what, got, want)
+		}
+	}
+	run := s.fail(namedRun("summer", tolerantBatch(2, 5)), "busy", 2, 3)
+	check("within the tolerance", run, "map[emails:2 send:2] of map[emails:2 send:2]")
+	s.report(run, 4, model.EndFailed, "busy")
+	check("beyond the tolerance", run, "map[emails:0 send:0] of map[emails:3 send:3]")
+
+	run = s.fail(namedRun("orders", tolerantBatch(5, 1, job("refund")), dag.Edge{Parent: 2, Child: 3, On: dag.Failed}), "down", 2, 3)
+	check("a failure branch in a batch that has succeeded", run, "map[emails:1 refund:0 send:1] of map[emails:2 refund:1 send:1]")
+
+	s.thresholds.MaxFailures = 2
+	check("nested batches", s.addNestedBounces(5, true), "map[emails:5 record:0 send:5] of map[emails:6 record:1 send:5]")
+}
+
+func TestSnoozedJobsAndResolvedFailuresHideNoProblem(t *testing.T) {
+	s := newProblemScene(t)
+	s.addHeldAndFailedRun()
+	s.addBackoff("poll", 1)
+	tried(t, s.opened, s.reign, submitOne(t, s, lone("poll")).Ready[0], model.EndThrottled, "busy", time.Hour)
+	want := summaryOf(s.look(limitsOf(unbounded)))
+	for n := range 8 {
+		snoozed := tried(t, s.opened, s.reign, submitOne(t, s, lone("poll")).Ready[0], model.EndSnoozed, "not ready", time.Minute)
+		exec(t, s, `UPDATE jobs SET key = $2 WHERE workflow_id = $1`, snoozed.Job.Workflow, fmt.Sprint("customer", n))
+		resolved := s.fail(lone("import"), "disk full", 1)
+		exec(t, s, `INSERT INTO audit (workflow_id, node, action, at) VALUES ($1, 1, 'give up', now() + interval '1 minute')`, resolved)
+	}
+	if found := s.look(limitsOf(3)); summaryOf(found) != want || found.IsIncomplete() {
+		t.Errorf("incomplete: %v\n%s\nwant\n%s", found.IsIncomplete(), summaryOf(found), want)
+	}
+}
+
+func TestOtherAuditEntriesHideNoRepairedRun(t *testing.T) {
+	s := newProblemScene(t)
+	run := s.fail(namedRun("summer", tolerantBatch(2, 5)), "")
+	exec(t, s, `INSERT INTO audit (workflow_id, action, at) SELECT $1, 'retry', now() - interval '1 hour' FROM generate_series(1, 5)`, run)
+	for _, action := range []string{"cancel", "retry", "cancel", "retry"} {
+		exec(t, s, `INSERT INTO audit (workflow_id, action) VALUES ($1, $2)`, s.fail(lone("import"), ""), action)
+	}
+	s.thresholds.RepairEntries, s.thresholds.RepairedRuns = 2, 2
+	if runs, hasMore, err := s.recentlyRepairedRuns(t.Context()); err != nil || hasMore || !slices.Equal(runs, []uid.Workflow{run}) {
+		t.Errorf("the repaired runs are %v, %v, %v; want only %v", runs, hasMore, err, run)
+	}
+}

@@ -15,12 +15,9 @@ import (
 // addCircleProblems adds a problem for each circle of waits that nothing else can end. It first finds the runs that wait for each
 // other, which is cheap, and only then follows their nodes.
 func (v *Views) addCircleProblems(ctx context.Context, _ model.ProblemSearch, found *model.Problems) error {
-	waits, err := v.readDB.EndlessRunWaits(ctx, int32(v.thresholds.MaxTroubledFlows))
+	waits, err := v.readDB.EndlessRunWaits(ctx)
 	if err != nil {
 		return err
-	}
-	if len(waits) == v.thresholds.MaxTroubledFlows {
-		found.MarkUnread(heddlev1.ProblemType_PROBLEM_TYPE_CIRCLE)
 	}
 	isEndless := make(map[uid.Job]bool, len(waits))
 	for _, w := range waits {

@@ -2,6 +2,7 @@ package views
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -16,8 +17,8 @@ import (
 	"github.com/heddle-io/heddle/raftsched/dispatch"
 )
 
-// failureSearch finds the failures for the overview. Tolerated failures count towards none of its limits. Once it has read
-// one, Postgres skips the other ordinary members of that batch.
+// failureSearch finds the failures for the overview. Tolerated failures and compensated flows count towards none of its
+// limits. After the first page, Postgres skips such flows, and the ordinary jobs in the tolerant batches that were found.
 //
 // It first reads the recent failures, newest first. If there are older ones, it continues from the runs that have not
 // succeeded, and with the standalone jobs. It therefore never visits the old failures of runs that have succeeded.
@@ -27,10 +28,13 @@ type failureSearch struct {
 	filter *jobFilter
 	// recentFrom is the time before which a failure is ongoing only if it waits for a person.
 	recentFrom time.Time
-	deadline   time.Time // of the present stage
+	// undoneBefore is the time before which a compensated flow is not a problem.
+	undoneBefore time.Time
+	deadline     time.Time // of the present stage
 
-	failed   failures
-	isRead   map[uid.Job]bool
+	failed failures
+	isRead map[uid.Job]bool
+	// tolerant has the results of tolerantAmong.
 	tolerant map[uid.Job]bool
 	// counted is how many failures the present stage has kept that are not tolerated.
 	counted int
@@ -45,7 +49,7 @@ func (v *Views) searchFailures(ctx context.Context, found *model.Problems) (*fai
 	defer done()
 	s := &failureSearch{
 		v: v, limits: &v.thresholds.Problems, recentFrom: found.At.Add(-model.OngoingWithoutSuccess), isRead: map[uid.Job]bool{}, tolerant: map[uid.Job]bool{},
-		filter: &jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey},
+		filter: &jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey}, undoneBefore: found.At.Add(-ongoingAfterFailure),
 	}
 	if err := s.filter.narrowToScope(ctx, v); err != nil {
 		return nil, err
@@ -79,7 +83,7 @@ func (s *failureSearch) readFailed(ctx context.Context, found *model.Problems) e
 	if more, err := s.readPage(ctx, all, &position); err != nil || !more { // most databases need only this page
 		return err
 	}
-	s.failed.mayHaveMoreTolerated = true
+	s.failed.mayHaveMoreHarmless = true
 	recent := all
 	recent.LowFinishedAt = tables.TimeParam(s.recentFrom)
 	hasAllRecent, err := s.readPages(ctx, recent, &position, s.limits.MaxFailures)
@@ -145,7 +149,7 @@ func (s *failureSearch) readRuns(ctx context.Context, runs []db.RunsWithFailures
 		for i, r := range rows {
 			page[i] = db.FailedErrorsRow(r)
 		}
-		if err := s.add(ctx, page); err != nil {
+		if _, err := s.add(ctx, page); err != nil {
 			return false, err
 		}
 	}
@@ -183,19 +187,49 @@ func (s *failureSearch) readPages(ctx context.Context, params db.FailedErrorsPar
 func (s *failureSearch) readPage(ctx context.Context, params db.FailedErrorsParams, position *paging.EndKey) (more bool, err error) {
 	params.FinishedAt, params.WorkflowID, params.Node = tables.TimeParam(position.At), position.ID, position.Node
 	params.MaxRows = int32(s.limits.FailurePage)
-	for batch := range s.tolerant {
+	for batch, mayBranch := range s.tolerant {
 		params.TolerantIds, params.TolerantBatches = append(params.TolerantIds, batch.Workflow), append(params.TolerantBatches, batch.Node)
+		params.TolerantMayBranch = append(params.TolerantMayBranch, mayBranch)
+	}
+	if len(s.tolerant) > 0 {
+		params.First, params.Last = tables.BoundsOf(params.TolerantIds)
+	}
+	if s.failed.mayHaveMoreHarmless {
+		params.UndoneBefore = tables.TimeParam(s.undoneBefore)
 	}
 	rows, err := s.v.readDB.FailedErrors(ctx, params)
 	if err != nil || len(rows) == 0 {
 		return false, err
 	}
 	*position = positionOfFailed(&rows[len(rows)-1])
-	return len(rows) == s.limits.FailurePage, s.add(ctx, rows)
+	around, err := s.add(ctx, rows)
+	if err != nil || len(rows) < s.limits.FailurePage {
+		return false, err
+	}
+	return true, s.findTolerantBatches(ctx, rows, around)
 }
 
-// add keeps those of some failed jobs that still matter.
-func (s *failureSearch) add(ctx context.Context, rows []db.FailedErrorsRow) error {
+// findTolerantBatches examines the batches and roots that contain several of the failed jobs, at any depth.
+func (s *failureSearch) findTolerantBatches(ctx context.Context, rows []db.FailedErrorsRow, around containers) error {
+	var batches []uid.Job
+	failuresIn := map[uid.Job]int{}
+	for i := range rows {
+		id := uid.Job{Workflow: rows[i].WorkflowID, Node: rows[i].Batch}
+		for inside := true; inside; id.Node = around[id].container {
+			failuresIn[id]++
+			if _, isKnown := s.tolerant[id]; !isKnown && failuresIn[id] == 2 {
+				batches = append(batches, id)
+			}
+			_, inside = around[id]
+		}
+	}
+	tolerant, err := tolerantAmong(ctx, s.v.readDB, batches)
+	maps.Copy(s.tolerant, tolerant)
+	return err
+}
+
+// add keeps those of some failed jobs that still matter. It returns the batches and flows around all of them.
+func (s *failureSearch) add(ctx context.Context, rows []db.FailedErrorsRow) (containers, error) {
 	page := &failures{}
 	for i := range rows {
 		if f := failureOfFailed(&rows[i]); !s.isRead[f.job] {
@@ -204,13 +238,10 @@ func (s *failureSearch) add(ctx context.Context, rows []db.FailedErrorsRow) erro
 		}
 	}
 	if err := page.dropHandled(ctx, s.v.readDB, s.filter.anyRoute); err != nil {
-		return err
+		return nil, err
 	}
 	if err := page.applyDecisions(ctx, s.v.readDB); err != nil {
-		return err
-	}
-	for batch := range page.tolerantBatches {
-		s.tolerant[batch] = true
+		return nil, err
 	}
 	for _, f := range page.all {
 		root := page.rootOf(&f)
@@ -218,11 +249,11 @@ func (s *failureSearch) add(ctx context.Context, rows []db.FailedErrorsRow) erro
 		if f.isTolerated || !isSettled {
 			s.failed.all = append(s.failed.all, f)
 		}
-		if !f.isTolerated && !isSettled {
+		if isHarmless := f.isTolerated || f.isUndone && f.last.Before(s.undoneBefore); !isHarmless && !isSettled {
 			s.counted++
 		}
 	}
-	return nil
+	return page.around, nil
 }
 
 // readBackoff reads the jobs whose last attempts have failed. Once it has read MaxFailures jobs, it skips the routes that

@@ -49,6 +49,9 @@ func (v *Views) addUnfinishedCompensations(ctx context.Context, id uid.Workflow,
 		return err
 	}
 	w.MoreIncomplete = edges >= int64(v.thresholds.IncompleteEdges)
+	if len(stops) > 0 && stops[0].Node == 0 {
+		stops, w.MoreIncomplete = stops[1:], true
+	}
 	formats := map[int32]string{}
 	var nodes, rests []int32
 	for _, stop := range stops {

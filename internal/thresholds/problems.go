@@ -15,7 +15,7 @@ type Problems struct {
 	MaxUnsuccessfulRuns int
 	// SmallRunNodes is the size up to which all jobs of a run are read to find its failures.
 	SmallRunNodes int32
-	// MaxTroubledFlows is how many stuck flows, open marks, filling mailboxes or endless waits are read.
+	// MaxTroubledFlows is how many stuck flows, open marks or filling mailboxes are read.
 	MaxTroubledFlows int
 	// MaxUnreadFailures is how many flows that have ignored a failed call are read.
 	MaxUnreadFailures int

@@ -64,9 +64,13 @@ func beginReaders(t *testing.T) *readerScene {
 }
 
 func (s *readerScene) openReader(name string, reads thresholds.Reads) boundedReader {
+	return s.openReaderWith(name, func(limits *thresholds.Set) { limits.Reads = reads })
+}
+
+func (s *readerScene) openReaderWith(name string, shrink func(*thresholds.Set)) boundedReader {
 	server := must(pg.Open(s.ctx, pg.Config{DSN: s.dsn}))
 	s.t.Cleanup(server.Close)
-	server.Thresholds.Reads = reads
+	shrink(&server.Thresholds)
 	st := must(store.Open(s.ctx, server, store.Config{}))
 	s.t.Cleanup(st.Close)
 	return boundedReader{views.New(server, st), name, st}
@@ -213,6 +217,19 @@ func TestBoundedReadersMissNothingInKnownGraphs(t *testing.T) {
 			s.t.Errorf("the incomplete work is %v, want the restore", w.GetIncomplete())
 		}
 		s.compareReaders(run, "a half-done compensation")
+	})
+	t.Run("a half-done compensation at the end of a long chain", func(*testing.T) {
+		wf := heddle.NewWorkflow(s.name)
+		last := wf.Add(s.working("drain")).After(wf.Add(s.failing("deploy")).On(heddle.Failed))
+		for i := range 5 {
+			last = wf.Add(s.working(fmt.Sprint("step", i))).After(last)
+		}
+		wf.Add(s.failing("restore")).After(last)
+		s.limit.Store(1)
+		run := s.runToEnd(wf)
+		s.repair(run, "deploy")
+		must(run.Wait(s.ctx))
+		s.compareReaders(run, "a long chain")
 	})
 }
 

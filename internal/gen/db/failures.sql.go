@@ -219,6 +219,63 @@ func (q *Queries) FailedErrorsOfRuns(ctx context.Context, arg FailedErrorsOfRuns
 	return items, nil
 }
 
+const failedJobGroups = `-- name: FailedJobGroups :many
+SELECT min(f.node)::int4 AS node, COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags, count(*) AS jobs
+  FROM finished_jobs f
+ WHERE f.workflow_id = $1 AND f.node <= $2::int4 AND f.outcome + 0 = 2 AND f.node NOT IN (SELECT unnest($3::int4[]))
+ GROUP BY width_bucket(f.node, $4::int4[]), 2, 3,
+          CASE WHEN f.flags & 4096 <> 0
+                 OR EXISTS (SELECT FROM edges e WHERE e.workflow_id = $1 AND e.on_set & 1 = 0)
+                AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = $1 AND e.child = f.node OFFSET 0) THEN f.node END
+ ORDER BY 1
+`
+
+type FailedJobGroupsParams struct {
+	ID       uid.Workflow
+	LastNode int32
+	Resolved []int32
+	Los      []int32
+}
+
+type FailedJobGroupsRow struct {
+	Node  int32
+	Batch int32
+	Flags int32
+	Jobs  int64
+}
+
+// The failed jobs of a run but the resolved ones, by range of numbers as in GroupCounts. A batch tolerates either all jobs of
+// a group or none, so node, the first job, stands for them. A flow, and a job that may be in a failure branch, has its own group.
+func (q *Queries) FailedJobGroups(ctx context.Context, arg FailedJobGroupsParams) ([]FailedJobGroupsRow, error) {
+	rows, err := q.db.Query(ctx, failedJobGroups,
+		arg.ID,
+		arg.LastNode,
+		arg.Resolved,
+		arg.Los,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []FailedJobGroupsRow
+	for rows.Next() {
+		var i FailedJobGroupsRow
+		if err := rows.Scan(
+			&i.Node,
+			&i.Batch,
+			&i.Flags,
+			&i.Jobs,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const firstFailures = `-- name: FirstFailures :many
 SELECT u.ord::int4 AS ord, f.since::timestamptz AS since
   FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::text[]) AS error) u
@@ -704,8 +761,8 @@ func (q *Queries) RunsWithFailureEdges(ctx context.Context, arg RunsWithFailureE
 
 const runsWithFailures = `-- name: RunsWithFailures :many
 (SELECT w.id, w.next_node - 1 AS nodes, true AS may_need_person FROM workflows w
-  WHERE w.state = 1 AND w.flags & 4096 = 0 AND w.created_at <= $1::timestamptz
-    AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 OFFSET 0))
+  WHERE w.state = 1 AND w.created_at <= $1::timestamptz
+    AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 AND (w.flags & 4096 = 0 OR b.state <> 2) OFFSET 0))
   ORDER BY w.id DESC LIMIT $2::int4)
 UNION ALL
 SELECT w.id, w.next_node - 1, true
@@ -715,7 +772,8 @@ UNION ALL
 SELECT e.id, e.nodes, false FROM unnest(ARRAY[2, 4]::int2[]) o (outcome) CROSS JOIN LATERAL (
     SELECT w.id, w.next_node - 1 AS nodes FROM workflows w
      WHERE w.outcome = o.outcome AND w.outcome > 1 AND w.created_at <= $1::timestamptz
-       AND (w.flags & 4096 = 0 OR $3::bool AND w.failed > 0)
+       AND (w.flags & 4096 = 0 OR $3::bool AND w.failed > 0
+            AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = w.id AND x.node = 1 AND x.mark + 0 = 1 OFFSET 0))
        AND (w.failed > 0 OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = w.id AND b.failed > 0 OFFSET 0))
        AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.id AND a.action = 'give up' AND a.node = 0 AND a.at > w.finished_at OFFSET 0)
      ORDER BY w.id DESC LIMIT $2::int4) e
@@ -733,8 +791,9 @@ type RunsWithFailuresRow struct {
 	MayNeedPerson bool
 }
 
-// The newest runs with failed members. Unfinished graphs and runs with an open mark may need a person. They have their own
-// limit, as have the failed and the cancelled runs. Runs that were given up after their end are omitted.
+// The newest runs with failed members. Unfinished runs and runs with an open mark may need a person. They have their own
+// limit, as have the failed and the cancelled runs. It omits runs that were given up after their end, and compensated flows.
+// An unfinished flow handles the failures of its finished calls itself, so only its unfinished batches count.
 func (q *Queries) RunsWithFailures(ctx context.Context, arg RunsWithFailuresParams) ([]RunsWithFailuresRow, error) {
 	rows, err := q.db.Query(ctx, runsWithFailures, arg.CreatedBy, arg.MaxRows, arg.WithFailedFlows)
 	if err != nil {

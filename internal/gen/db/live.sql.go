@@ -13,34 +13,63 @@ import (
 )
 
 const failedErrors = `-- name: FailedErrors :many
+WITH tolerant AS (
+    SELECT unnest($17::int4[]) AS batch, unnest($4::uuid[]) AS id, unnest($18::bool[]) AS may_branch
+), up AS (SELECT) -- sqlc accepts the nested query of this name only if it is also declared here
 SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.error, ''), 1000)::text AS error,
        COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags
   FROM finished_jobs f
  WHERE f.workflow_id BETWEEN $1::uuid AND $2::uuid AND f.node <= $3::int4
    AND (COALESCE(f.flags, 0) & 268435456 = 0 OR f.flags & 33554432 = 0)
    AND (COALESCE(f.flags, 0) & (8 | 4 | 65536 | 4096) <> 0
-        OR (COALESCE(f.batch, 0), f.workflow_id) NOT IN (SELECT unnest($4::int4[]), unnest($5::uuid[])))
-   AND f.outcome = 2 AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < ($6::timestamptz, $7::uuid, $8::int4)
-   AND (f.finished_at, f.workflow_id, f.node) >= ($9::timestamptz, $10::uuid, $11::int4)
-   AND ($12::bool OR f.route = ANY($13::int4[]))
- ORDER BY f.finished_at DESC, f.workflow_id DESC, f.node DESC LIMIT $14
+        OR (COALESCE(f.batch, 0), f.workflow_id) NOT IN (SELECT t.batch, t.id FROM tolerant t WHERE NOT t.may_branch))
+   AND (COALESCE(f.flags, 0) & (8 | 4 | 65536) <> 0 OR f.workflow_id NOT IN (SELECT t.id FROM tolerant t) OR NOT EXISTS (
+        WITH RECURSIVE up AS (
+            SELECT ARRAY[f.node] AS path, COALESCE(f.batch, 0) AS holder
+            UNION ALL
+            SELECT up.path || up.holder, n.holder FROM up CROSS JOIN LATERAL (
+                SELECT b.parent AS holder, b.flags, b.state FROM batches b WHERE b.workflow_id = f.workflow_id AND b.node = up.holder
+                UNION ALL
+                SELECT COALESCE(i.batch, 0), COALESCE(i.flags, 0), 2::int2 FROM finished_jobs i
+                 WHERE i.workflow_id = f.workflow_id AND i.node = up.holder AND i.workflow_id BETWEEN $5::uuid AND $6::uuid
+                LIMIT 1) n
+             WHERE up.holder > 0 AND n.state = 2 AND n.flags & (8 | 4) = 0
+        )
+        SELECT FROM up
+         WHERE CASE WHEN (up.holder, f.workflow_id) NOT IN (SELECT t.batch, t.id FROM tolerant t) THEN false
+                    WHEN (f.workflow_id IN (SELECT x.workflow_id FROM flows x WHERE x.mark_open AND x.workflow_id = ANY($4::uuid[])))
+                     AND EXISTS (SELECT FROM flows x WHERE x.mark_open AND x.workflow_id = f.workflow_id AND x.node = ANY(up.path) OFFSET 0) THEN false
+                    WHEN (up.holder, f.workflow_id) IN (SELECT t.batch, t.id FROM tolerant t WHERE NOT t.may_branch) THEN true
+                    ELSE NOT EXISTS (SELECT FROM edges e WHERE e.workflow_id = f.workflow_id AND e.child = ANY(up.path)
+                                        AND e.workflow_id BETWEEN $5::uuid AND $6::uuid OFFSET 0) END))
+   AND (f.node > 1 OR COALESCE(f.flags, 0) & 4096 = 0 OR f.finished_at >= COALESCE($7::timestamptz, '-infinity')
+        OR NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.node = f.node AND x.mark + 0 = 1 OFFSET 0)
+        OR EXISTS (SELECT FROM workflows w WHERE w.id = f.workflow_id AND w.flags & 4096 = 0 OFFSET 0))
+   AND f.outcome = 2 AND f.outcome <> 1 AND (f.finished_at, f.workflow_id, f.node) < ($8::timestamptz, $9::uuid, $10::int4)
+   AND (f.finished_at, f.workflow_id, f.node) >= ($11::timestamptz, $12::uuid, $13::int4)
+   AND ($14::bool OR f.route = ANY($15::int4[]))
+ ORDER BY f.finished_at DESC, f.workflow_id DESC, f.node DESC LIMIT $16
 `
 
 type FailedErrorsParams struct {
-	FirstID         uid.Workflow
-	LastID          uid.Workflow
-	LastNode        int32
-	TolerantBatches []int32
-	TolerantIds     []uid.Workflow
-	FinishedAt      pgtype.Timestamptz
-	WorkflowID      uid.Workflow
-	Node            int32
-	LowFinishedAt   pgtype.Timestamptz
-	LowWorkflowID   uid.Workflow
-	LowNode         int32
-	AnyRoute        bool
-	Routes          []int32
-	MaxRows         int32
+	FirstID           uid.Workflow
+	LastID            uid.Workflow
+	LastNode          int32
+	TolerantIds       []uid.Workflow
+	First             uid.Workflow
+	Last              uid.Workflow
+	UndoneBefore      pgtype.Timestamptz
+	FinishedAt        pgtype.Timestamptz
+	WorkflowID        uid.Workflow
+	Node              int32
+	LowFinishedAt     pgtype.Timestamptz
+	LowWorkflowID     uid.Workflow
+	LowNode           int32
+	AnyRoute          bool
+	Routes            []int32
+	MaxRows           int32
+	TolerantBatches   []int32
+	TolerantMayBranch []bool
 }
 
 type FailedErrorsRow struct {
@@ -54,15 +83,19 @@ type FailedErrorsRow struct {
 	Flags      int32
 }
 
-// Errors of failed jobs between two positions, the latest first. It skips the calls that flows have handled, and the ordinary
-// members of the tolerant batches.
+// Errors of failed jobs between two positions, the latest first. It skips the calls that flows have handled, and the
+// standalone flows that were compensated before undone_before.
+// It also skips the ordinary jobs in the tolerant batches, at any depth. A job is ordinary if it and the finished batches and flows in
+// between are not cleanup, hold nothing, owe no compensation, and cannot be in a failure branch. first and last bound tolerant_ids.
 func (q *Queries) FailedErrors(ctx context.Context, arg FailedErrorsParams) ([]FailedErrorsRow, error) {
 	rows, err := q.db.Query(ctx, failedErrors,
 		arg.FirstID,
 		arg.LastID,
 		arg.LastNode,
-		arg.TolerantBatches,
 		arg.TolerantIds,
+		arg.First,
+		arg.Last,
+		arg.UndoneBefore,
 		arg.FinishedAt,
 		arg.WorkflowID,
 		arg.Node,
@@ -72,6 +105,8 @@ func (q *Queries) FailedErrors(ctx context.Context, arg FailedErrorsParams) ([]F
 		arg.AnyRoute,
 		arg.Routes,
 		arg.MaxRows,
+		arg.TolerantBatches,
+		arg.TolerantMayBranch,
 	)
 	if err != nil {
 		return nil, err

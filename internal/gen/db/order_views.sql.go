@@ -390,27 +390,27 @@ func (q *Queries) OrderAncestry(ctx context.Context, arg OrderAncestryParams) ([
 const stoppedInChains = `-- name: StoppedInChains :many
 WITH RECURSIVE branch AS (
     SELECT head.child AS node, false AS follows_work, false AS is_added, origin.outcome = 1 AS is_repaired
-      FROM (SELECT i.parent, i.child, i.on_set FROM edges i WHERE i.workflow_id = $1 AND i.on_set <> 1 LIMIT $3::int4) head
+      FROM (SELECT i.parent, i.child, i.on_set FROM edges i WHERE i.workflow_id = $2 AND i.on_set <> 1 LIMIT $3::int4) head
      CROSS JOIN LATERAL (
-        SELECT f.outcome, f.life FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = head.parent
+        SELECT f.outcome, f.life FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = head.parent
         UNION ALL
-        SELECT b.outcome, b.life FROM batches b WHERE b.workflow_id = $1 AND b.node = head.parent
+        SELECT b.outcome, b.life FROM batches b WHERE b.workflow_id = $2 AND b.node = head.parent
         LIMIT 1) origin
      WHERE head.on_set & 1 = 0 AND origin.life > 0
     UNION
     SELECT later.node, o.follows_work OR later.follows_work, later.is_added, o.is_repaired AND coalesce(n.join_k, 0) = 0 FROM branch o
      CROSS JOIN LATERAL (
-        SELECT f.outcome, f.route >= 0 AS is_work, f.join_k FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = o.node
+        SELECT f.outcome, f.route >= 0 AS is_work, f.join_k FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = o.node
         UNION ALL
-        SELECT b.outcome, b.succeeded > 0, b.join_k FROM batches b WHERE b.workflow_id = $1 AND b.node = o.node
+        SELECT b.outcome, b.succeeded > 0, b.join_k FROM batches b WHERE b.workflow_id = $2 AND b.node = o.node
         LIMIT 1) n
      CROSS JOIN LATERAL (
         (SELECT e.child AS node, n.is_work AND n.outcome = 1 AS follows_work, false AS is_added FROM edges e
-          WHERE n.outcome <> 8 AND e.workflow_id = $1 AND e.parent = o.node
+          WHERE n.outcome <> 8 AND e.workflow_id = $2 AND e.parent = o.node
             AND n.outcome & e.on_set <> 0 AND e.on_set & 8 = 0 LIMIT $3::int4)
         UNION ALL
         (SELECT generate_series(a.first_node, a.first_node + a.nodes - 1), true, true FROM append_keys a
-          WHERE n.outcome <> 8 AND a.workflow_id = $1 AND a.by_node = o.node AND a.replaced IS NULL LIMIT $3::int4)) later
+          WHERE n.outcome <> 8 AND a.workflow_id = $2 AND a.by_node = o.node AND a.replaced IS NULL LIMIT $3::int4)) later
 ), visited AS (
     SELECT head.node, bool_or(head.follows_work) AS follows_work, bool_and(head.is_added) AS is_only_added, bool_or(head.is_repaired) AS is_repaired
       FROM (SELECT node, follows_work, is_added, is_repaired FROM branch LIMIT $3::int4) head GROUP BY head.node
@@ -420,11 +420,11 @@ SELECT v.node::int4 AS node, v.follows_work::bool AS follows_work, v.is_only_add
   FROM visited v
  CROSS JOIN LATERAL (
     SELECT f.batch, coalesce(f.order_flags, 0) AS order_flags, f.route < 0 AS is_wait, false AS is_batch, f.outcome, f.join_k, f.finished_at FROM finished_jobs f
-     WHERE f.workflow_id = $1 AND f.node = v.node AND f.outcome + 0 <> 1
+     WHERE f.workflow_id = $2 AND f.node = v.node AND f.outcome + 0 <> 1
        AND coalesce(f.flags, 0) & (16 | 1 | 32768) = 0
     UNION ALL
     SELECT b.parent, coalesce(b.order_flags, 0), false, true, b.outcome, b.join_k, b.finished_at FROM batches b
-     WHERE b.workflow_id = $1 AND b.node = v.node AND b.state + 0 = 2 AND b.flags & 8388608 = 0
+     WHERE b.workflow_id = $2 AND b.node = v.node AND b.state + 0 = 2 AND b.flags & 8388608 = 0
     LIMIT 1) n
  WHERE CASE WHEN n.outcome = 8 OR n.order_flags & 2 <> 0
             THEN n.order_flags & 64 <> 0 AND (n.is_wait AND v.follows_work OR n.order_flags & 2 <> 0)
@@ -432,16 +432,18 @@ SELECT v.node::int4 AS node, v.follows_work::bool AS follows_work, v.is_only_add
             ELSE (n.outcome = 4 OR n.outcome = 2 AND NOT n.is_wait)
              AND v.is_repaired AND coalesce(n.join_k, 0) = 0 AND (v.follows_work OR n.is_batch)
              AND coalesce(n.batch, 0) NOT IN (SELECT w.node FROM visited w)
-             AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = $1 AND o.node = n.batch AND o.flags & 32 <> 0 OFFSET 0)
-             AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = $1 AND a.action = 'give up' AND a.node IN (0, n.batch, v.node) AND a.at > n.finished_at OFFSET 0)
+             AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = $2 AND o.node = n.batch AND o.flags & 32 <> 0 OFFSET 0)
+             AND NOT EXISTS (SELECT FROM audit a WHERE a.workflow_id = $2 AND a.action = 'give up' AND a.node IN (0, n.batch, v.node) AND a.at > n.finished_at OFFSET 0)
        END
-   AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = $1 AND o.node = n.batch AND o.order_flags & 2 <> 0 OFFSET 0)
- ORDER BY v.follows_work DESC, v.node LIMIT $2
+   AND NOT EXISTS (SELECT FROM batches o WHERE o.workflow_id = $2 AND o.node = n.batch AND o.order_flags & 2 <> 0 OFFSET 0)
+UNION ALL
+SELECT 0, true, false, false, 0::int2 WHERE (SELECT count(*) FROM (SELECT FROM branch LIMIT $3::int4) head) = $3::int4
+ ORDER BY follows_work DESC, node LIMIT $1
 `
 
 type StoppedInChainsParams struct {
-	WorkflowID uid.Workflow
 	MaxRows    int32
+	WorkflowID uid.Workflow
 	MaxEdges   int32
 }
 
@@ -457,8 +459,9 @@ type StoppedInChainsRow struct {
 // own edges, or they have failed or were cancelled, and the repaired node has succeeded. follows_work says that a job before
 // the node has succeeded, or has added it, and is_only_added that just the latter holds. The walk starts at the first max_edges
 // edges that accept a failure, follows finished nodes and their additions, and visits at most max_edges nodes.
+// If it reaches that limit, the first row has node 0.
 func (q *Queries) StoppedInChains(ctx context.Context, arg StoppedInChainsParams) ([]StoppedInChainsRow, error) {
-	rows, err := q.db.Query(ctx, stoppedInChains, arg.WorkflowID, arg.MaxRows, arg.MaxEdges)
+	rows, err := q.db.Query(ctx, stoppedInChains, arg.MaxRows, arg.WorkflowID, arg.MaxEdges)
 	if err != nil {
 		return nil, err
 	}

@@ -13,17 +13,21 @@ import (
 )
 
 const endlessRunWaits = `-- name: EndlessRunWaits :many
-SELECT w.workflow_id, w.node, heddle_last_run(w.target)::uuid AS target
-  FROM (SELECT i.workflow_id, i.node, i.target, i.found FROM run_waits i WHERE i.open ORDER BY i.workflow_id, i.node OFFSET 0) w
+WITH waiting_runs AS (
+    SELECT r.id, unnest(ARRAY[r.id, (SELECT nullif(x.origin, r.id) FROM flows x WHERE x.workflow_id = r.id AND x.node = 1)]) AS anchor
+      FROM (SELECT DISTINCT i.workflow_id AS id FROM run_waits i WHERE i.open) r
+)
+SELECT w.workflow_id, w.node, w.live::uuid AS target
+  FROM (SELECT i.workflow_id, i.node, t.id AS live FROM run_waits i JOIN waiting_runs t ON t.anchor = i.target WHERE i.open AND i.found OFFSET 0) w
  CROSS JOIN LATERAL (SELECT i.state, i.run_at, i.flags, i.batch FROM jobs i WHERE i.workflow_id = w.workflow_id AND i.node = w.node OFFSET 0) j
- WHERE w.found AND j.state = 1 AND j.run_at >= '9999-01-01'
+ WHERE j.state = 1 AND j.run_at >= '9999-01-01'
    AND (coalesce(j.flags, 0) & 268435456 = 0 OR EXISTS (
         SELECT FROM jobs f WHERE f.workflow_id = w.workflow_id AND f.node = j.batch AND f.state + 0 = 0 AND f.expires_at IS NULL
            AND (f.need = w.node AND coalesce(length(f.listens), 0) = 0
                 OR f.members = 1 AND f.stand_since < now() - interval '1 minute'
                    AND f.route IN (SELECT r.id FROM routes r WHERE r.kind IN ('flow:sdklock.acquire', 'flow:sdklock.keeper')))
         OFFSET 0))
- ORDER BY w.workflow_id, w.node LIMIT $1
+ ORDER BY w.workflow_id, w.node
 `
 
 type EndlessRunWaitsRow struct {
@@ -32,12 +36,12 @@ type EndlessRunWaitsRow struct {
 	Target     uid.Workflow
 }
 
-// The oldest open waits that only their targets can end: they are released and have no limit. If one is a
-// call, its flow waits for nothing else. target is the live run.
+// The open waits that only their targets can end: they are released and have no limit. If one is a call, its flow waits for
+// nothing else. target is the live run. A wait is omitted if that run has no open wait, since it cannot be in a circle then.
 // The claims and keepers of locks also listen for messages. But those come only from the flows that they are waiting for, so
 // their one wait counts too, once no such message can be on its way.
-func (q *Queries) EndlessRunWaits(ctx context.Context, maxRows int32) ([]EndlessRunWaitsRow, error) {
-	rows, err := q.db.Query(ctx, endlessRunWaits, maxRows)
+func (q *Queries) EndlessRunWaits(ctx context.Context) ([]EndlessRunWaitsRow, error) {
+	rows, err := q.db.Query(ctx, endlessRunWaits)
 	if err != nil {
 		return nil, err
 	}
@@ -358,6 +362,7 @@ func (q *Queries) ReadRunWaits(ctx context.Context, arg ReadRunWaitsParams) ([]R
 }
 
 const readTargets = `-- name: ReadTargets :many
+WITH up AS (SELECT) -- sqlc accepts the nested query of this name only if it is also declared here
 SELECT c.anchor, c.live, n.node,
        (w.state IS NOT NULL OR lone.state IS NOT NULL)::bool AS is_stored,
        (CASE WHEN w.state IS NULL AND coalesce(lone.flags, 512) & 512 <> 0
@@ -388,11 +393,17 @@ SELECT c.anchor, c.live, n.node,
                                   WHEN w.state = 2 AND heddle_is_job_after_run(c.live) -- if its job was skipped, the wait says why
                                   THEN (SELECT CASE WHEN e.outcome = 8 AND coalesce(e.flags, 0) & 67108864 = 0 THEN 2 ELSE 1 END FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = 1
                                            AND e.workflow_id BETWEEN $6::uuid AND $7::uuid)
-                                  WHEN w.outcome = 2 AND $1::bool -- the first failure that no flow has handled and no batch has tolerated
+                                  WHEN w.outcome = 2 AND $1::bool -- the first failure that is not a call, and whose batches have all failed
                                   THEN (SELECT e.node FROM finished_jobs e
                                          WHERE e.workflow_id = c.live AND e.node <= 10000 AND e.outcome + 0 = 2
                                            AND e.workflow_id BETWEEN $6::uuid AND $7::uuid
-                                           AND (e.batch = 0 OR (SELECT i.outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = e.batch) = 2)
+                                           AND EXISTS (WITH RECURSIVE up AS (
+                                                           SELECT e.batch AS holder
+                                                           UNION ALL
+                                                           SELECT o.parent FROM up CROSS JOIN LATERAL (
+                                                               SELECT i.parent, i.outcome FROM batches i WHERE i.workflow_id = c.live AND i.node = up.holder LIMIT 1) o
+                                                            WHERE o.outcome = 2)
+                                                       SELECT FROM up WHERE up.holder = 0)
                                          ORDER BY e.node LIMIT 1)
                              END)::int4 AS node OFFSET 0) job
   LEFT JOIN LATERAL (SELECT e.outcome, e.error, e.error_codes, e.result, e.flags FROM finished_jobs e WHERE e.workflow_id = c.live AND e.node = job.node
