@@ -118,7 +118,7 @@ async function readRun(run: Run, signal: AbortSignal): Promise<Run> {
 
 /** What the grid shows of a card, or of a whole run, in one run. */
 interface Mark extends Result {
-  /** How many failures its batch has tolerated. */
+  /** How many of its failures are tolerated. */
   tolerated?: number;
   /** How many attempts have failed and were repeated. */
   retries?: number;
@@ -132,8 +132,8 @@ function markOf(cell: Cell | undefined, run: Run): Mark {
   const { counts } = cell.status;
   const state = stateOfCell(cell);
   const took = durationOfCell(cell);
-  const [retries, tolerated] = [cell.retries ?? 0, state === "succeeded" ? counts.failed : 0];
-  const outcome = tolerated > 0 ? `succeeded with ${plural(tolerated, "tolerated failure")}`
+  const [retries, tolerated] = [cell.retries ?? 0, state === "succeeded" || (state !== "failed" && cell.status.tolerated) ? cell.status.toleratedJobs ?? counts.failed : 0];
+  const outcome = tolerated > 0 ? `${wordOf(state)} with ${plural(tolerated, "tolerated failure")}`
     : counts.total > 1 && counts.failed > 0 ? `${number(counts.failed)} of ${number(counts.total)} failed` : wordOf(state);
   return { state, took, retries, tolerated, needsRetries: needsRetries(cell), includesRetries: needsRetries(cell) && cell.runTime === undefined, text: textOf(outcome, took, retries), sel: cell.sel };
 }

@@ -34,15 +34,16 @@ export function shownBatch(model: Model, batch: Batch): Batch {
   return members ? { ...batch, members } : batch;
 }
 
-/** Marks the cards in batches that have succeeded. A box comes before the cards in it. */
+/** Marks the cards in batches that have succeeded, which matters for those without failed jobs of their own. */
 function withTolerance(graph: Graph, statuses: readonly ReadonlySignal<CardStatus>[]): ReadonlySignal<CardStatus>[] {
-  const marked: ReadonlySignal<CardStatus>[] = [];
-  const tolerates = statuses.map((_, n) => computed(() => marked[n]!.value.own === "succeeded" || marked[n]!.value.tolerated === true));
-  for (const { index, box } of graph.cards) {
-    const status = statuses[index]!;
-    marked.push(box < 0 ? status : computed(() => (tolerates[box]!.value ? toleratedStatusOf(status.value) : status.value)));
-  }
-  return marked;
+  const isInSuccess = (n: number): boolean => {
+    const { box } = graph.cards[n]!;
+    return box >= 0 && (statuses[box]!.value.own === "succeeded" || isInSuccess(box));
+  };
+  return statuses.map((status, n) => {
+    const isMarked = computed(() => isInSuccess(n));
+    return computed(() => (isMarked.value ? toleratedStatusOf(status.value) : status.value));
+  });
 }
 
 export function useModel(id: string): Model {

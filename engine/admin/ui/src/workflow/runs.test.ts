@@ -17,10 +17,12 @@ test("a failure shows while other jobs wait, unless its batch decides", () => {
 });
 
 test("tolerated failures are no failure, unless no job has succeeded", () => {
-  const withCounts = (failed: number, isInSuccess: boolean): Cell => {
-    return { ...cell("send"), isInSuccess, status: { state: "failed", counts: tally({ total: "50", failed: String(failed), succeeded: String(50 - failed) }), own: undefined } };
+  const withCounts = (failed: number, tolerated: boolean): Cell => {
+    return { ...cell("send"), status: { tolerated, state: "failed", counts: tally({ total: "50", failed: String(failed), succeeded: String(50 - failed) }), own: undefined } };
   };
   assert.deepEqual([withCounts(1, true), withCounts(25, false), withCounts(50, true)].map(stateOfCell), ["succeeded", "failed", "failed"]);
+  const { status } = withCounts(1, true);
+  assert.equal(stateOfCell({ ...cell("send"), status: { ...status, state: "running" } }), "running");
 });
 
 test("retries are reported as such, and never as a slowdown", () => {

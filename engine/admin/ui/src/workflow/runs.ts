@@ -4,7 +4,7 @@ import type { FlowCall, GraphResponse, TimelineResponse } from "../gen/api.ts";
 import { ended, stateName, tally, type StateName } from "../state.ts";
 import { choiceOf, writeChoice } from "./choice.ts";
 import { graphOf } from "./graph.ts";
-import { combinedStatusOf, durationOfCard, timedStatusOf, type CardStatus } from "./status.ts";
+import { combinedStatusOf, durationOfCard, needsRepair, timedStatusOf, toleratedStatusOf, type CardStatus } from "./status.ts";
 import { stemOf } from "./names.ts";
 import { hideRecords } from "./records.ts";
 import { cardsInRowOrder } from "./timerows.ts";
@@ -21,8 +21,6 @@ export interface Cell {
   runTime?: number | undefined;
   /** How many of its attempts have failed and were repeated. */
   retries?: number;
-  /** A batch around it, or the run, has succeeded. */
-  isInSuccess?: boolean;
   /** What selects it on the page of its run. */
   sel: string | null;
 }
@@ -35,14 +33,17 @@ export function cellsOf(answer: GraphResponse, timeline: TimelineResponse, run: 
     const { box } = g.cards[n]!;
     return box < 0 ? run === "succeeded" : answer.cards?.[box]?.state === "STATE_SUCCEEDED" || isInSuccess(box);
   };
+  const statusOf = (n: number): CardStatus => {
+    const status = timedStatusOf(g.cards[n]!, answer.cards?.[n]);
+    return isInSuccess(n) ? toleratedStatusOf(status) : status;
+  };
   return cardsInRowOrder(g).filter(({ group }) => !g.cards[group]!.isBox).map(({ group }) => ({
     name: nameOf(group),
-    status: timedStatusOf(g.cards[group]!, answer.cards?.[group]),
+    status: statusOf(group),
     from: millis(times.get(group)?.firstStart),
     to: millis(times.get(group)?.lastEnd),
     runTime: durationMillis(times.get(group)?.runTime),
     retries: times.get(group)?.failedAttempts ?? 0,
-    isInSuccess: isInSuccess(group),
     sel: writeChoice(choiceOf(g.cards[group]!)),
   }));
 }
@@ -61,11 +62,12 @@ export function cellsOfCalls(calls: readonly FlowCall[]): Cell[] {
 
 /**
  * The state of a cell in the history. A failure counts at once, even while other jobs of the cell are open. It does not count
- * if its batch has tolerated it, unless no job of the cell has succeeded.
+ * if it is tolerated, unless no job of the cell has succeeded.
  */
-export function stateOfCell({ status, isInSuccess }: Cell): StateName {
+export function stateOfCell({ status }: Cell): StateName {
   if (status.own || status.counts.failed === 0) return status.state;
-  return isInSuccess && status.counts.succeeded > 0 ? "succeeded" : "failed";
+  if (!status.tolerated) return "failed";
+  return status.state === "failed" && status.counts.succeeded > 0 ? "succeeded" : status.state;
 }
 
 /** Whether a cell had a failed attempt for at least half of its jobs. A few retries among many jobs are normal. */
@@ -121,12 +123,11 @@ function mergeCells(cells: readonly Cell[]): Cell | undefined {
   const ends = cells.flatMap((cell) => cell.to ?? []);
   return {
     ...(cells.find((cell) => cell.status.state === "failed") ?? cells[0]!),
-    status: combinedStatusOf(cells.map((cell) => cell.status)),
+    status: { ...combinedStatusOf(cells.map((cell) => cell.status)), tolerated: cells.every(({ status }) => status.tolerated || !needsRepair(status) && status.counts.failed === 0) },
     from: starts.length > 0 ? Math.min(...starts) : undefined,
     to: ends.length > 0 ? Math.max(...ends) : undefined,
     runTime: cells.some((cell) => cell.runTime !== undefined) ? cells.reduce((sum, cell) => sum + (cell.runTime ?? 0), 0) : undefined,
     retries: cells.reduce((sum, cell) => sum + (cell.retries ?? 0), 0),
-    isInSuccess: cells.every((cell) => cell.isInSuccess),
   };
 }
 

@@ -82,6 +82,14 @@ test("only a failure that is neither tolerated nor resolved needs a repair", () 
   assert.deepEqual(statuses.map((s) => [needsRepair(s), ...statusNotes(send, s)]), [[false, "5 tolerated"], [false, "5 resolved"], [true, "3 failed", "2 resolved"]]);
 });
 
+test("the engine's count decides which failures are tolerated", () => {
+  const jobs = { total: "9", succeeded: "4", failed: "5" };
+  const inSuccess = toleratedStatusOf(timedStatusOf(send, { current: { jobs } }));
+  const succeeded = timedStatusOf(emails, { state: "STATE_SUCCEEDED", current: { jobs, tolerated: "4" } });
+  const running = timedStatusOf(emails, { state: "STATE_RUNNING", current: { jobs, tolerated: "5" } });
+  assert.deepEqual([inSuccess, succeeded, running].map(needsRepair), [true, true, false]);
+});
+
 test("the duration of a fold omits the wait for a repair", () => {
   const at = (seconds: number): string => new Date(1000 * seconds).toISOString();
   const cards = [10, 900].map((start) => timedStatusOf(letter, { state: "STATE_SUCCEEDED", current: { startedAt: at(start), duration: "2s" } }));

@@ -10,9 +10,9 @@ export interface CardStatus {
   counts: Record<StateName, number> & { total: number };
   /** The state of a batch itself, which may differ from that of its members. */
   own: StateName | undefined;
-  /** A batch around the card has succeeded, so the card's failures were tolerated. */
+  /** The card needs no repair, because its failures are tolerated or a batch around it has succeeded. */
   tolerated?: boolean;
-  /** How many of the failed jobs are tolerated, and how many others were resolved. */
+  /** How many of the failed jobs are tolerated, and how many others were resolved. Undefined if the engine has not counted them. */
   toleratedJobs?: number;
   resolvedJobs?: number;
   /** The time between the start and the end that was spent waiting for a repair. */
@@ -38,16 +38,16 @@ export function timedStatusOf(card: Card, c: Pick<CardCounts, "counts" | "state"
   const countsBatches = card.isBatch && card.node === 0 && !card.isBox;
   const status = {
     ...cardStatusOf(card, countsBatches ? c.counts : jobs, c.state), isOutOfDate: Boolean(outOfDate),
-    ...(countsBatches ? {} : { toleratedJobs: Number(tolerated), resolvedJobs: Number(resolved) }),
+    ...(countsBatches || !c.current ? {} : { toleratedJobs: Number(tolerated), resolvedJobs: Number(resolved) }),
     startedAt, idleMs, finishedAt: startedAt === undefined || tookMs === undefined ? millis(c.finishedAt) : startedAt + idleMs + tookMs,
   };
-  return tolerated && !card.isBatch && failuresOf(status).open === 0 ? toleratedStatusOf(status) : status;
+  return Number(tolerated) > 0 && Number(tolerated) + Number(resolved) >= Number(jobs?.failed ?? 0) ? toleratedStatusOf(status) : status;
 }
 
 /** The failed jobs of a card: those that need a repair, and those that do not. */
-function failuresOf({ counts, own, tolerated, toleratedJobs = 0, resolvedJobs = 0 }: CardStatus): Record<"open" | "tolerated" | "resolved", number> {
+function failuresOf({ counts, own, tolerated, toleratedJobs, resolvedJobs = 0 }: CardStatus): Record<"open" | "tolerated" | "resolved", number> {
   const unresolved = counts.failed - resolvedJobs;
-  const open = tolerated || own === "succeeded" ? 0 : Math.max(0, unresolved - toleratedJobs);
+  const open = Math.max(0, unresolved - (toleratedJobs ?? (tolerated || own === "succeeded" ? unresolved : 0)));
   return { open, tolerated: unresolved - open, resolved: resolvedJobs };
 }
 
@@ -56,8 +56,12 @@ export function needsRepair(status: CardStatus): boolean {
   return status.counts.failed > 0 ? failuresOf(status).open > 0 : status.state === "failed" && !status.tolerated;
 }
 
-/** The status of a card in a batch that has succeeded. If only some of its jobs have failed, it is a success with a count of failures. */
+/**
+ * Marks a card as tolerated, unless the engine has counted failures on it that need a repair. If only some of its jobs have
+ * failed, it is a success with a count of failures.
+ */
 export function toleratedStatusOf(status: CardStatus): CardStatus {
+  if (status.toleratedJobs !== undefined && failuresOf(status).open > 0) return status;
   const isPartial = status.state === "failed" && !status.own && status.counts.succeeded > 0;
   return { ...status, tolerated: true, state: isPartial ? "succeeded" : status.state };
 }
