@@ -33,7 +33,8 @@ func (s *readerScene) wantProblems(want ...string) (tolerated int64) {
 			titles = append(titles, p.GetTitle())
 		}
 	}
-	if slices.Sort(titles); !slices.Equal(titles, want) || found.IsIncomplete() {
+	slices.Sort(titles)
+	if !slices.Equal(titles, want) || found.IsIncomplete() {
 		s.t.Errorf("the problems are %q, want %q; incomplete: %v", titles, want, found.IsIncomplete())
 	}
 	return tolerated

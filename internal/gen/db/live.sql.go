@@ -38,10 +38,12 @@ SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.err
         SELECT FROM up
          WHERE CASE WHEN (up.holder, f.workflow_id) NOT IN (SELECT t.batch, t.id FROM tolerant t) THEN false
                     WHEN (f.workflow_id IN (SELECT x.workflow_id FROM flows x WHERE x.mark_open AND x.workflow_id = ANY($4::uuid[])))
-                     AND EXISTS (SELECT FROM flows x WHERE x.mark_open AND x.workflow_id = f.workflow_id AND x.node = ANY(up.path) OFFSET 0) THEN false
+                     AND EXISTS (SELECT FROM unnest(up.path) p (node)
+                                  WHERE (SELECT x.mark_open FROM flows x WHERE x.workflow_id = f.workflow_id AND x.node = p.node)) THEN false
                     WHEN (up.holder, f.workflow_id) IN (SELECT t.batch, t.id FROM tolerant t WHERE NOT t.may_branch) THEN true
-                    ELSE NOT EXISTS (SELECT FROM edges e WHERE e.workflow_id = f.workflow_id AND e.child = ANY(up.path)
-                                        AND e.workflow_id BETWEEN $5::uuid AND $6::uuid OFFSET 0) END))
+                    ELSE NOT EXISTS (SELECT FROM unnest(up.path) p (node)
+                                      WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = f.workflow_id AND e.child = p.node
+                                                       AND e.workflow_id BETWEEN $5::uuid AND $6::uuid OFFSET 0)) END))
    AND (f.node > 1 OR COALESCE(f.flags, 0) & 4096 = 0 OR f.finished_at >= COALESCE($7::timestamptz, '-infinity')
         OR NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = f.workflow_id AND x.node = f.node AND x.mark + 0 = 1 OFFSET 0)
         OR EXISTS (SELECT FROM workflows w WHERE w.id = f.workflow_id AND w.flags & 4096 = 0 OFFSET 0))
