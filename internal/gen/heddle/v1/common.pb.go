@@ -1840,8 +1840,8 @@ type Execution struct {
 	Duration *durationpb.Duration `protobuf:"bytes,4,opt,name=duration,proto3" json:"duration,omitempty"`
 	// The periods that make up `idle`, oldest first. Set only for a run.
 	IdlePeriods []*Period `protobuf:"bytes,5,rep,name=idle_periods,json=idlePeriods,proto3" json:"idle_periods,omitempty"`
-	// The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs whose batch or run
-	// has succeeded. Set only for a card.
+	// The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs that are tolerated
+	// (see FailureGroup.tolerated). Set only for a card.
 	Resolved  int64 `protobuf:"varint,6,opt,name=resolved,proto3" json:"resolved,omitempty"`
 	Tolerated int64 `protobuf:"varint,7,opt,name=tolerated,proto3" json:"tolerated,omitempty"`
 	// The number of nodes on or inside the card that are in Workflow.out_of_date. Set only for a card.

@@ -409,8 +409,8 @@ export interface Execution {
   /** The periods that make up `idle`, oldest first. Set only for a run. */
   idlePeriods?: Period[];
   /**
-   * The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs whose batch or run
-   * has succeeded. Set only for a card.
+   * The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs that are tolerated
+   * (see FailureGroup.tolerated). Set only for a card.
    */
   resolved?: Int64;
   tolerated?: Int64;

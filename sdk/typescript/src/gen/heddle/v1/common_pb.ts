@@ -891,8 +891,8 @@ export type Execution = Message<"heddle.v1.Execution"> & {
   idlePeriods: Period[];
 
   /**
-   * The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs whose batch or run
-   * has succeeded. Set only for a card.
+   * The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs that are tolerated
+   * (see FailureGroup.tolerated). Set only for a card.
    *
    * @generated from field: int64 resolved = 6;
    */
