@@ -206,7 +206,7 @@ func (c *workCollector) collectProblems(ctx context.Context, out chan<- promethe
 	for t, n := range c.alerting.count(found) {
 		out <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, float64(n), strings.ToLower(strings.TrimPrefix(t.String(), "PROBLEM_TYPE_")))
 	}
-	out <- prometheus.MustNewConstMetric(incompleteDesc, prometheus.GaugeValue, oneIf(found.IsIncomplete()))
+	out <- prometheus.MustNewConstMetric(incompleteDesc, prometheus.GaugeValue, oneIf(found.MayMissAny()))
 }
 
 // problemCounter remembers the problems that it has counted last, so that an incomplete search does not end an alert.

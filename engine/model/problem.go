@@ -88,6 +88,11 @@ func (found *Problems) IsIncomplete() bool {
 	return len(found.UnreadTypes)+len(found.KindsWithUnreadBackoff) > 0 || !found.FailuresUnreadUntil.IsZero()
 }
 
+// MayMissAny reports whether the search may have missed an ongoing problem. Unlike IsIncomplete, it ignores old failures.
+func (found *Problems) MayMissAny() bool {
+	return len(found.UnreadTypes) > 0 || found.MayMiss(heddlev1.ProblemType_PROBLEM_TYPE_FAILURES)
+}
+
 // MayMiss reports whether the search may have missed an ongoing problem of type t.
 func (found *Problems) MayMiss(t heddlev1.ProblemType) bool {
 	mayMissFailures := len(found.KindsWithUnreadBackoff) > 0 || found.At.Sub(found.FailuresUnreadUntil) < OngoingWithoutSuccess

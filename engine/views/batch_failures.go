@@ -58,11 +58,12 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 		return nil, err
 	}
 	defer done()
-	jobs, more, err := v.findFailedOfPart(ctx, f)
+	f.deadline = time.Now().Add(batchFailuresBudget)
+	jobs, err := v.findJobs(ctx, f, "", min(v.thresholds.MaxFailures, maxGroupedRows))
 	if err != nil {
 		return nil, err
 	}
-	found := &failures{mayHaveMoreUntolerated: more}
+	found := &failures{mayHaveMoreUntolerated: jobs.token != ""}
 	if jobs.token != "" {
 		found.failedSearchedTo = jobs.searchedBackTo
 	}
@@ -81,33 +82,28 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 	if err := found.flagOpenMarks(ctx, v.readDB, found.around); err != nil {
 		return nil, err
 	}
-	return found, found.applyDecisions(ctx, v.readDB)
+	if err := found.applyDecisions(ctx, v.readDB); err != nil {
+		return nil, err
+	}
+	if found.mayHaveMoreUntolerated && slices.ContainsFunc(found.all, func(f failure) bool { return f.isTolerated }) {
+		return found, v.addUntolerated(ctx, f, found, nodes)
+	}
+	return found, nil
 }
 
-// findFailedOfPart finds up to maxGroupedRows jobs. If there are more, it searches again outside the
-// tolerant batches, so that their tolerated failures cannot hide the others. more reports whether such others may be missing.
-func (v *Views) findFailedOfPart(ctx context.Context, f *jobFilter) (found *foundJobs, more bool, err error) {
-	f.deadline = time.Now().Add(batchFailuresBudget)
-	found, err = v.findJobs(ctx, f, "", maxGroupedRows)
-	if err != nil || found.token == "" {
-		return found, false, err
+// addUntolerated adds the failures that tolerated ones have crowded out. It searches the run as the overview does, and omits
+// the jobs that were already read.
+func (v *Views) addUntolerated(ctx context.Context, f *jobFilter, found *failures, read map[uid.Job]nestedNode) error {
+	s := v.newFailureSearch(f)
+	s.deadline = time.Now().Add(batchFailuresBudget)
+	params, position := failedErrorsOf(f), paging.LastEnd
+	params.FirstID, params.LastID = *f.workflow, *f.workflow
+	hasAll, err := s.readPages(ctx, params, &position, s.limits.MaxFailures)
+	found.mayHaveMoreUntolerated = !hasAll
+	for _, failed := range s.failed.all {
+		if _, wasRead := read[failed.job]; !wasRead && !failed.isTolerated && f.isInPart(failed.job.Node, failed.node.container) {
+			found.all = append(found.all, failed)
+		}
 	}
-	var batches []uid.Job
-	for batch := range f.batchesWithin {
-		batches = append(batches, uid.Job{Workflow: *f.workflow, Node: batch})
-	}
-	tolerant, err := tolerantAmong(ctx, v.readDB, batches)
-	if err != nil || len(tolerant) == 0 {
-		return found, true, err
-	}
-	for batch := range tolerant {
-		delete(f.batchesWithin, batch.Node)
-	}
-	f.deadline = time.Now().Add(batchFailuresBudget)
-	others, err := v.findJobs(ctx, f, "", maxGroupedRows)
-	if err != nil {
-		return nil, false, err
-	}
-	found.rows = append(slices.DeleteFunc(found.rows, func(r jobRow) bool { return f.isInPart(&r) }), others.rows...)
-	return found, others.token != "", nil
+	return err
 }

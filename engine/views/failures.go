@@ -116,7 +116,7 @@ type failures struct {
 	mayHaveMoreHarmless bool
 	// skippedRoutes are the routes whose jobs in backoff were not all read.
 	skippedRoutes []int32
-	// mayHaveMoreUntolerated is set if the search in one run has not read all failures outside the tolerant batches.
+	// mayHaveMoreUntolerated is set if the search in one run may have missed failures that are not tolerated.
 	mayHaveMoreUntolerated bool
 	// failedSearchedTo is the end time at which the search for jobs that have failed for good stopped.
 	// retryingSearchedTo is the creation time at which the search for the others stopped. Each is zero

@@ -444,7 +444,7 @@ func (f *jobFilter) matches(v *Views, r *jobRow) bool {
 		!f.allowsRoute(r.Route),
 		f.name != "" && r.Name != f.name,
 		f.batch >= 0 && max(r.Batch, 0) != f.batch,
-		!f.isInPart(r),
+		!f.isInPart(r.Node, r.Batch),
 		!f.matchesError(r.Error),
 		!f.matchesLane(r.Key):
 		return false

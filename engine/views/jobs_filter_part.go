@@ -24,8 +24,8 @@ type partFilter struct {
 }
 
 // isInPart reports whether a job is in the part of the workflow that the filter asks for.
-func (f *partFilter) isInPart(r *jobRow) bool {
-	return f.isOnCard(r.Node) && (f.batchesWithin == nil || f.batchesWithin[max(r.Batch, 0)])
+func (f *partFilter) isInPart(node, batch int32) bool {
+	return f.isOnCard(node) && (f.batchesWithin == nil || f.batchesWithin[max(batch, 0)])
 }
 
 func (f *partFilter) isOnCard(node int32) bool {

@@ -387,3 +387,22 @@ func TestOtherAuditEntriesHideNoRepairedRun(t *testing.T) {
 		t.Errorf("the repaired runs are %v, %v, %v; want only %v", runs, hasMore, err, run)
 	}
 }
+
+func TestToleratedFailuresDoNotHideAFailedCleanupFromTheRunsCauses(t *testing.T) {
+	s := newProblemScene(t)
+	cleanup := job("tidy")
+	cleanup.Cleanup = true
+	const bounces = 8
+	run := s.fail(namedRun("summer", tolerantBatch(bounces+1, bounces+1, cleanup)), "")
+	s.addBounces(run, bounces/2)
+	s.report(run, bounces+3, model.EndFailed, "disk full")
+	for node := int32(bounces/2 + 2); node < bounces+2; node++ { // the cleanup is neither among the first failures nor among the last
+		s.report(run, node, model.EndFailed, "no such user")
+	}
+	v := *s.Views
+	v.thresholds.Problems = limitsOf(3)
+	causes, err := v.BatchFailures(t.Context(), run, &heddlev1.BatchServiceFailuresRequest{})
+	if err != nil || causes.GetGroups()[0].GetKind() != "tidy" || causes.GetGroups()[0].GetJobs().GetN() != 1 || causes.GetMore() {
+		t.Errorf("the causes are %v, %v; want the cleanup job first", causes, err)
+	}
+}

@@ -21,7 +21,7 @@ import (
 // limits. After the first page, Postgres skips such flows, and the ordinary jobs in the tolerant batches that were found.
 //
 // It first reads the recent failures, newest first. If there are older ones, it continues from the runs that have not
-// succeeded, and with the standalone jobs. It therefore never visits the old failures of runs that have succeeded.
+// succeeded, and with the standalone jobs. It therefore returns no old failures of runs that have succeeded.
 type failureSearch struct {
 	v      *Views
 	limits *thresholds.Problems
@@ -40,6 +40,10 @@ type failureSearch struct {
 	counted int
 }
 
+func (v *Views) newFailureSearch(filter *jobFilter) *failureSearch {
+	return &failureSearch{v: v, limits: &v.thresholds.Problems, filter: filter, isRead: map[uid.Job]bool{}, tolerant: map[uid.Job]bool{}}
+}
+
 // searchFailures returns the failed jobs that still matter, and the jobs in backoff. It records in found what it has not read.
 func (v *Views) searchFailures(ctx context.Context, found *model.Problems) (*failures, error) {
 	v, done, err := v.beginSnapshot(ctx)
@@ -47,10 +51,8 @@ func (v *Views) searchFailures(ctx context.Context, found *model.Problems) (*fai
 		return nil, err
 	}
 	defer done()
-	s := &failureSearch{
-		v: v, limits: &v.thresholds.Problems, recentFrom: found.At.Add(-model.OngoingWithoutSuccess), isRead: map[uid.Job]bool{}, tolerant: map[uid.Job]bool{},
-		filter: &jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey}, undoneBefore: found.At.Add(-ongoingAfterFailure),
-	}
+	s := v.newFailureSearch(&jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey})
+	s.recentFrom, s.undoneBefore = found.At.Add(-model.OngoingWithoutSuccess), found.At.Add(-ongoingAfterFailure)
 	if err := s.filter.narrowToScope(ctx, v); err != nil {
 		return nil, err
 	}
