@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,7 +31,7 @@ func hasReacted(alarm *heddlev1.Card) bool {
 
 // warnOfSpentAlarms names the on-failure jobs that have already reacted to the failures being changed.
 func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan) {
-	targets := c.changedNodes(ctx, pl)
+	targets, isIncomplete := c.changedNodes(ctx, pl)
 	for _, target := range targets[:min(len(targets), maxRunsCompared)] {
 		alarms := spentAlarms(ctx, c.e, target)
 		if len(alarms) == 0 {
@@ -39,8 +40,8 @@ func (c *change) warnOfSpentAlarms(ctx context.Context, pl *changePlan) {
 		c.p.say(fmt.Sprintf("warning: in %s, these on-failure jobs have already run, and will not run again at the next failure: %s", c.p.shortID(target.workflow), labelsOf(alarms)))
 		c.p.say(c.p.laterFailuresAdvice())
 	}
-	if len(targets) > maxRunsCompared {
-		c.p.say(fmt.Sprintf("only the first %d runs or IDs were checked for on-failure jobs that have already run", maxRunsCompared))
+	if isIncomplete || len(targets) > maxRunsCompared {
+		c.p.say("only the first runs or IDs were checked for on-failure jobs that have already run")
 	}
 }
 
@@ -74,23 +75,23 @@ func alarmsIn(graph *heddlev1.GraphResponse) []*heddlev1.Card {
 	})
 }
 
-// changedNodes returns what the ids name or, for search words, the runs of the jobs that match. It stops at one
+// changedNodes returns what the ids name or, for search words, the runs of the jobs that match. The search stops at one
 // run more than maxRunsCompared.
-func (c *change) changedNodes(ctx context.Context, pl *changePlan) (targets []node) {
+func (c *change) changedNodes(ctx context.Context, pl *changePlan) (targets []node, isIncomplete bool) {
 	if len(pl.named) > 0 || len(pl.selections) == 0 {
-		return mapped(pl.named, func(s snapshot) node { return s.node })
+		return mapped(pl.named, func(s snapshot) node { return s.node }), false
 	}
-	// The change itself reports an error.
-	_ = c.p.eachJobOf(ctx, c.e, pl.selections[0].GetFilter(), "runs", func(job *heddlev1.Job) error {
+	filter := pl.selections[0].GetFilter()
+	err := c.p.eachJobOf(ctx, c.e, filter, "runs", withSearchLimit(func(job *heddlev1.Job) error {
 		if run := (node{job.GetWorkflowId(), wholeRun}); job.GetNode() > 1 && !slices.Contains(targets, run) {
 			targets = append(targets, run)
 		}
-		if len(targets) > maxRunsCompared {
-			return errSearchLimit
+		if len(targets) > maxRunsCompared || len(targets) > 0 && filter.GetWorkflowId() != "" {
+			return errFound
 		}
 		return nil
-	})
-	return targets
+	}))
+	return targets, errors.Is(err, errSearchLimit) // the change itself reports any other error
 }
 
 // spentAlarms returns the alarms that have begun, and follow what a change of the target takes back. It returns none if
