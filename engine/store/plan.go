@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -46,6 +47,19 @@ func (tx *pipelinedTx) allowLongPlan() {
 		tx.planDeadline = time.Now().Add(tx.reads.LongPlanTimeout)
 		tx.batch.Queue(db.SetStatementTimeoutSQL, pg.Millis(tx.reads.LongPlanTimeout))
 	}
+}
+
+// withoutPlanRowLimit calls read. In a dry run, the rows that it reads do not count towards the limit, but its time does.
+func (tx *pipelinedTx) withoutPlanRowLimit(read func() error) error {
+	if tx.plan == nil {
+		return read()
+	}
+	limits, rowsRead := tx.reads, tx.rowsRead
+	unlimited := *limits
+	unlimited.PlanRows = math.MaxInt32 - 1 // queryForPlan asks for one more
+	tx.reads = &unlimited
+	defer func() { tx.reads, tx.rowsRead = limits, rowsRead }()
+	return read()
 }
 
 // queryForPlan returns a query without its lock, and with a bound on its rows. A plan has to read with the command's own

@@ -1,9 +1,13 @@
 package store
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/heddle-io/heddle/engine/model"
 )
 
 func TestADryRunRejectsATruncatedResult(t *testing.T) {
@@ -16,5 +20,28 @@ func TestADryRunRejectsATruncatedResult(t *testing.T) {
 		if _, err := pgx.CollectRows(rows, pgx.RowTo[int32]); tooLargeToPlan(err) != want {
 			t.Errorf("a query with %d rows returns %v", size, err)
 		}
+	}
+}
+
+func TestToleratedFailuresDoNotMakeAPlanIncomplete(t *testing.T) {
+	s := openStore(t)
+	const items = 40
+	var graph, events strings.Builder
+	for i := range items {
+		fmt.Fprintf(&graph, "I%d(a%d) ", i, i)
+		fmt.Fprintf(&events, "a%d- ", i)
+	}
+	scene := newRetryScene(t, s, newReign(t, s), fmt.Sprintf("B%%%d(%s) x y<x", items, &graph), events.String()+"x-", 0)
+	s.thresholds.PlanRows = items / 2
+	var plan model.Plan
+	_, _, err := s.Retry(model.WithPlan(t.Context(), &plan), scene.reign, scene.id, model.Retry{Recommended: true}, nil)
+	if err != nil || plan.More || plan.Jobs != 1 || plan.Retry.Omitted[model.OmittedTolerated] != items {
+		t.Errorf("the recommended repair plans %d jobs, omits %v, and is incomplete: %t; error %v", plan.Jobs, plan.Retry.Omitted, plan.More, err)
+	}
+
+	plan = model.Plan{}
+	_, _, err = s.Retry(model.WithPlan(t.Context(), &plan), scene.reign, scene.id, model.Retry{SkipInDoubt: true}, nil)
+	if err != nil || !plan.More || plan.Jobs != items+1 {
+		t.Errorf("the whole retry plans %d jobs, and is incomplete: %t; error %v", plan.Jobs, plan.More, err)
 	}
 }

@@ -36,6 +36,8 @@ type runRetry struct {
 	// targets are the nodes that get events, in ascending order. isSelected says that they have been chosen.
 	targets    []dag.ID
 	isSelected bool
+	// selectedJobs is how many failed or cancelled jobs the targets cover. It is 0 unless the request may omit jobs.
+	selectedJobs int
 	// omittedBatches are the batches that stay cancelled.
 	omittedBatches []dag.ID
 	omitted        model.Omissions
@@ -73,7 +75,8 @@ func (set *retrySet) leasesOf(id uid.Workflow) (Leases, error) { return set.byID
 
 // selectAndDecide leaves each graph with the decision about all that can be retried, or without events.
 func (set *retrySet) selectAndDecide() error {
-	if err := set.selectTargets(); err != nil {
+	// The selection reads the failures that the retry omits too. However many they are, they must not make its plan incomplete.
+	if err := set.tx.withoutPlanRowLimit(set.selectTargets); err != nil {
 		return err
 	}
 	for _, r := range set.runs {

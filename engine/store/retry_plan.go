@@ -131,12 +131,10 @@ func (r *runRetry) completeLargePlan(q *db.Queries, plan *model.Plan) error {
 	if err := r.addLikelyReactions(q, &plan.Retry); err != nil {
 		return err
 	}
-	if r.request.Recommended {
+	if r.request.Recommended { // the loaded jobs may be among those that it omits
 		plan.Jobs = 0
-		if r.isSelected {
-			plan.Jobs = int64(len(r.targets))
-		}
 	}
+	plan.Jobs = max(plan.Jobs, int64(r.selectedJobs))
 	if r.request.Recommended || r.request.SkipInDoubt || plan.Retry.InDoubt > 0 {
 		return nil
 	}

@@ -405,6 +405,7 @@ func (r *runRetry) applyOmissions() {
 			remaining = append(remaining, job.id)
 		}
 	}
+	r.selectedJobs = len(remaining)
 	if r.request.Recommended {
 		r.targets = remaining
 	}
