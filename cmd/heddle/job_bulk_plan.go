@@ -205,6 +205,13 @@ func (c *change) warnOfSideEffects(ctx context.Context, pl *changePlan) error {
 		}
 	}
 	count := c.sumOfPlans(allowed, allowed.enginePlans)
+	if count.GetMore() && count.GetJobs() == 0 && c.p.canAsk && !c.yes { // the question must not be about "at least 0 jobs"
+		counted, err := c.count(ctx, pl)
+		if err != nil {
+			return err
+		}
+		count.Jobs = counted.GetJobs()
+	}
 	takesBackCancel := slices.ContainsFunc(allowed.enginePlans, func(p *heddlev1.Plan) bool { return p.GetCancelsTakenBack() > 0 })
 	return c.sayNotesAndAsk(count, count.GetRepeats() > 0 || takesBackCancel || pl.isUnchecked)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/batchlist"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/internal/rules/advice"
 )
@@ -321,7 +322,11 @@ func (p *program) printBatches(all []*heddlev1.Batch) error {
 		g.Rows = append(g.Rows, []string{cmp.Or(b.GetPath(), b.GetName(), strconv.Itoa(int(b.GetNode()))), batchStateText(b), strings.Join(slices.Insert(mapped(batchDelays(b), (*heddlev1.Reason).GetText), 0, countsText(itemsOf(b))), "; ")})
 	}
 	if len(all) > maxRows {
-		defer fmt.Fprintf(p.stderr, "%d more batches; -o json has up to 1,000\n", len(all)-maxRows)
+		atLeast := ""
+		if len(all) >= batchlist.MaxShown {
+			atLeast = "at least "
+		}
+		defer fmt.Fprintf(p.stderr, "%s%d more batches; -o json has up to 1,000\n", atLeast, len(all)-maxRows)
 	}
 	return p.printBelow(g)
 }
