@@ -77,8 +77,7 @@ SELECT (r.id)::uuid AS id FROM unnest(@ids::uuid[]) r (id)
 
 -- name: BatchCounters :many
 -- The counters of some batches. Node 0 is the root.
-SELECT r.id::uuid AS id, r.node::int4 AS node, b.state, b.outcome, b.total, b.failed, b.cancelled, b.tolerance_count, b.tolerance_percent, b.details,
-       EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child BETWEEN b.lo AND b.hi AND e.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) AS has_inner_edges
+SELECT r.id::uuid AS id, r.node::int4 AS node, b.state, b.outcome, b.total, b.failed, b.cancelled, b.tolerance_count, b.tolerance_percent, b.details, b.lo, b.hi
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
  CROSS JOIN LATERAL (
     SELECT i.state, i.outcome, i.total, i.failed, i.cancelled, i.tolerance_count, i.tolerance_percent, i.details, i.lo, i.hi
@@ -92,6 +91,14 @@ SELECT r.id::uuid AS id, r.node::int4 AS node, b.state, b.outcome, b.total, b.fa
 -- Those of some runs that have an edge which a success does not satisfy. The others have no failure branch.
 SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
  WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.workflow_id BETWEEN @first::uuid AND @last::uuid AND e.on_set & OutcomeSucceeded() = 0 OFFSET 0);
+
+-- name: RangesWithBranches :many
+-- Those of some ranges of nodes that may contain a failure branch. An edge into such a range is not satisfied by a success,
+-- or comes from outside, where its parent may be in a failure branch. ord counts from 1.
+SELECT r.ord::int4
+  FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r
+ WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child BETWEEN r.lo AND r.hi AND e.workflow_id BETWEEN @first::uuid AND @last::uuid
+                  AND (e.on_set & OutcomeSucceeded() = 0 OR e.parent + 0 NOT BETWEEN r.lo AND r.hi) OFFSET 0);
 
 -- name: RunsWithFailures :many
 -- The newest runs with failed members. Unfinished runs and runs with an open mark may need a person. They have their own

@@ -106,8 +106,6 @@ type failures struct {
 	around containers
 	// batches has the counters of those that are batches, and of the roots.
 	batches map[uid.Job]*countedBatch
-	// runsWithFailureEdges are those runs with a tolerated failure that may have a failure branch.
-	runsWithFailureEdges []uid.Workflow
 	// resolved is how many failures applyDecisions has removed.
 	resolved int64
 	// groupsToleratedApart keeps tolerated failures and others with the same error in separate groups.

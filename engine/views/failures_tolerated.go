@@ -14,8 +14,9 @@ import (
 // countedBatch is a batch or a root with its counters.
 type countedBatch struct {
 	dag.Node
-	// hasInnerEdges is true if a node in the batch has dependencies of its own.
-	hasInnerEdges bool
+	// mayContainBranch is true if a node in the batch may be in a failure branch because of its own dependencies.
+	// It is set only in runs with a tolerated failure.
+	mayContainBranch bool
 }
 
 // flagTolerated flags the failures that the recommended repair omits as tolerated.
@@ -65,13 +66,12 @@ func (fs *failures) readBatches(ctx context.Context, q *db.Queries) error {
 	for id := range fs.around {
 		params.Ids, params.Nodes = append(params.Ids, id.Workflow), append(params.Nodes, id.Node)
 	}
-	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := q.BatchCounters(ctx, params)
 	fs.batches = make(map[uid.Job]*countedBatch, len(rows))
 	for _, r := range rows {
-		b := &countedBatch{hasInnerEdges: r.HasInnerEdges, Node: dag.Node{
+		b := &countedBatch{Node: dag.Node{
 			IsBatch: true, State: dag.State(r.State), Outcome: dag.Outcome(r.Outcome), Total: r.Total, NumFailed: r.Failed, NumCancelled: r.Cancelled,
-			Tolerance: dag.Tolerance{Count: r.ToleranceCount, Percent: r.TolerancePercent},
+			Tolerance: dag.Tolerance{Count: r.ToleranceCount, Percent: r.TolerancePercent}, Lo: dag.ID(r.Lo), Hi: dag.ID(r.Hi),
 		}}
 		tables.DecodeDetails(&b.Node, r.Details)
 		fs.batches[uid.Job{Workflow: r.ID, Node: r.Node}] = b
@@ -119,12 +119,14 @@ func (fs *failures) readUpstreamOfTolerated(ctx context.Context, q *db.Queries) 
 	if err != nil || len(runs) == 0 {
 		return nil, err
 	}
-	fs.runsWithFailureEdges = runs
+	if err := fs.flagBatchesWithBranches(ctx, q, runs); err != nil {
+		return nil, err
+	}
 	var params db.UpstreamLinksParams
 	isAsked := map[uid.Job]bool{}
 	for _, f := range fs.all {
 		start := uid.Job{Workflow: f.job.Workflow, Node: f.node.container}
-		if b := fs.batches[start]; b == nil || b.hasInnerEdges && f.job.Node > 0 {
+		if b := fs.batches[start]; b == nil || b.mayContainBranch && f.job.Node > 0 {
 			start = f.job
 		}
 		if f.isTolerated && !isAsked[start] && slices.Contains(runs, start.Workflow) {
@@ -135,6 +137,24 @@ func (fs *failures) readUpstreamOfTolerated(ctx context.Context, q *db.Queries) 
 	params.First, params.Last = tables.BoundsOf(params.Ids)
 	rows, err := q.UpstreamLinks(ctx, params)
 	return tolerance.UpstreamByRun(rows), err
+}
+
+// flagBatchesWithBranches sets mayContainBranch for the batches of some runs.
+func (fs *failures) flagBatchesWithBranches(ctx context.Context, q *db.Queries, runs []uid.Workflow) error {
+	var params db.RangesWithBranchesParams
+	var batches []*countedBatch
+	for id, b := range fs.batches {
+		if slices.Contains(runs, id.Workflow) {
+			params.Ids, params.Los, params.His = append(params.Ids, id.Workflow), append(params.Los, int32(b.Lo)), append(params.His, int32(b.Hi))
+			batches = append(batches, b)
+		}
+	}
+	params.First, params.Last = tables.BoundsOf(runs)
+	ords, err := q.RangesWithBranches(ctx, params)
+	for _, ord := range ords {
+		batches[ord-1].mayContainBranch = true
+	}
+	return err
 }
 
 // tolerantAmong returns those of some batches and roots in which the failure of an ordinary member is tolerated.
@@ -149,7 +169,7 @@ func tolerantAmong(ctx context.Context, q *db.Queries, batches []uid.Job) (map[u
 	tolerant := map[uid.Job]bool{}
 	for i, batch := range batches {
 		if b := fs.batches[batch]; b != nil && fs.all[i].isTolerated {
-			tolerant[batch] = b.hasInnerEdges && slices.Contains(fs.runsWithFailureEdges, batch.Workflow)
+			tolerant[batch] = b.mayContainBranch
 		}
 	}
 	return tolerant, err

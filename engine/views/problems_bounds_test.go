@@ -406,3 +406,27 @@ func TestToleratedFailuresDoNotHideAFailedCleanupFromTheRunsCauses(t *testing.T)
 		t.Errorf("the causes are %v, %v; want the cleanup job first", causes, err)
 	}
 }
+
+// Each recipient has two stages, and an alert follows the whole batch. The alert does not make the stages suspects.
+func TestTheSearchSkipsToleratedFailuresOfLaterStages(t *testing.T) {
+	s := newProblemScene(t)
+	const bounces = 12
+	nodes := tolerantBatch(bounces, 0)
+	var edges []dag.Edge
+	for n := range bounces {
+		nodes = append(nodes, in(1, batch(fmt.Sprint("recipient", n))))
+		recipient := dag.ID(len(nodes))
+		nodes = append(nodes, in(recipient, job("render")), in(recipient, job("send")))
+		edges = append(edges, dag.Edge{Parent: recipient + 1, Child: recipient + 2, On: dag.Succeeded})
+	}
+	nodes = append(nodes, job("alert"))
+	run := s.fail(namedRun("winter", nodes, append(edges, dag.Edge{Parent: 1, Child: dag.ID(len(nodes)), On: dag.Failed})...), "")
+	for _, edge := range edges {
+		s.report(run, int32(edge.Parent), model.EndSucceeded, "")
+		s.report(run, int32(edge.Child), model.EndFailed, "no such user")
+	}
+	found := s.look(limitsOf(3))
+	if read := found.All[0].GetCount(); len(found.All) != 1 || read.GetN() != 3 || found.IsIncomplete() {
+		t.Errorf("the search has found %v, want only the first page of tolerated failures; incomplete: %v", found.All, found.IsIncomplete())
+	}
+}

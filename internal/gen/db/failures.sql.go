@@ -13,9 +13,8 @@ import (
 )
 
 const batchCounters = `-- name: BatchCounters :many
-SELECT r.id::uuid AS id, r.node::int4 AS node, b.state, b.outcome, b.total, b.failed, b.cancelled, b.tolerance_count, b.tolerance_percent, b.details,
-       EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child BETWEEN b.lo AND b.hi AND e.workflow_id BETWEEN $1::uuid AND $2::uuid OFFSET 0) AS has_inner_edges
-  FROM (SELECT unnest($3::uuid[]) AS id, unnest($4::int4[]) AS node) r
+SELECT r.id::uuid AS id, r.node::int4 AS node, b.state, b.outcome, b.total, b.failed, b.cancelled, b.tolerance_count, b.tolerance_percent, b.details, b.lo, b.hi
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
  CROSS JOIN LATERAL (
     SELECT i.state, i.outcome, i.total, i.failed, i.cancelled, i.tolerance_count, i.tolerance_percent, i.details, i.lo, i.hi
       FROM batches i WHERE r.node > 0 AND i.workflow_id = r.id AND i.node = r.node
@@ -26,8 +25,6 @@ SELECT r.id::uuid AS id, r.node::int4 AS node, b.state, b.outcome, b.total, b.fa
 `
 
 type BatchCountersParams struct {
-	First uid.Workflow
-	Last  uid.Workflow
 	Ids   []uid.Workflow
 	Nodes []int32
 }
@@ -43,17 +40,13 @@ type BatchCountersRow struct {
 	ToleranceCount   int32
 	TolerancePercent float64
 	Details          []byte
-	HasInnerEdges    bool
+	Lo               int32
+	Hi               int32
 }
 
 // The counters of some batches. Node 0 is the root.
 func (q *Queries) BatchCounters(ctx context.Context, arg BatchCountersParams) ([]BatchCountersRow, error) {
-	rows, err := q.db.Query(ctx, batchCounters,
-		arg.First,
-		arg.Last,
-		arg.Ids,
-		arg.Nodes,
-	)
+	rows, err := q.db.Query(ctx, batchCounters, arg.Ids, arg.Nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +65,8 @@ func (q *Queries) BatchCounters(ctx context.Context, arg BatchCountersParams) ([
 			&i.ToleranceCount,
 			&i.TolerancePercent,
 			&i.Details,
-			&i.HasInnerEdges,
+			&i.Lo,
+			&i.Hi,
 		); err != nil {
 			return nil, err
 		}
@@ -530,6 +524,49 @@ func (q *Queries) OwingFlows(ctx context.Context, ids []uid.Workflow) ([]OwingFl
 			return nil, err
 		}
 		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const rangesWithBranches = `-- name: RangesWithBranches :many
+SELECT r.ord::int4
+  FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::int4[]) AS lo, unnest($3::int4[]) AS hi) r
+ WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child BETWEEN r.lo AND r.hi AND e.workflow_id BETWEEN $4::uuid AND $5::uuid
+                  AND (e.on_set & 1 = 0 OR e.parent + 0 NOT BETWEEN r.lo AND r.hi) OFFSET 0)
+`
+
+type RangesWithBranchesParams struct {
+	Ids   []uid.Workflow
+	Los   []int32
+	His   []int32
+	First uid.Workflow
+	Last  uid.Workflow
+}
+
+// Those of some ranges of nodes that may contain a failure branch. An edge into such a range is not satisfied by a success,
+// or comes from outside, where its parent may be in a failure branch. ord counts from 1.
+func (q *Queries) RangesWithBranches(ctx context.Context, arg RangesWithBranchesParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, rangesWithBranches,
+		arg.Ids,
+		arg.Los,
+		arg.His,
+		arg.First,
+		arg.Last,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var r_ord int32
+		if err := rows.Scan(&r_ord); err != nil {
+			return nil, err
+		}
+		items = append(items, r_ord)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
