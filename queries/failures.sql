@@ -92,13 +92,25 @@ SELECT r.id::uuid AS id, r.node::int4 AS node, b.state, b.outcome, b.total, b.fa
 SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
  WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.workflow_id BETWEEN @first::uuid AND @last::uuid AND e.on_set & OutcomeSucceeded() = 0 OFFSET 0);
 
--- name: RangesWithBranches :many
--- Those of some ranges of nodes that may contain a failure branch. An edge into such a range is not satisfied by a success,
--- or comes from outside, where its parent may be in a failure branch. ord counts from 1.
+-- name: BatchesWithBranches :many
+-- Those of some batches that may contain a failure branch. An edge into such a batch is not satisfied by a success, or may come
+-- from outside, where its parent may be in a failure branch. ord counts from 1.
+-- After an addition, a batch's range also covers other nodes. Those are held by earlier batches, and no added node waits for them.
 SELECT r.ord::int4
-  FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r
- WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child BETWEEN r.lo AND r.hi AND e.workflow_id BETWEEN @first::uuid AND @last::uuid
-                  AND (e.on_set & OutcomeSucceeded() = 0 OR e.parent + 0 NOT BETWEEN r.lo AND r.hi) OFFSET 0);
+  FROM (SELECT generate_subscripts(@ids::uuid[], 1) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node,
+               unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r
+ WHERE EXISTS (
+    SELECT FROM (SELECT i.child FROM edges i
+                  WHERE i.workflow_id = r.id AND i.child BETWEEN r.lo AND r.hi AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
+                    AND (i.on_set & OutcomeSucceeded() = 0 OR i.parent + 0 NOT BETWEEN r.lo AND i.child) OFFSET 0) e
+     CROSS JOIN LATERAL (
+        SELECT b.parent AS holder FROM batches b WHERE b.workflow_id = r.id AND b.node = e.child
+        UNION ALL
+        SELECT coalesce(j.batch, 0) FROM jobs j WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = e.child
+        UNION ALL
+        SELECT coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = e.child AND f.workflow_id BETWEEN @first::uuid AND @last::uuid
+        LIMIT 1) n
+     WHERE n.holder >= r.node OFFSET 0);
 
 -- name: RunsWithFailures :many
 -- The newest runs with failed members. Unfinished runs and runs with an open mark may need a person. They have their own

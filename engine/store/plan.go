@@ -49,15 +49,18 @@ func (tx *pipelinedTx) allowLongPlan() {
 	}
 }
 
-// withoutPlanRowLimit calls read. In a dry run, the rows that it reads do not count towards the limit, but its time does.
-func (tx *pipelinedTx) withoutPlanRowLimit(read func() error) error {
+// selectionRowsFactor times the row limit of a dry run is how many further rows it may read to select the jobs of a retry.
+const selectionRowsFactor = 5
+
+// withSelectionRowLimit calls read. In a dry run, the rows that it reads count towards a separate, larger limit.
+func (tx *pipelinedTx) withSelectionRowLimit(read func() error) error {
 	if tx.plan == nil {
 		return read()
 	}
 	limits, rowsRead := tx.reads, tx.rowsRead
-	unlimited := *limits
-	unlimited.PlanRows = math.MaxInt32 - 1 // queryForPlan asks for one more
-	tx.reads = &unlimited
+	larger := *limits
+	larger.PlanRows = int32(min(selectionRowsFactor*int64(limits.PlanRows), math.MaxInt32-1)) // queryForPlan asks for one more
+	tx.reads = &larger
 	defer func() { tx.reads, tx.rowsRead = limits, rowsRead }()
 	return read()
 }

@@ -75,8 +75,8 @@ func (set *retrySet) leasesOf(id uid.Workflow) (Leases, error) { return set.byID
 
 // selectAndDecide leaves each graph with the decision about all that can be retried, or without events.
 func (set *retrySet) selectAndDecide() error {
-	// The selection reads the failures that the retry omits too. However many they are, they must not make its plan incomplete.
-	if err := set.tx.withoutPlanRowLimit(set.selectTargets); err != nil {
+	// The selection reads the batch around each failure, even a tolerated one. Those must not use up the rows of the plan.
+	if err := set.tx.withSelectionRowLimit(set.selectTargets); err != nil {
 		return err
 	}
 	for _, r := range set.runs {

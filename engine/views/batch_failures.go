@@ -67,43 +67,44 @@ func (v *Views) readFailuresOfPart(ctx context.Context, f *jobFilter) (*failures
 	if jobs.token != "" {
 		found.failedSearchedTo = jobs.searchedBackTo
 	}
-	nodes := make(map[uid.Job]nestedNode, len(jobs.rows))
+	isRead := make(map[uid.Job]bool, len(jobs.rows))
 	for i := range jobs.rows {
 		r := &jobs.rows[i]
-		nodes[jobIDOf(r)] = nestedNodeOf(r)
+		isRead[jobIDOf(r)] = true
 		found.all = append(found.all, failure{
 			job: jobIDOf(r), node: nestedNodeOf(r), route: r.Route, key: r.Key, error: r.Error, first: r.FinishedAt.Time, last: r.FinishedAt.Time,
 		})
 	}
-	found.around, err = readContainers(ctx, v.readDB, nodes)
-	if err != nil {
-		return nil, err
-	}
-	if err := found.flagOpenMarks(ctx, v.readDB, found.around); err != nil {
+	if err := found.readSurroundings(ctx, v.readDB); err != nil {
 		return nil, err
 	}
 	if err := found.applyDecisions(ctx, v.readDB); err != nil {
 		return nil, err
 	}
-	if found.mayHaveMoreUntolerated && slices.ContainsFunc(found.all, func(f failure) bool { return f.isTolerated }) {
-		return found, v.addUntolerated(ctx, f, found, nodes)
+	if found.mayHaveMoreUntolerated && slices.ContainsFunc(found.all, isToleratedFailure) {
+		return found, v.addUntolerated(ctx, f, found, isRead)
 	}
 	return found, nil
 }
 
-// addUntolerated adds the failures that tolerated ones have crowded out. It searches the run as the overview does, and omits
-// the jobs that were already read.
-func (v *Views) addUntolerated(ctx context.Context, f *jobFilter, found *failures, read map[uid.Job]nestedNode) error {
+func isToleratedFailure(f failure) bool { return f.isTolerated }
+
+// addUntolerated adds the failures that tolerated ones have crowded out. It searches the run as the overview does.
+func (v *Views) addUntolerated(ctx context.Context, f *jobFilter, found *failures, isRead map[uid.Job]bool) error {
 	s := v.newFailureSearch(f)
 	s.deadline = time.Now().Add(batchFailuresBudget)
+	s.narrow = func(ctx context.Context, page *failures) error {
+		err := page.readSurroundings(ctx, v.readDB)
+		page.all = slices.DeleteFunc(page.all, func(failed failure) bool {
+			return isRead[failed.job] || !f.isInPart(failed.job.Node, failed.node.container)
+		})
+		return err
+	}
 	params, position := failedErrorsOf(f), paging.LastEnd
 	params.FirstID, params.LastID = *f.workflow, *f.workflow
 	hasAll, err := s.readPages(ctx, params, &position, s.limits.MaxFailures)
 	found.mayHaveMoreUntolerated = !hasAll
-	for _, failed := range s.failed.all {
-		if _, wasRead := read[failed.job]; !wasRead && !failed.isTolerated && f.isInPart(failed.job.Node, failed.node.container) {
-			found.all = append(found.all, failed)
-		}
-	}
+	found.resolved += s.failed.resolved
+	found.all = append(found.all, slices.DeleteFunc(s.failed.all, isToleratedFailure)...)
 	return err
 }

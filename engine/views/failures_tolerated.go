@@ -39,7 +39,15 @@ func (fs *failures) flagTolerated(ctx context.Context, q *db.Queries) error {
 }
 
 // readTolerance reads what surrounds the failures, and flags the tolerated ones. It removes none.
-func (fs *failures) readTolerance(ctx context.Context, q *db.Queries) (err error) {
+func (fs *failures) readTolerance(ctx context.Context, q *db.Queries) error {
+	if err := fs.readSurroundings(ctx, q); err != nil {
+		return err
+	}
+	return fs.flagTolerated(ctx, q)
+}
+
+// readSurroundings reads the batches and flows around the failures, and flags those with open marks.
+func (fs *failures) readSurroundings(ctx context.Context, q *db.Queries) (err error) {
 	nodes := make(map[uid.Job]nestedNode, len(fs.all))
 	for _, f := range fs.all {
 		nodes[f.job] = f.node
@@ -48,10 +56,7 @@ func (fs *failures) readTolerance(ctx context.Context, q *db.Queries) (err error
 	if err != nil {
 		return err
 	}
-	if err := fs.flagOpenMarks(ctx, q, fs.around); err != nil {
-		return err
-	}
-	return fs.flagTolerated(ctx, q)
+	return fs.flagOpenMarks(ctx, q, fs.around)
 }
 
 // readBatches reads the counters of the batches and roots around the failed jobs.
@@ -141,16 +146,17 @@ func (fs *failures) readUpstreamOfTolerated(ctx context.Context, q *db.Queries) 
 
 // flagBatchesWithBranches sets mayContainBranch for the batches of some runs.
 func (fs *failures) flagBatchesWithBranches(ctx context.Context, q *db.Queries, runs []uid.Workflow) error {
-	var params db.RangesWithBranchesParams
+	var params db.BatchesWithBranchesParams
 	var batches []*countedBatch
 	for id, b := range fs.batches {
 		if slices.Contains(runs, id.Workflow) {
-			params.Ids, params.Los, params.His = append(params.Ids, id.Workflow), append(params.Los, int32(b.Lo)), append(params.His, int32(b.Hi))
+			params.Ids, params.Nodes = append(params.Ids, id.Workflow), append(params.Nodes, id.Node)
+			params.Los, params.His = append(params.Los, int32(b.Lo)), append(params.His, int32(b.Hi))
 			batches = append(batches, b)
 		}
 	}
 	params.First, params.Last = tables.BoundsOf(runs)
-	ords, err := q.RangesWithBranches(ctx, params)
+	ords, err := q.BatchesWithBranches(ctx, params)
 	for _, ord := range ords {
 		batches[ord-1].mayContainBranch = true
 	}

@@ -425,8 +425,28 @@ func TestTheSearchSkipsToleratedFailuresOfLaterStages(t *testing.T) {
 		s.report(run, int32(edge.Parent), model.EndSucceeded, "")
 		s.report(run, int32(edge.Child), model.EndFailed, "no such user")
 	}
+	exec(t, s, `UPDATE batches SET hi = hi + 1 WHERE workflow_id = $1 AND node = 1`, run) // an addition stretches the range over the alert
 	found := s.look(limitsOf(3))
 	if read := found.All[0].GetCount(); len(found.All) != 1 || read.GetN() != 3 || found.IsIncomplete() {
 		t.Errorf("the search has found %v, want only the first page of tolerated failures; incomplete: %v", found.All, found.IsIncomplete())
+	}
+}
+
+func TestToleratedFailuresDoNotHideAFailedFlowFromTheRunsCauses(t *testing.T) {
+	s := newProblemScene(t)
+	const bounces = 8
+	run := s.fail(namedRun("summer", append(tolerantBatch(bounces, bounces), job("close"), job("archive"))), "")
+	s.addBounces(run, bounces)
+	const flow, call = bounces + 2, bounces + 3
+	s.report(run, call, model.EndFailed, "disk full")
+	s.report(run, flow, model.EndFailed, "disk full")
+	exec(t, s, `UPDATE finished_jobs SET flags = flags | $3 WHERE workflow_id = $1 AND node = $2`, run, flow, tables.FlagFlow|tables.FlagBegun)
+	exec(t, s, `UPDATE finished_jobs SET flags = flags | $4, batch = $3 WHERE workflow_id = $1 AND node = $2`, run, call, flow, tables.FlagCall)
+	exec(t, s, `INSERT INTO calls (workflow_id, node, place, child, body) VALUES ($1, $2, 1, $3, '')`, run, flow, call)
+	v := *s.Views
+	v.thresholds.Problems = limitsOf(3)
+	causes, err := v.BatchFailures(t.Context(), run, &heddlev1.BatchServiceFailuresRequest{})
+	if err != nil || causes.GetGroups()[0].GetKind() != "close" || causes.GetMore() {
+		t.Errorf("the causes are %v, %v; want the flow first", causes, err)
 	}
 }

@@ -26,6 +26,8 @@ type failureSearch struct {
 	v      *Views
 	limits *thresholds.Problems
 	filter *jobFilter
+	// narrow reads the containers of a page of failures, and then removes those that the search is not about.
+	narrow func(context.Context, *failures) error
 	// recentFrom is the time before which a failure is ongoing only if it waits for a person.
 	recentFrom time.Time
 	// undoneBefore is the time before which a compensated flow is not a problem.
@@ -52,6 +54,9 @@ func (v *Views) searchFailures(ctx context.Context, found *model.Problems) (*fai
 	}
 	defer done()
 	s := v.newFailureSearch(&jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey})
+	s.narrow = func(ctx context.Context, page *failures) error {
+		return page.dropHandled(ctx, v.readDB, s.filter.anyRoute)
+	}
 	s.recentFrom, s.undoneBefore = found.At.Add(-model.OngoingWithoutSuccess), found.At.Add(-ongoingAfterFailure)
 	if err := s.filter.narrowToScope(ctx, v); err != nil {
 		return nil, err
@@ -239,12 +244,13 @@ func (s *failureSearch) add(ctx context.Context, rows []db.FailedErrorsRow) (con
 			page.all = append(page.all, f)
 		}
 	}
-	if err := page.dropHandled(ctx, s.v.readDB, s.filter.anyRoute); err != nil {
+	if err := s.narrow(ctx, page); err != nil {
 		return nil, err
 	}
 	if err := page.applyDecisions(ctx, s.v.readDB); err != nil {
 		return nil, err
 	}
+	s.failed.resolved += page.resolved
 	for _, f := range page.all {
 		root := page.rootOf(&f)
 		isSettled := root != nil && root.Outcome == dag.Succeeded && f.last.Before(s.recentFrom) && !f.hasOpenMark

@@ -78,6 +78,63 @@ func (q *Queries) BatchCounters(ctx context.Context, arg BatchCountersParams) ([
 	return items, nil
 }
 
+const batchesWithBranches = `-- name: BatchesWithBranches :many
+SELECT r.ord::int4
+  FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node,
+               unnest($3::int4[]) AS lo, unnest($4::int4[]) AS hi) r
+ WHERE EXISTS (
+    SELECT FROM (SELECT i.child FROM edges i
+                  WHERE i.workflow_id = r.id AND i.child BETWEEN r.lo AND r.hi AND i.workflow_id BETWEEN $5::uuid AND $6::uuid
+                    AND (i.on_set & 1 = 0 OR i.parent + 0 NOT BETWEEN r.lo AND i.child) OFFSET 0) e
+     CROSS JOIN LATERAL (
+        SELECT b.parent AS holder FROM batches b WHERE b.workflow_id = r.id AND b.node = e.child
+        UNION ALL
+        SELECT coalesce(j.batch, 0) FROM jobs j WHERE j.workflow_id = ANY(ARRAY[r.id]) AND j.node = e.child
+        UNION ALL
+        SELECT coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = e.child AND f.workflow_id BETWEEN $5::uuid AND $6::uuid
+        LIMIT 1) n
+     WHERE n.holder >= r.node OFFSET 0)
+`
+
+type BatchesWithBranchesParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+	Los   []int32
+	His   []int32
+	First uid.Workflow
+	Last  uid.Workflow
+}
+
+// Those of some batches that may contain a failure branch. An edge into such a batch is not satisfied by a success, or may come
+// from outside, where its parent may be in a failure branch. ord counts from 1.
+// After an addition, a batch's range also covers other nodes. Those are held by earlier batches, and no added node waits for them.
+func (q *Queries) BatchesWithBranches(ctx context.Context, arg BatchesWithBranchesParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, batchesWithBranches,
+		arg.Ids,
+		arg.Nodes,
+		arg.Los,
+		arg.His,
+		arg.First,
+		arg.Last,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var r_ord int32
+		if err := rows.Scan(&r_ord); err != nil {
+			return nil, err
+		}
+		items = append(items, r_ord)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const containers = `-- name: Containers :many
 WITH RECURSIVE up AS (
     SELECT r.id, 0::int4 AS node, r.node AS holder, 0::int4 AS flags, 0::int2 AS state, 0::int2 AS outcome
@@ -524,49 +581,6 @@ func (q *Queries) OwingFlows(ctx context.Context, ids []uid.Workflow) ([]OwingFl
 			return nil, err
 		}
 		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
-const rangesWithBranches = `-- name: RangesWithBranches :many
-SELECT r.ord::int4
-  FROM (SELECT generate_subscripts($1::uuid[], 1) AS ord, unnest($1::uuid[]) AS id, unnest($2::int4[]) AS lo, unnest($3::int4[]) AS hi) r
- WHERE EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child BETWEEN r.lo AND r.hi AND e.workflow_id BETWEEN $4::uuid AND $5::uuid
-                  AND (e.on_set & 1 = 0 OR e.parent + 0 NOT BETWEEN r.lo AND r.hi) OFFSET 0)
-`
-
-type RangesWithBranchesParams struct {
-	Ids   []uid.Workflow
-	Los   []int32
-	His   []int32
-	First uid.Workflow
-	Last  uid.Workflow
-}
-
-// Those of some ranges of nodes that may contain a failure branch. An edge into such a range is not satisfied by a success,
-// or comes from outside, where its parent may be in a failure branch. ord counts from 1.
-func (q *Queries) RangesWithBranches(ctx context.Context, arg RangesWithBranchesParams) ([]int32, error) {
-	rows, err := q.db.Query(ctx, rangesWithBranches,
-		arg.Ids,
-		arg.Los,
-		arg.His,
-		arg.First,
-		arg.Last,
-	)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []int32
-	for rows.Next() {
-		var r_ord int32
-		if err := rows.Scan(&r_ord); err != nil {
-			return nil, err
-		}
-		items = append(items, r_ord)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
