@@ -440,6 +440,9 @@ func checkName(what, name string) error {
 }
 
 func checkHeaders(headers map[string]string) error {
+	if len(headers) == 0 {
+		return nil
+	}
 	var errs []error
 	if len(headers) > bounds.Headers {
 		errs = append(errs, fmt.Errorf("%d headers, but at most %d are allowed", len(headers), bounds.Headers))

@@ -193,14 +193,9 @@ func (r Retry) merge(p Retry) Retry {
 
 // check returns all mistakes in the options, joined.
 func (o *JobOptions) check() error {
-	var errs []error
-	if err := checkName("name", o.Name); err != nil {
-		errs = append(errs, err)
-	}
-	errs = append(errs, checkText("queue", o.Queue), checkText("key", o.Key), checkHeaders(o.Headers), o.lane().Check())
-	errs = append(errs, checkTags(o.Tags), checkRunAt(o.RunAt))
-	if err := checkPriority(o.Priority); err != nil {
-		errs = append(errs, err)
+	errs := []error{
+		checkName("name", o.Name), checkText("queue", o.Queue), checkText("key", o.Key), checkHeaders(o.Headers), o.lane().Check(),
+		checkTags(o.Tags), checkRunAt(o.RunAt), checkPriority(o.Priority),
 	}
 	for _, d := range []struct {
 		name  string
