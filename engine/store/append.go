@@ -114,7 +114,9 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	n = int32(len(event.New))
 	writer := &decisionWriter{}
 	writer.addDecision(g)
-	queueAdditions(tx, g)
+	if err := s.insertAdditions(ctx, tx, g); err != nil {
+		return fail(err)
+	}
 	writer.queue(tx)
 	queueAppendRecord(ctx, tx, &req, first, n, upload.jobCount())
 	if upload != nil {

@@ -7,9 +7,11 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// queueAdditions queues the inserts of the nodes and edges that a transaction adds to its graphs, with one statement for
-// each table. Call it after decisionWriter.addDecision, which completes the rows, and before decisionWriter.queue.
-func queueAdditions(tx *pipelinedTx, graphs ...*graph) {
+// insertAdditions inserts the nodes and edges that a transaction adds to its graphs. For a few jobs, it only queues the
+// statements. Many jobs are worth the extra round trips of COPY, so it then sends all that is queued, and copies the rows.
+//
+// Call it after decisionWriter.addDecision, which completes the rows, and before decisionWriter.queue.
+func (s *Store) insertAdditions(ctx context.Context, tx *pipelinedTx, graphs ...*graph) error {
 	var rows create.Rows
 	var promoted promotions
 	var nextNodes nodeList
@@ -25,8 +27,15 @@ func queueAdditions(tx *pipelinedTx, graphs ...*graph) {
 		}
 	}
 	promoted.queue(tx)
-	queueGenerated(tx, rows.Queue)
 	nextNodes.queue(tx, db.SetNextNodesSQL)
+	if rows.NumJobs() < s.thresholds.MinJobsToCopy || tx.plan != nil {
+		queueGenerated(tx, rows.Queue)
+		return nil
+	}
+	if err := tx.send(ctx); err != nil {
+		return err
+	}
+	return rows.Write(ctx, tx.conn, func(*db.Queries) error { return nil })
 }
 
 // queueGenerated queues the statements that a function runs through the generated queries. They must return no rows.

@@ -81,7 +81,9 @@ func (s *Store) joinPart(ctx context.Context, reign model.Reign, part *db.Additi
 	}
 	writer := &decisionWriter{}
 	writer.addDecision(g)
-	queueAdditions(tx, g)
+	if err := s.insertAdditions(ctx, tx, g); err != nil {
+		return model.Effects{}, err
+	}
 	writer.queue(tx)
 	if adder := *part.ByNode; adder != 0 {
 		tx.queue(db.PutAddedPartSQL, g.id, firstNode, *part.AtOnce, part.Jobs, adder)

@@ -6,7 +6,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 )
 
-// Writes has the thresholds above which a change takes several transactions.
+// Writes has the thresholds above which a change takes several transactions, or other statements.
 type Writes struct {
 	// CascadeLimit is the largest batch whose members one transaction starts, skips or cancels.
 	CascadeLimit int32
@@ -16,6 +16,8 @@ type Writes struct {
 	CascadeChunk int32
 	// OperationPage is how many jobs one transaction of a bulk operation changes.
 	OperationPage int32
+	// MinJobsToCopy is the number of jobs from which a transaction that adds them to running graphs uses COPY.
+	MinJobsToCopy int
 	// ChunkWait is how long one request waits for the chunks of an earlier change. It leaves time for the command
 	// itself within the timeouts of clients and proxies.
 	ChunkWait time.Duration
@@ -26,8 +28,9 @@ var defaultWrites = Writes{
 	ResetLimit:    dag.ResetLimit,
 	CascadeChunk:  10_000, // takes about 60 ms
 	OperationPage: 500,
+	MinJobsToCopy: 1000,
 	ChunkWait:     10 * time.Second,
 }
 
 // TinyWrites makes the engine write in chunks of two.
-var TinyWrites = Writes{CascadeLimit: 2, ResetLimit: 2, CascadeChunk: 2, OperationPage: 2, ChunkWait: defaultWrites.ChunkWait}
+var TinyWrites = Writes{CascadeLimit: 2, ResetLimit: 2, CascadeChunk: 2, OperationPage: 2, MinJobsToCopy: 2, ChunkWait: defaultWrites.ChunkWait}
