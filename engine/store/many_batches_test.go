@@ -44,3 +44,12 @@ func TestAddedBatchesAreInsertedInTheirDecidedState(t *testing.T) {
 		t.Errorf("the blocked batches are %q, want B", got)
 	}
 }
+
+// An insert cannot store the state of these batches, so an update follows it.
+func TestAddedBatchesThatNeedAnUpdateHaveAStartTime(t *testing.T) {
+	s := openStore(t)
+	scene := newRetryScene(t, s, newReign(t, s), "x y", "x+ +wf{A(a)<x;B(b;E())}", 0)
+	if got := scene.names("batches WHERE started_at IS NOT NULL"); got != "A B E" {
+		t.Errorf("the batches with a start time are %q, want A B E", got)
+	}
+}

@@ -16,7 +16,8 @@ type Writes struct {
 	CascadeChunk int32
 	// OperationPage is how many jobs one transaction of a bulk operation changes.
 	OperationPage int32
-	// MinJobsToCopy is the number of jobs from which a transaction that adds them to running graphs uses COPY.
+	// MinJobsToCopy is the number of jobs from which an addition to running graphs is written like a submission: in its
+	// own round trips, and with COPY for each table that gets many rows.
 	MinJobsToCopy int
 	// ChunkWait is how long one request waits for the chunks of an earlier change. It leaves time for the command
 	// itself within the timeouts of clients and proxies.
