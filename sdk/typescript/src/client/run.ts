@@ -119,7 +119,8 @@ export class Run<R = unknown> {
   /** Cancels the run or a node, unless it has finished. `force` also skips cleanup jobs and the undo functions of flows. */
   async cancel(options: PathOptions & { force?: boolean; note?: string } = {}): Promise<void> {
     checkKeys("options", options, ["path", "force", "note", "signal"]);
-    await this.#ask(methods.cancel, options, options);
+    const { notes } = await this.#ask(methods.cancel, options, options);
+    this.#logNotes("the cancellation may not stop all work", notes);
   }
 
   /**
