@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -43,7 +44,9 @@ func TestAQueuedRunCanBeCancelled(t *testing.T) {
 			return publishFlow.Job(key, heddle.JobOptions{Unique: key, OnConflict: heddle.ConflictRunAgain})
 		},
 		"empty batch": graph(func(wf *heddle.Workflow, job heddle.Job) { wf.Add(job).After(wf.Batch("none")) }),
-		"wait":        graph(func(wf *heddle.Workflow, job heddle.Job) { wf.Add(job).After(wf.Add(heddle.EndedKey("job"))) }),
+		"wait": graph(func(wf *heddle.Workflow, job heddle.Job) {
+			wf.Add(job).After(wf.Add(heddle.EndedKey("never submitted", heddle.EndedOptions{Within: time.Hour})))
+		}),
 		"large batch": graph(func(wf *heddle.Workflow, job heddle.Job) {
 			batch := wf.Batch("all", heddle.BatchOptions{Concurrency: 2100})
 			for range 2200 {
