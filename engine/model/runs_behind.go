@@ -76,7 +76,7 @@ func (q *QueuedRuns) Notes() (notes []string) {
 		countOf(int64(len(q.ids)), "run"))
 	switch line, isComplete := q.command("cancel"); {
 	case q.HidesIDs:
-		note += "To cancel the queued work too, cancel it by the ID that its submission returned, or " + repeat
+		note += "To cancel the queued work too, " + repeat
 	case isComplete:
 		note += "To cancel the queued work too: " + line
 	default:

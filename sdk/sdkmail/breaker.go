@@ -112,7 +112,9 @@ func (b *breaker) accepted(began time.Time) (heldBy string) {
 		if began.Before(b.hold.at) {
 			return ""
 		}
-		heldBy = b.hold.reply
+		if !b.hold.passesUntried { // otherwise this email was never held, and says nothing about the reply
+			heldBy = b.hold.reply
+		}
 	}
 	b.acceptedAt, b.tripped, b.hold = time.Now(), time.Time{}, nil
 	clear(b.rejections)

@@ -120,6 +120,23 @@ func TestRepeatedRejectionsHoldNoNewEmailOfTheCampaign(t *testing.T) {
 	})
 }
 
+// New emails pass the hold, so their acceptance does not make its reply a quota that has been lifted.
+func TestBadEmailsFailAlthoughNewEmailsOfTheCampaignKeepPassing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCampaign(t, 1, refusingBad(unexplained))
+		c.add(4, "bad", "")
+		for range 3 * 48 {
+			c.after(31 * time.Minute)
+			if _, err := c.workers[0].sendFor(t.Context(), heddle.Info{WorkflowID: "bad"}, hello); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, failed, last := c.after(0); failed != 4 {
+			t.Errorf("%d of 4 bad emails have failed after three days: %v", failed, last)
+		}
+	})
+}
+
 // All emails get the reply at first, but only the bad ones keep getting it.
 func TestABadAddressIsNotTheProbeEveryTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -22,7 +22,7 @@ type Rechecker struct {
 	exceptErr     error
 	exceptSources []*fileVersion
 	newWarnings   []string
-	unfinished    []unfinishedLine // as of the last successful reading
+	unfinished    []unfinishedLine // all that were ever seen, because a file may be read while it is being rewritten
 
 	// where has the verdict for each id that the list has, by the keys of idKeys.
 	where       map[digest]whereVerdict
@@ -57,7 +57,7 @@ type Verdict struct {
 
 // NewRechecker returns a Rechecker that has not read anything yet.
 func NewRechecker(x *Exclusion) *Rechecker {
-	return &Rechecker{exclusion: x, each: x.each(), turn: make(chan struct{}, 1), unfinished: x.Unfinished}
+	return &Rechecker{exclusion: x, each: x.each(), turn: make(chan struct{}, 1), unfinished: slices.Clone(x.Unfinished)}
 }
 
 // Check says whether the files exclude a row, which must have its Columns. cells are those that the row's job is about
@@ -141,7 +141,11 @@ func (r *Rechecker) readExcept(ctx context.Context, sample tableRow) {
 		r.except, r.exceptErr, r.exceptSources = nil, err, sources
 		return
 	}
-	r.unfinished = except.unfinishedLines()
+	for _, line := range except.unfinishedLines() {
+		if !slices.Contains(r.unfinished, line) {
+			r.unfinished = append(r.unfinished, line)
+		}
+	}
 	var report Rows
 	err := except.report(&report)
 	if err != nil || slices.ContainsFunc(except.files, r.dependsOnList) {
