@@ -165,7 +165,10 @@ SHORT_PEERS = heddle,heddle-three,restate,dbos
 LONG = row100,replies100,wide1000,agent200
 
 bench: ## Heddle beside River, Restate, DBOS and Temporal (needs the commands restate-server and temporal)
+	cd bench && $(GO) run . -peer heddle,heddle-three,river -w pipeline -runs 30 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS),river -w pipeline,pipeline-bulk -runs 3 -json
+	cd bench && $(GO) run . -peer heddle,heddle-three,river -w pipeline-realistic -runs 7 -json
+	cd bench && $(GO) run . -peer heddle -w noop,step -runs 5 -json
 	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain -seconds 3 -runs 3 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,children4 -seconds 3 -runs 3 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w row4,messages -callers 64 -seconds 3 -runs 3 -json
