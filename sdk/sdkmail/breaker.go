@@ -67,9 +67,8 @@ type breaker struct {
 }
 
 // admit waits for the campaign's turn and its pace. Unless it returns an error, which is a *hold or that of ctx, the
-// caller must call endTurn. A probe does so only after the server's reply. rejections is how often in a row the email has
-// been rejected.
-func (b *breaker) admit(ctx context.Context, trial bool, rejections int) (isProbe bool, err error) {
+// caller must call endTurn. A probe does so only after the server's reply.
+func (b *breaker) admit(ctx context.Context, trial bool) (isProbe bool, err error) {
 	select {
 	case b.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -78,8 +77,8 @@ func (b *breaker) admit(ctx context.Context, trial bool, rejections int) (isProb
 	for err == nil {
 		h, wait := b.start()
 		switch {
-		case h != nil && h.left() > 0 && !trial && (rejections > 0 || !h.passesUntried):
-			err = h.extendedFor(rejections)
+		case h != nil && h.left() > 0 && !trial:
+			err = h
 		case wait == 0:
 			return h != nil, nil
 		default:
@@ -112,9 +111,7 @@ func (b *breaker) accepted(began time.Time) (heldBy string) {
 		if began.Before(b.hold.at) {
 			return ""
 		}
-		if !b.hold.passesUntried { // otherwise this email was never held, and says nothing about the reply
-			heldBy = b.hold.reply
-		}
+		heldBy = b.hold.unclearReply
 	}
 	b.acceptedAt, b.tripped, b.hold = time.Now(), time.Time{}, nil
 	clear(b.rejections)
@@ -147,11 +144,6 @@ func (b *breaker) holdBack(wanted *hold) (h *hold, begun bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.hold != nil && b.hold.left() > 0 {
-		if b.hold.passesUntried && !wanted.passesUntried {
-			forAll := *b.hold // other goroutines may be reading the hold
-			forAll.passesUntried = false
-			b.hold = &forAll
-		}
 		return b.hold, false
 	}
 	wanted.beginAfter(b.hold)

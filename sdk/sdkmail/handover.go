@@ -28,8 +28,7 @@ type handover struct {
 
 	usesDefaultSender bool
 
-	hadSeat        bool // the email may have been offered to the server
-	isNewlyDoubted bool // the email has just got an unclear reply for the first time
+	hadSeat bool // the email may have been offered to the server
 
 	outcome
 	todo    []string // recipients without an outcome
