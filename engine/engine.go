@@ -46,6 +46,7 @@ type Engine struct {
 	gate        *access.Gate
 	sso         *sso.Service // nil without Config.OIDC
 	server      server
+	mounted     mountedHandler
 	inProcess   inProcessTransport
 	metrics     *engineMetrics
 	audit       *audit.Recorder
@@ -127,6 +128,7 @@ func New(cfg Config) (*Engine, error) {
 	e.backgroundCtx, e.stopBackground = context.WithCancel(context.Background())
 	e.startCtx, e.abortStart = context.WithCancel(context.Background())
 	e.server.init(e)
+	e.mounted.next = &e.server
 	e.inProcess.init(e.log, &e.state)
 	e.metrics = newEngineMetrics(e)
 	e.audit = e.newAuditRecorder()
@@ -138,13 +140,16 @@ func New(cfg Config) (*Engine, error) {
 // HTTP/2 and a handler mounted at the root. Until Start has returned, and after Stop, the handler responds that the
 // engine is unavailable.
 //
+// One second after your server's Shutdown method is called, the handler ends that server's long polls and watches as
+// unavailable. An open progress bar or admin page therefore does not block the shutdown.
+//
 // Config.Authorize or Config.Tokens decides who may do what. If neither is set, local programs that run as your user
 // are admins, including your own program. So set one of them if your program forwards outside requests, for example
 // with an httputil.ReverseProxy.
 //
 // Do not expose http.DefaultServeMux. This package imports Prometheus's client, which registers /debug/vars on that
 // mux. The endpoint shows your program's command line, including any password in it.
-func (e *Engine) Handler() http.Handler { return &e.server }
+func (e *Engine) Handler() http.Handler { return &e.mounted }
 
 // Addr returns the address at which the engine's own API server listens, or ""
 // if it has none.

@@ -40,9 +40,8 @@ func Example() {
 	}
 }
 
-// A web server beside the engine. Its function returns when the requests have been
-// answered, so that they can use the engine to their end. Those that wait for jobs
-// may not end any more: they are cut off after five seconds.
+// A web server beside the engine. Its function returns once the open requests have finished, so they can use the
+// engine until then. Requests that take more than 20 seconds are cut off.
 func ExampleEngine_Run() {
 	cfg := engine.DefaultConfig()
 	cfg.Postgres, cfg.DataDir, cfg.Listen = "postgres://shop@localhost/shop", "/var/lib/shop/heddle", "127.0.0.1:7400"
@@ -52,20 +51,17 @@ func ExampleEngine_Run() {
 	}
 	serve := func(ctx context.Context) error {
 		server := &http.Server{Addr: "127.0.0.1:8080"}
-		closed := make(chan struct{})
-		context.AfterFunc(ctx, func() {
-			defer close(closed)
-			within, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-			defer cancel()
-			if server.Shutdown(within) != nil {
-				server.Close()
-			}
-		})
-		if err := server.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
+		defer server.Close()
+		failed := make(chan error, 1)
+		go func() { failed <- server.ListenAndServe() }()
+		select {
+		case err := <-failed:
 			return err
+		case <-ctx.Done():
 		}
-		<-closed
-		return nil
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
+		defer cancel()
+		return server.Shutdown(ctx)
 	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -75,7 +71,8 @@ func ExampleEngine_Run() {
 	}
 }
 
-// The engine's API in a server that serves other things too.
+// The engine's API in a server that serves other things too. Workers call the engine through this server, so it stops
+// last. If your own requests use the engine, see the example of Run instead.
 func ExampleEngine_Handler() {
 	cfg := engine.DefaultConfig()
 	cfg.Postgres, cfg.DataDir = "postgres://shop@localhost/shop", "/var/lib/shop/heddle"

@@ -14,7 +14,8 @@ import (
 // HTTPClient returns an in-process client for the program that embeds the engine. Its requests go to this engine
 // regardless of their URL, and never leave the process. They need neither a port nor a token, and have full
 // permissions, so never use this client to forward outside requests. Requests wait until the engine has started, so call
-// [Engine.Start] before you make any from the goroutine that will call [Engine.Run].
+// [Engine.Start] before you make any from the goroutine that will call [Engine.Run]. After the engine has stopped,
+// the SDK's client returns ErrUnavailable immediately, instead of retrying.
 //
 //	heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://engine"}, HTTPClient: e.HTTPClient()})
 func (e *Engine) HTTPClient() *http.Client { return e.inProcess.client }
@@ -63,6 +64,16 @@ func (t *inProcessTransport) NotStarted() error {
 		return errNotStarted
 	}
 	return nil
+}
+
+// HasStopped reports whether the engine has stopped. An engine cannot start again, so the SDK stops retrying its calls.
+func (t *inProcessTransport) HasStopped() bool {
+	select {
+	case <-t.closed:
+		return true
+	default:
+		return false
+	}
 }
 
 // roundTripBeforeStart sends a request that has to wait for the engine, and logs why.

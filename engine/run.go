@@ -34,7 +34,9 @@ type runTimeouts struct {
 // longer, and 3 more seconds after their contexts are cancelled. "docker stop" and Compose wait only 10 seconds by
 // default, so use "docker stop -t 30", or stop_grace_period: 30s.
 //
-// A server that serves the engine's Handler must keep running until Run returns.
+// Pass your web server as one of the functions, as the example does, so that its open requests can use the engine until
+// they finish. Workers in the same program should then use [Engine.HTTPClient]. If they call the engine through your
+// server instead, that server must keep running until Run returns.
 func (e *Engine) Run(ctx context.Context, functions ...func(context.Context) error) error {
 	if e.state.Load() != stateStarted {
 		if err := e.Start(ctx); err != nil {

@@ -47,7 +47,8 @@ ON CONFLICT (workflow_id, node) DO UPDATE SET told_at = excluded.told_at, done =
 -- name: SumProgress :one
 -- Of a job, or of a batch and all that is in it. What the leader knows better than the table is given. What an attempt
 -- has told counts until that attempt has failed and the job goes on. A job that has not ended and has told no total is
--- expected to have the average of its kind. With or without that, it keeps the sum from being complete.
+-- expected to have the average of its kind. With or without that, it keeps the sum from being complete. A job that has
+-- succeeded counts as complete, whatever it reported last.
 WITH RECURSIVE inside AS (
     SELECT @node::int4 AS node
     UNION
@@ -62,10 +63,11 @@ WITH RECURSIVE inside AS (
     SELECT p.node, p.batch, p.done, p.total, p.note, coalesce(p.attempt, 0), p.lease FROM job_progress p
      WHERE p.workflow_id = @workflow_id::uuid AND p.node BETWEEN @lo::int4 AND @hi::int4 AND p.node NOT IN (SELECT unnest(@nodes::int4[]))
 ), told AS (
-    SELECT t.done, t.total, t.note, coalesce(j.route, f.route) AS route, j.node IS NOT NULL AS open
+    SELECT CASE WHEN f.outcome = OutcomeSucceeded() THEN GREATEST(t.done, t.total) ELSE t.done END AS done,
+           t.total, t.note, coalesce(j.route, f.route) AS route, j.node IS NOT NULL AS open
       FROM known t
       LEFT JOIN LATERAL (SELECT o.node, o.route, o.attempt, o.life FROM jobs o WHERE o.workflow_id = @workflow_id::uuid AND o.node = t.node OFFSET 0) j ON true
-      LEFT JOIN LATERAL (SELECT e.route, e.attempt FROM finished_jobs e WHERE e.workflow_id = @workflow_id::uuid AND e.node = t.node AND j.node IS NULL OFFSET 0) f ON true
+      LEFT JOIN LATERAL (SELECT e.route, e.attempt, e.outcome FROM finished_jobs e WHERE e.workflow_id = @workflow_id::uuid AND e.node = t.node AND j.node IS NULL OFFSET 0) f ON true
      WHERE (@whole::bool OR t.node = @node::int4 OR t.batch IN (SELECT i.node FROM inside i) OR t.batch IN (SELECT unnest(@callers::int4[])))
        AND (t.attempt = 0 OR t.attempt >= coalesce(j.attempt + 1, f.attempt, 0))
        -- A cancelled attempt has the number of the next one, and its last news may have come after the retry.

@@ -133,6 +133,29 @@ SELECT w.workflow_id, w.node, w.target_node, w.unique_key, w.path, j.state, coal
    AND (w.target = @id::uuid OR w.path = '' AND w.target_node <= 1) AND (w.found OR w.reach IS NULL)
  LIMIT @max_rows;
 
+-- name: WaitsOfUnsuccessfulRuns :many
+-- The waits for some targets in the failed and cancelled runs, from the id since on. No index has the finished waits by their
+-- target, so it examines the first max_runs runs of each outcome. If it stops there, it returns that run with is_last, and with
+-- node 0 if it has no such wait. target_node is -1 if the path leads nowhere.
+SELECT r.id, (r.ord = @max_runs::int4)::bool AS is_last, coalesce(w.node, 0)::int4 AS node,
+       coalesce(w.target, r.id)::uuid AS target, coalesce(w.target_node, -1)::int4 AS target_node
+  FROM (SELECT (SELECT i.workflow_id FROM run_waits i WHERE i.workflow_id >= @since::uuid ORDER BY i.workflow_id LIMIT 1) AS lo,
+               (SELECT i.workflow_id FROM run_waits i ORDER BY i.workflow_id DESC LIMIT 1) AS hi,
+               unnest(ARRAY[OutcomeFailed(), OutcomeCancelled()])::int2 AS wanted OFFSET 0) span
+ CROSS JOIN LATERAL (SELECT i.id, row_number() OVER (ORDER BY i.id) AS ord FROM workflows i
+                      WHERE i.outcome > OutcomeSucceeded() AND i.outcome = span.wanted AND i.id >= span.lo AND i.id <= span.hi
+                      ORDER BY i.id LIMIT @max_runs::int4) r
+  LEFT JOIN LATERAL (SELECT i.node, i.target, CASE WHEN i.path = '' THEN i.target_node ELSE heddle_node_at(i.target, i.path) END AS target_node
+                       FROM run_waits i WHERE i.workflow_id = r.id AND i.target = ANY(@targets::uuid[]) OFFSET 0) w ON true
+ WHERE w.node IS NOT NULL OR r.ord = @max_runs::int4;
+
+-- name: RunsOfFailedWaits :many
+-- The runs of those waits that have failed, or that their targets have cancelled. A wait that a person cancelled has no error.
+SELECT r.id::uuid FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.outcome, i.error FROM finished_jobs i
+                      WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) f
+ WHERE f.outcome IN (OutcomeFailed(), OutcomeCancelled()) AND f.error IS NOT NULL;
+
 -- name: ReleasedRunWaitsIn :many
 SELECT w.node FROM run_waits w
  WHERE w.open AND w.workflow_id = @id AND EXISTS (SELECT FROM jobs j WHERE j.workflow_id = w.workflow_id AND j.node = w.node AND j.state + 0 = StateReleased() OFFSET 0)

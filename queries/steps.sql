@@ -28,11 +28,18 @@ SELECT (r.ord)::int4 AS ord, (j.turn IS NOT NULL)::bool AS running, s.result
 -- name: StepTotals :many
 -- What an attempt finds: the life of its job, how much is stored, and what says how many attempts it has.
 -- See FindHolders for the subqueries.
-SELECT j.workflow_id, j.node, coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts
+SELECT j.workflow_id, j.node, coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts,
+       (coalesce(j.flags, 0) & FlagProducer() <> 0)::bool AS is_producer, coalesce(j.batch, 0)::int4 AS batch
   FROM (SELECT unnest((SELECT @ids::uuid[])) AS id, unnest((SELECT @nodes::int4[])) AS node) r
- CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.life, i.attempt, i.opts FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) j
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.life, i.attempt, i.opts, i.flags, i.batch FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) j
  CROSS JOIN LATERAL (SELECT count(*)::int4 AS steps, coalesce(sum(octet_length(s.result)), 0)::int8 AS bytes
                        FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node) t;
+
+-- name: ToleratesFailures :one
+-- Batch 0 is the workflow.
+SELECT (CASE WHEN @batch::int4 = 0 THEN EXISTS (SELECT FROM workflows w WHERE w.id = @id::uuid AND (w.tolerance_count > 0 OR w.tolerance_percent > 0))
+             ELSE EXISTS (SELECT FROM batches b WHERE b.workflow_id = @id::uuid AND b.node = @batch::int4 AND (b.tolerance_count > 0 OR b.tolerance_percent > 0))
+        END)::bool;
 
 -- name: StepsOfJobs :many
 -- All results of some jobs. Like ReadSteps, it omits the steps of an earlier life, which have no result.

@@ -72,6 +72,19 @@ UPDATE submissions SET body = @body
 WITH dropped AS (UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_body = NULL WHERE unique_keys.key = @key)
 UPDATE keyed SET run = @holder WHERE run = @next_id;
 
+-- name: RunsQueuedBehind :many
+-- The runs that wait for the keys of these holders.
+SELECT k.next_id::uuid FROM unnest(@holders::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.next_id FROM unique_keys i WHERE i.workflow_id = r.id OFFSET 0) k
+ WHERE k.next_id IS NOT NULL;
+
+-- name: QueuedSubmission :many
+SELECT next_body FROM unique_keys WHERE next_id = @id::uuid;
+
+-- name: DropQueuedSubmission :execrows
+-- It changes nothing if the run has got the key, or a later submission has replaced its content.
+UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_body = NULL WHERE next_id = @id::uuid AND next_body = @body::bytea;
+
 -- name: HasStarted :one
 -- Whether a job of a run has ended, or begun in vain, or a flow has made a call. A flow has also begun if it has
 -- stored anything else, or if Again has started its run; earlier releases do not set the flag then.

@@ -42,12 +42,21 @@ func newAddedGroup(headers map[string]string) *Group {
 
 // buildAddition returns the result of encodeAddition for the nodes that fn adds to an empty group.
 func buildAddition(target additionTarget, fn func(g *Group)) (*heddlev1.Graph, error) {
+	g, err := fillAddedGroup(fn)
+	if err != nil {
+		return nil, err
+	}
+	return g.encodeAddition(target)
+}
+
+// fillAddedGroup returns a group with the nodes that fn adds.
+func fillAddedGroup(fn func(g *Group)) (*Group, error) {
 	if fn == nil {
 		return nil, invalid(errors.New("the function that adds the workflow nodes is nil"))
 	}
 	g := newAddedGroup(nil)
 	fn(g)
-	return g.encodeAddition(target)
+	return g, nil
 }
 
 // encodeAddition checks the group's graph, and returns the message that adds it to a workflow. If the graph is too

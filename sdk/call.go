@@ -90,7 +90,8 @@ func callAs[T any](ctx context.Context, c *Client, who caller, op string, safety
 		case ctx.Err() != nil && (rpc.CanRetry(err, safety) || !connect.IsWireError(err)):
 			return zero, c.http.ExplainIfNotStarted(callerr.ContextEnded(ctx, op, err))
 		case !rpc.CanRetry(err, safety) || retryFor < 0 || failingFor >= retryFor,
-			rpc.IsMisconfigured(err) && try+1 >= c.engines.Count():
+			rpc.IsMisconfigured(err) && try+1 >= c.engines.Count(),
+			who == clientCaller && c.http.EngineHasStopped():
 			return zero, c.http.ExplainIfNotStarted(callerr.FromConnect(op, err))
 		}
 		c.switchEngine(e, err)

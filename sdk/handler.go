@@ -156,6 +156,7 @@ func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Gr
 	if len(graph.Nodes) == 0 {
 		return nil, nil
 	}
+	warnOfToleratedProducer(ctx, a, g)
 	return graph, nil
 }
 
@@ -199,7 +200,11 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 		return a.Backend.AppendPart(ctx, part)
 	}
 	target := additionTarget{codecs: a.Codecs, requireBatches: a.RequireBatches, upload: upload}
-	graph, err := buildAddition(target, withHeaders(headersForAddedJobs(ctx), fn))
+	added, err := fillAddedGroup(withHeaders(headersForAddedJobs(ctx), fn))
+	if err != nil {
+		return fmt.Errorf("add now: %w", err)
+	}
+	graph, err := added.encodeAddition(target)
 	if err != nil {
 		return fmt.Errorf("add now: %w", err)
 	}
@@ -210,6 +215,7 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	if err := a.Backend.Append(ctx, key, graph); err != nil {
 		return err
 	}
+	warnOfToleratedProducer(ctx, a, added)
 	if a.RecordAddition(key, digest.sum) {
 		a.WarnOnce("AddNow added nothing, because this attempt already used the key for different jobs; "+
 			"give each call its own key, such as one with the page number", "key", key, "nodes_not_added", digest.nodes)

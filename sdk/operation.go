@@ -96,7 +96,8 @@ func (c *Client) retryNotes(ctx context.Context, req *heddlev1.OperationServiceS
 	return count.GetNotes()
 }
 
-// CancelJobs cancels the unfinished jobs that match the filter, as [Run.Cancel] does.
+// CancelJobs cancels the unfinished jobs that match the filter, as [Run.Cancel] does. It does not select runs that are
+// queued behind a unique key, because they have no jobs yet. The client logs a warning that names them.
 //
 // The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
 // operator role. An empty filter returns ErrInvalid, unless its All field is set.
@@ -143,7 +144,7 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 	c.warnIfKindLacksPrefix(ctx, op, filter)
 	notes := c.retryNotes(ctx, req)
 	req.Id = cmp.Or(req.Id, uid.New().String()) // so that a repeated call starts nothing, also if middleware repeats it
-	_, err = call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceStartResponse, error) {
+	res, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.OperationServiceStartResponse, error) {
 		return messageOf(rpc.API(e).Operations.Start(ctx, connect.NewRequest(req)))
 	})
 	if err != nil {
@@ -152,6 +153,7 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 	for _, note := range notes {
 		c.logRetryNote(note, "operation", req.GetId())
 	}
+	c.logCancelNotes(res.GetNotes(), "operation", req.GetId())
 	return c.Operation(req.GetId()), nil
 }
 

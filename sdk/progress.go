@@ -16,7 +16,7 @@ import (
 
 // JobProgress is the progress that a handler reported with [Progress]. For a batch or workflow, it is the sum over all
 // jobs: Total then includes an estimate for unfinished jobs that have not reported, and Note is empty if several jobs
-// have reported.
+// have reported. A job, batch or workflow that has succeeded counts as complete, so Done is then at least Total.
 type JobProgress struct {
 	// Done is the amount of work completed, out of Total. Total is 0 if unknown.
 	Done, Total int64

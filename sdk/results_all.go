@@ -24,6 +24,9 @@ import (
 // finished, AllResults logs a warning, unless the job starts with AfterAny or AfterAtLeast. To read an unfinished batch
 // deliberately, as for a progress report, use [Kind.AllResultsOf].
 //
+// AllResults also logs a warning if it omits producers of this kind, or if the finished batch has other jobs but none
+// of this kind. A batch that has no jobs except producers of another kind is an empty list, and causes no warning.
+//
 // If the kind is [Kind.Versioned], AllResults checks all results before it yields the first one. It reads a batch of
 // more than 1 MiB twice for that.
 //
@@ -40,7 +43,8 @@ func (k Kind[A, R]) AllResults(ctx context.Context, path string) iter.Seq2[Membe
 }
 
 // AllResultsOf is like [Kind.AllResults], but reads a batch of the given run and also works outside a handler. An empty
-// path means the workflow itself.
+// path means the workflow itself. It never warns about an unfinished batch, and logs the other warnings to the client's
+// logger, once for each kind in a process.
 //
 //go:noinline
 func (k Kind[A, R]) AllResultsOf(ctx context.Context, run *Run, path string) iter.Seq2[Member[R], error] {
@@ -100,6 +104,8 @@ func (q memberQuery) readPages(ctx context.Context, resultType reflect.Type, eac
 			return fmt.Errorf("%w: the engine does not support AllResults; upgrade all engines of the cluster", ErrRefused)
 		case !q.allOfKind && resultType != reflect.TypeFor[json.RawMessage]():
 			q.warnIfMixed(ctx, page)
+		case q.allOfKind:
+			q.warnIfMissing(ctx, page)
 		}
 		unfinished = page.UnfinishedJobs
 		read += len(page.GetResults())
@@ -138,6 +144,29 @@ func (q memberQuery) warnIfMixed(ctx context.Context, page *heddlev1.ResultsResp
 		log.Warn("Results also yields jobs of other kinds; use AllResults to read only the jobs of this kind", "other_kind", otherKind)
 	} else {
 		log.Warn("Results omits the jobs of inner batches; use AllResults to read them too")
+	}
+}
+
+// warnedMissing has a pair of stored kind name and message for each warning that warnIfMissing has logged for a Run.
+var warnedMissing sync.Map
+
+// warnIfMissing warns if AllResults yields less than its caller probably expects. It does so once for each attempt of a
+// handler, and for AllResultsOf once for each kind in a process.
+func (q memberQuery) warnIfMissing(ctx context.Context, page *heddlev1.ResultsResponse) {
+	if !page.GetOmitsProducers() && page.GetOtherKind() == "" {
+		return
+	}
+	message := "AllResults omits the producers of this kind, which were added with AddFrom; " +
+		"read the jobs that they add instead, or read a named producer with Result"
+	attrs := []any{"path", q.path, "result_kind", q.storedKind()}
+	if page.GetOtherKind() != "" {
+		message = "AllResults yields nothing, because the batch has only jobs of other kinds; check the kind and the path"
+		attrs = append(attrs, "other_kind", page.GetOtherKind())
+	}
+	if handler, inHandler := q.from.(attemptSource); inHandler {
+		handler.a.WarnOnce(message, attrs...)
+	} else if _, hasWarned := warnedMissing.LoadOrStore([2]string{q.storedKind(), message}, true); !hasWarned {
+		q.logger(ctx).Warn(message, attrs...)
 	}
 }
 

@@ -402,6 +402,9 @@ func (r *Run) callForPaths(ctx context.Context, op string, safety rpc.Safety, pa
 // Cancelling a finished node has no effect and is not an error. The cancellation of a single job first waits until the
 // engine has applied any earlier large change to the run, such as a retry of over 10,000 jobs.
 //
+// If another run is queued behind this run's unique key ([ConflictRunAgain]), it starts next, and the client logs a
+// warning with its ID. You can cancel a queued run as a whole; none of its jobs runs then, including Cleanup nodes.
+//
 // A cancelled flow runs its undo functions before it finishes. If the flow is stuck, the cancellation may not complete
 // until you fix its code; [Run.Get] and [Run.Explain] report this.
 func (r *Run) Cancel(ctx context.Context, paths ...string) error {
@@ -417,9 +420,19 @@ func (r *Run) ForceCancel(ctx context.Context, paths ...string) error {
 
 func (r *Run) cancel(ctx context.Context, force bool, paths []string) error {
 	return r.callForPaths(ctx, "cancel", rpc.Repeatable, paths, func(ctx context.Context, e *rpc.Engine, path string) error {
-		_, err := rpc.API(e).Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: r.id, Path: path, Force: force}))
+		res, err := rpc.API(e).Workflows.Cancel(ctx, connect.NewRequest(&heddlev1.CancelRequest{WorkflowId: r.id, Path: path, Force: force}))
+		if err == nil {
+			r.c.logCancelNotes(res.Msg.GetNotes(), "workflow", r.id)
+		}
 		return err
 	})
+}
+
+// logCancelNotes logs the engine's warnings about a cancellation.
+func (c *Client) logCancelNotes(notes []string, attrs ...any) {
+	for _, note := range notes {
+		c.cfg.Logger.With(attrs...).Warn("the cancellation may not stop all work", "note", note)
+	}
 }
 
 // Dismiss marks a failed or cancelled job as succeeded. The result is encoded as JSON and becomes the job's result; nil

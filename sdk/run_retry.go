@@ -46,7 +46,8 @@ type RetryOptions struct {
 // Retry resets failed and cancelled jobs, along with the nodes that finished as a consequence. It returns the number of
 // jobs that will run again, or ErrRefused if there is nothing to retry. The client logs the engine's warnings, for
 // example if the retry reverts a cancellation, resends an email that may have been delivered, or leaves a dependent job
-// with an outdated result. To repair a run after an outage, set [RetryOptions.Recommended].
+// with an outdated result. They also name the continuations ([Client.SubmitAfter]) that have already failed, which need
+// their own retry. To repair a run after an outage, set [RetryOptions.Recommended].
 //
 // Retried jobs wait for unfinished upstream work. A job whose start condition no longer holds, such as the rollback of
 // a deploy that has now succeeded, is skipped; the client logs a warning if it is half done. To run it anyway, retry it

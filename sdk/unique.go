@@ -29,7 +29,7 @@ const (
 	// ConflictRefuse makes Submit return ErrAlreadyExists. The error identifies the existing run.
 	ConflictRefuse
 	// ConflictReplace cancels and replaces the existing run if none of its jobs has started. Otherwise it behaves like
-	// ConflictJoin.
+	// ConflictJoin. The cancellation is forced, so the replaced run's Cleanup nodes do not run.
 	ConflictReplace
 	// ConflictRunAgain starts one more run after the existing run finishes, using the newest submission. If UniqueFor
 	// reserves the key beyond the end of the run, it behaves like ConflictJoin.

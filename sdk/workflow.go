@@ -192,6 +192,8 @@ func (g *Group) Add(job Job) *Node {
 // To read a source page by page, let the producer add one page's jobs, and then the next page's producer with
 // Then(ctx).AddFrom. To use all the results, add a job outside the batch that runs After the batch.
 //
+// If a producer adds its own kind with [Group.Add] to a batch that tolerates failures, the worker logs a warning.
+//
 // The producer must be a plain job, not a flow or wait node. It cannot have parents; to start it later, add the
 // dependency to its batch. For a job that both does regular work and adds more jobs, as in a crawler, use [Group.Add].
 func (g *Group) AddFrom(producer Job) {

@@ -19,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
 	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
 // change is one run of a command that changes work, which is named by ids or by search words.
@@ -71,6 +72,8 @@ type change struct {
 	targetsOfRequest map[node][]snapshot
 	// awaitedRuns are the runs for whose end awaitTurn has waited.
 	awaitedRuns []string
+	// hasSaidNotes is set once the notes of the engine's plans have been printed.
+	hasSaidNotes bool
 }
 
 // changePlan is what a change is about to do.
@@ -293,10 +296,14 @@ func (c *change) findCall(ctx context.Context, id string, notFound error) (snaps
 }
 
 // findTarget is findSnapshot, except for a delete on an older engine. That removes only one run, so an earlier run must not
-// be replaced by the live one.
+// be replaced by the live one. A cancel also accepts a run that is queued behind a unique key.
 func (c *change) findTarget(ctx context.Context, id string) (snapshot, error) {
 	if c.action != heddlev1.Action_ACTION_DELETE {
-		return findSnapshot(ctx, c.e, id)
+		s, err := findSnapshot(ctx, c.e, id)
+		if run := queuedRunOf(err); run != "" && c.action == heddlev1.Action_ACTION_CANCEL && !strings.Contains(id, "/") {
+			return snapshot{node: node{run, wholeRun}, isQueued: true}, nil
+		}
+		return s, err
 	}
 	whole, err := canDeleteWholeFlows(ctx, c.e)
 	if err != nil {
@@ -310,6 +317,14 @@ func (c *change) findTarget(ctx context.Context, id string) (snapshot, error) {
 		return snapshot{}, err
 	}
 	return readSnapshot(ctx, c.e, n, time.Millisecond)
+}
+
+// queuedRunOf returns the ID of a run if the error says that it waits for its unique key, and otherwise "".
+func queuedRunOf(err error) string {
+	if refusal, ok := errors.AsType[*connect.Error](err); ok {
+		return refusal.Meta().Get(header.QueuedRun)
+	}
+	return ""
 }
 
 // selectionFor returns the selection for a filter. Unless the filter has states, it gets those of --state or the change's
@@ -363,6 +378,9 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 	if c.isRetry() && len(named) > 1 {
 		c.sortByFireTimes(ctx, named, order)
 	}
+	// The cancellation of a key's holder would start a queued run, so those come first.
+	isQueued := func(i int) bool { return named[i].isQueued }
+	order = append(slices.DeleteFunc(slices.Clone(order), func(i int) bool { return !isQueued(i) }), slices.DeleteFunc(order, isQueued)...)
 	var interruption error
 	for position, i := range order {
 		s := named[i]
@@ -454,7 +472,11 @@ func (c *change) changeNamed(ctx context.Context, pl *changePlan, s snapshot) (p
 		dropRefusedNodes(retry, plan)
 	}
 	answer, text, err := c.sendRequest(ctx, s, command)
-	if noted, ok := answer.(interface{ GetNotes() []string }); ok && plan.GetMore() { // a plan that is too large lacks notes
+	switch noted, ok := answer.(interface{ GetNotes() []string }); {
+	case !ok:
+	case c.action == heddlev1.Action_ACTION_CANCEL && !c.hasSaidNotes:
+		c.p.say(noted.GetNotes()...)
+	case plan.GetMore(): // a plan that is too large lacks notes
 		c.p.say(slices.DeleteFunc(slices.Clone(noted.GetNotes()), func(note string) bool { return slices.Contains(plan.GetNotes(), note) })...)
 	}
 	return answer, text, err

@@ -103,6 +103,7 @@ func (c *change) addRefusals(sum *heddlev1.OperationServiceCountResponse, pl *ch
 
 // sayNotes prints the engine's notes and the command's hints.
 func (c *change) sayNotes(count *heddlev1.OperationServiceCountResponse, isPreview bool) {
+	c.hasSaidNotes = true
 	c.p.say(count.GetNotes()...)
 	if c.hints != nil {
 		c.p.say(c.hints(count, isPreview)...)

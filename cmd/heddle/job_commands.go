@@ -79,7 +79,8 @@ A cancelled flow finishes only after its undo functions (compensation) have run.
 stuck, the cancellation may have to wait, and the command reports this.
 
 A tag: search also selects the workflows that have the tag. Separate runs that the cancelled work
-started, such as with Detach, are listed but keep running.
+started, such as with Detach, are listed but keep running. A run that is queued behind the unique
+key of a cancelled run is also listed, and starts next. To cancel a queued run, pass its full ID.
 
 --force skips cleanup jobs and the undo functions of flows, including flows inside a workflow. For
 example, a payment is then not refunded. The audit log records the forced cancellation, and the

@@ -34,6 +34,8 @@ type snapshot struct {
 	workflow *heddlev1.Workflow // nil for a batch or a job in it
 	jobOrRun jobOrRun           // nil for a batch
 	isFlow   bool
+	// isQueued is true for a run that waits for its unique key. Only its node is known.
+	isQueued bool
 	// callPath names a call that has no node, such as a step. If it is set, node is the call's run and all else is empty.
 	callPath string
 	// typedKey is the unique key, with any path, by which the command line has named it. It may be empty.

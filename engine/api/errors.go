@@ -135,6 +135,9 @@ func toConnectError(err error) *connect.Error {
 			if blocked, ok := errors.AsType[*model.BlockedByRunError](err); ok {
 				converted.Meta().Set(header.BlockedBy, blocked.Run.String())
 			}
+			if waits, ok := errors.AsType[*model.WaitsError](err); ok {
+				converted.Meta().Set(header.QueuedRun, waits.ID.String())
+			}
 			return converted
 		}
 	}

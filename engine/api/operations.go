@@ -80,11 +80,12 @@ func (s *operationService) Start(ctx context.Context, req *connect.Request[heddl
 	if err := errors.Join(checkRetryFields(req.Msg), s.checkPostFields(req.Msg)); err != nil {
 		return nil, err
 	}
-	op, err := s.operations.Start(ctx, req.Msg)
+	var queued model.QueuedRuns
+	op, err := s.operations.Start(model.WithQueuedRuns(ctx, &queued), req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.OperationServiceStartResponse{Operation: op}), nil
+	return connect.NewResponse(&heddlev1.OperationServiceStartResponse{Operation: op, Notes: queued.Notes()}), nil
 }
 
 // retryFields are the options of a retry that Count and Start share.

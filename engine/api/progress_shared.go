@@ -90,6 +90,10 @@ func (s *progressService) readSnapshot(ctx context.Context, id uid.Workflow, nod
 	if err != nil {
 		return nil, err
 	}
+	// A batch can succeed although some jobs stopped halfway, because they were skipped or their failure is tolerated.
+	if p := res.GetProgress(); res.GetState() == heddlev1.State_STATE_SUCCEEDED && p.GetDone() < p.GetTotal() {
+		res.Progress = &heddlev1.JobProgress{Done: p.GetTotal(), Total: p.GetTotal(), Note: p.GetNote()}
+	}
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(res)
 	if err != nil {
 		return nil, err

@@ -71,6 +71,7 @@ func fillLease(lease *heddlev1.Lease, grant *raftsched.Grant, nowMicros int64) {
 	// First tells the worker that there are no stored steps or calls to read. A run that Again has
 	// started is new too, but it has a state to read.
 	lease.First = row.Flags&(model.FlagNew|model.FlagBegun) == model.FlagNew
+	lease.Producer = row.Flags&model.FlagProducer != 0
 	lease.Flow = row.Flags&model.FlagFlow != 0
 	if row.DeadlineAt != 0 && !lease.Flow {
 		lease.DeadlineIn = durationpb.New(time.Duration(max(row.DeadlineAt-nowMicros, 0)) * time.Microsecond)

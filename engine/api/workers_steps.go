@@ -48,7 +48,9 @@ func (s *workerService) ReadSteps(ctx context.Context, req *connect.Request[hedd
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.ReadStepsResponse{More: earlier.More, Life: earlier.Life, Steps: stepMessages(earlier.Steps)}), nil
+	return connect.NewResponse(&heddlev1.ReadStepsResponse{
+		More: earlier.More, Life: earlier.Life, Steps: stepMessages(earlier.Steps), FillsTolerantBatch: earlier.FillsTolerantBatch,
+	}), nil
 }
 
 func (s *workerService) readStepsOfMany(ctx context.Context, m *heddlev1.ReadStepsRequest) (*heddlev1.ReadStepsResponse, error) {

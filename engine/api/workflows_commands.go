@@ -12,7 +12,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// Cancel cancels a node or a whole workflow. The response says which flows have yet to undo their work.
+// Cancel cancels a node or a whole workflow. The response says which flows have yet to undo their work, and which run starts next.
 func (s *workflowService) Cancel(ctx context.Context, req *connect.Request[heddlev1.CancelRequest]) (*connect.Response[heddlev1.CancelResponse], error) {
 	ctx, err := withAuditNote(ctx, req.Msg)
 	if err != nil {
@@ -22,7 +22,8 @@ func (s *workflowService) Cancel(ctx context.Context, req *connect.Request[heddl
 	if err != nil {
 		return nil, err
 	}
-	if err := s.commander.Cancel(ctx, id, node, req.Msg.GetForce()); err != nil {
+	var queued model.QueuedRuns
+	if err := s.commander.Cancel(model.WithQueuedRuns(ctx, &queued), id, node, req.Msg.GetForce()); err != nil {
 		return nil, err
 	}
 	if model.PlanOf(ctx) != nil { // this is a dry run, so nothing is stopping
@@ -33,6 +34,7 @@ func (s *workflowService) Cancel(ctx context.Context, req *connect.Request[heddl
 		s.errors.log.WarnContext(ctx, "cannot list the jobs that are still stopping after a cancellation", "workflow", id, "error", err)
 		res = &heddlev1.CancelResponse{}
 	}
+	res.Notes = queued.Notes()
 	return connect.NewResponse(res), nil
 }
 
@@ -67,7 +69,7 @@ func (s *workflowService) Dismiss(ctx context.Context, req *connect.Request[hedd
 	}
 	var findings model.RetryFindings
 	err = s.commander.Dismiss(model.WithRetryFindings(ctx, &findings), id, node, m.GetStep(), result)
-	return respond(&heddlev1.DismissResponse{Notes: findings.OrderNotes()}, err)
+	return respond(&heddlev1.DismissResponse{Notes: append(findings.OrderNotes(), findings.Continuations.Notes()...)}, err)
 }
 
 // dismissInsideFlow dismisses something that has no named node of its own: a step of a flow, or a

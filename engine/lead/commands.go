@@ -163,20 +163,34 @@ func (c commander) AppendPart(ctx context.Context, part *model.Part, lease *api.
 func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) error {
 	cancel := func(id uid.Workflow) error {
 		return c.leader.runCommand(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (model.Effects, error) {
-			if plan := model.PlanOf(ctx); plan != nil && node <= 1 {
-				var err error
-				plan.StartedRuns, err = c.leader.views.StartedRuns(ctx, heddlev1.Action_ACTION_CANCEL, []uid.Workflow{id})
-				if err != nil {
-					return model.Effects{}, err
-				}
-			}
-			return c.leader.store.Cancel(ctx, reign, id, node, force, leased)
+			return c.cancelRun(ctx, reign, id, node, force, leased)
 		})
 	}
 	if node > 1 {
 		return cancel(id)
 	}
 	return c.leader.onLiveRun(ctx, id, cancel)
+}
+
+// cancelRun cancels a node, or a whole run that is queued behind a unique key. It also lists the runs that it leaves behind.
+func (c commander) cancelRun(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID, force bool, leased store.Leases) (model.Effects, error) {
+	l := c.leader
+	var queued model.QueuedRuns
+	if err := l.views.AddRunQueuedBehind(ctx, &queued, id); err != nil { // the cancel may pass the key on, so this comes first
+		return model.Effects{}, err
+	}
+	effects, err := l.store.Cancel(ctx, reign, id, node, force, leased)
+	if errors.Is(err, model.ErrNotFound) && node == dag.Root {
+		return l.store.CancelQueued(ctx, reign, id, l.cfg.Limits.Decode)
+	}
+	// A dry run of the store starts with an empty plan, so these are added afterwards.
+	if wanted := model.QueuedRunsOf(ctx); wanted != nil {
+		*wanted = queued
+	}
+	if plan := model.PlanOf(ctx); plan != nil && err == nil && node <= 1 {
+		plan.StartedRuns, err = l.views.StartedRuns(ctx, heddlev1.Action_ACTION_CANCEL, []uid.Workflow{id})
+	}
+	return effects, err
 }
 
 // newRetryOptions names the retries that need ability.Order.

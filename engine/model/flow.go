@@ -117,7 +117,8 @@ type StoredRound struct {
 
 // These are the flags of a job's row that a worker learns with its lease. Package tables describes all flags.
 const (
-	FlagFlow  int32 = 1 << 12
-	FlagBegun int32 = 1 << 19
-	FlagNew   int32 = 1 << 29
+	FlagFlow     int32 = 1 << 12
+	FlagProducer int32 = 1 << 16
+	FlagBegun    int32 = 1 << 19
+	FlagNew      int32 = 1 << 29
 )

@@ -102,6 +102,8 @@ type Plan struct {
 	OpenMarks int64
 	// StartedRuns has the runs that a cancel or delete would leave alone, although its run has started them.
 	StartedRuns *heddlev1.StartedRuns
+	// Queued has the runs that a cancel would release, because they wait for the unique keys of its runs.
+	Queued QueuedRuns
 	// NotListening counts the flows that would get a message for which they are not waiting.
 	NotListening int64
 	// Unchecked counts the jobs of an operation for which there was no time to work out what would happen.
@@ -281,6 +283,7 @@ func (p *Plan) Notes() []string {
 	if len(p.StillStarting) > 0 {
 		notes = append(notes, fmt.Sprintf("These downstream jobs do not need the cancelled work to succeed, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
 	}
+	notes = append(notes, p.Queued.Notes()...)
 	if p.EndsSleep {
 		notes = append(notes, fmt.Sprintf("The sleep would end early, so the following work could start at once: %s.", cmp.Or(p.StartingEarly.String(), "the work that depends on the sleep's batch or run")))
 	}

@@ -37,6 +37,8 @@ type RetryFindings struct {
 	// OvertakenRuns counts the runs that may take the last result of their schedule back from a later run. A dismissal can do that too.
 	OvertakenRuns int64
 	OutOfDateFindings
+	// Continuations are the other runs that the repair does not resume. A dismissal can leave them behind too.
+	Continuations FailedContinuations
 	// Reactions are the nodes and calls that started after the failure being retried. The engine cannot
 	// tell a compensation, such as a refund, from an alert.
 	Reactions Names
@@ -183,6 +185,7 @@ func (f *RetryFindings) Notes() []string {
 			"the next run repeat work. To avoid that, retry with the fresh option, dismiss without a result, or give up the run.", countOf(f.OvertakenRuns, "run")))
 	}
 	notes = append(notes, f.outOfDateNotes()...)
+	notes = append(notes, f.Continuations.Notes()...)
 	if f.FlowsWithoutRepeats == 0 {
 		return notes
 	}

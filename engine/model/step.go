@@ -27,4 +27,6 @@ type EarlierSteps struct {
 	Steps []Step // with Job, Name and Result, in the order of the names
 	More  bool   // further steps may follow the last one
 	Life  int32  // the present life of the job
+	// FillsTolerantBatch is as in ReadStepsResponse.
+	FillsTolerantBatch bool
 }

@@ -35,6 +35,12 @@ func (s *Steps) Read(ctx context.Context, session uint64, job uid.Job, lease uin
 		return earlier, err
 	}
 	earlier.Life = used.life
+	if used.isProducer {
+		earlier.FillsTolerantBatch, err = s.handlerQueries.ToleratesFailures(ctx, db.ToleratesFailuresParams{ID: job.Workflow, Batch: used.batch})
+		if err != nil {
+			return earlier, fmt.Errorf("read the batch of job %s: %w", job, err)
+		}
+	}
 	if used.steps == 0 {
 		return earlier, nil
 	}

@@ -106,7 +106,7 @@ func (s *Steps) readUsages(ctx context.Context, leases map[uid.Job]uint64) (map[
 	usages := make(map[uid.Job]jobUsage, len(rows))
 	for _, row := range rows {
 		job := uid.Job{Workflow: row.WorkflowID, Node: row.Node}
-		used := jobUsage{leaseID: leases[job], life: row.Life, steps: int(row.Steps), bytes: row.Bytes}
+		used := jobUsage{leaseID: leases[job], life: row.Life, steps: int(row.Steps), bytes: row.Bytes, isProducer: row.IsProducer, batch: row.Batch}
 		if before := int(row.Attempt); before > 0 {
 			used.renewedMaxAttempts = int16(retry.Renewed(retry.Decode(row.Opts).Retry, before))
 		}
@@ -125,6 +125,8 @@ type jobUsage struct {
 	// renewedMaxAttempts is the job's new limit of attempts once this attempt has stored a step (T2). It is 0 if the
 	// limit stays as it is.
 	renewedMaxAttempts int16
+	isProducer         bool
+	batch              int32
 }
 
 // errFull means that a job has reached the limit on the number or the size of its steps.

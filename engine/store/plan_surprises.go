@@ -91,6 +91,9 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 	if err := addOutdatedContinuations(ctx, tx, findings, graphs); err != nil {
 		return err
 	}
+	if err := addFailedContinuations(ctx, tx, &findings.Continuations, graphs); err != nil {
+		return err
+	}
 	return addFlowsWithoutRepeats(ctx, tx, failedFlows, findings)
 }
 

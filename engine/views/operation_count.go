@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -45,7 +46,7 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 	var counts operationCounts
 	check := v.newDryRun(req, planner)
 	if !none {
-		counts, err = v.countSelected(ctx, req, frozen, check)
+		counts, err = v.countSelected(model.WithQueuedRuns(ctx, &check.plan.Queued), req, frozen, check)
 		if err != nil {
 			return nil, fmt.Errorf("count jobs: %w", err)
 		}
@@ -85,10 +86,13 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 }
 
 // CountSelected counts the jobs that an operation will look at, whether it changes them or not.
-// If more is true, the count is a lower bound.
+// If more is true, the count is a lower bound. For a cancel, it also fills in the model.QueuedRuns of the context.
 func (v *Views) CountSelected(ctx context.Context, action heddlev1.Action, frozen *heddlev1.Selection) (jobs int64, more bool, err error) {
 	// The sum is the same with force, which needs fewer reads.
 	counts, err := v.countSelected(ctx, &heddlev1.OperationServiceCountRequest{Action: action, Force: true}, frozen, nil)
+	if queued := model.QueuedRunsOf(ctx); queued != nil && action == heddlev1.Action_ACTION_CANCEL {
+		queued.More = counts.more
+	}
 	return counts.jobs + counts.passedOver, counts.more, err
 }
 
@@ -113,6 +117,11 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 			return err
 		}
 		_ = counts.runs.addRunsOf(rows) // it never fails
+		if action == heddlev1.Action_ACTION_CANCEL {
+			if err := v.addRunsQueuedBehindJobs(ctx, model.QueuedRunsOf(ctx), rows); err != nil {
+				return err
+			}
+		}
 		if action == heddlev1.Action_ACTION_CANCEL && !req.GetForce() {
 			rest, err := withoutCleanup(ctx, v.readDB, rows, req.GetCancelledNode())
 			if err != nil {

@@ -30,6 +30,10 @@ type batchResults struct {
 	pathPrefix string
 	// hasInnerBatches is set only if there is no kind.
 	hasInnerBatches bool
+	// omitsProducers and otherKind are as in ResultsResponse. start is params.After of the first page.
+	omitsProducers bool
+	otherKind      string
+	start          int32
 	// unfinishedJobs is as in ResultsResponse. unfinishedIfEmpty replaces it if there are no results.
 	unfinishedJobs, unfinishedIfEmpty *int64
 	// snapshot is this read's own, and repeats is that of the interrupted read that it repeats, if any.
@@ -63,6 +67,7 @@ func (v *Views) openBatchResults(ctx context.Context, q model.ResultsQuery, batc
 		Hi:         last,
 		MaxRows:    maxResultsPerPage,
 	}}
+	b.start = b.params.After
 	var err error
 	b.replaced, err = v.mainDB.Additions(ctx, db.AdditionsParams{ID: id, OnlyReplaced: true})
 	if err != nil {
@@ -132,6 +137,36 @@ func (b *batchResults) sendAll(ctx context.Context, send func([]*heddlev1.Result
 	return nil
 }
 
+// findOtherKind sets otherKind after a read that has found no results. An unfinished batch may still get jobs of the kind.
+func (b *batchResults) findOtherKind(ctx context.Context, q model.ResultsQuery) error {
+	if b.kind == "" || q.After > 0 || b.omitsProducers {
+		return nil
+	}
+	hasEnded := b.snapshot.GetBatchFinished()
+	if b.batch == int32(dag.Root) {
+		runs, err := b.views.mainDB.FindWorkflow(ctx, q.Workflow)
+		if err != nil {
+			return err
+		}
+		hasEnded = len(runs) > 0 && runs[0].State == tables.StateEnded
+	}
+	b.params.After, b.params.ByRoute, b.params.AnyRoute = b.start, false, true
+	for hasMore := hasEnded; hasMore && b.otherKind == ""; {
+		var (
+			members []storedResult
+			err     error
+		)
+		members, hasMore, err = b.nextPage(ctx)
+		if err != nil {
+			return err
+		}
+		if len(members) > 0 {
+			b.otherKind = members[0].kind
+		}
+	}
+	return nil
+}
+
 // nextPage reads the next rows, and returns those that belong to the results. That may be none of them.
 func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, hasMore bool, err error) {
 	rows, err := b.views.mainDB.Results(ctx, b.params)
@@ -150,6 +185,10 @@ func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, ha
 	for _, row := range rows {
 		prefix, isInside := prefixes[row.Batch]
 		if !isInside || b.isReplaced(row.Node) || b.resets.reverts(row.Batch, row.Node, dag.Outcome(row.Outcome)) {
+			continue
+		}
+		if row.Flags&tables.FlagProducer != 0 {
+			b.omitsProducers = true
 			continue
 		}
 		if b.repeats != nil && row.FinishedAt.Time.UnixMicro() > b.repeats.GetAtUs() {

@@ -79,7 +79,7 @@ func parse(args []string) (o options, err error) {
 	fs.StringVar(&o.listen, "listen", "127.0.0.1:0", "address for the engine to listen on")
 	fs.Float64Var(&o.refuse, "refuse", 0.008, "fraction of addresses (0 to 1) that the mail server rejects permanently")
 	fs.Float64Var(&o.busy, "busy", 0.05, "fraction of addresses (0 to 1) that the mail server greylists once or twice")
-	fs.Float64Var(&o.tolerance, "tolerance", 2, "percentage of a batch's emails that can fail without failing the batch")
+	fs.Float64Var(&o.tolerance, "tolerance", 10, "percentage of a batch's emails that can fail without failing the batch")
 	fs.DurationVar(&o.wait, "wait", time.Second, "time between the last offer and the first reminder")
 	fs.BoolVar(&o.killWorker, "kill-worker", false, "run the workers as processes, and kill one of them half-way through the offers")
 	fs.BoolVar(&o.verbose, "verbose", false, "also show what the workers log about emails that are refused, greylisted or throttled")

@@ -6,7 +6,7 @@ limits:
 jobs:
   offer:
     each: {file: people.xlsx, id: email, except: unsubscribed.csv, recheck: true}
-    tolerance: 2%
+    tolerance: 10%
     uses: smtp/shop
     kind: smtp
     args:

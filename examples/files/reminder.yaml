@@ -3,7 +3,7 @@ name: tea-reminder
 jobs:
   emails:
     each: {file: people.xlsx, id: email, except: [bought.csv, unsubscribed.csv], recheck: true, empty: ok}
-    tolerance: 2%
+    tolerance: 10%
     uses: smtp/shop
     kind: smtp
     args:

@@ -11,7 +11,7 @@ jobs:
     after: ok
     each: {file: people.xlsx, id: email, except: unsubscribed.csv, recheck: true}
     stages: {sizes: [100, 5000], pause: 1h}
-    tolerance: 2%
+    tolerance: 10%
     uses: smtp/shop
     retry: {attempts: 4, delay: 5m}
     kind: smtp

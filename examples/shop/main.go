@@ -1,6 +1,6 @@
 // Command shop is a small web application that embeds a Heddle engine. It enqueues and completes jobs in
 // database/sql transactions, records traces, and serves the admin page under /admin/. See replica.go for the setup,
-// orders.go for the jobs, and web.go for the pages.
+// orders.go for the jobs, and web.go for the web server.
 //
 // Without flags, it starts Postgres and two replicas, and runs until Ctrl+C. Place an order on either replica, and
 // then kill one: the other takes over its jobs. With -postgres, it runs a single replica, and reads the admin page's

@@ -43,7 +43,6 @@ func replica(ctx context.Context, postgres string, site net.Listener, admin logi
 	mux := s.routes()
 	mux.Handle("/admin/", admin.require(e.Handler()))
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
-	defer server.Close()
-	go server.Serve(site) //nolint:errcheck // it ends with Close
-	return e.Run(ctx, worker.Run)
+	// Run stops the engine last, so open requests can still use it.
+	return e.Run(ctx, worker.Run, func(ctx context.Context) error { return serve(ctx, server, site) })
 }

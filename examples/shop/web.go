@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"crypto/subtle"
 	"errors"
 	"html/template"
 	"log/slog"
+	"net"
 	"net/http"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -26,6 +29,21 @@ var page = template.Must(template.New("").Parse(`<!doctype html>
 <li>order-{{.ID}}: <bdi>{{.Item}}</bdi>, <b>{{.State}}</b>{{end}}
 </ul>
 `))
+
+// serve runs a web server until ctx is done, and then lets its open requests finish.
+func serve(ctx context.Context, server *http.Server, listener net.Listener) error {
+	defer server.Close()
+	failed := make(chan error, 1)
+	go func() { failed <- server.Serve(listener) }()
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second) // Run waits for 23 seconds
+	defer cancel()
+	return server.Shutdown(ctx)
+}
 
 func (s *shop) routes() *http.ServeMux {
 	mux := http.NewServeMux()

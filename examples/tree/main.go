@@ -82,6 +82,8 @@ func follow(ctx context.Context, c *heddle.Client, mended *atomic.Bool) error {
 	}
 
 	mended.Store(true)
+	// The client logs the engine's warnings about every retry. A real release would have to check them.
+	fmt.Println("retrying release/test; expect warnings, because the rollback has already run and a retry does not reverse it")
 	if _, err := r.Retry(ctx, heddle.RetryOptions{Path: "release/test"}); err != nil {
 		return err
 	}

@@ -67,8 +67,9 @@ type breaker struct {
 }
 
 // admit waits for the campaign's turn and its pace. Unless it returns an error, which is a *hold or that of ctx, the
-// caller must call endTurn. A probe does so only after the server's reply.
-func (b *breaker) admit(ctx context.Context, trial bool) (isProbe bool, err error) {
+// caller must call endTurn. A probe does so only after the server's reply. rejections is how often in a row the email has
+// been rejected.
+func (b *breaker) admit(ctx context.Context, trial bool, rejections int) (isProbe bool, err error) {
 	select {
 	case b.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -77,8 +78,8 @@ func (b *breaker) admit(ctx context.Context, trial bool) (isProbe bool, err erro
 	for err == nil {
 		h, wait := b.start()
 		switch {
-		case h != nil && h.left() > 0 && !trial:
-			err = h
+		case h != nil && h.left() > 0 && !trial && (rejections > 0 || !h.passesUntried):
+			err = h.extendedFor(rejections)
 		case wait == 0:
 			return h != nil, nil
 		default:
@@ -111,7 +112,9 @@ func (b *breaker) accepted(began time.Time) (heldBy string) {
 		if began.Before(b.hold.at) {
 			return ""
 		}
-		heldBy = b.hold.unclearReply
+		if !b.hold.passesUntried { // otherwise this email was never held, and says nothing about the reply
+			heldBy = b.hold.reply
+		}
 	}
 	b.acceptedAt, b.tripped, b.hold = time.Now(), time.Time{}, nil
 	clear(b.rejections)
@@ -144,6 +147,11 @@ func (b *breaker) holdBack(wanted *hold) (h *hold, begun bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.hold != nil && b.hold.left() > 0 {
+		if b.hold.passesUntried && !wanted.passesUntried {
+			forAll := *b.hold // other goroutines may be reading the hold
+			forAll.passesUntried = false
+			b.hold = &forAll
+		}
 		return b.hold, false
 	}
 	wanted.beginAfter(b.hold)

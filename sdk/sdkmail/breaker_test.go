@@ -75,3 +75,78 @@ func TestEmailsDoNotQueueInTheMailer(t *testing.T) {
 		}
 	})
 }
+
+// The job is not postponed, so a deploy cannot make the worker forget the rejection.
+func TestAnIsolatedRejectionIsJudgedInItsFirstAttempt(t *testing.T) {
+	for reply, want := range map[string]string{unexplained: "failed", "451 4.3.0 Error: queue file write error": "retried"} {
+		for _, nextEmailIn := range []time.Duration{100 * time.Millisecond, 3 * time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				c := startCampaign(t, 1, refusingBad(reply))
+				time.AfterFunc(nextEmailIn, func() { c.add(1, "reader", "") })
+				_, err := c.workers[0].sendFor(t.Context(), heddle.Info{WorkflowID: "reader"}, Message{To: []string{"bad@b.c"}, Text: "t"})
+				if verdict(err) != want {
+					t.Errorf("%s, with the next email after %v: %v", reply, nextEmailIn, err)
+				}
+			})
+		}
+	}
+}
+
+func TestEachWorkerProbesAHeldCampaignWithOneEmail(t *testing.T) {
+	const probesPerHour = int(time.Hour / holdLongest)
+	// Among several workers, an email that is new to a worker may follow a probe that is not.
+	for workers, probesPerPause := range map[int]int{1: 1, 3: 2 * 3} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startCampaign(t, workers, refusingBad("554 5.2.252 SendAsDenied"))
+			c.add(20, "bad", "")
+			c.after(time.Hour)
+			before := c.server.Count(".")
+			c.after(time.Hour)
+			if probes := c.server.Count(".") - before; probes < probesPerHour || probes > probesPerPause*probesPerHour {
+				t.Errorf("%d workers sent %d probes in an hour", workers, probes)
+			}
+		})
+	}
+}
+
+func TestRepeatedRejectionsHoldNoNewEmailOfTheCampaign(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCampaign(t, 1, refusingBad(unexplained))
+		c.add(4, "bad", "")
+		c.after(2*time.Hour + 5*time.Minute)
+		if _, err := c.workers[0].sendFor(t.Context(), heddle.Info{WorkflowID: "bad"}, hello); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// New emails pass the hold, so their acceptance does not make its reply a quota that has been lifted.
+func TestBadEmailsFailAlthoughNewEmailsOfTheCampaignKeepPassing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCampaign(t, 1, refusingBad(unexplained))
+		c.add(4, "bad", "")
+		for range 3 * 48 {
+			c.after(31 * time.Minute)
+			if _, err := c.workers[0].sendFor(t.Context(), heddle.Info{WorkflowID: "bad"}, hello); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, failed, last := c.after(0); failed != 4 {
+			t.Errorf("%d of 4 bad emails have failed after three days: %v", failed, last)
+		}
+	})
+}
+
+// All emails get the reply at first, but only the bad ones keep getting it.
+func TestABadAddressIsNotTheProbeEveryTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lifted := time.Now().Add(time.Hour)
+		c := startCampaign(t, 1, documentedReply{text: unexplained}.script(".", func(now mailtest.Turn) bool {
+			return time.Now().Before(lifted) || now.To != "RCPT TO:<reader4@example.org>"
+		}))
+		c.add(4, "reader", "")
+		if sent, _, last := c.after(time.Hour + 5*holdLongest); sent != 1 {
+			t.Errorf("the good email still waits: %v", last)
+		}
+	})
+}

@@ -28,7 +28,8 @@ type handover struct {
 
 	usesDefaultSender bool
 
-	hadSeat bool // the email may have been offered to the server
+	hadSeat        bool // the email may have been offered to the server
+	isNewlyDoubted bool // the email has just got an unclear reply for the first time
 
 	outcome
 	todo    []string // recipients without an outcome

@@ -56,7 +56,7 @@ func newHistory() *history {
 	}
 }
 
-// accepted records an accepted email. A reply that had postponed it, or had held its campaign, was a limit.
+// accepted records an accepted email. A reply that had postponed it, or had held it, was a limit.
 func (h *history) accepted(job, recipient, heldBy string, began time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -116,11 +116,11 @@ func (h *history) isLimit(reply string) bool {
 	return time.Now().Before(h.limitUntil[reply])
 }
 
-// renews reports whether a reply has been lifted within giveUpAfter. Emails may wait behind such a quota for days.
-func (h *history) renews(reply string) bool {
+// liftedWithin reports whether the server has recently lifted a reply. Emails may wait behind such a quota for days.
+func (h *history) liftedWithin(reply string, d time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return time.Since(h.liftedAt[reply]) < giveUpAfter
+	return time.Since(h.liftedAt[reply]) < d
 }
 
 // forget is called when a reply has counted against a job, so that a later success does not turn it into a limit.

@@ -34,9 +34,14 @@ type hold struct {
 	at      time.Time
 	length  time.Duration
 	login   bool // more tries may lock the account
-	// unclearReply is the reply for which a breaker holds its campaign. Such a hold never closes the shared resource.
-	unclearReply string
-	// unbounded exempts a rejected email from the engine's limit of a day: see Mailer.postpone.
+	// reply is the essence of the rejection. The server has lifted that reply if it accepts an email after the hold.
+	reply string
+	// ofCampaign is set for the hold of a breaker, which never closes the shared resource.
+	ofCampaign bool
+	// passesUntried is set if a repeated rejection began the breaker's hold. It then stops only emails that have been
+	// rejected too, because a few bad emails must not stop the others whenever they return.
+	passesUntried bool
+	// unbounded exempts emails from the engine's limit of a day, because the reply may be a quota: see Mailer.postpone.
 	unbounded bool
 }
 
@@ -59,6 +64,14 @@ func (h *hold) textWith(why string) string {
 // left is the rest of the time, in whole seconds.
 func (h *hold) left() time.Duration {
 	return max(0, h.length-time.Since(h.at)+time.Second-1).Truncate(time.Second)
+}
+
+// extendedFor returns a breaker's hold for an email that has been rejected so many times. The least rejected email
+// returns first and becomes the probe. Otherwise one bad address could be the probe every time.
+func (h *hold) extendedFor(rejections int) *hold {
+	extended := *h
+	extended.length += min(time.Duration(rejections)*doubtWait, time.Minute)
+	return &extended
 }
 
 // stops reports whether a mail has to wait. The engine holds back a job that names its provider.
@@ -86,7 +99,9 @@ func (h *hold) beginAfter(previous *hold) {
 func (h *hold) putOff(ctx context.Context, trial, refused bool) error {
 	wait := max(h.left(), time.Second)
 	switch provider := resource.OfKind(heddle.JobInfo(ctx).Uses, resourceKind); {
-	case provider != "" && !trial && h.unclearReply == "":
+	case provider != "" && !trial && h.unbounded && !refused:
+		wait = min(wait, holdHandedOver) // the rejected job closes the resource, and this one returns to wait for it
+	case provider != "" && !trial && !h.ofCampaign:
 		if h.login {
 			wait = min(wait, closedForLogin)
 		}

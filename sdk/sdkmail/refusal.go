@@ -64,6 +64,9 @@ var (
 	// mailboxWords say what is wrong with a mailbox. "Mailbox unavailable" does not: RFC 5321 suggests it for every 450
 	// and 550, and some servers use it for their sending limit.
 	mailboxWords = regexp.MustCompile(`mailbox\W+(is |has been |was )?(full|(over )?quota|not found|does not exist|unknown|disabled|inactive)|(no such|unknown|invalid) mailbox`)
+	// malformedWords are those of Amazon SES, which checks the syntax of addresses only after the message.
+	malformedWords = regexp.MustCompile(`transaction failed: (invalid (domain name|(email )?address)|illegal (email )?address|missing (final|domain|local name)|` +
+		`(domain|local address) (contains|starts with|ends with))`)
 	// laterWords may mean a limit of the account, even beside mailWords.
 	laterWords = regexp.MustCompile(`try (again )?later`)
 
@@ -134,6 +137,8 @@ func (s *setback) blames(known sending) blame {
 		return unclear
 	case email.NoSuchRecipient.MatchString(words), mailboxWords.MatchString(words), isTooLarge && n >= 500 && !laterWords.MatchString(words):
 		return theMail
+	case n >= 500 && malformedWords.MatchString(words) && !s.names(known.sender):
+		return theMail
 	case s.step > atRecipient && s.names(known.recipient) && !s.names(known.sender):
 		return theMail
 	}
@@ -168,6 +173,15 @@ func (s *setback) essence(sender string) string {
 
 // crowded reports whether the server asks for fewer connections.
 func (s *setback) crowded() bool { return code(s.err)/100 == 4 && crowdWords.MatchString(s.words()) }
+
+// outOfCredits reports whether the server defers the login because a quota is used up, as SendGrid does.
+func (s *setback) outOfCredits() bool {
+	return s.step == loggingIn && code(s.err)/100 == 4 && strings.Contains(s.words(), "credits")
+}
+
+// mayBeQuota reports whether a setback that concerns the account may end when a quota renews. A lost connection and
+// a demand for credentials do not.
+func (s *setback) mayBeQuota() bool { return code(s.err) >= 400 && code(s.err)/10 != 53 }
 
 // aboutSender reports whether the server seems to refuse the sender for good.
 func (s *setback) aboutSender() bool {

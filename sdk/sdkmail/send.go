@@ -31,11 +31,11 @@ const resourceKind = "smtp"
 //   - If the message is invalid or permanently rejected, the error is a [heddle.NoRetry].
 //   - If the server defers the email, for example by greylisting, the job's retry policy applies.
 //   - If a quota is exhausted, the credentials are wrong or the server is unreachable, the error is a
-//     [heddle.Throttled] or [heddle.Snooze]. The job waits without using up an attempt. It fails if the server keeps
-//     rejecting it for 24 hours.
-//   - If a rejection is unclear, the job waits in the same way. The rejection counts against the email once it recurs
-//     while other emails are accepted. If three recipients in a row get one, their campaign is held for up to 24 hours,
-//     and other email continues.
+//     [heddle.Throttled] or [heddle.Snooze]. The job waits without using up an attempt. It fails after 24 hours if the
+//     worker cannot connect or log in, and after five days if the server keeps rejecting it and never renews the quota.
+//   - If a rejection is unclear, Send waits up to four seconds, and tries again if the server has accepted another email.
+//     A second rejection then counts against the email. Otherwise the job is postponed. If three recipients in a row get
+//     an unclear rejection, their campaign is held for up to 24 hours, and other email continues.
 //   - If no connection becomes free within five seconds, the error is a [heddle.Snooze]. Return it, because later
 //     calls in the same attempt fail too. If the handler has already sent an email, Send keeps waiting instead.
 //   - If the server does not reply after the email was fully transmitted, the error wraps [ErrInDoubt].
@@ -136,7 +136,7 @@ func (m *Mailer) hand(ctx, queueCtx context.Context, d *handover) error {
 
 func (m *Mailer) handOnce(ctx, queueCtx context.Context, d *handover) error {
 	var s *seat
-	isProbe, err := d.breaker.admit(queueCtx, d.trial)
+	isProbe, err := d.breaker.admit(queueCtx, d.trial, m.history.previous(d.job).times)
 	if err == nil {
 		s, err = m.pool.take(queueCtx, d.applicant)
 		if isProbe {
@@ -157,6 +157,9 @@ func (m *Mailer) handOnce(ctx, queueCtx context.Context, d *handover) error {
 	err = m.use(ctx, s, d)
 	if len(d.accepted) > 0 {
 		heldBy := d.breaker.accepted(s.began)
+		if s.after != nil {
+			heldBy = cmp.Or(s.after.reply, heldBy)
+		}
 		m.history.accepted(d.job, d.accepted[0], heldBy, s.began)
 		m.pool.accepted(s)
 	}

@@ -3,7 +3,6 @@ package sdkmail
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -16,8 +15,12 @@ import (
 )
 
 const (
-	// doubtWait is how long a mail steps back after its first refusal, so that others can show whom the reply concerns.
+	// doubtWait is how long an email waits after its first rejection, so that others can show whom the reply concerns.
 	doubtWait = 2 * time.Second
+	// doubtChecks is how many times an attempt waits for doubtWait before its job is postponed.
+	doubtChecks = 2
+	// longestRejection is how long after its first rejection an email gives up. RFC 5321 (4.5.4.1) suggests 4 to 5 days.
+	longestRejection = 5 * 24 * time.Hour
 	// trialTries is how often a trial tries at a server that asks it to slow down.
 	trialTries = 3
 )
@@ -37,8 +40,8 @@ func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) err
 		return m.charge(ctx, d, err)
 	case back.step <= loggingIn && !back.refusedLogin() && ctx.Err() == nil && m.pool.makeDo():
 		return errTryAgain
-	case back.step <= loggingIn && !back.crowded():
-		return m.holdBack(ctx, s, d, back)
+	case back.step <= loggingIn && !back.crowded() && !back.outOfCredits():
+		return m.holdBack(ctx, s, d, back, "").putOff(ctx, d.trial, true)
 	}
 	blamed := back.blames(d.known)
 	if blamed == theMail {
@@ -53,16 +56,20 @@ func (m *Mailer) judge(ctx context.Context, s *seat, d *handover, err error) err
 	switch {
 	case m.history.singledOut(before):
 		return m.charge(ctx, d, err)
-	case blamed == theAccount:
-		return m.limitAccount(ctx, s, d, back, r)
-	case m.acceptsOtherRecipient(ctx, s, d, back):
+	case blamed == unclear && m.acceptsOtherRecipient(ctx, s, d, back):
 		if code(back) >= 500 && m.history.isLimit(r.reply) { // it may have ended just before the check
 			return m.postpone(d, back, r, holdRefused)
 		}
 		return m.charge(ctx, d, err)
-	case !m.history.renews(r.reply) && (d.breaker.giveUp() || r.isOverdue()):
+	}
+	first := d.storeFirstRejection(ctx, r)
+	switch {
+	case r.at.Sub(first.At) >= longestRejection && !m.history.liftedWithin(r.reply, longestRejection),
+		blamed == unclear && !m.history.liftedWithin(r.reply, giveUpAfter) && (d.breaker.giveUp() || r.isOverdue()):
 		return heddle.NoRetry(fmt.Errorf("%w; the server keeps rejecting this email or its campaign", m.charge(ctx, d, err)))
-	case r.times == 1 && m.wasSingledOutElsewhere(ctx, d, back, r.reply):
+	case blamed == theAccount:
+		return m.limitAccount(ctx, s, d, back, r, first.isNew)
+	case r.times == 1 && m.wasSingledOutElsewhere(d, back, r.reply, first):
 		return m.charge(ctx, d, err)
 	}
 	return m.limitCampaign(ctx, s, d, back, r)
@@ -73,9 +80,10 @@ func (r rejection) isOverdue() bool {
 	return r.times >= retry.ThrottledTimes && r.at.Sub(r.first) >= giveUpAfter
 }
 
-// limitAccount handles a reply about the account. Here and in limitCampaign, only an email's first rejection can begin a
-// hold. Otherwise a few bad emails would stop the others whenever they return.
-func (m *Mailer) limitAccount(ctx context.Context, s *seat, d *handover, back *setback, r rejection) error {
+// limitAccount handles a reply about the account. Only an email's first rejection by this worker can begin a hold.
+// Otherwise a few bad emails would stop the others whenever they return. isFirst says that no worker has postponed the
+// email before.
+func (m *Mailer) limitAccount(ctx context.Context, s *seat, d *handover, back *setback, r rejection, isFirst bool) error {
 	holds := m.history.rejected(d.job, r, false) && r.times == 1
 	_, acceptedAt := m.history.lastAccepted()
 	// A permanent code right after an accepted email may also be a limit per second.
@@ -85,17 +93,23 @@ func (m *Mailer) limitAccount(ctx context.Context, s *seat, d *handover, back *s
 	switch {
 	case d.trial && code(back) < 500 && r.times < trialTries:
 		return errTryAgain
-	case holds:
-		return m.holdBack(ctx, s, d, back)
+	case !holds:
+		return m.postpone(d, back, r, r.backoff())
 	}
-	return m.postpone(d, back, r, r.backoff())
+	h := m.holdBack(ctx, s, d, back, r.reply)
+	// Closing the resource counts towards the engine's limit for throttled jobs, so each email does that at most once.
+	if h.unbounded && (!isFirst || !d.named) {
+		return h.putOffAlone(d.trial)
+	}
+	return h.putOff(ctx, d.trial, true)
 }
 
 // limitCampaign handles an unclear reply. It affects no email outside the campaign.
 func (m *Mailer) limitCampaign(ctx context.Context, s *seat, d *handover, back *setback, r rejection) error {
 	tripped, wasSending := d.breaker.rejected(strings.ToLower(d.Rcpts[0]), r.at)
 	m.history.rejected(d.job, r, tripped)
-	holds := tripped && r.times == 1
+	d.isNewlyDoubted = r.times == 1 && len(d.accepted) == 0
+	holds := tripped
 	if tripped && wasSending || r.times == 1 && code(back) < 500 && m.history.isLimit(r.reply) {
 		holds = d.breaker.slowDown(s.began) && holds
 	}
@@ -103,11 +117,11 @@ func (m *Mailer) limitCampaign(ctx context.Context, s *seat, d *handover, back *
 		return m.postpone(d, back, r, r.backoff())
 	}
 	why := m.describe(d, back) + "; this holds only the campaign that got this reply"
-	h, begun := d.breaker.holdBack(&hold{why: why, summary: back.Summary(), length: holdBrief, unclearReply: r.reply})
+	h, begun := d.breaker.holdBack(&hold{why: why, summary: back.Summary(), length: holdBrief, reply: r.reply, ofCampaign: true, passesUntried: r.times > 1})
 	if begun {
 		heddle.Logger(ctx).Warn("campaign held back", "for", h.left(), "error", loggable(ctx, why, back))
 	}
-	return m.postpone(d, back, r, h.left())
+	return m.postpone(d, back, r, h.extendedFor(r.times).left())
 }
 
 func (r rejection) backoff() time.Duration {
@@ -122,8 +136,11 @@ func (m *Mailer) postpone(d *handover, back *setback, r rejection, wait time.Dur
 	alone := &hold{why: m.describe(d, back), summary: back.Summary(), at: time.Now(), length: wait}
 	// The engine fails a job that is throttled for a day, even if a quota has renewed meanwhile. So it is told of an unclear
 	// reply only after the other waiting emails have had time to return, and have not got that reply.
-	mayBeQuota := r.at.Sub(r.first) < holdLongest || m.history.isLimit(r.reply) || m.history.renews(r.reply)
-	alone.unbounded = back.blames(d.known) == unclear && mayBeQuota
+	if back.blames(d.known) == unclear {
+		alone.unbounded = r.at.Sub(r.first) < holdLongest || m.history.isLimit(r.reply) || m.history.liftedWithin(r.reply, giveUpAfter)
+	} else {
+		alone.unbounded = back.mayBeQuota()
+	}
 	return alone.putOffAlone(d.trial)
 }
 
@@ -154,19 +171,36 @@ func (m *Mailer) acceptsOtherRecipient(ctx context.Context, s *seat, d *handover
 	return other == nil || !s.conn.broken && other.step == atRecipient && other.essence("") != back.essence("")
 }
 
-// wasSingledOutElsewhere is history.singledOut for an email that another worker has postponed. Without it, several such
-// emails in a row would trip the breaker. A step stores the time of the first rejection.
-func (m *Mailer) wasSingledOutElsewhere(ctx context.Context, d *handover, back *setback, reply string) bool {
-	if code(back) < 500 || d.trial || m.history.isLimit(reply) || back.postponesAll(d.known) {
+// isSingledOutSoon waits within the attempt after an email's first unclear rejection, and reports whether the server has
+// accepted another email meanwhile. A postponed job would return behind the whole list, where no email follows it, and
+// possibly to a worker that knows nothing of the rejection.
+func (m *Mailer) isSingledOutSoon(ctx context.Context, d *handover) bool {
+	r := m.history.previous(d.job)
+	for range doubtChecks {
+		if m.history.isLimit(r.reply) {
+			return false
+		}
+		// A retry right after the next accepted email would meet a rate limit again, and be taken for a bad email.
+		select {
+		case <-time.After(doubtWait):
+		case <-ctx.Done():
+			return false
+		}
+		if m.history.singledOut(r) {
+			return true
+		}
+	}
+	return false
+}
+
+// wasSingledOutElsewhere is history.singledOut for an email that another worker has postponed, because emails are sent
+// too slowly for isSingledOutSoon. Without it, several such emails in a row would trip the breaker.
+func (m *Mailer) wasSingledOutElsewhere(d *handover, back *setback, reply string, first firstRejection) bool {
+	if code(back) < 500 || first.isNew || first.Reply != shortHash(reply) || m.history.isLimit(reply) || back.postponesAll(d.known) {
 		return false
 	}
-	isFirst, sum := false, sha256.Sum256([]byte(reply))
-	at, err := heddle.Step(ctx, fmt.Sprintf("refusal %x", sum[:4]), func(context.Context) (time.Time, error) {
-		isFirst = true
-		return time.Now(), nil
-	})
 	// If this worker started later, a quota may have renewed without its knowledge.
-	return err == nil && !isFirst && m.history.wasSendingAt(at.Add(doubtWait)) && m.history.singledOut(rejection{reply: reply, at: at})
+	return m.history.wasSendingAt(first.At.Add(doubtWait)) && m.history.singledOut(rejection{reply: reply, at: first.At})
 }
 
 // slowDown lowers the number of connections or the rate. It reports whether that has been tried in vain.
@@ -179,9 +213,10 @@ func (m *Mailer) slowDown(ctx context.Context, s *seat, back *setback) (inVain b
 	return inVain && !back.crowded() // other workers may be using the connections
 }
 
-// holdBack stops all mails for a while, and returns the error for the one that was refused.
-func (m *Mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setback) error {
+// holdBack stops all emails for a while. reply is empty if the worker could not connect or log in.
+func (m *Mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setback, reply string) *hold {
 	wanted := &hold{why: m.describe(d, back), summary: back.Summary(), length: back.firstHold(d.known), login: back.refusedLogin()}
+	wanted.reply, wanted.unbounded = reply, reply != "" && back.mayBeQuota()
 	if back.refusedLogin() && m.cfg.TokenFile == "" {
 		wanted.length = holdPassword
 	}
@@ -189,7 +224,7 @@ func (m *Mailer) holdBack(ctx context.Context, s *seat, d *handover, back *setba
 	if begun {
 		heddle.Logger(ctx).Warn("mails held back", "for", h.length, "error", loggable(ctx, h.why, back))
 	}
-	return h.putOff(ctx, d.trial, true)
+	return h
 }
 
 // describe says what the server has answered and, if that is known, what to do about it.

@@ -37,6 +37,12 @@ var documentedReplies = []documentedReply{
 	{"554 Message rejected: Email address is not verified. The following identities failed the check in region EU-WEST-1: TO, shop@example.com", ".", true},
 	{"554 Message rejected: Email address is not verified. The following identities failed the check in region EU-WEST-1: TO", ".", false},
 	{"552 Message is too long.", ".", false},
+	// SES's replies about malformed addresses
+	{"554 Transaction failed: Invalid domain name: 'example.c'.", ".", false},
+	{"554 Transaction failed: Illegal address", ".", false},
+	{"554 Transaction failed: Missing final '@domain'", ".", false},
+	{"554 Transaction failed: Domain contains illegal character", ".", false},
+	{"554 Transaction failed: Local address contains control or whitespace", ".", false},
 	// support.google.com/a/answer/3726730 and 6140680
 	{"421 4.7.0 Try again later, closing connection. ID - gsmtp", "HELLO " + anyStep, true},
 	{"450 4.2.1 Peak SMTP relay limit exceeded for customer. ID - gsmtp", anyStep, true},

@@ -407,6 +407,9 @@ func (r *Run) commandAt(event dag.Event, paths ...string) {
 
 // command carries out what somebody asks for. After a retry, jobs and flows forget what no longer holds.
 func (r *Run) command(event dag.Event) error {
+	if event.Kind == dag.Cancel && r.isQueued() && (event.Node == dag.Root || r.lone) {
+		return r.cancelQueued()
+	}
 	was, marks := slices.Clone(r.sim.Nodes()), r.marks()
 	event.Repair = event.Kind == dag.Retry && !event.Force
 	if event.Repair || event.Kind == dag.Rerun {

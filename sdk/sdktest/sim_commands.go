@@ -28,9 +28,7 @@ func (s *simServer) routeCommands() {
 	routePlain(s, heddlev1connect.WorkflowServiceRetryProcedure, s.retry)
 	routePlain(s, heddlev1connect.WorkflowServiceRerunProcedure, s.rerun)
 	routePlain(s, heddlev1connect.WorkflowServiceDismissProcedure, s.dismiss)
-	routePlain(s, heddlev1connect.WorkflowServiceCancelProcedure, func(req *heddlev1.CancelRequest) (*heddlev1.CancelResponse, error) {
-		return &heddlev1.CancelResponse{}, s.command(req, dag.Event{Kind: dag.Cancel, Force: req.GetForce()})
-	})
+	routePlain(s, heddlev1connect.WorkflowServiceCancelProcedure, s.e.serveCancel)
 	routePlain(s, heddlev1connect.WorkflowServiceSealProcedure, func(req *heddlev1.SealRequest) (*heddlev1.SealResponse, error) {
 		return &heddlev1.SealResponse{}, s.command(req, dag.Event{Kind: dag.Seal})
 	})
@@ -53,38 +51,8 @@ func (s *simServer) prepareSubmission(work *heddlev1.Submission) error {
 	return nil
 }
 
-// findRun returns the run with an id, or the live run of its chain.
-func (s *simServer) findRun(id string) (*Run, error) {
-	if r := s.e.targetByID(id); r != nil {
-		return r, nil
-	}
-	return nil, fmt.Errorf("%w: workflow %s; if it was submitted in a transaction, heddle sim cannot see it, because the simulator does not read your database", heddle.ErrNotFound, id)
-}
-
-// pathRequest names a node by its path.
-type pathRequest interface {
-	GetWorkflowId() string
-	GetPath() string
-}
-
-// findNode returns the node that a request names. It returns the run even if that has no such node.
-func (s *simServer) findNode(req pathRequest) (*Run, dag.ID, error) {
-	if numbered, ok := req.(interface{ GetNode() int32 }); ok && numbered.GetNode() != 0 {
-		return nil, 0, notSimulated("commands that name a node by its number")
-	}
-	r, err := s.findRun(req.GetWorkflowId())
-	if err != nil {
-		return nil, 0, err
-	}
-	id, err := r.resolve(dag.Root, req.GetPath())
-	if err != nil {
-		return r, 0, fmt.Errorf("%w%s", err, r.callsNear(req.GetPath()))
-	}
-	return r, id, nil
-}
-
 func (s *simServer) command(req pathRequest, event dag.Event) error {
-	r, _, err := s.findNode(req)
+	r, _, err := s.e.findNode(req)
 	if err == nil {
 		r.commandAt(event, req.GetPath())
 	}
@@ -93,7 +61,7 @@ func (s *simServer) command(req pathRequest, event dag.Event) error {
 
 // findRunWithPath is findNode for a path that may also lead to a step, or to a job of a Map.
 func (s *simServer) findRunWithPath(req pathRequest) (*Run, error) {
-	r, _, err := s.findNode(req)
+	r, _, err := s.e.findNode(req)
 	if r == nil {
 		return nil, err
 	}
@@ -120,7 +88,7 @@ func (s *simServer) retry(req *heddlev1.RetryRequest) (*heddlev1.RetryResponse, 
 }
 
 func (s *simServer) rerun(req *heddlev1.RerunRequest) (*heddlev1.RerunResponse, error) {
-	r, _, err := s.findNode(req)
+	r, _, err := s.e.findNode(req)
 	if err != nil {
 		return nil, err
 	}
@@ -171,14 +139,14 @@ func (s *simServer) post(ctx context.Context, req *heddlev1.PostRequest) (res *h
 }
 
 func (s *simServer) signal(req *heddlev1.SignalRequest) (*heddlev1.SignalResponse, error) {
-	if _, _, err := s.findNode(req); err != nil {
+	if _, _, err := s.e.findNode(req); err != nil {
 		return nil, err
 	}
 	return s.e.serveSignal(req)
 }
 
 func (s *simServer) decide(req *heddlev1.ApprovalServiceDecideRequest) (*heddlev1.ApprovalServiceDecideResponse, error) {
-	r, id, err := s.findNode(req)
+	r, id, err := s.e.findNode(req)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func (s *simServer) routeReads() {
 	s.mux.Handle(export, connect.NewUnaryHandler(export, s.exportFlows))
 	s.mux.Handle(status, connect.NewUnaryHandler(status, serveStatus))
 	routePlain(s, heddlev1connect.WorkflowServiceListResultsProcedure, s.listResults)
-	routePlain(s, heddlev1connect.WorkflowServiceGetProcedure, s.getRun)
+	routePlain(s, heddlev1connect.WorkflowServiceGetProcedure, s.e.serveGet)
 	routePlain(s, heddlev1connect.WorkflowServiceFindProcedure, s.e.serveFind)
 	routePlain(s, heddlev1connect.WorkflowServicePublishedProcedure, s.published)
 	route(s, heddlev1connect.WorkflowServiceWaitProcedure, s.wait)
@@ -33,7 +33,7 @@ func (s *simServer) routeReads() {
 
 // wait runs the due jobs, unless the node has ended already. If it is still open then, wait returns the reason instead of blocking.
 func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddlev1.WaitResponse, error) {
-	r, id, err := s.findNode(req)
+	r, id, err := s.e.findNode(req)
 	if caller := s.callingAttempt(ctx); err == nil && caller != nil && caller.r.state == r.state {
 		if _, err := r.apply(dag.Event{Kind: dag.StopAwaiting, Node: caller.id, Members: []dag.ID{id}}); err != nil {
 			return nil, err
@@ -43,7 +43,7 @@ func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddl
 		if err := s.drain(ctx); err != nil {
 			return nil, err
 		}
-		r, id, err = s.findNode(req)
+		r, id, err = s.e.findNode(req)
 	}
 	if err != nil {
 		return nil, err
@@ -76,7 +76,8 @@ func (r *Run) whyIdle(id dag.ID) error {
 	for _, reason := range reasons[:min(len(reasons), maxReasons)] {
 		texts = append(texts, reason.Text)
 	}
-	if h := r.e.holders[r.unique.GetUnique()]; h != nil && h.next != nil && h.next.state == r.state {
+	if r.isQueued() {
+		h := r.e.holders[r.unique.GetUnique()]
 		texts = []string{fmt.Sprintf("the run starts after %s, which holds the same unique key", h.run.ID())}
 	}
 	return idleError{fmt.Errorf("nothing can continue in the simulation, because %s; advance the clock, or send the awaited signal or message", strings.Join(texts, "; "))}
@@ -103,7 +104,7 @@ func (s *simServer) nextPublished(ctx context.Context, req *heddlev1.ProgressSer
 
 // listResults returns all results as one page.
 func (s *simServer) listResults(req *heddlev1.ListResultsRequest) (*heddlev1.ListResultsResponse, error) {
-	r, err := s.findRun(req.GetWorkflowId())
+	r, err := s.e.findRun(req.GetWorkflowId())
 	if err != nil {
 		return nil, err
 	}
@@ -137,89 +138,4 @@ func (s *simServer) exportFlows(_ context.Context, req *connect.Request[heddlev1
 		return kind != "" && open.GetJob().GetKind() != flow.Prefix+strings.TrimPrefix(kind, flow.Prefix)
 	})
 	return connect.NewResponse(&heddlev1.FlowServiceExportResponse{Flows: flows, Now: timestamppb.New(s.e.Now())}), nil
-}
-
-func (s *simServer) getRun(req *heddlev1.GetRequest) (*heddlev1.GetResponse, error) {
-	r, err := s.findRun(req.GetWorkflowId())
-	if err != nil {
-		return nil, err
-	}
-	root := r.sim.Node(dag.Root)
-	w := &heddlev1.Workflow{
-		Id: r.ID(), Name: r.name, Tags: r.tags, Unique: r.unique.GetUnique(), State: r.stateOf(root), CreatedAt: timestamppb.New(r.created),
-		Nodes: int32(len(r.jobs) - 1), Open: root.Open, Flow: r.isSingle(1), Members: r.countsOf(r.sim.Members(dag.Root)),
-	}
-	if r.lone {
-		w.Tags = r.jobs[1].spec.GetOptions().GetTags()
-	}
-	if r.over() {
-		w.FinishedAt = timestamppb.New(r.jobs[dag.Root].endedAt)
-	}
-	if r.isSingle(1) {
-		f := r.jobs[1].flow
-		w.Name = strings.TrimPrefix(r.jobs[1].spec.GetKind(), flow.Prefix)
-		w.Mark = f.mark.Mark
-		if f.stuck != "" {
-			w.Stuck = &heddlev1.Stuck{Error: f.stuck, Declined: r.jobs[1].declined, ErrorCodes: f.stuckCodes.List(), ErrorCodesComplete: true}
-		}
-	}
-	if (r.alone() || r.isSingle(1)) && r.over() {
-		w.State = r.stateOf(r.sim.Node(1))
-	}
-	if w.State == heddlev1.State_STATE_FAILED {
-		w.Error = r.jobs[r.nodeWithAnswer(dag.Failed)].err
-	}
-	r.describeNodes(w)
-	return &heddlev1.GetResponse{Workflow: w}, nil
-}
-
-// describeNodes adds the batches and the counts of the jobs. A flow counts as one job, whatever it has called.
-func (r *Run) describeNodes(w *heddlev1.Workflow) {
-	var jobs []dag.ID
-	for _, n := range r.sim.Nodes()[1:] {
-		if n.IsBatch {
-			w.Batches = append(w.Batches, &heddlev1.Batch{
-				Node: int32(n.ID), Parent: int32(n.Batch), Name: r.jobs[n.ID].name, Path: r.path(n.ID), State: r.stateOf(n), Open: n.Open,
-				Members: r.countsOf(r.sim.Members(n.ID)), FailedFast: n.FailedFast,
-			})
-		} else if r.parentFlow(n.ID) == dag.Root {
-			jobs = append(jobs, n.ID)
-		}
-	}
-	w.Jobs = r.countsOf(jobs)
-}
-
-var endStates = map[dag.Outcome]heddlev1.State{
-	dag.Succeeded: heddlev1.State_STATE_SUCCEEDED, dag.Failed: heddlev1.State_STATE_FAILED,
-	dag.Cancelled: heddlev1.State_STATE_CANCELLED, dag.Skipped: heddlev1.State_STATE_SKIPPED,
-}
-
-// stateOf returns the state of a node as people see it.
-func (r *Run) stateOf(n dag.Node) heddlev1.State {
-	switch j := r.jobs[n.ID]; {
-	case n.State == dag.Ended:
-		return endStates[n.Outcome]
-	case n.State == dag.Blocked:
-		return heddlev1.State_STATE_BLOCKED
-	case n.IsBatch || n.Running:
-		return heddlev1.State_STATE_RUNNING
-	case j.again && !n.Parked:
-		return heddlev1.State_STATE_RETRYABLE
-	case n.Parked || j.full == "" && j.due.After(r.e.now):
-		return heddlev1.State_STATE_SCHEDULED
-	}
-	return heddlev1.State_STATE_AVAILABLE
-}
-
-func (r *Run) countsOf(nodes []dag.ID) *heddlev1.Counts {
-	in := map[heddlev1.State]int64{}
-	for _, id := range nodes {
-		in[r.stateOf(r.sim.Node(id))]++
-	}
-	return &heddlev1.Counts{
-		Total: int64(len(nodes)), Blocked: in[heddlev1.State_STATE_BLOCKED], Scheduled: in[heddlev1.State_STATE_SCHEDULED],
-		Available: in[heddlev1.State_STATE_AVAILABLE], Running: in[heddlev1.State_STATE_RUNNING], Retryable: in[heddlev1.State_STATE_RETRYABLE],
-		Succeeded: in[heddlev1.State_STATE_SUCCEEDED], Failed: in[heddlev1.State_STATE_FAILED],
-		Cancelled: in[heddlev1.State_STATE_CANCELLED], Skipped: in[heddlev1.State_STATE_SKIPPED],
-	}
 }

@@ -121,6 +121,20 @@ func (h *holder) wait(r *Run) *Run {
 	return h.next
 }
 
+// isQueued reports whether the run is waiting for its unique key.
+func (r *Run) isQueued() bool {
+	h := r.e.holders[r.unique.GetUnique()]
+	return h != nil && h.next != nil && h.next.state == r.state
+}
+
+// cancelQueued cancels a run that is waiting for its unique key, including its cleanup jobs. Another run can then take its place.
+func (r *Run) cancelQueued() error {
+	r.e.holders[r.unique.GetUnique()].next = nil
+	_, err := r.apply(dag.Event{Kind: dag.Cancel, Node: dag.Root, Force: true})
+	r.becomeTarget()
+	return err
+}
+
 // free gives the key of a run that has ended to the one that waits for it.
 func (r *Run) free() {
 	h := r.e.holders[r.unique.GetUnique()]

@@ -81,7 +81,7 @@ func TestPicturesOfTheCampaign(t *testing.T) {
 
 func TestPicturesOfAFailedCampaign(t *testing.T) {
 	t.Parallel()
-	url, run := runCampaignExample(t, "-refuse", "0.06")
+	url, run := runCampaignExample(t, "-refuse", "0.06", "-tolerance", "2")
 	p := open(t, url, run+"?view=table", look{width: 1440, height: 800, scale: 1})
 	p.sees("The workflow failed", "offers: ", " failed, 20 allowed", "Customer: ", "Live")
 	p.manualPicture("jobs")

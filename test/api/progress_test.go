@@ -4,9 +4,12 @@ import (
 	"bufio"
 	"fmt"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -30,7 +33,7 @@ func tell(t *testing.T, c *Client, id string, news *heddlev1.JobNews) {
 	}
 }
 
-// The JavaScript of docs/progress.md follows a run to its end.
+// The JavaScript of docs/progress.md follows a run to its end, although its first requests fail as in a deploy.
 func TestScriptOfTheProgressGuide(t *testing.T) {
 	t.Parallel()
 	installed.Program(t, "node")
@@ -47,7 +50,20 @@ func TestScriptOfTheProgressGuide(t *testing.T) {
 	e, c := harness.NewEngine(t, nil)
 	url, id := "http://"+e.Addr(), c.Put(Lone("load", "{}", nil))[0]
 	token := MustCallJSON(t, url, "ProgressService/CreateToken", `{"workflowId": "`+id+`"}`)["token"]
-	node := exec.CommandContext(t.Context(), "node", "--input-type=module", "-e", fmt.Sprintf("const token = %q;\n%s", token, strings.ReplaceAll(script, site, url)))
+	var requests atomic.Int32
+	deploying := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch requests.Add(1) {
+		case 1:
+			panic(http.ErrAbortHandler)
+		case 2:
+			w.WriteHeader(http.StatusServiceUnavailable)
+		default:
+			e.Handler().ServeHTTP(w, r)
+		}
+	}))
+	t.Cleanup(deploying.Close)
+	script = fmt.Sprintf("const token = %q;\n%s", token, strings.ReplaceAll(script, site, deploying.URL))
+	node := exec.CommandContext(t.Context(), "node", "--input-type=module", "-e", script)
 	node.Stderr = t.Output()
 	out, err := node.StdoutPipe()
 	if err == nil {
@@ -65,10 +81,11 @@ func TestScriptOfTheProgressGuide(t *testing.T) {
 		}
 		t.Errorf("the script never showed %q", want)
 	}
-	shows("0 of 0")
+	shows("0 of 1")
 	tell(t, c, id, &heddlev1.JobNews{Progress: &heddlev1.JobProgress{Done: 3, Total: 9}})
 	shows("3 of 9")
 	c.Work(1, map[string]Handler{"load": ok})
+	shows("9 of 9")
 	for lines.Scan() {
 		t.Log(lines.Text())
 	}

@@ -92,7 +92,7 @@ func TestLogs(t *testing.T) {
 		{"logs " + run.ID() + " -o csv", "time,job,attempt,number,level,text\n", ""},
 		{"logs " + quiet.ID() + " -o json", `"lines": []`, ""},
 		{"logs " + quiet.ID(), "", "nothing was logged\n"},
-		{"show " + run.ID(), "progress   1,200 of 5,000 rows\n", ""},
+		{"show " + run.ID(), "progress   5,000 of 5,000 rows\n", ""},
 	} {
 		if got := call(t, env, strings.Fields(s.args)...); got.code != exitDone || !strings.Contains(got.out, s.out) || got.err != s.err {
 			t.Errorf("%s: %d %s%s", s.args, got.code, got.out, got.err)

@@ -213,6 +213,28 @@ func TestRecheck(t *testing.T) {
 		o.wantMails("cy")
 	})
 
+	t.Run("a new suppression list entry is not missed silently", func(t *testing.T) {
+		o.t = t
+		const unfinished = "no,email,notes\n7,zoe@example.com,called"
+		o.write("late.csv", "no,email\n1,ann@example.com\n2,bob@example.com\n")
+		o.write("late-left.csv", unfinished)
+		o.must("limit close smtp/late")
+		id := o.id(o.write("late.yaml", gatedList("late", "{file: late.csv, id: no, except: late-left.csv, recheck: true}", "Offer")))
+		o.write("late-left.csv", unfinished+"bob@example.com\n8,ann@example.com,\n")
+		o.must("limit open smtp/late")
+		o.client.Await(id, "mails/rows/1")
+		for command, text := range map[string]string{
+			"logs late/mails/rows/1": "recipient is on the suppression list, but the row is not excluded",
+			"show late/mails/rows/2": "line 2 has bob@example.com",
+		} {
+			await.Until(t, text, func() bool { return strings.Contains(o.heddle("", strings.Fields(command)...).out, text) })
+		}
+		o.wantMails("ann")
+		o.write("late-left.csv", unfinished+"\nbob@example.com\n")
+		o.client.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
+		o.wantMails()
+	})
+
 	t.Run("the advised command releases a run in which everybody has paid", func(t *testing.T) {
 		o.t = t
 		list := func(paid string) string {

@@ -32,7 +32,7 @@ const testdata = "../test/manual/testdata/"
 var imports = map[string]string{
 	"context": "context", "errors": "errors", "fmt": "fmt", "http": "net/http", "iter": "iter", "os": "os", "url": "net/url",
 	"runtime": "runtime", "signal": "os/signal", "synctest": "testing/synctest", "syscall": "syscall",
-	"testing": "testing", "time": "time", "log": "log", "sync": "sync", "slices": "slices",
+	"testing": "testing", "time": "time", "log": "log", "sync": "sync", "slices": "slices", "net": "net",
 	"pgx": "github.com/jackc/pgx/v5", "pgxpool": "github.com/jackc/pgx/v5/pgxpool",
 	"engine": "github.com/heddle-io/heddle/engine",
 	"heddle": "github.com/heddle-io/heddle/sdk",

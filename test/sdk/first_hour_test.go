@@ -55,6 +55,30 @@ func TestCallsExplainThatTheEmbeddedEngineHasNotBeenStarted(t *testing.T) {
 	}
 }
 
+// An embedded engine cannot start again, so the client does not retry.
+func TestCallsToAStoppedEmbeddedEngineFailImmediately(t *testing.T) {
+	t.Parallel()
+	e := must(engine.New(embedded.Config(enginetest.Database(t))))
+	c := must(heddle.NewClient(heddle.ClientConfig{Addrs: []string{"http://engine"}, HTTPClient: e.HTTPClient(), RetryFor: time.Hour}))
+	job := heddle.NewKind[int, int]("count").Job(1)
+	if err := e.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	run, err := c.Submit(t.Context(), job)
+	if err := errors.Join(err, e.Stop(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
+	defer cancel()
+	_, submitErr := c.Submit(ctx, job)
+	_, waitErr := run.Wait(ctx)
+	for i, err := range []error{submitErr, waitErr, run.Cancel(ctx)} {
+		if !errors.Is(err, heddle.ErrUnavailable) || ctx.Err() != nil {
+			t.Errorf("call %d: %v", i, err)
+		}
+	}
+}
+
 func TestAFilterWithoutTheFlowPrefixIsExplained(t *testing.T) {
 	p := open(t)
 	p.submit(heddle.NewFlowKind[int, int]("export").Job(1))

@@ -50,7 +50,7 @@ var origins = []origin{
 		p.submit(orderHolder.Job(o, o.options(), heddle.JobOptions{Unique: o.key()}))
 		submitOrderFlow(p, o)
 	}},
-	{name: "a successor", creators: []string{"unique.attach"}, followers: 1, submit: func(p *place, o customerOrder) {
+	{name: "a successor", creators: []string{"unique.attach", "store.cancelQueuedOnce"}, followers: 1, submit: func(p *place, o customerOrder) {
 		p.submit(orderTurn.Job(o, o.options(), heddle.JobOptions{Unique: o.key()}))
 	}},
 	{name: "SubmitAfter", keepsKey: true, followers: 1, submit: func(p *place, o customerOrder) {

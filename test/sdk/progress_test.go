@@ -154,3 +154,35 @@ func TestProgressOfABatch(t *testing.T) {
 	p.shows(run, "", heddle.JobProgress{Done: 400, Total: 400})
 	p.shows(run, "other", heddle.JobProgress{Done: 100, Total: 100})
 }
+
+// Handlers report before each item, so their last report is incomplete. Only a job that did not succeed stays so.
+func TestSuccessCompletesProgress(t *testing.T) {
+	p := openShared(t)
+	hold := make(chan struct{})
+	const succeeds, fails, waits = 1, 2, 3
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		load.Handle(w, func(ctx context.Context, n int) (string, error) {
+			heddle.Progress(ctx, int64(n), 10, "")
+			switch n {
+			case fails:
+				return "", heddle.NoRetry(errors.New("bad file"))
+			case waits:
+				<-hold
+			}
+			return "", nil
+		})
+	})
+	wf := heddle.NewWorkflow("import")
+	files := wf.Batch("files", heddle.BatchOptions{Tolerance: heddle.Count(1)})
+	files.Add(load.Job(succeeds, heddle.JobOptions{Name: "good"}))
+	files.Add(load.Job(fails, heddle.JobOptions{Name: "bad"}))
+	files.Add(load.Job(waits))
+	run := p.submit(wf)
+	p.shows(run, "files", heddle.JobProgress{Done: 10 + fails + waits, Total: 30})
+	close(hold)
+	p.ends(run, heddle.Succeeded)
+	p.shows(run, "", heddle.JobProgress{Done: 30, Total: 30})
+	p.shows(run, "files", heddle.JobProgress{Done: 30, Total: 30})
+	p.shows(run, "files/good", heddle.JobProgress{Done: 10, Total: 10})
+	p.shows(run, "files/bad", heddle.JobProgress{Done: fails, Total: 10})
+}

@@ -45,7 +45,7 @@ func TestReadTokens(t *testing.T) {
 	})
 	run, other := p.submit(load.Job(7)), p.submit(load.Job(8))
 	p.ends(run, heddle.Succeeded)
-	for told := (heddle.JobProgress{}); told.Done != 7; { // it comes a moment later
+	for told := (heddle.JobProgress{}); told.Done != 9; { // it comes a moment later
 		told, err = run.Progress(p.ctx, "")
 		if err != nil {
 			t.Fatal(err)
@@ -66,7 +66,7 @@ func TestReadTokens(t *testing.T) {
 		allowed                                 string // origin
 		says                                    string
 	}{
-		{"its own", "POST", get, shop, token, `{}`, 200, shop, `"done":"7"`},
+		{"its own", "POST", get, shop, token, `{}`, 200, shop, `"done":"9"`},
 		{"by GET", "GET", get + "?encoding=json&message=%7B%7D", shop, token, ``, 200, shop, `"state":"STATE_SUCCEEDED"`},
 		{"without a site", "POST", get, "", token, `{}`, 200, "", `"total":"9"`},
 		{"another site", "POST", get, "https://evil.example", token, `{}`, 200, "", `"total":"9"`}, // the browser keeps it from the page

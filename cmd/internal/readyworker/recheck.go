@@ -57,7 +57,7 @@ func (f *filler) recheckList(ctx context.Context, job heddle.Info, call placehol
 			err = blankExceptError(record.List.Entry, name, record.List.ID)
 		}
 	}
-	return f.conclude(job, verdict, err)
+	return f.conclude(ctx, job, verdict, err)
 }
 
 // recheckSeries applies a series' except to the row of a job, and with recheck its where too. Without recheck, a worker
@@ -85,11 +85,11 @@ func (f *filler) recheckSeries(ctx context.Context, job heddle.Info, call placeh
 		err = checkBlankExcept(ctx, file, verdict.BlankExcepts)
 	}
 	if !isStrict { // Only recheck holds a job.
-		verdict.Doubt = ""
+		verdict.Mention, verdict.Doubt = cmp.Or(verdict.Mention, verdict.Doubt), ""
 	}
 	switch {
 	case isStrict || err == nil:
-		return f.conclude(job, verdict, err)
+		return f.conclude(ctx, job, verdict, err)
 	case errors.As(err, new(outOfReachError)), job.Headers[series.ReaderHeader] == "":
 		return nil
 	case job.Attempt <= 1: // The files were read for this attempt, so one that is half written now must not cost it.
@@ -136,7 +136,7 @@ func (f *filler) checkRow(ctx context.Context, exclusion *workfile.Exclusion, ro
 }
 
 // conclude returns the error that ends the attempt, or nil if the job may run. unknown says why the files cannot tell.
-func (f *filler) conclude(job heddle.Info, verdict workfile.Verdict, unknown error) error {
+func (f *filler) conclude(ctx context.Context, job heddle.Info, verdict workfile.Verdict, unknown error) error {
 	if unknown != nil {
 		return f.waitForFiles(job, filesUnreadable, unknown)
 	}
@@ -146,6 +146,13 @@ func (f *filler) conclude(job heddle.Info, verdict workfile.Verdict, unknown err
 	f.unreadableSince(job).Store(0)
 	if verdict.Why != "" {
 		return skippedRow{heddle.Skip(verdict.Why)}
+	}
+	if verdict.Mention != "" {
+		attrs := []any{"hint", "to exclude a row, add its own ID to the suppression list on a separate line"}
+		if !workerhook.HidesPayloads(ctx) {
+			attrs = append(attrs, "cause", verdict.Mention)
+		}
+		heddle.Logger(ctx).Warn("recipient is on the suppression list, but the row is not excluded", attrs...)
 	}
 	return nil
 }

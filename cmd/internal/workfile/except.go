@@ -60,6 +60,8 @@ type exceptFile struct {
 	loose     map[digest][]*exception // without comments, dates and leading zeros
 	forms     idForm                  // of ids
 	mentions  mentions
+	// unfinished has the lines that are, or were, at the end of the file without a line break.
+	unfinished []unfinishedLine
 	// isOfSeries is set for the except of a series. Its list may lack rows, and its ids 42 and 042 are one.
 	isOfSeries bool
 
@@ -250,6 +252,8 @@ type exceptions struct {
 	each       *Each
 	recipients []string
 	isOfSeries bool
+	// earlierUnfinished has the unfinished lines of earlier versions of the files.
+	earlierUnfinished []unfinishedLine
 	// files is nil until the first row has shown the columns of the list.
 	files []*exceptFile
 }
@@ -260,6 +264,8 @@ type exceptVerdict struct {
 	why string
 	// doubt says where a list has the row's ID or recipient, although it does not exclude the row.
 	doubt string
+	// mention says where a list has the row's recipient under another ID. Only a Rechecker sets it.
+	mention string
 }
 
 // doubtAdvice says how to resolve the doubt of an exceptVerdict.
@@ -310,6 +316,16 @@ func (all *exceptions) mention(identity string) string {
 	return ""
 }
 
+// mentionOfRecipient says where a file has an address that a row's email goes to, or returns an empty text.
+func (all *exceptions) mentionOfRecipient(row tableRow) (place string) {
+	for _, column := range all.recipients {
+		if address := Identity(row.Get(column)); IsAddress(address) {
+			place = cmp.Or(place, all.mention(address))
+		}
+	}
+	return place
+}
+
 // hasRecipient reports whether a file lists an address that the mail of a run's row goes to.
 func (all *exceptions) hasRecipient(columns []string, row Row) bool {
 	for _, column := range all.recipients {
@@ -336,6 +352,14 @@ func (all *exceptions) blankFiles() (names []string) {
 		}
 	}
 	return names
+}
+
+// unfinishedLines returns the unfinished lines of all files.
+func (all *exceptions) unfinishedLines() (lines []unfinishedLine) {
+	for _, f := range all.files {
+		lines = append(lines, f.unfinished...)
+	}
+	return lines
 }
 
 // revise reports whether the list has to be read again.

@@ -21,6 +21,8 @@ type exceptReader struct {
 	columns, addressColumns []string
 	// rowLines are the numbers of the lines that were read as rows of a table, in ascending order.
 	rowLines []int
+	// text is the content of the file, or empty for a workbook.
+	text string
 }
 
 // read reads the files, unless that was done. The row is the first of the list.
@@ -35,10 +37,11 @@ func (all *exceptions) read(first tableRow) error {
 			r.addressColumns = append(r.addressColumns, name)
 		}
 	}
-	for _, path := range all.each.except {
+	for i, path := range all.each.except {
 		if err := r.read(path); err != nil {
 			return fmt.Errorf("except: %w", err)
 		}
+		r.unfinished = r.noteUnfinishedLines(i, r.text, all.earlierUnfinished)
 		r.isOfSeries = all.isOfSeries
 		all.files = append(all.files, r.exceptFile)
 	}
@@ -82,6 +85,10 @@ func (r *exceptReader) read(path string) error {
 	text, isText := wholeText(raw)
 	if webPage.MatchString(text) {
 		return fmt.Errorf("%s is a web page or XML, probably from a failed download; download the file again, as CSV or .xlsx", path)
+	}
+	r.text = text
+	if !isText && bytes.IndexByte(raw, 0) < 0 { // a CSV file in a legacy encoding, and not a workbook
+		r.text = lineEnds.Replace(string(raw))
 	}
 	r.begin(path, "")
 	if isText && r.readLines(text) {

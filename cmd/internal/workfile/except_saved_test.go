@@ -33,14 +33,19 @@ func newTwoJudges(t *testing.T, id string) twoJudges {
 	return twoJudges{folder, id, rows, NewRechecker(e.exclusion()), new(time.Now().AddDate(-1, 0, 0))}
 }
 
-// judge saves a suppression list, and returns whether each row is sent, excluded, held or refused. Both judges must agree.
-func (j twoJudges) judge(except string) string {
+func (j twoJudges) save(except string) {
 	j.t.Helper()
 	j.write("left.csv", except)
 	*j.savedAt = j.savedAt.Add(time.Minute)
 	if err := os.Chtimes(filepath.Join(j.dir, "left.csv"), *j.savedAt, *j.savedAt); err != nil {
 		j.t.Fatal(err)
 	}
+}
+
+// judge saves a suppression list, and returns whether each row is sent, excluded, held or refused. Both judges must agree.
+func (j twoJudges) judge(except string) string {
+	j.t.Helper()
+	j.save(except)
 	e, kept, refusal := j.read(j.id)
 	var outcomes []string
 	for _, row := range j.rows {

@@ -29,6 +29,8 @@ type Exclusion struct {
 	OfSeries   bool     `json:"of_series,omitempty"`
 	// BeganBlank names the files of except that had only empty lines when the list was read. In any other, that is an accident.
 	BeganBlank []string `json:"began_blank,omitempty"`
+	// Unfinished has the last lines of the files of except that had no final line break when the list was read.
+	Unfinished []unfinishedLine `json:"unfinished,omitempty"`
 }
 
 func (e *Entry) exclusion() *Exclusion {
@@ -85,7 +87,7 @@ func (e *Entry) recheckOfList() (x *Exclusion, err error) {
 	}
 	x.File = absolute(x.File)
 	if e.Rows != nil && e.Rows.except != nil {
-		x.BeganBlank = e.Rows.except.blankFiles()
+		x.BeganBlank, x.Unfinished = e.Rows.except.blankFiles(), e.Rows.except.unfinishedLines()
 	}
 	for i, path := range x.Except {
 		x.Except[i] = absolute(path)

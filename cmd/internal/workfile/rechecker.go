@@ -22,6 +22,7 @@ type Rechecker struct {
 	exceptErr     error
 	exceptSources []*fileVersion
 	newWarnings   []string
+	unfinished    []unfinishedLine // all that were ever seen, because a file may be read while it is being rewritten
 
 	// where has the verdict for each id that the list has, by the keys of idKeys.
 	where       map[digest]whereVerdict
@@ -45,6 +46,9 @@ type Verdict struct {
 	Why string
 	// Doubt is set if it is unclear whether the row is on a suppression list. It says why, and how to resolve that.
 	Doubt string
+	// Mention is set if the row is neither excluded nor in doubt, but a suppression list has its address under another ID.
+	// It says where.
+	Mention string
 	// Warnings are those that a submission would print about the suppression lists. Only the first call after a change has them.
 	Warnings []string
 	// BlankExcepts names the files of except that have neither a row nor a header.
@@ -53,7 +57,7 @@ type Verdict struct {
 
 // NewRechecker returns a Rechecker that has not read anything yet.
 func NewRechecker(x *Exclusion) *Rechecker {
-	return &Rechecker{exclusion: x, each: x.each(), turn: make(chan struct{}, 1)}
+	return &Rechecker{exclusion: x, each: x.each(), turn: make(chan struct{}, 1), unfinished: slices.Clone(x.Unfinished)}
 }
 
 // Check says whether the files exclude a row, which must have its Columns. cells are those that the row's job is about
@@ -76,7 +80,7 @@ func (r *Rechecker) judge(ctx context.Context, stored Row, cells map[string]stri
 		rows = append(rows, changed)
 	}
 	var unknown error
-	var doubt string
+	var doubt, mention string
 	for _, row := range rows {
 		excepted, exceptErr := r.judgeExcept(ctx, row)
 		if excepted.why != "" {
@@ -87,6 +91,7 @@ func (r *Rechecker) judge(ctx context.Context, stored Row, cells map[string]stri
 			return Verdict{Why: NotKeptWhenDue}, nil
 		}
 		unknown = cmp.Or(unknown, exceptErr, whereErr)
+		mention = cmp.Or(mention, excepted.mention)
 		if excepted.doubt != "" {
 			doubt = excepted.doubt + "; " + doubtAdvice
 		}
@@ -94,7 +99,7 @@ func (r *Rechecker) judge(ctx context.Context, stored Row, cells map[string]stri
 	if unknown != nil || r.except == nil {
 		return Verdict{}, unknown
 	}
-	return Verdict{Doubt: doubt, BlankExcepts: r.except.blankFiles()}, nil
+	return Verdict{Doubt: doubt, Mention: mention, BlankExcepts: r.except.blankFiles()}, nil
 }
 
 // isIOError reports whether an error may pass although the file stays the same.
@@ -116,6 +121,9 @@ func (r *Rechecker) judgeExcept(ctx context.Context, stored Row) (exceptVerdict,
 			break
 		}
 		verdict, err := r.except.judge(row)
+		if verdict == (exceptVerdict{}) {
+			verdict.mention = r.except.mentionOfRecipient(row)
+		}
 		return verdict, cmp.Or(err, r.exceptErr)
 	}
 	return exceptVerdict{}, r.exceptErr
@@ -133,6 +141,11 @@ func (r *Rechecker) readExcept(ctx context.Context, sample tableRow) {
 		r.except, r.exceptErr, r.exceptSources = nil, err, sources
 		return
 	}
+	for _, line := range except.unfinishedLines() {
+		if !slices.Contains(r.unfinished, line) {
+			r.unfinished = append(r.unfinished, line)
+		}
+	}
 	var report Rows
 	err := except.report(&report)
 	if err != nil || slices.ContainsFunc(except.files, r.dependsOnList) {
@@ -148,7 +161,7 @@ func (r *Rechecker) readExcept(ctx context.Context, sample tableRow) {
 }
 
 func (r *Rechecker) newExceptions() *exceptions {
-	return &exceptions{each: r.each, recipients: r.exclusion.Recipients, isOfSeries: r.exclusion.OfSeries}
+	return &exceptions{each: r.each, recipients: r.exclusion.Recipients, isOfSeries: r.exclusion.OfSeries, earlierUnfinished: r.unfinished}
 }
 
 // dependsOnList reports whether the other rows of the list could change how a file is compared with any row.

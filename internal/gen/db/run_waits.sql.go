@@ -637,6 +637,46 @@ func (q *Queries) RunsCancelledByFailedTargets(ctx context.Context, arg RunsCanc
 	return items, nil
 }
 
+const runsOfFailedWaits = `-- name: RunsOfFailedWaits :many
+SELECT r.id::uuid FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+ CROSS JOIN LATERAL (SELECT i.outcome, i.error FROM finished_jobs i
+                      WHERE i.workflow_id = r.id AND i.node = r.node AND i.workflow_id BETWEEN $3::uuid AND $4::uuid OFFSET 0) f
+ WHERE f.outcome IN (2, 4) AND f.error IS NOT NULL
+`
+
+type RunsOfFailedWaitsParams struct {
+	Ids   []uid.Workflow
+	Nodes []int32
+	First uid.Workflow
+	Last  uid.Workflow
+}
+
+// The runs of those waits that have failed, or that their targets have cancelled. A wait that a person cancelled has no error.
+func (q *Queries) RunsOfFailedWaits(ctx context.Context, arg RunsOfFailedWaitsParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsOfFailedWaits,
+		arg.Ids,
+		arg.Nodes,
+		arg.First,
+		arg.Last,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var r_id uid.Workflow
+		if err := rows.Scan(&r_id); err != nil {
+			return nil, err
+		}
+		items = append(items, r_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const setErrorsWithCodes = `-- name: SetErrorsWithCodes :exec
 UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = r.error, error_codes = r.error_codes
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::text[]) AS error, unnest($4::text[]) AS error_codes) r
@@ -800,6 +840,63 @@ func (q *Queries) WaitersOf(ctx context.Context, arg WaitersOfParams) ([]Waiters
 			&i.State,
 			&i.Name,
 			&i.Workflow,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const waitsOfUnsuccessfulRuns = `-- name: WaitsOfUnsuccessfulRuns :many
+SELECT r.id, (r.ord = $1::int4)::bool AS is_last, coalesce(w.node, 0)::int4 AS node,
+       coalesce(w.target, r.id)::uuid AS target, coalesce(w.target_node, -1)::int4 AS target_node
+  FROM (SELECT (SELECT i.workflow_id FROM run_waits i WHERE i.workflow_id >= $2::uuid ORDER BY i.workflow_id LIMIT 1) AS lo,
+               (SELECT i.workflow_id FROM run_waits i ORDER BY i.workflow_id DESC LIMIT 1) AS hi,
+               unnest(ARRAY[2, 4])::int2 AS wanted OFFSET 0) span
+ CROSS JOIN LATERAL (SELECT i.id, row_number() OVER (ORDER BY i.id) AS ord FROM workflows i
+                      WHERE i.outcome > 1 AND i.outcome = span.wanted AND i.id >= span.lo AND i.id <= span.hi
+                      ORDER BY i.id LIMIT $1::int4) r
+  LEFT JOIN LATERAL (SELECT i.node, i.target, CASE WHEN i.path = '' THEN i.target_node ELSE heddle_node_at(i.target, i.path) END AS target_node
+                       FROM run_waits i WHERE i.workflow_id = r.id AND i.target = ANY($3::uuid[]) OFFSET 0) w ON true
+ WHERE w.node IS NOT NULL OR r.ord = $1::int4
+`
+
+type WaitsOfUnsuccessfulRunsParams struct {
+	MaxRuns int32
+	Since   uid.Workflow
+	Targets []uid.Workflow
+}
+
+type WaitsOfUnsuccessfulRunsRow struct {
+	ID         uid.Workflow
+	IsLast     bool
+	Node       int32
+	Target     uid.Workflow
+	TargetNode int32
+}
+
+// The waits for some targets in the failed and cancelled runs, from the id since on. No index has the finished waits by their
+// target, so it examines the first max_runs runs of each outcome. If it stops there, it returns that run with is_last, and with
+// node 0 if it has no such wait. target_node is -1 if the path leads nowhere.
+func (q *Queries) WaitsOfUnsuccessfulRuns(ctx context.Context, arg WaitsOfUnsuccessfulRunsParams) ([]WaitsOfUnsuccessfulRunsRow, error) {
+	rows, err := q.db.Query(ctx, waitsOfUnsuccessfulRuns, arg.MaxRuns, arg.Since, arg.Targets)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []WaitsOfUnsuccessfulRunsRow
+	for rows.Next() {
+		var i WaitsOfUnsuccessfulRunsRow
+		if err := rows.Scan(
+			&i.ID,
+			&i.IsLast,
+			&i.Node,
+			&i.Target,
+			&i.TargetNode,
 		); err != nil {
 			return nil, err
 		}

@@ -314,9 +314,10 @@ func (q *Queries) RenewAttempts(ctx context.Context, arg RenewAttemptsParams) er
 }
 
 const stepTotals = `-- name: StepTotals :many
-SELECT j.workflow_id, j.node, coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts
+SELECT j.workflow_id, j.node, coalesce(j.life, 0)::int4 AS life, t.steps, t.bytes, j.attempt, j.opts,
+       (coalesce(j.flags, 0) & 65536 <> 0)::bool AS is_producer, coalesce(j.batch, 0)::int4 AS batch
   FROM (SELECT unnest((SELECT $1::uuid[])) AS id, unnest((SELECT $2::int4[])) AS node) r
- CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.life, i.attempt, i.opts FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) j
+ CROSS JOIN LATERAL (SELECT i.workflow_id, i.node, i.life, i.attempt, i.opts, i.flags, i.batch FROM jobs i WHERE i.workflow_id = r.id AND i.node = r.node OFFSET 0) j
  CROSS JOIN LATERAL (SELECT count(*)::int4 AS steps, coalesce(sum(octet_length(s.result)), 0)::int8 AS bytes
                        FROM steps s WHERE s.workflow_id = j.workflow_id AND s.node = j.node) t
 `
@@ -334,6 +335,8 @@ type StepTotalsRow struct {
 	Bytes      int64
 	Attempt    int16
 	Opts       []byte
+	IsProducer bool
+	Batch      int32
 }
 
 // What an attempt finds: the life of its job, how much is stored, and what says how many attempts it has.
@@ -355,6 +358,8 @@ func (q *Queries) StepTotals(ctx context.Context, arg StepTotalsParams) ([]StepT
 			&i.Bytes,
 			&i.Attempt,
 			&i.Opts,
+			&i.IsProducer,
+			&i.Batch,
 		); err != nil {
 			return nil, err
 		}
@@ -472,4 +477,23 @@ func (q *Queries) StoreSteps(ctx context.Context, arg StoreStepsParams) ([]Store
 		return nil, err
 	}
 	return items, nil
+}
+
+const toleratesFailures = `-- name: ToleratesFailures :one
+SELECT (CASE WHEN $1::int4 = 0 THEN EXISTS (SELECT FROM workflows w WHERE w.id = $2::uuid AND (w.tolerance_count > 0 OR w.tolerance_percent > 0))
+             ELSE EXISTS (SELECT FROM batches b WHERE b.workflow_id = $2::uuid AND b.node = $1::int4 AND (b.tolerance_count > 0 OR b.tolerance_percent > 0))
+        END)::bool
+`
+
+type ToleratesFailuresParams struct {
+	Batch int32
+	ID    uid.Workflow
+}
+
+// Batch 0 is the workflow.
+func (q *Queries) ToleratesFailures(ctx context.Context, arg ToleratesFailuresParams) (bool, error) {
+	row := q.db.QueryRow(ctx, toleratesFailures, arg.Batch, arg.ID)
+	var column_1 bool
+	err := row.Scan(&column_1)
+	return column_1, err
 }

@@ -12,6 +12,24 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const dropQueuedSubmission = `-- name: DropQueuedSubmission :execrows
+UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_body = NULL WHERE next_id = $1::uuid AND next_body = $2::bytea
+`
+
+type DropQueuedSubmissionParams struct {
+	ID   uid.Workflow
+	Body []byte
+}
+
+// It changes nothing if the run has got the key, or a later submission has replaced its content.
+func (q *Queries) DropQueuedSubmission(ctx context.Context, arg DropQueuedSubmissionParams) (int64, error) {
+	result, err := q.db.Exec(ctx, dropQueuedSubmission, arg.ID, arg.Body)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected(), nil
+}
+
 const expireKeyOfEndedRun = `-- name: ExpireKeyOfEndedRun :exec
 UPDATE unique_keys k SET expires_at = now()
  WHERE k.key = $1 AND k.expires_at > now() AND heddle_ended(k.workflow_id)
@@ -552,6 +570,30 @@ func (q *Queries) PassKeys(ctx context.Context, ids []uid.Workflow) error {
 	return err
 }
 
+const queuedSubmission = `-- name: QueuedSubmission :many
+SELECT next_body FROM unique_keys WHERE next_id = $1::uuid
+`
+
+func (q *Queries) QueuedSubmission(ctx context.Context, id uid.Workflow) ([][]byte, error) {
+	rows, err := q.db.Query(ctx, queuedSubmission, id)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items [][]byte
+	for rows.Next() {
+		var next_body []byte
+		if err := rows.Scan(&next_body); err != nil {
+			return nil, err
+		}
+		items = append(items, next_body)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const rewriteUnborn = `-- name: RewriteUnborn :execrows
 UPDATE submissions SET body = $1
  WHERE part = 0 AND workflow_id = (SELECT s.workflow_id FROM submissions s WHERE s.workflow_id = $2 AND s.part = 0 AND s.parts = 1 FOR UPDATE SKIP LOCKED)
@@ -627,6 +669,33 @@ func (q *Queries) RunsOfKey(ctx context.Context, arg RunsOfKeyParams) ([]uid.Wor
 			return nil, err
 		}
 		items = append(items, workflow_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const runsQueuedBehind = `-- name: RunsQueuedBehind :many
+SELECT k.next_id::uuid FROM unnest($1::uuid[]) r (id)
+ CROSS JOIN LATERAL (SELECT i.next_id FROM unique_keys i WHERE i.workflow_id = r.id OFFSET 0) k
+ WHERE k.next_id IS NOT NULL
+`
+
+// The runs that wait for the keys of these holders.
+func (q *Queries) RunsQueuedBehind(ctx context.Context, holders []uid.Workflow) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, runsQueuedBehind, holders)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var k_next_id uid.Workflow
+		if err := rows.Scan(&k_next_id); err != nil {
+			return nil, err
+		}
+		items = append(items, k_next_id)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

@@ -19,6 +19,8 @@ const (
 	BeingUpdated = "Heddle-Being-Updated"
 	// BlockedBy, on the refusal of a retry or rerun, is the ID of the open run that prevents it.
 	BlockedBy = "Heddle-Blocked-By"
+	// QueuedRun, on the refusal of a request about a run that waits for its unique key, is the ID of that run.
+	QueuedRun = "Heddle-Queued-Run"
 	// Nodes is how many nodes a streamed workflow has at least. If that is too many, the engine
 	// refuses it without reading it.
 	Nodes = "Heddle-Nodes"

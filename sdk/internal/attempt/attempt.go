@@ -51,6 +51,13 @@ type GroupReader interface {
 	ResultInGroup(ctx context.Context, path string) (result []byte, ok bool, err error)
 }
 
+// ToleranceReader is a Backend that can ask about the batch of a producer.
+type ToleranceReader interface {
+	// FillsTolerantBatch reports whether the job is a producer whose batch tolerates failures. It serves only for a
+	// warning, so it reports false if the engine does not answer promptly.
+	FillsTolerantBatch(ctx context.Context) bool
+}
+
 // Attempt is one run of a handler. The handler's context carries it.
 type Attempt struct {
 	Lease   *heddlev1.Lease

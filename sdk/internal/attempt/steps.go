@@ -87,6 +87,15 @@ func (steps *stepState) load(ctx context.Context, a *Attempt) error {
 	return nil
 }
 
+// Life returns how often a retry command has reset the job. The job must not be a flow.
+func (a *Attempt) Life(ctx context.Context) (int32, error) {
+	steps := a.stepState()
+	steps.mu.Lock()
+	defer steps.mu.Unlock()
+	err := steps.load(ctx, a)
+	return steps.stored.Life, err
+}
+
 // reserve marks the name of a step as used, and returns the step's result if one is stored.
 // If its final error is stored, it returns that as a *storedFailure.
 func (steps *stepState) reserve(ctx context.Context, a *Attempt, name string) (result []byte, stored bool, err error) {

@@ -46,14 +46,32 @@ func (c *HTTPClient) Do(req *http.Request) (*http.Response, error) {
 	return nil, foreignResponseError(req, res)
 }
 
-// ExplainIfNotStarted adds the cause to the error of a call that has waited for an embedded engine to be started.
-func (c *HTTPClient) ExplainIfNotStarted(err error) error {
+// embeddedEngine is the transport of an engine that runs in the same process.
+type embeddedEngine interface {
+	NotStarted() error
+	HasStopped() bool
+}
+
+// embeddedEngine returns nil unless the calls go to an embedded engine.
+func (c *HTTPClient) embeddedEngine() embeddedEngine {
 	client, ok := c.Next.(*http.Client)
 	if !ok {
-		return err
+		return nil
 	}
-	embedded, ok := client.Transport.(interface{ NotStarted() error })
-	if !ok {
+	embedded, _ := client.Transport.(embeddedEngine)
+	return embedded
+}
+
+// EngineHasStopped reports whether the calls go to an embedded engine that has stopped, so that no retry can succeed.
+func (c *HTTPClient) EngineHasStopped() bool {
+	embedded := c.embeddedEngine()
+	return embedded != nil && embedded.HasStopped()
+}
+
+// ExplainIfNotStarted adds the cause to the error of a call that has waited for an embedded engine to be started.
+func (c *HTTPClient) ExplainIfNotStarted(err error) error {
+	embedded := c.embeddedEngine()
+	if embedded == nil {
 		return err
 	}
 	if cause := embedded.NotStarted(); cause != nil {

@@ -1,12 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { create, toBinary } from "@bufbuild/protobuf";
 import { z } from "zod";
 import {
   AlreadyExistsError, type ClientMiddleware, createClient, errorType, flow, job, newRunId, NoResultError, noRetry, NotFoundError,
-  OutcomeError, RefusedError, RejectedError, signal, type SubmitManyError, TimeoutError,
+  OutcomeError, RefusedError, RejectedError, signal, type SubmitManyError, TimeoutError, workflow,
 } from "../src/index.js";
+import { ClusterServiceStatusResponseSchema } from "../src/gen/heddle/v1/cluster_pb.js";
 import { WorkflowService } from "../src/gen/heddle/v1/workflow_pb.js";
 import { sharedEngine, uniqueName } from "./support/engine.js";
+import { startProxy } from "./support/proxy.js";
 import { startWorker } from "./support/worker.js";
 
 const engine = (await sharedEngine()).url;
@@ -51,6 +54,39 @@ test("a rerun repeats a job that has succeeded, also with other arguments", asyn
   await run.rerun({ args: 4 });
   assert.equal(await run.result(), 8);
   assert.deepEqual(seen, [1, 1, 4]);
+});
+
+test("a retry logs the engine's warnings, and a recommended one omits an email in doubt", async (t) => {
+  const Send = job<string>("send");
+  const attempts: string[] = [];
+  const send = Send.handle((to) => {
+    if (attempts.push(to) > 2) return;
+    throw noRetry(new Error(to === "ada" ? "the connection broke, and the email may have been delivered" : "the mailbox is full"));
+  });
+  const { client: logging, queue, lines } = await startWorker(t, [send]);
+  const campaign = workflow("campaign");
+  for (const to of ["ada", "bob"]) campaign.add(Send.job(to, { queue }));
+  const run = await logging.submit(campaign);
+  const takeWarnings = () => lines.splice(0).filter(({ message }) => message === "the retry may not do what you expect").map(({ note }) => note).join();
+
+  await run.wait();
+  assert.equal(await run.retry({ recommended: true }), 1);
+  assert.match(takeWarnings(), /The retry omits .* without recommended/);
+  await run.wait();
+  await assert.rejects(run.retry({ recommended: true }), RefusedError);
+  assert.equal(await run.retry(), 1);
+  assert.match(takeWarnings(), /delivered/);
+  assert.equal(await run.wait(), "succeeded");
+  assert.deepEqual(attempts.slice(2), ["bob", "ada"]);
+});
+
+test("a recommended retry is not sent to engines that would ignore the option", async (t) => {
+  const proxy = await startProxy(t);
+  const status = create(ClusterServiceStatusResponseSchema, { members: [{ id: "a", version: "0.7.0", features: { abilities: 11n } }] });
+  const body = Buffer.from(toBinary(ClusterServiceStatusResponseSchema, status));
+  proxy.treat = () => ({ status: 200, headers: { "content-type": "application/proto" }, body });
+  await assert.rejects(createClient({ engine: proxy.url }).run(newRunId()).retry({ recommended: true }), /upgrade all engines/);
+  assert.deepEqual(proxy.requests.map(({ method }) => method), ["Status"]);
 });
 
 test("ids and unique keys make work exist once", async () => {

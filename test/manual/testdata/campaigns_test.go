@@ -6,13 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/test/mailtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdkmail"
 	"github.com/heddle-io/heddle/sdk/sdktest"
@@ -156,5 +160,67 @@ func TestHTTPMailer(t *testing.T) {
 	defer mu.Unlock()
 	if got := slices.Compact(keys["0@example.org"]); len(got) != 1 || got[0] == keys["1@example.org"][0] {
 		t.Errorf("the idempotency keys are %v", keys)
+	}
+}
+
+// Each campaign has 1 to 3% bad addresses. Its worker is replaced while the offers are sent, and then every day.
+func TestBadAddressesAndDeploysDelayNoCampaign(t *testing.T) {
+	rejections := []struct{ verb, reply string }{
+		{".", "554 Transaction failed: Invalid domain name: 'example.c'."},          // Amazon SES
+		{"RCPT", "554 5.7.1 Recipient address rejected: Access denied"},             // Postfix
+		{"RCPT", "550 Unrouteable address"},                                         // Exim
+		{"RCPT", "553 5.1.3 The recipient address is not a valid RFC 5321 address"}, // Gmail
+		{"RCPT", "550 5.4.1 Recipient address rejected: Access denied"},             // Microsoft 365
+		{"RCPT", "550 Invalid recipient"},                                           // SendGrid
+	}
+	for n := range 30 {
+		rejection := rejections[n%len(rejections)]
+		server := mailtest.ServeScript(t, func(now mailtest.Turn) string {
+			if now.Verb == rejection.verb && strings.Contains(now.To, "<bad") {
+				return rejection.reply
+			}
+			return ""
+		})
+		size := 200 + 100*(n%4)
+		bad := size * (1 + n/10) / 100
+		customers := subscribers(int64(size))
+		for _, id := range rand.New(rand.NewPCG(uint64(n), 0)).Perm(size)[:bad] {
+			customers[int64(id)].Email = fmt.Sprintf("bad%d@example.c", id)
+		}
+		synctest.Test(t, func(t *testing.T) {
+			var mailer *sdkmail.Mailer
+			deploy := func() {
+				if mailer != nil {
+					mailer.Close()
+				}
+				var err error
+				mailer, err = sdkmail.New(sdkmail.Config{Addr: server.Addr, Security: sdkmail.NoTLS, From: "news@example.com"})
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			deploy()
+			defer func() { mailer.Close() }()
+			e, calls := sdktest.New(t), 0
+			Register(e, fakeShop{customers: customers}, func(ctx context.Context, m sdkmail.Message) (sdkmail.Receipt, error) {
+				calls++
+				if calls == size*2/3 {
+					deploy()
+				}
+				return mailer.Send(ctx, m)
+			})
+			run := e.Submit(Campaign("spring"))
+			for minute := range 73 * 60 {
+				if minute%(24*60) == 12*60 {
+					deploy()
+				}
+				e.Advance(time.Minute)
+				<-time.After(time.Minute)
+			}
+			run.Want(map[string]heddle.Outcome{"": heddle.Succeeded, "alert": heddle.Skipped})
+			if want := 2*(size-bad) + 1; server.Mails() != want {
+				t.Errorf("%s: %d emails arrived, want %d", rejection.reply, server.Mails(), want)
+			}
+		})
 	}
 }

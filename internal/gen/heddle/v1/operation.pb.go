@@ -997,8 +997,10 @@ func (x *OperationServiceStartRequest) GetSkipInDoubt() bool {
 }
 
 type OperationServiceStartResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Operation     *Operation             `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Operation *Operation             `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	// For ACTION_CANCEL, as in CancelResponse. Empty if the request repeats an earlier one.
+	Notes         []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1036,6 +1038,13 @@ func (*OperationServiceStartResponse) Descriptor() ([]byte, []int) {
 func (x *OperationServiceStartResponse) GetOperation() *Operation {
 	if x != nil {
 		return x.Operation
+	}
+	return nil
+}
+
+func (x *OperationServiceStartResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
 	}
 	return nil
 }
@@ -1959,9 +1968,10 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\rskip_in_doubt\x18\f \x01(\bR\vskipInDoubt\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"S\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"i\n" +
 	"\x1dOperationServiceStartResponse\x122\n" +
-	"\toperation\x18\x01 \x01(\v2\x14.heddle.v1.OperationR\toperation\",\n" +
+	"\toperation\x18\x01 \x01(\v2\x14.heddle.v1.OperationR\toperation\x12\x14\n" +
+	"\x05notes\x18\x02 \x03(\tR\x05notes\",\n" +
 	"\x1aOperationServiceGetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"Q\n" +
 	"\x1bOperationServiceGetResponse\x122\n" +

@@ -722,7 +722,9 @@ type Lease struct {
 	Flow bool `protobuf:"varint,20,opt,name=flow,proto3" json:"flow,omitempty"`
 	// True if the job has never run, so it has no steps or calls to load with ReadSteps or ReadCalls. A flow may already
 	// have messages. If false, the job may or may not have run.
-	First         bool `protobuf:"varint,21,opt,name=first,proto3" json:"first,omitempty"`
+	First bool `protobuf:"varint,21,opt,name=first,proto3" json:"first,omitempty"`
+	// See NodeSpec.producer. Engines up to 0.8.0 do not set it.
+	Producer      bool `protobuf:"varint,22,opt,name=producer,proto3" json:"producer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -886,6 +888,13 @@ func (x *Lease) GetFlow() bool {
 func (x *Lease) GetFirst() bool {
 	if x != nil {
 		return x.First
+	}
+	return false
+}
+
+func (x *Lease) GetProducer() bool {
+	if x != nil {
+		return x.Producer
 	}
 	return false
 }
@@ -1736,9 +1745,11 @@ type ReadStepsResponse struct {
 	Life int32 `protobuf:"varint,3,opt,name=life,proto3" json:"life,omitempty"`
 	// The answers to ReadStepsRequest.leases. The engine omits a job if its lease is stale or its steps are too large.
 	// Read each omitted job in a separate request.
-	Jobs          []*JobSteps `protobuf:"bytes,4,rep,name=jobs,proto3" json:"jobs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Jobs []*JobSteps `protobuf:"bytes,4,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	// True if the job of ReadStepsRequest.lease is a producer, and its batch tolerates failures.
+	FillsTolerantBatch bool `protobuf:"varint,5,opt,name=fills_tolerant_batch,json=fillsTolerantBatch,proto3" json:"fills_tolerant_batch,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ReadStepsResponse) Reset() {
@@ -1797,6 +1808,13 @@ func (x *ReadStepsResponse) GetJobs() []*JobSteps {
 		return x.Jobs
 	}
 	return nil
+}
+
+func (x *ReadStepsResponse) GetFillsTolerantBatch() bool {
+	if x != nil {
+		return x.FillsTolerantBatch
+	}
+	return false
 }
 
 // JobSteps holds all stored steps of one job.
@@ -3675,7 +3693,7 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\vLeasedState\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x05R\x05lease\x12'\n" +
 	"\x04read\x18\x02 \x01(\v2\x13.heddle.v1.FlowReadR\x04read\x12*\n" +
-	"\x05state\x18\x03 \x01(\v2\x14.heddle.v1.FlowStateR\x05state\"\x99\x04\n" +
+	"\x05state\x18\x03 \x01(\v2\x14.heddle.v1.FlowStateR\x05state\"\xb5\x04\n" +
 	"\x05Lease\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -3699,7 +3717,8 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\trun_at_us\x18\x12 \x01(\x03R\arunAtUs\x12\x12\n" +
 	"\x04uses\x18\x13 \x03(\tR\x04uses\x12\x12\n" +
 	"\x04flow\x18\x14 \x01(\bR\x04flow\x12\x14\n" +
-	"\x05first\x18\x15 \x01(\bR\x05firstJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xb3\x06\n" +
+	"\x05first\x18\x15 \x01(\bR\x05first\x12\x1a\n" +
+	"\bproducer\x18\x16 \x01(\bR\bproducerJ\x04\b\f\x10\rJ\x04\b\x10\x10\x11\"\xb3\x06\n" +
 	"\rAttemptReport\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\fR\n" +
 	"workflowId\x12\x12\n" +
@@ -3770,12 +3789,13 @@ const file_heddle_v1_worker_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x05lease\x18\x02 \x01(\v2\x14.heddle.v1.HeldLeaseR\x05lease\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\tR\x05after\x12,\n" +
-	"\x06leases\x18\x04 \x03(\v2\x14.heddle.v1.HeldLeaseR\x06leases\"\x91\x01\n" +
+	"\x06leases\x18\x04 \x03(\v2\x14.heddle.v1.HeldLeaseR\x06leases\"\xc3\x01\n" +
 	"\x11ReadStepsResponse\x12+\n" +
 	"\x05steps\x18\x01 \x03(\v2\x15.heddle.v1.StoredStepR\x05steps\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x12\n" +
 	"\x04life\x18\x03 \x01(\x05R\x04life\x12'\n" +
-	"\x04jobs\x18\x04 \x03(\v2\x13.heddle.v1.JobStepsR\x04jobs\"_\n" +
+	"\x04jobs\x18\x04 \x03(\v2\x13.heddle.v1.JobStepsR\x04jobs\x120\n" +
+	"\x14fills_tolerant_batch\x18\x05 \x01(\bR\x12fillsTolerantBatch\"_\n" +
 	"\bJobSteps\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x05R\x04read\x12+\n" +
 	"\x05steps\x18\x02 \x03(\v2\x15.heddle.v1.StoredStepR\x05steps\x12\x12\n" +

@@ -3617,7 +3617,13 @@ type ResultsResponse struct {
 	// unless there are no results. The field is unset if no job counts.
 	UnfinishedJobs *int64 `protobuf:"varint,5,opt,name=unfinished_jobs,json=unfinishedJobs,proto3,oneof" json:"unfinished_jobs,omitempty"`
 	// Set for a batch, except by engines up to 0.8.0. See ResultsRequest.repeats.
-	Snapshot      *ResultsSnapshot `protobuf:"bytes,6,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Snapshot *ResultsSnapshot `protobuf:"bytes,6,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// True if the batch has finished producers of the requested `kind`, whose results are omitted. It may be set only in
+	// the last responses of the stream.
+	OmitsProducers bool `protobuf:"varint,7,opt,name=omits_producers,json=omitsProducers,proto3" json:"omits_producers,omitempty"`
+	// Set if the batch has finished without any job of the requested `kind`, but has other jobs. It is the kind of one of
+	// them. Producers and waits do not count.
+	OtherKind     string `protobuf:"bytes,8,opt,name=other_kind,json=otherKind,proto3" json:"other_kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3692,6 +3698,20 @@ func (x *ResultsResponse) GetSnapshot() *ResultsSnapshot {
 		return x.Snapshot
 	}
 	return nil
+}
+
+func (x *ResultsResponse) GetOmitsProducers() bool {
+	if x != nil {
+		return x.OmitsProducers
+	}
+	return false
+}
+
+func (x *ResultsResponse) GetOtherKind() string {
+	if x != nil {
+		return x.OtherKind
+	}
+	return ""
 }
 
 type ListResultsRequest struct {
@@ -3856,7 +3876,8 @@ func (x *ListResultsResponse) GetHasInnerBatches() bool {
 type CancelRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
-	// The path of the node to cancel. If empty, the whole workflow is cancelled.
+	// The path of the node to cancel. If empty, the whole workflow is cancelled. A run that is queued behind a unique key
+	// can only be cancelled as a whole, and none of its jobs runs then, including cleanup jobs.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	// If true, cleanup nodes are also cancelled, and flows stop without running their undo functions, so their work is
 	// not reverted. This includes flows inside a workflow. The audit log records the action as "force cancel".
@@ -3940,7 +3961,9 @@ type CancelResponse struct {
 	StoppingFlows int32 `protobuf:"varint,1,opt,name=stopping_flows,json=stoppingFlows,proto3" json:"stopping_flows,omitempty"`
 	// Set if a stuck flow is blocking the cancellation. It explains why, and what `force` would skip. If a flow becomes
 	// stuck after this request, JobService.Explain reports it.
-	Waiting       string `protobuf:"bytes,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting string `protobuf:"bytes,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// Human-readable warnings, for example that a run is queued behind the unique key of this run, and will start next.
+	Notes         []string `protobuf:"bytes,3,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3987,6 +4010,13 @@ func (x *CancelResponse) GetWaiting() string {
 		return x.Waiting
 	}
 	return ""
+}
+
+func (x *CancelResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
 }
 
 type RetryRequest struct {
@@ -6319,14 +6349,17 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"resultJson\x12\x1b\n" +
 	"\targs_json\x18L \x01(\tR\bargsJson\x12\x12\n" +
 	"\x04kind\x18\a \x01(\tR\x04kind\x12\x12\n" +
-	"\x04path\x18\b \x01(\tR\x04path\"\x8e\x02\n" +
+	"\x04path\x18\b \x01(\tR\x04path\"\xd6\x02\n" +
 	"\x0fResultsResponse\x12+\n" +
 	"\aresults\x18\x01 \x03(\v2\x11.heddle.v1.ResultR\aresults\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12*\n" +
 	"\x11has_inner_batches\x18\x04 \x01(\bR\x0fhasInnerBatches\x12,\n" +
 	"\x0funfinished_jobs\x18\x05 \x01(\x03H\x00R\x0eunfinishedJobs\x88\x01\x01\x126\n" +
-	"\bsnapshot\x18\x06 \x01(\v2\x1a.heddle.v1.ResultsSnapshotR\bsnapshotB\x12\n" +
+	"\bsnapshot\x18\x06 \x01(\v2\x1a.heddle.v1.ResultsSnapshotR\bsnapshot\x12'\n" +
+	"\x0fomits_producers\x18\a \x01(\bR\x0eomitsProducers\x12\x1d\n" +
+	"\n" +
+	"other_kind\x18\b \x01(\tR\totherKindB\x12\n" +
 	"\x10_unfinished_jobs\"\x90\x01\n" +
 	"\x12ListResultsRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
@@ -6347,10 +6380,11 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\x05R\x04node\x12\x12\n" +
-	"\x04note\x18\x05 \x01(\tR\x04note\"Q\n" +
+	"\x04note\x18\x05 \x01(\tR\x04note\"g\n" +
 	"\x0eCancelResponse\x12%\n" +
 	"\x0estopping_flows\x18\x01 \x01(\x05R\rstoppingFlows\x12\x18\n" +
-	"\awaiting\x18\x02 \x01(\tR\awaiting\"\xe2\x02\n" +
+	"\awaiting\x18\x02 \x01(\tR\awaiting\x12\x14\n" +
+	"\x05notes\x18\x03 \x03(\tR\x05notes\"\xe2\x02\n" +
 	"\fRetryRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +

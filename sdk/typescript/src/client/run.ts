@@ -1,6 +1,7 @@
 import { create, type DescMessage, type DescMethodUnary, type MessageInitShape } from "@bufbuild/protobuf";
 import { InvalidError, OutcomeError, RefusedError } from "../errors.js";
 import { ApprovalService } from "../gen/heddle/v1/approval_pb.js";
+import { ClusterService } from "../gen/heddle/v1/cluster_pb.js";
 import { GraphSchema, State } from "../gen/heddle/v1/common_pb.js";
 import { ProgressService } from "../gen/heddle/v1/progress_pb.js";
 import { type LeaseRefSchema, type WaitResponse, WaitResponseSchema, WorkflowService } from "../gen/heddle/v1/workflow_pb.js";
@@ -9,6 +10,7 @@ import type { Group } from "../graph/graph.js";
 import { Job } from "../jobs/job.js";
 import type { Decision } from "../jobs/question.js";
 import { type CallSettings, longPollMs } from "../rpc/connection.js";
+import { isBelow, Level, needsUpgrade } from "../values/ability.js";
 import { asBuffer } from "../values/bytes.js";
 import { checkKeys, checkRequiredText } from "../values/check.js";
 import { shareClasses } from "../values/copies.js";
@@ -117,7 +119,8 @@ export class Run<R = unknown> {
   /** Cancels the run or a node, unless it has finished. `force` also skips cleanup jobs and the undo functions of flows. */
   async cancel(options: PathOptions & { force?: boolean; note?: string } = {}): Promise<void> {
     checkKeys("options", options, ["path", "force", "note", "signal"]);
-    await this.#ask(methods.cancel, options, options);
+    const { notes } = await this.#ask(methods.cancel, options, options);
+    this.#logNotes("the cancellation may not stop all work", notes);
   }
 
   /**
@@ -125,26 +128,38 @@ export class Run<R = unknown> {
    * `fresh` discards stored step results. After an UnavailableError, the retry may or may not have taken effect.
    * Retried jobs wait for upstream work. One whose start condition no longer holds is skipped. To run it anyway,
    * retry it by its `path` once its parent has finished.
+   *
+   * The client logs the engine's warnings, for example if the retry reverts a cancellation or resends an email that may have
+   * been delivered.
+   *
+   * `recommended` retries only the failures that keep the run from succeeding, and failed compensation and cleanup. It omits
+   * tolerated and resolved failures, cancelled work, and emails that may have been delivered. If nothing is left to retry, the
+   * call throws a RefusedError. `recommended` cannot be combined with `downstream` or `fresh`, and needs engines newer than 0.7.0.
    */
-  async retry(options: PathOptions & { downstream?: boolean; fresh?: boolean; note?: string } = {}): Promise<number> {
-    checkKeys("options", options, ["path", "downstream", "fresh", "note", "signal"]);
-    return (await this.#ask(methods.retry, options, { signal: options.signal, onceOnly: true })).jobs;
+  async retry(options: PathOptions & { downstream?: boolean; fresh?: boolean; recommended?: boolean; note?: string } = {}): Promise<number> {
+    checkKeys("options", options, ["path", "downstream", "fresh", "recommended", "note", "signal"]);
+    if (options.recommended) await this.#requireRecommendedRepair(options.signal);
+    const { jobs, notes } = await this.#ask(methods.retry, options, { signal: options.signal, onceOnly: true });
+    this.#logNotes("the retry may not do what you expect", notes.map(withRetryAdvice));
+    return jobs;
   }
 
   /**
    * Reruns the job or batch at `path`, or the whole run, including everything inside it and downstream of it. Returns the
    * number of jobs that run again. The jobs get new idempotency keys, their stored step results are discarded, and any nodes
-   * that they added are replaced. `args` replaces the job's arguments.
+   * that they added are replaced. `args` replaces the job's arguments. The client logs the engine's warnings.
    */
   async rerun(options: PathOptions & { args?: unknown; note?: string } = {}): Promise<number> {
     checkKeys("options", options, ["path", "args", "note", "signal"]);
     const args = await this.#client.codecs.encode(encodeValue(options.args));
-    return (await this.#ask(methods.rerun, { ...options, args }, { signal: options.signal, onceOnly: true })).jobs;
+    const { jobs, notes } = await this.#ask(methods.rerun, { ...options, args }, { signal: options.signal, onceOnly: true });
+    this.#logNotes("the rerun may not do what you expect", notes);
+    return jobs;
   }
 
   /**
    * Marks a failed or cancelled job as succeeded, with an optional result. Can also replace a stored call result that a flow
-   * cannot read.
+   * cannot read. The client logs the engine's warnings.
    */
   async dismiss(options: PathOptions & { result?: unknown; note?: string } = {}): Promise<void> {
     checkKeys("options", options, ["path", "result", "note", "signal"]);
@@ -152,7 +167,8 @@ export class Run<R = unknown> {
     // A job that was submitted alone has no path, so it goes by its number.
     const whole = options.path ? undefined : (await this.#ask(methods.get, {}, options)).workflow;
     const node = whole?.nodes === 1 && !whole.flow ? 1 : 0;
-    await this.#ask(methods.dismiss, { ...options, node, result }, { signal: options.signal, onceOnly: true });
+    const { notes } = await this.#ask(methods.dismiss, { ...options, node, result }, { signal: options.signal, onceOnly: true });
+    this.#logNotes("the dismissal affects other work", notes);
   }
 
   /** Accepts the failure of a node that has `holdOnFailure`, so that the failure propagates to its dependents. */
@@ -232,6 +248,16 @@ export class Run<R = unknown> {
     }
   }
 
+  // An older engine would ignore the option, and retry every failure.
+  async #requireRecommendedRepair(signal: AbortSignal | undefined): Promise<void> {
+    const { members } = await this.#client.connection.ask("retry", ClusterService.method.status, { here: true }, { signal });
+    if (members.some((member) => isBelow(member, Level.order))) throw new RefusedError(`retry: ${needsUpgrade("recommended repairs")}`);
+  }
+
+  #logNotes(message: string, notes: string[]): void {
+    for (const note of notes) this.#client.logger.warn(message, { run: this.id, note });
+  }
+
   async #readState<T>(state: Uint8Array, { schema }: PublishedOptions<T>): Promise<T> {
     return readPayload(schema, await this.#client.codecs.decode(state), "published state");
   }
@@ -256,6 +282,12 @@ export class Run<R = unknown> {
   #ask<I extends DescMessage, O extends DescMessage>(method: DescMethodUnary<I, O>, fields: MessageInitShape<I>, settings?: CallSettings) {
     return this.#client.connection.ask(method.localName, method, { workflowId: this.id, ...fields }, settings);
   }
+}
+
+// The engine leaves it to each client to say how to retry omitted jobs.
+function withRetryAdvice(note: string): string {
+  if (!note.startsWith("The retry omits ")) return note;
+  return `${note} To retry an omitted job anyway, call run.retry with that job's path and without recommended.`;
 }
 
 /** Throws if a wait has ended in another way than the caller wants. One that is still blocked keeps the answer for later. */

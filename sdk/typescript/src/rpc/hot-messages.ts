@@ -60,7 +60,7 @@ class PollReader {
     const lease: Lease = {
       $typeName: "heddle.v1.Lease", workflowId: noBytes, node: 0, lease: 0n, kind: "", queue: "", name: "", attempt: 0, maxAttempts: 0,
       args: noBytes, options: undefined, batch: 0, createdUs: 0n, lone: false, priority: 0, runAtUs: 0n, uses: [],
-      flow: false, first: false,
+      flow: false, first: false, producer: false,
     };
     const length = reader.uint32();
     for (const end = reader.pos + length; reader.pos < end; ) {

@@ -13,6 +13,8 @@ export const Level = {
   languages: 9,
   /** They know producers, fail-fast batches, concurrency, jobs that skip themselves, and additions in parts. */
   batches: 11,
+  /** They keep jobs in order after a repair, and know the recommended repair. */
+  order: 12,
 } as const;
 
 /** The fields by which the state of a flow announces a level. */
@@ -27,6 +29,12 @@ export function levelOf({ keepsNotes, together, revision = 0 }: Flags & { revisi
   if (revision >= 1) return Level.languages;
   if (together) return Level.together;
   return keepsNotes ? Level.flowNotes : Level.oldest;
+}
+
+/** Reports whether a member of the cluster is known to be below a level. One that has not introduced itself yet is not. */
+export function isBelow({ version, features }: { version: string; features: Record<string, bigint> }, level: number): boolean {
+  const isIntroduced = version !== "" || Object.keys(features).length > 0;
+  return isIntroduced && (features.abilities ?? 0) < level;
 }
 
 /** Returns the text of the error for a feature that needs a higher level. */

@@ -2073,6 +2073,16 @@ export interface ResultsResponse {
   unfinishedJobs?: Int64;
   /** Set for a batch, except by engines up to 0.8.0. See ResultsRequest.repeats. */
   snapshot?: ResultsSnapshot;
+  /**
+   * True if the batch has finished producers of the requested `kind`, whose results are omitted. It may be set only in
+   * the last responses of the stream.
+   */
+  omitsProducers?: boolean;
+  /**
+   * Set if the batch has finished without any job of the requested `kind`, but has other jobs. It is the kind of one of
+   * them. Producers and waits do not count.
+   */
+  otherKind?: string;
 }
 
 export interface ListResultsRequest {
@@ -2100,7 +2110,10 @@ export interface ListResultsResponse {
 
 export interface CancelRequest {
   workflowId?: string;
-  /** The path of the node to cancel. If empty, the whole workflow is cancelled. */
+  /**
+   * The path of the node to cancel. If empty, the whole workflow is cancelled. A run that is queued behind a unique key
+   * can only be cancelled as a whole, and none of its jobs runs then, including cleanup jobs.
+   */
   path?: string;
   /**
    * If true, cleanup nodes are also cancelled, and flows stop without running their undo functions, so their work is
@@ -2121,6 +2134,8 @@ export interface CancelResponse {
    * stuck after this request, JobService.Explain reports it.
    */
   waiting?: string;
+  /** Human-readable warnings, for example that a run is queued behind the unique key of this run, and will start next. */
+  notes?: string[];
 }
 
 export interface RetryRequest {
@@ -3645,6 +3660,8 @@ export interface Lease {
    * have messages. If false, the job may or may not have run.
    */
   first?: boolean;
+  /** See NodeSpec.producer. Engines up to 0.8.0 do not set it. */
+  producer?: boolean;
 }
 
 export interface AttemptReport {
@@ -3828,6 +3845,8 @@ export interface ReadStepsResponse {
    * Read each omitted job in a separate request.
    */
   jobs?: JobSteps[];
+  /** True if the job of ReadStepsRequest.lease is a producer, and its batch tolerates failures. */
+  fillsTolerantBatch?: boolean;
 }
 
 /** JobSteps holds all stored steps of one job. */
@@ -4799,6 +4818,8 @@ export interface OperationServiceStartRequest {
 
 export interface OperationServiceStartResponse {
   operation?: Operation;
+  /** For ACTION_CANCEL, as in CancelResponse. Empty if the request repeats an earlier one. */
+  notes?: string[];
 }
 
 export interface OperationServiceGetRequest {

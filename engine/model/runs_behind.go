@@ -1,0 +1,118 @@
+package model
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// maxRunsInCommand is how many run IDs the command in a note has.
+const maxRunsInCommand = 100
+
+// OtherRuns are the runs that a note is about. The zero value is ready for use.
+type OtherRuns struct {
+	// HidesIDs is set for a caller with a scope, because the runs may be out of its reach.
+	HidesIDs bool
+	ids      map[uid.Workflow]bool
+}
+
+// Add adds runs. It ignores those that were added before.
+func (r *OtherRuns) Add(ids ...uid.Workflow) {
+	if r.ids == nil && len(ids) > 0 {
+		r.ids = map[uid.Workflow]bool{}
+	}
+	for _, id := range ids {
+		r.ids[id] = true
+	}
+}
+
+// command returns the command line that applies a verb to the oldest runs, and whether it has all of them.
+func (r *OtherRuns) command(verb string) (line string, isComplete bool) {
+	words := []string{"heddle", verb}
+	ids := slices.SortedFunc(maps.Keys(r.ids), uid.Compare)
+	for _, id := range ids[:min(len(ids), maxRunsInCommand)] {
+		words = append(words, id.String())
+	}
+	return strings.Join(words, " "), len(ids) <= maxRunsInCommand
+}
+
+// QueuedRuns are the runs that wait for the unique keys of the runs that a cancellation affects.
+type QueuedRuns struct {
+	OtherRuns
+	// More is true if the cancellation selects more jobs than were examined.
+	More bool
+}
+
+type queuedRunsKey struct{}
+
+// WithQueuedRuns returns a context under which a cancellation fills in q.
+func WithQueuedRuns(ctx context.Context, q *QueuedRuns) context.Context {
+	return context.WithValue(ctx, queuedRunsKey{}, q)
+}
+
+// QueuedRunsOf returns where a cancellation or its dry run lists the queued runs, or nil if nobody has asked for them.
+func QueuedRunsOf(ctx context.Context) *QueuedRuns {
+	if plan := PlanOf(ctx); plan != nil {
+		return &plan.Queued
+	}
+	q, _ := ctx.Value(queuedRunsKey{}).(*QueuedRuns)
+	return q
+}
+
+// Notes returns the warning about the queued runs, if there is one.
+func (q *QueuedRuns) Notes() (notes []string) {
+	if q.More {
+		notes = append(notes, "The selection is too large to check in full for runs that are queued behind its unique keys. Such runs are not cancelled, and start next.")
+	}
+	if len(q.ids) == 0 {
+		return notes
+	}
+	const repeat = "repeat the cancellation after the cancelled jobs have stopped, and keep the queue paused until then."
+	note := fmt.Sprintf("The cancellation does not include %s queued behind unique keys of the selected work. A queued run starts as soon as the holder of its key has finished. ",
+		countOf(int64(len(q.ids)), "run"))
+	switch line, isComplete := q.command("cancel"); {
+	case q.HidesIDs:
+		note += "To cancel the queued work too, " + repeat
+	case isComplete:
+		note += "To cancel the queued work too: " + line
+	default:
+		note += fmt.Sprintf("To cancel all of them, %s To cancel the first %d: %s", repeat, maxRunsInCommand, line)
+	}
+	return append(notes, note)
+}
+
+// FailedContinuations are the runs that have failed or were cancelled while they waited for work that is now being repaired.
+type FailedContinuations struct {
+	OtherRuns
+	// More is true if there were too many unsuccessful runs to examine.
+	More bool
+	// Repaired are the runs that the command repairs itself. The note omits them.
+	Repaired OtherRuns
+}
+
+// Notes returns the warning about the continuations, if there is one.
+func (c *FailedContinuations) Notes() (notes []string) {
+	const search = "search for failed and cancelled jobs with kind:heddle.ended."
+	left := OtherRuns{ids: maps.Clone(c.ids)}
+	maps.DeleteFunc(left.ids, func(id uid.Workflow, _ bool) bool { return c.Repaired.ids[id] })
+	if c.More {
+		notes = append(notes, "Too many runs have failed to check all of them for continuations of this work (SubmitAfter, Ended), which a repair does not resume. To find them, "+search)
+	}
+	if len(left.ids) == 0 {
+		return notes
+	}
+	note := fmt.Sprintf("The repair does not resume %s that waited for this work (SubmitAfter, Ended) and already failed or got cancelled. ", countOf(int64(len(left.ids)), "other run"))
+	switch line, isComplete := left.command("retry"); {
+	case c.HidesIDs:
+		note += "Retry the waiting work afterwards. To find it, " + search
+	case isComplete:
+		note += "To retry the waiting work afterwards: " + line
+	default:
+		note += fmt.Sprintf("To find all of them, %s To retry the first %d afterwards: %s", search, maxRunsInCommand, line)
+	}
+	return append(notes, note)
+}

@@ -1,0 +1,100 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/create"
+	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/internal/gen/db"
+	"github.com/heddle-io/heddle/internal/uid"
+)
+
+// errQueuedRunChanged says that a queued run has got its key, or other content, since it was read.
+var errQueuedRunChanged = errors.New("the queued run has changed")
+
+// CancelQueued cancels a run that waits for a unique key. It returns model.ErrNotFound if the run does not wait for one.
+//
+// Such a run exists only in the row of its key. One transaction removes it from there, creates it, and cancels it, so that
+// it can be read, retried and deleted like any other run. The cancel is forced, because nothing has happened that a job
+// would have to clean up, and no job may run while another run holds the key.
+func (s *Store) CancelQueued(ctx context.Context, reign model.Reign, id uid.Workflow, decode func(body []byte) (model.Submission, error)) (model.Effects, error) {
+	for {
+		effects, err := s.cancelQueuedOnce(ctx, reign, id, decode)
+		switch {
+		case err == nil:
+			return effects, nil
+		case !errors.Is(err, errQueuedRunChanged):
+			return model.Effects{}, fmt.Errorf("cancel workflow %s: %w", id, err)
+		}
+	}
+}
+
+func (s *Store) cancelQueuedOnce(ctx context.Context, reign model.Reign, id uid.Workflow, decode func(body []byte) (model.Submission, error)) (effects model.Effects, err error) {
+	bodies, err := s.queries.QueuedSubmission(ctx, id)
+	if err != nil {
+		return effects, err
+	}
+	if len(bodies) == 0 {
+		return effects, model.ErrNotFound
+	}
+	sub, err := decode(bodies[0])
+	if err != nil {
+		return effects, err
+	}
+	if plan := model.PlanOf(ctx); plan != nil {
+		for i := range sub.Nodes {
+			if sub.Nodes[i].Job != nil {
+				plan.Jobs++
+			}
+		}
+		return effects, nil
+	}
+	now, err := s.clock.Now(ctx)
+	if err != nil {
+		return effects, err
+	}
+	run, err := s.planSubmission(ctx, &sub, now, uid.Time(id))
+	if err != nil {
+		return effects, err
+	}
+	err = s.InFencedTx(ctx, reign, func(tx pgx.Tx) (err error) {
+		effects, err = s.createCancelled(ctx, tx, run, bodies[0])
+		return err
+	})
+	return effects, err
+}
+
+// createCancelled replaces the queued submission that has this body with a cancelled run. It locks the key before the run,
+// which is safe because no other transaction can see that run.
+func (s *Store) createCancelled(ctx context.Context, tx pgx.Tx, run *create.Plan, body []byte) (model.Effects, error) {
+	q := db.New(tx)
+	dropped, err := q.DropQueuedSubmission(ctx, db.DropQueuedSubmissionParams{ID: run.ID, Body: body})
+	if err != nil {
+		return model.Effects{}, err
+	}
+	if dropped == 0 {
+		return model.Effects{}, errQueuedRunChanged
+	}
+	plans := []*create.Plan{run}
+	if err := s.routes.Current(plans); err != nil {
+		return model.Effects{}, err
+	}
+	cancel := dag.Event{Kind: dag.Cancel, Node: dag.Root, Force: true}
+	if run.Lone {
+		cancel.Node = 1
+	}
+	run.SettleEvents = nil // otherwise an empty batch could let the run succeed before the cancel
+	if _, _, err := s.writeMissing(ctx, tx, plans); err != nil {
+		return model.Effects{}, err
+	}
+	if _, err := tx.Exec(ctx, db.AddAuditSQL, run.ID, int32(cancel.Node), nameCancel, access.Note(ctx), access.From(ctx).Name); err != nil {
+		return model.Effects{}, err
+	}
+	return s.decideIn(ctx, tx, run.ID, run.Lone, []dag.Event{cancel})
+}
