@@ -92,6 +92,27 @@ func TestAnIsolatedRejectionIsJudgedInItsFirstAttempt(t *testing.T) {
 	}
 }
 
+// The bad email uses most of queueWait for its first turn.
+func TestAnIsolatedRejectionIsJudgedInItsFirstAttemptBehindOtherEmails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		refuse := refusingBad(unexplained)
+		c := startCampaign(t, 1, func(now mailtest.Turn) string {
+			if now.Verb == "." {
+				<-time.After(time.Second)
+			}
+			return refuse(now)
+		})
+		c.workers[0].pool.connections = 1
+		c.add(3, "reader", "")
+		synctest.Wait()
+		time.AfterFunc(time.Second, func() { c.add(3, "reader", "") })
+		_, err := c.workers[0].sendFor(t.Context(), heddle.Info{WorkflowID: "reader"}, Message{To: []string{"bad@b.c"}, Text: "t"})
+		if verdict(err) != "failed" {
+			t.Errorf("the attempt ended with: %v", err)
+		}
+	})
+}
+
 func TestEachWorkerProbesAHeldCampaignWithOneEmail(t *testing.T) {
 	const probesPerHour = int(time.Hour / holdLongest)
 	// Among several workers, an email that is new to a worker may follow a probe that is not.

@@ -40,9 +40,11 @@ func (m *Mailer) handOrSnooze(ctx context.Context, d *handover) error {
 	case n < 0: // the handler has continued after the snooze, and will run again
 		return fmt.Errorf("%w: %w", heddle.Snooze(0), errQueuedTooLong)
 	case n == 1:
-		queueCtx, cancel := context.WithTimeoutCause(ctx, queueWait, errQueuedTooLong)
-		defer cancel()
-		err := m.handAndConfirm(ctx, queueCtx, d)
+		err := m.handAndConfirm(ctx, d, func() error {
+			queueCtx, cancel := context.WithTimeoutCause(ctx, queueWait, errQueuedTooLong)
+			defer cancel()
+			return m.hand(ctx, queueCtx, d)
+		})
 		if !errors.Is(err, errQueuedTooLong) || count.CompareAndSwap(1, math.MinInt64) {
 			// The engine refunds the job's start to its rate limits. In a flow, an earlier step may have sent an email.
 			if a := attempt.From(ctx); a != nil && !a.Lease.GetFlow() && !d.hadSeat && count.Load() <= 1 {
@@ -51,16 +53,16 @@ func (m *Mailer) handOrSnooze(ctx context.Context, d *handover) error {
 			return err
 		}
 	}
-	return m.handAndConfirm(ctx, ctx, d)
+	return m.handAndConfirm(ctx, d, func() error { return m.hand(ctx, ctx, d) })
 }
 
-// handAndConfirm hands over an email. It tries once more if an unclear rejection turns out to be isolated, so that the
+// handAndConfirm calls hand to hand over an email. It does so once more if an unclear rejection turns out to be isolated, so that the
 // rejection is judged within the same attempt.
-func (m *Mailer) handAndConfirm(ctx, queueCtx context.Context, d *handover) error {
-	err := m.hand(ctx, queueCtx, d)
-	if !d.isNewlyDoubted || !m.isSingledOutSoon(queueCtx, d) {
+func (m *Mailer) handAndConfirm(ctx context.Context, d *handover, hand func() error) error {
+	err := hand()
+	if !d.isNewlyDoubted || !m.isSingledOutSoon(ctx, d) {
 		return err
 	}
 	d.outcome, d.todo = newOutcome(), d.Rcpts
-	return m.hand(ctx, queueCtx, d)
+	return hand()
 }
