@@ -133,21 +133,21 @@ SELECT w.workflow_id, w.node, w.target_node, w.unique_key, w.path, j.state, coal
    AND (w.target = @id::uuid OR w.path = '' AND w.target_node <= 1) AND (w.found OR w.reach IS NULL)
  LIMIT @max_rows;
 
--- name: WaitsOfUnsuccessfulRuns :many
--- The waits for some targets in the failed and cancelled runs, from the id since on. No index has the finished waits by their
--- target, so it examines the first max_runs runs of each outcome. If it stops there, it returns that run with is_last, and with
--- node 0 if it has no such wait. target_node is -1 if the path leads nowhere.
-SELECT r.id, (r.ord = @max_runs::int4)::bool AS is_last, coalesce(w.node, 0)::int4 AS node,
-       coalesce(w.target, r.id)::uuid AS target, coalesce(w.target_node, -1)::int4 AS target_node
-  FROM (SELECT (SELECT i.workflow_id FROM run_waits i WHERE i.workflow_id >= @since::uuid ORDER BY i.workflow_id LIMIT 1) AS lo,
-               (SELECT i.workflow_id FROM run_waits i ORDER BY i.workflow_id DESC LIMIT 1) AS hi,
-               unnest(ARRAY[OutcomeFailed(), OutcomeCancelled()])::int2 AS wanted OFFSET 0) span
- CROSS JOIN LATERAL (SELECT i.id, row_number() OVER (ORDER BY i.id) AS ord FROM workflows i
-                      WHERE i.outcome > OutcomeSucceeded() AND i.outcome = span.wanted AND i.id >= span.lo AND i.id <= span.hi
-                      ORDER BY i.id LIMIT @max_runs::int4) r
-  LEFT JOIN LATERAL (SELECT i.node, i.target, CASE WHEN i.path = '' THEN i.target_node ELSE heddle_node_at(i.target, i.path) END AS target_node
-                       FROM run_waits i WHERE i.workflow_id = r.id AND i.target = ANY(@targets::uuid[]) OFFSET 0) w ON true
- WHERE w.node IS NOT NULL OR r.ord = @max_runs::int4;
+-- name: WaitsForTargets :many
+-- The waits for some targets, and whether their runs have failed or were cancelled. A finished wait stays open until the leader
+-- has noticed it. target_node is -1 if the path leads nowhere.
+SELECT w.workflow_id, w.node, t.id::uuid AS target,
+       coalesce(CASE WHEN w.path = '' THEN w.target_node WHEN r.id IS NOT NULL THEN heddle_node_at(t.id, w.path) END, -1)::int4 AS target_node,
+       (r.id IS NOT NULL)::bool AS is_unsuccessful
+  FROM unnest(@targets::uuid[]) t (id)
+ CROSS JOIN LATERAL ((SELECT i.workflow_id, i.node, i.target_node, i.path FROM run_waits i WHERE NOT i.open AND i.target = t.id
+                       ORDER BY i.target LIMIT @max_rows::int4)
+                     UNION ALL
+                     (SELECT i.workflow_id, i.node, i.target_node, i.path FROM run_waits i WHERE i.open AND i.target = t.id
+                       ORDER BY i.target_node LIMIT @max_rows::int4)) w
+  LEFT JOIN LATERAL (SELECT i.id FROM workflows i
+                      WHERE i.id = w.workflow_id AND i.state + 0 = StateEnded() AND i.outcome + 0 IN (OutcomeFailed(), OutcomeCancelled()) OFFSET 0) r ON true
+ LIMIT @max_rows::int4;
 
 -- name: RunsOfFailedWaits :many
 -- The runs of those waits that have failed, or that their targets have cancelled. A wait that a person cancelled has no error.

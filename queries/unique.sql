@@ -79,11 +79,20 @@ SELECT k.next_id::uuid FROM unnest(@holders::uuid[]) r (id)
  WHERE k.next_id IS NOT NULL;
 
 -- name: QueuedSubmission :many
-SELECT next_body FROM unique_keys WHERE next_id = @id::uuid;
+SELECT workflow_id AS holder, next_body FROM unique_keys WHERE next_id = @id::uuid;
 
 -- name: DropQueuedSubmission :execrows
--- It changes nothing if the run has got the key, or a later submission has replaced its content.
-UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_body = NULL WHERE next_id = @id::uuid AND next_body = @body::bytea;
+-- It changes nothing if the key has changed hands, or a later submission has replaced the content of the queued run.
+-- Once a key is free, it leads to the run of its newest row in keyed, which must not be a run that never held it. So the holder
+-- gets another row, as if a submission had joined it. Its id is at the end of the newest row's millisecond.
+WITH dropped AS (
+    UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_body = NULL
+     WHERE next_id = @id::uuid AND unique_keys.workflow_id = @holder AND next_body = @body::bytea
+    RETURNING unique_keys.key, unique_keys.work
+)
+INSERT INTO keyed (workflow_id, run, key, work)
+SELECT (left(newest.workflow_id::text, 15) || 'fff-bfff-' || right(gen_random_uuid()::text, 12))::uuid, @holder, k.key, k.work
+  FROM dropped k CROSS JOIN LATERAL (SELECT d.workflow_id FROM keyed d WHERE d.key = k.key ORDER BY d.workflow_id DESC LIMIT 1) newest;
 
 -- name: HasStarted :one
 -- Whether a job of a run has ended, or begun in vain, or a flow has made a call. A flow has also begun if it has

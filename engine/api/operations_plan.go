@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -27,6 +28,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		return nil, err
 	}
 	res := &heddlev1.OperationServicePlanResponse{}
+	plans := make([]*model.Plan, len(commands)) // nil for a command that would be refused
 	for i, command := range commands {
 		plan := &model.Plan{}
 		err := s.runCommand(model.WithPlan(ctx, plan), command)
@@ -42,11 +44,18 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		case plan.WhyNoEffect != "":
 			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: plan.WhyNoEffect})
 		default:
+			plans[i] = plan
 			res.Plans = append(res.Plans, &heddlev1.Plan{
-				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack, Notes: plan.Notes(),
+				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack,
 				RetryWarning: plan.Retry.Warning(), InDoubt: plan.Retry.InDoubt, Omitted: plan.Retry.Omitted.Total(), Results: plan.Retry.Results,
 				StartedRuns: plan.StartedRuns, Resolved: plan.Resolved, Cards: cards, RepeatsNote: plan.RepeatsNote(),
 			})
+		}
+	}
+	model.OmitHandledRuns(slices.DeleteFunc(slices.Clone(plans), func(plan *model.Plan) bool { return plan == nil }))
+	for i, plan := range plans {
+		if plan != nil {
+			res.Plans[i].Notes = plan.Notes()
 		}
 	}
 	return connect.NewResponse(res), nil

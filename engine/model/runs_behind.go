@@ -30,6 +30,24 @@ func (r *OtherRuns) Add(ids ...uid.Workflow) {
 	}
 }
 
+// remove removes the runs that other has.
+func (r *OtherRuns) remove(other OtherRuns) {
+	maps.DeleteFunc(r.ids, func(id uid.Workflow, _ bool) bool { return other.ids[id] })
+}
+
+// OmitHandledRuns removes the runs that another of the commands deals with from the warnings of each plan. The plans are in
+// the order of their commands. A continuation counts only if it is repaired after the work for which it waits.
+func OmitHandledRuns(plans []*Plan) {
+	for i, plan := range plans {
+		for _, other := range plans {
+			plan.Queued.remove(other.Queued.Cancelled)
+		}
+		for _, later := range plans[i+1:] {
+			plan.Retry.Continuations.remove(later.Retry.Continuations.Repaired)
+		}
+	}
+}
+
 // command returns the command line that applies a verb to the oldest runs, and whether it has all of them.
 func (r *OtherRuns) command(verb string) (line string, isComplete bool) {
 	words := []string{"heddle", verb}
@@ -45,6 +63,8 @@ type QueuedRuns struct {
 	OtherRuns
 	// More is true if the cancellation selects more jobs than were examined.
 	More bool
+	// Cancelled are the queued runs that a dry run would cancel itself.
+	Cancelled OtherRuns
 }
 
 type queuedRunsKey struct{}
@@ -88,7 +108,7 @@ func (q *QueuedRuns) Notes() (notes []string) {
 // FailedContinuations are the runs that have failed or were cancelled while they waited for work that is now being repaired.
 type FailedContinuations struct {
 	OtherRuns
-	// More is true if there were too many unsuccessful runs to examine.
+	// More is true if there were too many waits to examine.
 	More bool
 	// Repaired are the runs that the command repairs itself. The note omits them.
 	Repaired OtherRuns
@@ -98,9 +118,9 @@ type FailedContinuations struct {
 func (c *FailedContinuations) Notes() (notes []string) {
 	const search = "search for failed and cancelled jobs with kind:heddle.ended."
 	left := OtherRuns{ids: maps.Clone(c.ids)}
-	maps.DeleteFunc(left.ids, func(id uid.Workflow, _ bool) bool { return c.Repaired.ids[id] })
+	left.remove(c.Repaired)
 	if c.More {
-		notes = append(notes, "Too many runs have failed to check all of them for continuations of this work (SubmitAfter, Ended), which a repair does not resume. To find them, "+search)
+		notes = append(notes, "Too many runs wait for this work (SubmitAfter, Ended) to check them all. A repair does not resume those that have already failed. To find them, "+search)
 	}
 	if len(left.ids) == 0 {
 		return notes

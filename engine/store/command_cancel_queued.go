@@ -15,7 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// errQueuedRunChanged says that a queued run has got its key, or other content, since it was read.
+// errQueuedRunChanged says that the key of a queued run has changed hands, or the run has got other content, since it was read.
 var errQueuedRunChanged = errors.New("the queued run has changed")
 
 // CancelQueued cancels a run that waits for a unique key. It returns model.ErrNotFound if the run does not wait for one.
@@ -36,18 +36,20 @@ func (s *Store) CancelQueued(ctx context.Context, reign model.Reign, id uid.Work
 }
 
 func (s *Store) cancelQueuedOnce(ctx context.Context, reign model.Reign, id uid.Workflow, decode func(body []byte) (model.Submission, error)) (effects model.Effects, err error) {
-	bodies, err := s.queries.QueuedSubmission(ctx, id)
+	rows, err := s.queries.QueuedSubmission(ctx, id)
 	if err != nil {
 		return effects, err
 	}
-	if len(bodies) == 0 {
+	if len(rows) == 0 {
 		return effects, model.ErrNotFound
 	}
-	sub, err := decode(bodies[0])
+	queued := rows[0]
+	sub, err := decode(queued.NextBody)
 	if err != nil {
 		return effects, err
 	}
 	if plan := model.PlanOf(ctx); plan != nil {
+		plan.Queued.Cancelled.Add(id)
 		for i := range sub.Nodes {
 			if sub.Nodes[i].Job != nil {
 				plan.Jobs++
@@ -64,17 +66,24 @@ func (s *Store) cancelQueuedOnce(ctx context.Context, reign model.Reign, id uid.
 		return effects, err
 	}
 	err = s.InFencedTx(ctx, reign, func(tx pgx.Tx) (err error) {
-		effects, err = s.createCancelled(ctx, tx, run, bodies[0])
+		effects, err = s.createCancelled(ctx, tx, run, queued)
 		return err
 	})
 	return effects, err
 }
 
-// createCancelled replaces the queued submission that has this body with a cancelled run. It locks the key before the run,
-// which is safe because no other transaction can see that run.
-func (s *Store) createCancelled(ctx context.Context, tx pgx.Tx, run *create.Plan, body []byte) (model.Effects, error) {
+// createCancelled replaces a queued submission with a cancelled run. It locks the key before that run, which is safe because
+// no other transaction can see the run.
+func (s *Store) createCancelled(ctx context.Context, tx pgx.Tx, run *create.Plan, queued db.QueuedSubmissionRow) (model.Effects, error) {
 	q := db.New(tx)
-	dropped, err := q.DropQueuedSubmission(ctx, db.DropQueuedSubmissionParams{ID: run.ID, Body: body})
+	// A transaction that ends the holder may already have decided to leave its unread messages to the queued run.
+	if _, err := q.LockWorkflow(ctx, queued.Holder); err != nil {
+		return model.Effects{}, err
+	}
+	if err := q.LockLoneJobs(ctx, []uid.Workflow{queued.Holder}); err != nil {
+		return model.Effects{}, err
+	}
+	dropped, err := q.DropQueuedSubmission(ctx, db.DropQueuedSubmissionParams{ID: run.ID, Holder: queued.Holder, Body: queued.NextBody})
 	if err != nil {
 		return model.Effects{}, err
 	}

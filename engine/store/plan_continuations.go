@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
@@ -14,9 +13,6 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
 )
-
-// maxContinuationLead is how long before its target a continuation may have been submitted, and still be found.
-const maxContinuationLead = time.Hour
 
 // addFailedContinuations finds the other runs whose waits have already failed for the work that the decisions repair.
 func addFailedContinuations(ctx context.Context, tx *pipelinedTx, found *model.FailedContinuations, graphs []*graph) error {
@@ -30,17 +26,15 @@ func addFailedContinuations(ctx context.Context, tx *pipelinedTx, found *model.F
 		found.Repaired.Add(g.id)
 	}
 	targets := slices.SortedFunc(maps.Keys(repaired), uid.Compare)
-	rows, err := q.WaitsOfUnsuccessfulRuns(ctx, db.WaitsOfUnsuccessfulRunsParams{
-		Targets: targets, Since: uid.First(uid.Time(targets[0]).Add(-maxContinuationLead)), MaxRuns: tx.reads.PlanRows,
-	})
+	rows, err := q.WaitsForTargets(ctx, db.WaitsForTargetsParams{Targets: targets, MaxRows: tx.reads.PlanRows})
 	if err != nil {
 		return err
 	}
+	found.More = found.More || len(rows) == int(tx.reads.PlanRows)
 	var waits db.RunsOfFailedWaitsParams
 	for _, row := range rows {
-		found.More = found.More || row.IsLast
-		if row.Node > 0 && repaired[row.Target].repairsNode(dag.ID(row.TargetNode)) {
-			waits.Ids, waits.Nodes = append(waits.Ids, row.ID), append(waits.Nodes, row.Node)
+		if row.IsUnsuccessful && repaired[row.Target].repairsNode(dag.ID(row.TargetNode)) {
+			waits.Ids, waits.Nodes = append(waits.Ids, row.WorkflowID), append(waits.Nodes, row.Node)
 		}
 	}
 	if len(waits.Ids) == 0 {

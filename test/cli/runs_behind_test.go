@@ -43,11 +43,17 @@ func TestCommandsNameTheRunsBehindThem(t *testing.T) {
 
 	holder, queued := submitTwice("both")
 	continuation := idOf(client.SubmitAfter(t.Context(), publish.Job(0), holder))
+	if output := run("cancel --dry-run " + holder + " " + queued); strings.Contains(output.out+output.err, "does not include") {
+		t.Errorf("the plan warns about a run that the command names: %+v", output)
+	}
 	if output := run("cancel " + holder + " " + queued); output.code != exitDone || strings.Contains(output.err, "does not include") {
 		t.Errorf("the queued run was not cancelled first: %+v", output)
 	}
 	c.Want(queued, "", heddlev1.State_STATE_CANCELLED)
 	c.Want(continuation, "", heddlev1.State_STATE_CANCELLED)
+	if output := run("retry --dry-run " + holder + " " + continuation); strings.Contains(output.out+output.err, "does not resume") {
+		t.Errorf("the plan warns about a run that the command names: %+v", output)
+	}
 	o.want(run("retry "+holder), exitDone, "heddle retry "+continuation+"\n")
 	o.want(run("retry "+continuation), exitDone)
 

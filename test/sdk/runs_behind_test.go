@@ -82,6 +82,9 @@ func TestAQueuedRunCanBeCancelled(t *testing.T) {
 		p.ok(next.Cancel(p.ctx))
 		p.ok(holder.ForceCancel(p.ctx))
 		p.ends(holder, heddle.Cancelled)
+		if found := must(p.c.Find(p.ctx, key)); found.ID() != holder.ID() {
+			t.Errorf("the free key leads to %s, want its last holder %s", found.ID(), holder.ID())
+		}
 		queuedRuns[key] = queued
 	}
 	if warnings := p.log.with("the cancellation may not"); len(warnings) > 0 {
@@ -116,6 +119,23 @@ func TestAQueuedRunCanBeCancelledWhileItGetsItsKey(t *testing.T) {
 		if holder.Submitted() != "created" {
 			t.Fatalf("the key was not free: %s", holder.Submitted())
 		}
+	}
+}
+
+func TestAWaitForAKeyIgnoresACancelledQueuedRun(t *testing.T) {
+	p := open(t)
+	holder, queued := p.submit(publishAgain("page")), p.submit(publishAgain("page"))
+	p.ok(queued.Cancel(p.ctx))
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) { publishKind.Do(w, func(context.Context, string) error { return nil }) })
+	p.ends(holder, heddle.Succeeded)
+	wf := heddle.NewWorkflow("announce")
+	wf.Add(heddle.EndedKey("page"))
+	p.ends(p.submit(wf), heddle.Succeeded)
+
+	next := p.submit(publishAgain("page"))
+	p.ends(next, heddle.Succeeded)
+	if found := must(p.c.Find(p.ctx, "page")); found.ID() != next.ID() {
+		t.Errorf("the key leads to %s, want the later run %s", found.ID(), next.ID())
 	}
 }
 
@@ -261,11 +281,17 @@ func TestTheSearchForContinuationsSaysThatItIsIncomplete(t *testing.T) {
 	s := startRepairScene(openWith(t, func(c *engine.Config) {
 		thresholds.Override(c.Postgres, func(limits *thresholds.Set) { limits.PlanRows = maxRuns })
 	}))
-	for range maxRuns {
+	for range maxRuns { // the failures of other work do not count towards the limit
 		s.strand(s.load.Job(0))
 	}
-	parent, _ := s.strand(s.load.Job(0))
-	s.retrySays(parent, "Too many runs have failed")
+	parent, continuation := s.strand(s.load.Job(0))
+	if notes := s.planSays(&heddlev1.RetryRequest{WorkflowId: parent.ID()}, continuation.ID()).GetNotes(); len(notes) != 1 {
+		t.Errorf("the notes are %q", notes)
+	}
+	for range maxRuns {
+		s.ends(must(s.c.SubmitAfter(s.ctx, s.thank.Job(0), parent.ID())), heddle.Failed)
+	}
+	s.retrySays(parent, "Too many runs wait")
 }
 
 func TestAScopedTokenLearnsNoIDsOfOtherRuns(t *testing.T) {

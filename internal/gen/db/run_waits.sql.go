@@ -851,52 +851,51 @@ func (q *Queries) WaitersOf(ctx context.Context, arg WaitersOfParams) ([]Waiters
 	return items, nil
 }
 
-const waitsOfUnsuccessfulRuns = `-- name: WaitsOfUnsuccessfulRuns :many
-SELECT r.id, (r.ord = $1::int4)::bool AS is_last, coalesce(w.node, 0)::int4 AS node,
-       coalesce(w.target, r.id)::uuid AS target, coalesce(w.target_node, -1)::int4 AS target_node
-  FROM (SELECT (SELECT i.workflow_id FROM run_waits i WHERE i.workflow_id >= $2::uuid ORDER BY i.workflow_id LIMIT 1) AS lo,
-               (SELECT i.workflow_id FROM run_waits i ORDER BY i.workflow_id DESC LIMIT 1) AS hi,
-               unnest(ARRAY[2, 4])::int2 AS wanted OFFSET 0) span
- CROSS JOIN LATERAL (SELECT i.id, row_number() OVER (ORDER BY i.id) AS ord FROM workflows i
-                      WHERE i.outcome > 1 AND i.outcome = span.wanted AND i.id >= span.lo AND i.id <= span.hi
-                      ORDER BY i.id LIMIT $1::int4) r
-  LEFT JOIN LATERAL (SELECT i.node, i.target, CASE WHEN i.path = '' THEN i.target_node ELSE heddle_node_at(i.target, i.path) END AS target_node
-                       FROM run_waits i WHERE i.workflow_id = r.id AND i.target = ANY($3::uuid[]) OFFSET 0) w ON true
- WHERE w.node IS NOT NULL OR r.ord = $1::int4
+const waitsForTargets = `-- name: WaitsForTargets :many
+SELECT w.workflow_id, w.node, t.id::uuid AS target,
+       coalesce(CASE WHEN w.path = '' THEN w.target_node WHEN r.id IS NOT NULL THEN heddle_node_at(t.id, w.path) END, -1)::int4 AS target_node,
+       (r.id IS NOT NULL)::bool AS is_unsuccessful
+  FROM unnest($1::uuid[]) t (id)
+ CROSS JOIN LATERAL ((SELECT i.workflow_id, i.node, i.target_node, i.path FROM run_waits i WHERE NOT i.open AND i.target = t.id
+                       ORDER BY i.target LIMIT $2::int4)
+                     UNION ALL
+                     (SELECT i.workflow_id, i.node, i.target_node, i.path FROM run_waits i WHERE i.open AND i.target = t.id
+                       ORDER BY i.target_node LIMIT $2::int4)) w
+  LEFT JOIN LATERAL (SELECT i.id FROM workflows i
+                      WHERE i.id = w.workflow_id AND i.state + 0 = 2 AND i.outcome + 0 IN (2, 4) OFFSET 0) r ON true
+ LIMIT $2::int4
 `
 
-type WaitsOfUnsuccessfulRunsParams struct {
-	MaxRuns int32
-	Since   uid.Workflow
+type WaitsForTargetsParams struct {
 	Targets []uid.Workflow
+	MaxRows int32
 }
 
-type WaitsOfUnsuccessfulRunsRow struct {
-	ID         uid.Workflow
-	IsLast     bool
-	Node       int32
-	Target     uid.Workflow
-	TargetNode int32
+type WaitsForTargetsRow struct {
+	WorkflowID     uid.Workflow
+	Node           int32
+	Target         uid.Workflow
+	TargetNode     int32
+	IsUnsuccessful bool
 }
 
-// The waits for some targets in the failed and cancelled runs, from the id since on. No index has the finished waits by their
-// target, so it examines the first max_runs runs of each outcome. If it stops there, it returns that run with is_last, and with
-// node 0 if it has no such wait. target_node is -1 if the path leads nowhere.
-func (q *Queries) WaitsOfUnsuccessfulRuns(ctx context.Context, arg WaitsOfUnsuccessfulRunsParams) ([]WaitsOfUnsuccessfulRunsRow, error) {
-	rows, err := q.db.Query(ctx, waitsOfUnsuccessfulRuns, arg.MaxRuns, arg.Since, arg.Targets)
+// The waits for some targets, and whether their runs have failed or were cancelled. A finished wait stays open until the leader
+// has noticed it. target_node is -1 if the path leads nowhere.
+func (q *Queries) WaitsForTargets(ctx context.Context, arg WaitsForTargetsParams) ([]WaitsForTargetsRow, error) {
+	rows, err := q.db.Query(ctx, waitsForTargets, arg.Targets, arg.MaxRows)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items []WaitsOfUnsuccessfulRunsRow
+	var items []WaitsForTargetsRow
 	for rows.Next() {
-		var i WaitsOfUnsuccessfulRunsRow
+		var i WaitsForTargetsRow
 		if err := rows.Scan(
-			&i.ID,
-			&i.IsLast,
+			&i.WorkflowID,
 			&i.Node,
 			&i.Target,
 			&i.TargetNode,
+			&i.IsUnsuccessful,
 		); err != nil {
 			return nil, err
 		}

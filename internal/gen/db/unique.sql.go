@@ -13,17 +13,27 @@ import (
 )
 
 const dropQueuedSubmission = `-- name: DropQueuedSubmission :execrows
-UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_body = NULL WHERE next_id = $1::uuid AND next_body = $2::bytea
+WITH dropped AS (
+    UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_body = NULL
+     WHERE next_id = $2::uuid AND unique_keys.workflow_id = $1 AND next_body = $3::bytea
+    RETURNING unique_keys.key, unique_keys.work
+)
+INSERT INTO keyed (workflow_id, run, key, work)
+SELECT (left(newest.workflow_id::text, 15) || 'fff-bfff-' || right(gen_random_uuid()::text, 12))::uuid, $1, k.key, k.work
+  FROM dropped k CROSS JOIN LATERAL (SELECT d.workflow_id FROM keyed d WHERE d.key = k.key ORDER BY d.workflow_id DESC LIMIT 1) newest
 `
 
 type DropQueuedSubmissionParams struct {
-	ID   uid.Workflow
-	Body []byte
+	Holder uid.Workflow
+	ID     uid.Workflow
+	Body   []byte
 }
 
-// It changes nothing if the run has got the key, or a later submission has replaced its content.
+// It changes nothing if the key has changed hands, or a later submission has replaced the content of the queued run.
+// Once a key is free, it leads to the run of its newest row in keyed, which must not be a run that never held it. So the holder
+// gets another row, as if a submission had joined it. Its id is at the end of the newest row's millisecond.
 func (q *Queries) DropQueuedSubmission(ctx context.Context, arg DropQueuedSubmissionParams) (int64, error) {
-	result, err := q.db.Exec(ctx, dropQueuedSubmission, arg.ID, arg.Body)
+	result, err := q.db.Exec(ctx, dropQueuedSubmission, arg.Holder, arg.ID, arg.Body)
 	if err != nil {
 		return 0, err
 	}
@@ -571,22 +581,27 @@ func (q *Queries) PassKeys(ctx context.Context, ids []uid.Workflow) error {
 }
 
 const queuedSubmission = `-- name: QueuedSubmission :many
-SELECT next_body FROM unique_keys WHERE next_id = $1::uuid
+SELECT workflow_id AS holder, next_body FROM unique_keys WHERE next_id = $1::uuid
 `
 
-func (q *Queries) QueuedSubmission(ctx context.Context, id uid.Workflow) ([][]byte, error) {
+type QueuedSubmissionRow struct {
+	Holder   uid.Workflow
+	NextBody []byte
+}
+
+func (q *Queries) QueuedSubmission(ctx context.Context, id uid.Workflow) ([]QueuedSubmissionRow, error) {
 	rows, err := q.db.Query(ctx, queuedSubmission, id)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var items [][]byte
+	var items []QueuedSubmissionRow
 	for rows.Next() {
-		var next_body []byte
-		if err := rows.Scan(&next_body); err != nil {
+		var i QueuedSubmissionRow
+		if err := rows.Scan(&i.Holder, &i.NextBody); err != nil {
 			return nil, err
 		}
-		items = append(items, next_body)
+		items = append(items, i)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err

@@ -1,0 +1,2 @@
+-- Takes ACCESS EXCLUSIVE on run_waits for a moment, and does not read it.
+DROP INDEX run_waits_finished;
