@@ -233,7 +233,7 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	if why != "" {
 		return l.store.FailTrial(ctx, op.ID, why)
 	}
-	if op.IsRetry() && l.Level() < ability.Order { // a new leader may not have read the level yet
+	if op.IsRetry() && l.Level() < ability.Order { // the last engine may just have been upgraded, and Refresh then raises the level
 		if err := l.cfg.Abilities.Refresh(ctx); err != nil {
 			return err
 		}

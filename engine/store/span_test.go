@@ -59,8 +59,8 @@ func TestOneRecentDayIsReadByItsName(t *testing.T) {
 	today := tables.DayOf(time.Now())
 	at := func(d tables.Day) uid.Workflow { return uid.First(d.Time().Add(time.Hour)) }
 	for _, sql := range []string{
-		db.EdgesOutSQL, db.EdgesInSQL, db.EdgesOfEndsSQL, db.MembersOfSQL, db.NodesByNumberSQL, db.TextDeleteResurrectedJobs,
-		db.TextFindLoneJobs, db.TextRefuseTakenIDs, db.TextRefuseIDsOfLoneJobs, db.FindFinishedSQL, db.FindAttemptsSQL, db.PutResultsSQL,
+		string(db.EdgesOutQuery), string(db.EdgesInQuery), string(db.EdgesOfEndsQuery), string(db.MembersOfQuery), string(db.NodesByNumberQuery), db.TextDeleteResurrectedJobs,
+		db.TextFindLoneJobs, db.TextRefuseTakenIDs, db.TextRefuseIDsOfLoneJobs, string(db.FindFinishedQuery), string(db.FindAttemptsQuery), db.PutResultsSQL,
 	} {
 		for _, other := range [][]uid.Workflow{nil, {at(today), at(today - 1)}, {at(today - 2)}, {at(today + 2)}} {
 			if got := tables.WithDayPartitions(sql, other); got != sql {

@@ -8,32 +8,18 @@ const (
 	WriteCommitRecordSQL = writeCommitRecord
 	WalPositionSQL       = walPosition
 
-	LeasedRowsSQL = leasedRows
-
 	LockLoneJobsSQL  = lockLoneJobs
 	FinishLoneSQL    = finishLone
 	FinishNodesSQL   = finishNodes
-	RequeueJobsSQL   = requeueJobs
 	PutResultsSQL    = putResults
 	LockWorkflowsSQL = lockWorkflows
-	FindOpenSQL      = findOpen
-	FindFinishedSQL  = findFinished
-	FindAttemptsSQL  = findAttempts
 
-	EdgesOfEndsSQL   = edgesOfEnds
-	NodesByNumberSQL = nodesByNumber
-	EdgesOutSQL      = edgesOut
-	EdgesInSQL       = edgesIn
-	MembersOfSQL     = membersOf
-
-	ReleaseJobsSQL    = releaseJobs
 	SetJobsSQL        = setJobs
 	EndJobsSQL        = endJobs
 	KeepEndsSQL       = keepEnds
 	KeepRunEndsSQL    = keepRunEnds
 	BackdateRunEndSQL = backdateRunEnd
 	SetFinishedSQL    = setFinished
-	SetResultsSQL     = setResults
 	SetNextNodesSQL   = setNextNodes
 	KeepSignalsSQL    = keepSignals
 	AuditSignalsSQL   = auditSignals
@@ -57,6 +43,5 @@ const (
 	PauseQueueSQL  = pauseQueue
 	ResumeQueueSQL = resumeQueue
 
-	RunJobsNowSQL       = runJobsNow
 	AdvanceOperationSQL = advanceOperation
 )

@@ -6,7 +6,4 @@ const (
 	ForgetStepsSQL       = forgetSteps
 	ForgetFailedStepsSQL = forgetFailedSteps
 	RenewAttemptsSQL     = renewAttempts
-	StoreStepsSQL        = storeSteps
-	FindStepsSQL         = findSteps
-	FindDoneSQL          = findDone
 )

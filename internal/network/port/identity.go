@@ -92,9 +92,6 @@ func (i *Identity) Validity() (from, until time.Time) {
 // without a CA file. Other certificates in that file, such as the old CA after a rotation, do not count.
 func (i *Identity) FirstExpiringCA() *x509.Certificate { return i.current().firstExpiringCA }
 
-// Mutual tells whether there is a CA, so that nodes can know each other.
-func (i *Identity) Mutual() bool { return i.current().ca != nil }
-
 // current is what the files hold, as of a second ago at most.
 func (i *Identity) current() *material {
 	i.mu.Lock()

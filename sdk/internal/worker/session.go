@@ -25,7 +25,7 @@ var version = "go " + release.Version("")
 //
 // Polls are numbered, and each heartbeat says up to which number they are closed, and which leases the worker has.
 // So the leader can take back a lease whose response never arrived: its poll is closed, but the heartbeat does
-// not name it (race C1 in ARCHITECTURE.md). That only works if a poll is closed and its leases are added in one step,
+// not name it (race C1 in engine/DESIGN.md). That only works if a poll is closed and its leases are added in one step,
 // under w.mu. A lease then stays in leased until the report of its end is acknowledged.
 type session struct {
 	w     *worker
@@ -301,7 +301,7 @@ func (s *session) handleHeartbeat(e *rpc.Engine, sent time.Time, res *heddlev1.H
 		s.ttl = ttlOf(res.GetTtl())
 	}
 	if res.GetEpoch() < s.epoch && res.GetCommands() > s.commandsSeen {
-		// The engines' log has gone back, and the epoch with it (race C16 in ARCHITECTURE.md). A deposed leader
+		// The engines' log has gone back, and the epoch with it (race C16 in engine/DESIGN.md). A deposed leader
 		// could not send a command number above those that the worker has seen.
 		s.enterEpoch(res.GetEpoch(), e)
 	}
