@@ -3,7 +3,6 @@ GO ?= go
 BIN := $(CURDIR)/bin
 MINUTES ?= 60
 SOAK ?= 10
-FROM ?= 486e7ed5
 RUNS ?= 10
 FUZZTIME ?= 2m
 IMAGE ?= heddle:local
@@ -186,9 +185,8 @@ bench-node: node-modules ## the TypeScript SDK beside Graphile Worker, pg-boss a
 soak: ## kill leaders for SOAK=10 minutes while 200 schedules are due every second
 	HEDDLE_TEST=all $(GO) test -C test ./cluster/chaos -count=1 -v -timeout 0 -run TestSchedulesWhileLeadersDie -chaos.minutes=$(SOAK) -chaos.seed=$(SEED)
 
-endurance: ## run every feature for MINUTES=60, with faults, an upgrade from the commit FROM and a moved clock (needs Linux on amd64)
-	test/cluster/chaos/testdata/build-old.sh $(FROM) $(BIN)/$(FROM)
-	$(GO) test -C test ./cluster/chaos -count=1 -v -timeout 0 -run TestEndurance -chaos.old=$(BIN)/$(FROM) -chaos.minutes=$(MINUTES) -chaos.seed=$(SEED)
+endurance: ## run every feature for MINUTES=60, with faults, an upgrade from the last release or the commit FROM, and a moved clock (needs Linux on amd64)
+	$(GO) test -C test ./cluster/chaos -count=1 -v -timeout 0 -run TestEndurance $(if $(FROM),-chaos.from=$(FROM)) -chaos.minutes=$(MINUTES) -chaos.seed=$(SEED)
 
 chaos: ## hurt a cluster, then engines that find each other, for MINUTES=60 each as SEED says, then measure failovers
 	$(GO) test -C test ./cluster/chaos -count=1 -v -timeout 0 -run 'TestChaos' -chaos.minutes=$(MINUTES) -chaos.seed=$(SEED)

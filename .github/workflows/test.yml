@@ -30,6 +30,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
+          fetch-depth: 0 # the upgrade tests build earlier releases
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -40,13 +40,18 @@ func program(t testing.TB, dir, name, linkerFlag string) string {
 	return executable
 }
 
-// build holds a file lock, so that test packages that run in parallel do not repeat each other's work.
 // Without a version control stamp, a commit or an edit elsewhere does not replace a program that tests are using.
 func build(dir, executable, linkerFlag string) error {
-	if err := os.MkdirAll(filepath.Dir(executable), 0o755); err != nil {
+	return buildInto(filepath.Dir(executable), exec.Command("go", "build", "-C", Path(dir), "-buildvcs=false", "-ldflags=-s "+linkerFlag, "-o", executable))
+}
+
+// buildInto runs a command that writes programs to a directory. It holds a file lock, so that test packages that run in
+// parallel do not repeat each other's work.
+func buildInto(dir string, command *exec.Cmd) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	lock, err := os.Open(filepath.Dir(executable))
+	lock, err := os.Open(dir)
 	if err != nil {
 		return err
 	}
@@ -54,8 +59,8 @@ func build(dir, executable, linkerFlag string) error {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
-	if out, err := exec.Command("go", "build", "-C", Path(dir), "-buildvcs=false", "-ldflags=-s "+linkerFlag, "-o", executable).CombinedOutput(); err != nil {
-		return fmt.Errorf("build %s: %w\n%s", dir, err, out)
+	if out, err := command.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", command, err, out)
 	}
 	return nil
 }

@@ -16,12 +16,13 @@ import (
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/test/harness"
 	"github.com/heddle-io/heddle/test/internal/oracle"
 	"github.com/heddle-io/heddle/test/internal/rig"
 	"github.com/heddle-io/heddle/test/internal/wallclock"
 )
 
-var oldPrograms = flag.String("chaos.old", "", "the folder with the programs with which TestEndurance begins, from testdata/build-old.sh; if empty, today's play both roles")
+var oldCommit = flag.String("chaos.from", harness.LastRelease, "the commit from which the engines and workers are upgraded")
 
 const (
 	// retention is the shortest that an engine accepts.
@@ -113,13 +114,14 @@ type endurance struct {
 }
 
 func newEndurance(t *testing.T, lasting time.Duration) *endurance {
+	oldPrograms := harness.Release(t, *oldCommit)
 	e := &endurance{t: t, rand: rand.New(rand.NewPCG(*seed, 4)), began: time.Now()}
 	clock := filepath.Join(t.TempDir(), "clock")
 	e.check(wallclock.Follow(clock))
 	t.Setenv(wallclock.Env, clock)
 	t.Cleanup(func() { wallclock.Turn(0) })
 	e.World = newWorld(t, func(s *Setup) {
-		s.Old, s.Direct, s.Clock, s.Retention = *oldPrograms, true, true, retention
+		s.Old, s.Direct, s.Clock, s.Retention = oldPrograms, true, true, retention
 		s.Pause, s.FlowPause, s.Start = 3*time.Second, 2*time.Second, 30*time.Second
 		if lasting == 0 {
 			s.Pause, s.FlowPause, s.Start = time.Second, 2*time.Second, 0
@@ -177,6 +179,7 @@ func (e *endurance) upgrade(lasting time.Duration) {
 	first, second, last := nodes[0], nodes[1], nodes[2]
 	lead := func(leader *rig.Node) {
 		e.makeLeader(leader)
+		e.check(e.AwaitStarts(e.patiently(), 20))
 		e.hurtFor(lasting/4, func() []string { return killNoEngine })
 	}
 

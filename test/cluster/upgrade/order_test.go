@@ -3,8 +3,8 @@ package upgrade
 import (
 	"context"
 	"errors"
-	"flag"
 	"log/slog"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -17,18 +17,16 @@ import (
 	"github.com/heddle-io/heddle/test/internal/rig"
 )
 
-var engineOf070 = flag.String("upgrade.engine", "", "the program engine of release 0.7.0; if empty, today's plays both roles")
-
-const lastMigrationOf070 = 57
+const (
+	commitOf070        = "486e7ed5"
+	lastMigrationOf070 = 57
+)
 
 // An engine of release 0.7.0 never starts a job that waits for upstream work. No such job may be left behind by a
 // rolling upgrade, whichever engine leads, or by a downgrade.
 func TestRepairsAcrossAnUpgradeAndADowngrade(t *testing.T) {
 	rounds.Long(t)
-	newEngine, oldEngine := harness.Program(t, "cmd/engine"), *engineOf070
-	if oldEngine == "" {
-		oldEngine = newEngine
-	}
+	newEngine, oldEngine := harness.Program(t, "cmd/engine"), filepath.Join(harness.Release(t, commitOf070), "engine")
 	c := startRepairCluster(t, oldEngine)
 	storedByOld, repairedByOld := c.failedRun(), c.failedRun()
 	c.retryPaused(repairedByOld)

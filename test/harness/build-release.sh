@@ -1,16 +1,17 @@
 #!/bin/sh
-# build-old.sh COMMIT DIR builds the programs DIR/engine and DIR/worker of an earlier commit, for -chaos.old.
+# build-release.sh COMMIT DIR builds the programs DIR/engine and DIR/worker of an earlier commit, for harness.Release.
 # The engine is that commit's own program. The worker has today's handlers and that commit's SDK.
 # Both also import test/internal/wallclock, so that a test can move their clock.
 set -eu
 if [ $# -ne 2 ]; then
-	echo "usage: build-old.sh COMMIT DIR" >&2
+	echo "usage: build-release.sh COMMIT DIR" >&2
 	exit 2
 fi
-root=$(cd "$(dirname "$0")/../../../.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 mkdir -p "$2"
 out=$(cd "$2" && pwd)
 tree=$out/source
+rm -rf "$tree" # left by a build that was killed
 mkdir "$tree"
 trap 'rm -rf "$tree"' EXIT
 git -C "$root" archive -o "$tree/source.tar" "$1"

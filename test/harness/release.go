@@ -1,0 +1,27 @@
+package harness
+
+import (
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/heddle-io/heddle/internal/test/rounds"
+)
+
+// LastRelease is the commit of the newest release, from which a cluster must be able to upgrade.
+const LastRelease = "655364e6"
+
+// Release builds the programs "engine" and "worker" of an earlier commit, and returns their directory. The engine reports the
+// commit as its version, and the worker plays the parts of package rig. If the checkout lacks the commit, Release skips the test.
+func Release(t testing.TB, commit string) string {
+	t.Helper()
+	rounds.Usual(t)
+	if exec.Command("git", "-C", Path("."), "cat-file", "-e", commit+"^{commit}").Run() != nil {
+		t.Skipf("missing tool: the git history with commit %s", commit) // testreport lists such tests in its summary
+	}
+	dir := filepath.Join(Path("bin/test/releases"), commit)
+	if err := buildInto(dir, exec.Command("sh", Path("test/harness/build-release.sh"), commit, dir)); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
