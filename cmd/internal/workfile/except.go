@@ -244,6 +244,9 @@ func (f *exceptFile) wayOut(x *exception, id string) string {
 	if x.isErrorMessage() || x.form == wordForm && !f.hasHeader {
 		return "download the file again or, to exclude no one, replace its contents with the header row " + id
 	}
+	if strings.Count(x.text, "@") > 1 {
+		return "put each address on a separate line"
+	}
 	return "add a header row with the name of the matching column in the recipient list"
 }
 

@@ -54,7 +54,7 @@ func (m mentions) addBesideID(address, id string, line int) {
 var plainColumn = regexp.MustCompile(`(?i)name|date|status|reason|source`)
 
 // mayBeJoined reports whether an address in a column may begin with the cell's proper value, such as a name or a date.
-// Elsewhere, as in a note, it is taken to be complete.
+// Elsewhere it is taken to be complete, unless it is the last one in a note.
 func mayBeJoined(column, address string) bool {
 	return plainColumn.MatchString(column) || strings.IndexAny(address, "0123456789") == 0
 }
@@ -85,18 +85,21 @@ func (m mentions) addText(text string, line int) {
 		if at[0] < commentStart || commentStart > 0 && followsDelimiter {
 			m.addIdentity(word, line)
 		}
-		if key := digestOf(word); !m.isIndexed[key] {
-			m.isIndexed[key] = true
-			m.addFragment(word, line)
-		}
+		m.addFragment(word, line)
 	}
 }
 
+// addFragment indexes a word that may contain an address joined to other text.
 func (m mentions) addFragment(word string, line int) {
+	key := digestOf(word)
+	if m.isIndexed[key] {
+		return
+	}
+	m.isIndexed[key] = true
 	for start := range word {
 		if at := strings.IndexByte(word[start:], '@'); at > 0 && at <= maxLocalPartBytes {
-			key := fragmentKey(word[start:])
-			m.fragments[key] = append(m.fragments[key], fragment{word, line})
+			part := fragmentKey(word[start:])
+			m.fragments[part] = append(m.fragments[part], fragment{word, line})
 		}
 	}
 }

@@ -256,7 +256,12 @@ func (r *exceptReader) noteOtherCell(column, cell, entry string, line int) {
 	isForAddresses := strings.Contains(fold(column), "mail") || columnAt(r.addressColumns, column) >= 0
 	entryIsAddress := IsAddress(Identity(entry))
 	isWellFormed := entry != "" && entryIsAddress == (r.column != "" || columnAt(r.addressColumns, r.each.ID) >= 0)
-	for _, address := range addressInLine.FindAllString(cell, -1) {
+	addresses := addressInLine.FindAllString(cell, -1)
+	for i, address := range addresses {
+		// The last address in a note may have been appended to it. In a list of other IDs, a cell with only an address is no note.
+		if isNote := !isForAddresses && (entryIsAddress || address != cell); isNote && i == len(addresses)-1 {
+			r.mentions.addFragment(Identity(address), line)
+		}
 		switch {
 		case strings.Count(address, "@") > 1, !isForAddresses && mayBeJoined(column, address):
 			r.mentions.addText(address, line)

@@ -101,7 +101,7 @@ func TestEveryWayOfSavingASuppressionList(t *testing.T) {
 		{"", "ADDRESS"}, {"email\n", "ADDRESS"}, {"", "ADDRESS 2027-01-12"}, {"", "ADDRESS # by phone"}, {"", "Kim <ADDRESS>"}, {"", "ADDRESS,Kim"},
 		{"email,name\n", "ADDRESS,山上"}, {"name,email\n", "Kim,ADDRESS"}, {"E-Mail;Date\n", "ADDRESS;2027-01-12"}, {"date\temail\n", "2027-01-12\tADDRESS"},
 		{"\"email\",\"name\"\n", `"ADDRESS","Berg, Kim"`}, {"Unsubscribed\n\nemail,by\n", "ADDRESS,desk@example.com"}, {"sep=;\nemail;name\n", "ADDRESS;"},
-		{"", `{"email": "ADDRESS"}`},
+		{"", `{"email": "ADDRESS"}`}, {"email,comment\n", "ADDRESS,called"},
 	}
 	utf16 := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
 	formats := []struct {
@@ -153,7 +153,10 @@ func TestWhichRowsRecheckHolds(t *testing.T) {
 		{"no", "no,customer\n41,cat@example.com\n", "excluded sent sent"},
 		{"no", "no,email\n41,zed@example.com\nCat,cat@example.com\n", "excluded held sent"},
 		{"email", "email,alt_email\nzed@example.com,cat@example.com\n", "excluded held sent"},
-		{"email", "email,notes\nzed@example.com,joann@example.com\n", "excluded sent sent"},
+		{"email", "email,notes\nzed@example.com,joann@example.com\n", "excluded sent held"}, // the note may have been "jo"
+		{"email", "email,notes\nzed@example.com,asked by phonecat@example.com\n", "excluded held sent"},
+		{"no", "no,notes\n41,asked by phonecat@example.com\n", "excluded held sent"},
+		{"no", "no,customer\n41,joann@example.com\n", "excluded sent sent"},
 		{"email", "email,notes\nzed@example.com,asked by joann@example.com and cat@example.com\n", "excluded held sent"},
 		{"email", "email,reason\nzed@example.com,bouncedcat@example.com\n", "excluded held sent"},
 		{"no", encoded(t, utf16, "no\r\n41\r\n") + "42\n", "refused refused refused"},

@@ -85,6 +85,7 @@ func TestExceptSaysWhatItMatched(t *testing.T) {
 		{customers, "email", "<!DOCTYPE html>\n<p>Write to\nadmin@example.com\n", "refused", "is a web page"},
 		{customers, "email", `{"error": "no token"}`, "refused", `"email"`},
 		{customers, "email", "42\n43\n", "refused", "add a header row with the name of the matching column"},
+		{customers, "email", "email\na@x.deb@x.de\n", "refused", "put each address on a separate line"},
 		{customers, "email", "email\n42\n", "refused", "is not an email address"},
 		{customers, "email", "name,date\nAnn,1\n", "refused", `there is no column "email"`},
 		{"id,email,name\n1,none,A\n", "id", "a@x.de\n", "refused", `is an email address, but the recipient list has no addresses in the column "id"`},

@@ -6,7 +6,7 @@ import (
 )
 
 // unfinishedLine is the last line of a suppression list that had no final line break when it was read. The text alone
-// cannot show that joann@example.com in a note was once "jo", so this remembers where such a line ended. It contains
+// cannot show that the line 742 was once "7", so this remembers where such a line ended. It contains
 // no text of the line, because runs store it.
 type unfinishedLine struct {
 	// File is the index of the file in except.

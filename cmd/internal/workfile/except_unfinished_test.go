@@ -58,7 +58,7 @@ func TestAnEntryAppendedToAnUnfinishedLineHoldsItsRow(t *testing.T) {
 		{"after a title", "email", "email\nyan@example.com\nMarch", "cat@example.com\n", "sent held sent"},
 		{"beside another ID", "no", "no,notes\n7,called", "cat@example.com\n", "sent held sent"},
 		{"an ID", "no", "no\n7", "42\n", "sent held sent"},
-		{"a longer address", "email", "email,notes\nyan@example.com,called", "joann@example.com\n", "sent sent sent"},
+		{"a longer address", "email", "email\nyan@example.com\nMarch", "joann@example.com\n", "sent sent sent"},
 		{"after a line break", "email", "email,notes\nyan@example.com,called", "\ncat@example.com\n", "sent excluded sent"},
 		{"after a space", "no", "no,orders\n7,1", " 42\n", "sent sent sent"},
 		{"under another ID", "no", "no,email\n7,yan@example.com\n", "8,cat@example.com\n", "sent warned sent"},
