@@ -159,7 +159,7 @@ SELECT (r.id)::uuid AS id, previous.workflow_id AS failed
   FROM (SELECT unnest(@ids::uuid[]) AS id) r
  CROSS JOIN LATERAL (SELECT d.key, d.work FROM keyed d WHERE d.workflow_id = r.id LIMIT 1) own
  CROSS JOIN LATERAL (SELECT d.workflow_id, d.work FROM keyed d WHERE d.key = own.key AND d.run = d.workflow_id AND d.workflow_id <> r.id
-                      ORDER BY d.workflow_id DESC LIMIT 1) previous
+                        AND d.never_held IS NOT TRUE ORDER BY d.workflow_id DESC LIMIT 1) previous
  CROSS JOIN LATERAL (SELECT sum(b.messages) AS messages, sum(b.bytes) AS bytes
                        FROM mailboxes b WHERE b.workflow_id = heddle_mailbox(previous.workflow_id, 1) AND b.node = 1) unread
  WHERE previous.work = own.work AND unread.messages < @max_messages::int8 AND unread.bytes < @max_bytes::int8

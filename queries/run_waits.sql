@@ -140,8 +140,7 @@ SELECT w.workflow_id, w.node, t.id::uuid AS target,
        coalesce(CASE WHEN w.path = '' THEN w.target_node WHEN r.id IS NOT NULL THEN heddle_node_at(t.id, w.path) END, -1)::int4 AS target_node,
        (r.id IS NOT NULL)::bool AS is_unsuccessful
   FROM unnest(@targets::uuid[]) t (id)
- CROSS JOIN LATERAL ((SELECT i.workflow_id, i.node, i.target_node, i.path FROM run_waits i WHERE NOT i.open AND i.target = t.id
-                       ORDER BY i.target LIMIT @max_rows::int4)
+ CROSS JOIN LATERAL ((SELECT i.workflow_id, i.node, i.target_node, i.path FROM run_waits i WHERE NOT i.open AND i.target = t.id LIMIT @max_rows::int4)
                      UNION ALL
                      (SELECT i.workflow_id, i.node, i.target_node, i.path FROM run_waits i WHERE i.open AND i.target = t.id
                        ORDER BY i.target_node LIMIT @max_rows::int4)) w

@@ -83,16 +83,12 @@ SELECT workflow_id AS holder, next_body FROM unique_keys WHERE next_id = @id::uu
 
 -- name: DropQueuedSubmission :execrows
 -- It changes nothing if the key has changed hands, or a later submission has replaced the content of the queued run.
--- Once a key is free, it leads to the run of its newest row in keyed, which must not be a run that never held it. So the holder
--- gets another row, as if a submission had joined it. Its id is at the end of the newest row's millisecond.
 WITH dropped AS (
     UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_body = NULL
      WHERE next_id = @id::uuid AND unique_keys.workflow_id = @holder AND next_body = @body::bytea
-    RETURNING unique_keys.key, unique_keys.work
+    RETURNING 1
 )
-INSERT INTO keyed (workflow_id, run, key, work)
-SELECT (left(newest.workflow_id::text, 15) || 'fff-bfff-' || right(gen_random_uuid()::text, 12))::uuid, @holder, k.key, k.work
-  FROM dropped k CROSS JOIN LATERAL (SELECT d.workflow_id FROM keyed d WHERE d.key = k.key ORDER BY d.workflow_id DESC LIMIT 1) newest;
+UPDATE keyed SET never_held = true WHERE run = @id::uuid AND EXISTS (SELECT FROM dropped);
 
 -- name: HasStarted :one
 -- Whether a job of a run has ended, or begun in vain, or a flow has made a call. A flow has also begun if it has
@@ -147,6 +143,7 @@ UPDATE unique_keys SET expires_at = CASE WHEN expires_at > now() THEN expires_at
 
 -- name: TakeKeysAgain :exec
 -- And take one again that they have lost; if by their failure, for the rest of its time.
+WITH held AS (UPDATE keyed SET never_held = NULL WHERE keyed.run = ANY(@ids::uuid[]) AND never_held)
 INSERT INTO unique_keys (key, work, workflow_id, expires_at)
 SELECT d.key, d.work, d.workflow_id, CASE WHEN d.held_until > now() THEN d.held_until END FROM keyed d
  WHERE d.workflow_id = ANY(@ids::uuid[]) AND d.run = d.workflow_id
@@ -166,7 +163,7 @@ SELECT d.run, k.workflow_id AS holder, d.key FROM keyed d LEFT JOIN unique_keys 
 SELECT workflow_id, (coalesce(expires_at > now(), true) OR NOT heddle_ended(workflow_id))::bool AS holds FROM unique_keys WHERE key = @key;
 
 -- name: LastOfKey :many
-SELECT run FROM keyed WHERE key = @key ORDER BY workflow_id DESC LIMIT 1;
+SELECT run FROM keyed WHERE key = @key AND never_held IS NOT TRUE ORDER BY workflow_id DESC LIMIT 1;
 
 -- name: KeysOfRuns :many
 SELECT workflow_id, key FROM keyed WHERE workflow_id = ANY(@ids::uuid[]) AND run = workflow_id;

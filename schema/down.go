@@ -211,6 +211,8 @@ var contents = map[string]string{
 
 	"finished_jobs.order_flags": "records of skipped obsolete jobs and of jobs that failure branches added; without its record, a skipped job cannot be retried",
 	"waiters":                   "", "jobs.order_flags": "", "batches.order_flags": "",
+
+	"keyed.never_held": "",
 }
 
 // columnsApart are columns that are counted beside their table when that is dropped.

@@ -35,15 +35,12 @@ func (r *OtherRuns) remove(other OtherRuns) {
 	maps.DeleteFunc(r.ids, func(id uid.Workflow, _ bool) bool { return other.ids[id] })
 }
 
-// OmitHandledRuns removes the runs that another of the commands deals with from the warnings of each plan. The plans are in
-// the order of their commands. A continuation counts only if it is repaired after the work for which it waits.
+// OmitHandledRuns removes the runs that one of the commands deals with from the warnings of all their plans.
 func OmitHandledRuns(plans []*Plan) {
-	for i, plan := range plans {
+	for _, plan := range plans {
 		for _, other := range plans {
 			plan.Queued.remove(other.Queued.Cancelled)
-		}
-		for _, later := range plans[i+1:] {
-			plan.Retry.Continuations.remove(later.Retry.Continuations.Repaired)
+			plan.Retry.Continuations.remove(other.Retry.Continuations.Repaired)
 		}
 	}
 }
@@ -98,7 +95,7 @@ func (q *QueuedRuns) Notes() (notes []string) {
 	case q.HidesIDs:
 		note += "To cancel the queued work too, " + repeat
 	case isComplete:
-		note += "To cancel the queued work too: " + line
+		note += "To cancel the queued work too, ideally before its holder stops: " + line
 	default:
 		note += fmt.Sprintf("To cancel all of them, %s To cancel the first %d: %s", repeat, maxRunsInCommand, line)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
-// queueWait is how long an email may wait inside the mailer. Its job then returns to the engine, where a pause, a
-// correction or a new check of consent can reach it.
+// queueWait is how long an email may wait for a connection, for each try. Its job then returns to the engine, where a
+// pause, a correction or a new check of consent can reach it.
 const queueWait = 5 * time.Second
 
 var errQueuedTooLong = errors.New("the server accepts emails more slowly than their jobs start")

@@ -51,7 +51,7 @@ func TestCommandsNameTheRunsBehindThem(t *testing.T) {
 	}
 	c.Want(queued, "", heddlev1.State_STATE_CANCELLED)
 	c.Want(continuation, "", heddlev1.State_STATE_CANCELLED)
-	if output := run("retry --dry-run " + holder + " " + continuation); strings.Contains(output.out+output.err, "does not resume") {
+	if output := run("retry --dry-run " + continuation + " " + holder); strings.Contains(output.out+output.err, "does not resume") {
 		t.Errorf("the plan warns about a run that the command names: %+v", output)
 	}
 	o.want(run("retry "+holder), exitDone, "heddle retry "+continuation+"\n")

@@ -132,10 +132,33 @@ func TestAWaitForAKeyIgnoresACancelledQueuedRun(t *testing.T) {
 	wf.Add(heddle.EndedKey("page"))
 	p.ends(p.submit(wf), heddle.Succeeded)
 
-	next := p.submit(publishAgain("page"))
+	must(queued.Retry(p.ctx, heddle.RetryOptions{}))
+	p.ends(queued, heddle.Succeeded)
+	if found := must(p.c.Find(p.ctx, "page")); found.ID() != queued.ID() {
+		t.Errorf("the key leads to %s, want the retried run %s", found.ID(), queued.ID())
+	}
+}
+
+func TestUnreadMessagesPassOverACancelledQueuedRun(t *testing.T) {
+	p := open(t)
+	collect := heddle.NewFlowKind[bool, string]("collect")
+	first := collect.Job(true, heddle.JobOptions{Unique: "basket"})
+	holder := must(item.PostOrStart(p.ctx, p.c, first, "tea")) // this message has started its run, and starts no other
+	queued := p.submit(collect.Job(false, heddle.JobOptions{Unique: "basket", OnConflict: heddle.ConflictRunAgain}))
+	p.ok(queued.Cancel(p.ctx))
+	p.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		collect.Handle(w, func(f *heddle.Flow, fails bool) (string, error) {
+			if fails {
+				return "", errors.New("a bug")
+			}
+			return item.Receive(f), nil
+		})
+	})
+	p.ends(holder, heddle.Failed)
+	next := must(item.PostOrStart(p.ctx, p.c, collect.Job(false, heddle.JobOptions{Unique: "basket"}), "milk"))
 	p.ends(next, heddle.Succeeded)
-	if found := must(p.c.Find(p.ctx, "page")); found.ID() != next.ID() {
-		t.Errorf("the key leads to %s, want the later run %s", found.ID(), next.ID())
+	if got := must(collect.ResultOf(p.ctx, next, "")); got != "tea" {
+		t.Errorf("the next run receives %q first, want the unread tea", got)
 	}
 }
 

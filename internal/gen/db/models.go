@@ -377,6 +377,7 @@ type Keyed struct {
 	Key        string
 	Work       string
 	HeldUntil  pgtype.Timestamptz
+	NeverHeld  *bool
 }
 
 type Kind struct {

@@ -15,25 +15,21 @@ import (
 const dropQueuedSubmission = `-- name: DropQueuedSubmission :execrows
 WITH dropped AS (
     UPDATE unique_keys SET next_id = NULL, next_at = NULL, next_body = NULL
-     WHERE next_id = $2::uuid AND unique_keys.workflow_id = $1 AND next_body = $3::bytea
-    RETURNING unique_keys.key, unique_keys.work
+     WHERE next_id = $1::uuid AND unique_keys.workflow_id = $2 AND next_body = $3::bytea
+    RETURNING 1
 )
-INSERT INTO keyed (workflow_id, run, key, work)
-SELECT (left(newest.workflow_id::text, 15) || 'fff-bfff-' || right(gen_random_uuid()::text, 12))::uuid, $1, k.key, k.work
-  FROM dropped k CROSS JOIN LATERAL (SELECT d.workflow_id FROM keyed d WHERE d.key = k.key ORDER BY d.workflow_id DESC LIMIT 1) newest
+UPDATE keyed SET never_held = true WHERE run = $1::uuid AND EXISTS (SELECT FROM dropped)
 `
 
 type DropQueuedSubmissionParams struct {
-	Holder uid.Workflow
 	ID     uid.Workflow
+	Holder uid.Workflow
 	Body   []byte
 }
 
 // It changes nothing if the key has changed hands, or a later submission has replaced the content of the queued run.
-// Once a key is free, it leads to the run of its newest row in keyed, which must not be a run that never held it. So the holder
-// gets another row, as if a submission had joined it. Its id is at the end of the newest row's millisecond.
 func (q *Queries) DropQueuedSubmission(ctx context.Context, arg DropQueuedSubmissionParams) (int64, error) {
-	result, err := q.db.Exec(ctx, dropQueuedSubmission, arg.Holder, arg.ID, arg.Body)
+	result, err := q.db.Exec(ctx, dropQueuedSubmission, arg.ID, arg.Holder, arg.Body)
 	if err != nil {
 		return 0, err
 	}
@@ -404,7 +400,7 @@ func (q *Queries) KnownSubmissions(ctx context.Context, ids []uid.Workflow) ([]K
 }
 
 const lastOfKey = `-- name: LastOfKey :many
-SELECT run FROM keyed WHERE key = $1 ORDER BY workflow_id DESC LIMIT 1
+SELECT run FROM keyed WHERE key = $1 AND never_held IS NOT TRUE ORDER BY workflow_id DESC LIMIT 1
 `
 
 func (q *Queries) LastOfKey(ctx context.Context, key string) ([]uid.Workflow, error) {
@@ -793,6 +789,7 @@ func (q *Queries) TakeKeys(ctx context.Context, arg TakeKeysParams) ([]uid.Workf
 }
 
 const takeKeysAgain = `-- name: TakeKeysAgain :exec
+WITH held AS (UPDATE keyed SET never_held = NULL WHERE keyed.run = ANY($1::uuid[]) AND never_held)
 INSERT INTO unique_keys (key, work, workflow_id, expires_at)
 SELECT d.key, d.work, d.workflow_id, CASE WHEN d.held_until > now() THEN d.held_until END FROM keyed d
  WHERE d.workflow_id = ANY($1::uuid[]) AND d.run = d.workflow_id
