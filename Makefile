@@ -46,7 +46,7 @@ TYPESCRIPT := sdk/typescript
 UI := engine/admin/ui
 
 .PHONY: help build release image test test-race test-system test-typescript lint verify verify-generated test-all test-large test-packaging \
-	test-libraries test-postgres cross-build race vulncheck flakes fuzz node-modules tools generate ui screenshots bench bench-node soak endurance chaos
+	test-mutants test-libraries test-postgres cross-build race vulncheck flakes fuzz node-modules tools generate ui screenshots bench bench-node soak endurance chaos
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -78,10 +78,13 @@ test-typescript: node-modules ## test the TypeScript SDK, its manual and its exa
 
 test-all: export HEDDLE_TOOLS := required
 test-all: ## run everything, with large rounds; fails if a tool is missing (".ci/run test-all" installs them)
-	$(MAKE) --keep-going FORCE=1 verify lint test-race test-large test-typescript test-packaging test-libraries test-postgres cross-build
+	$(MAKE) --keep-going FORCE=1 verify lint test-race test-large test-mutants test-typescript test-packaging test-libraries test-postgres cross-build
 
 test-large: node-modules ## run the package and system tests with large rounds: chaos, every page in each look, 100,000 jobs
 	@HEDDLE_TEST=all $(REPORT) $(SYSTEM_TESTS) -- -tags slow $(TEST_FLAGS) $(PACKAGES) $(SLOW_PACKAGES)
+
+test-mutants: ## compile each deliberate bug in testdata/mutants.txt, and check that a test catches it
+	@$(REPORT) $(TEST_FLAGS) -timeout 2h -count=1 -run '^TestMutants$$' ./dag ./internal/flow -mutants.compile
 
 test-packaging: ## test a release, the files in deploy/, and Heddle behind proxies
 	@HEDDLE_TEST=all $(REPORT) -C test $(TEST_FLAGS) ./packaging/...

@@ -178,7 +178,7 @@ func (b *Builder) addNode(def *Def) Node {
 		Hold: def.Hold, Cleanup: def.Cleanup, Wait: def.Wait && !def.IsBatch, Flow: def.Flow && !def.IsBatch,
 		Producer: def.Producer, Join: def.Join, HasChildren: children > 0,
 	}
-	if def.Producer && (def.IsBatch || def.Wait || def.Flow || parents > 0 && !faulty(faultProducerHasParents)) {
+	if def.Producer && (def.IsBatch || def.Wait || def.Flow || parents > 0) {
 		b.addMistake("%s is a producer (it adds jobs to its batch), so it must be a plain job without parents; put the dependencies on its batch instead", b.label(id))
 	}
 	batch := &b.batches[b.batchIndex[b.batchOf[id]]]
@@ -317,7 +317,7 @@ func (b *Builder) Connect(e Edge) {
 
 // checkEdgeAvoidsPlaces is decider.checkEdgeAvoidsPlaces for a graph that is being built.
 func (b *Builder) checkEdgeAvoidsPlaces(parent, child int32) {
-	if !b.hasLimitedBatch || faulty(faultEdgeIntoPlace) {
+	if !b.hasLimitedBatch {
 		return
 	}
 	for inner := b.batchOf[child]; inner > 0; inner = b.batchOf[inner] {

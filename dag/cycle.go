@@ -146,8 +146,7 @@ func (b *Builder) findCycle(children adjacency) *CycleError {
 			countDown(startOf(child))
 		}
 	}
-	hasNestedNodes := members.offsets[n] > members.offsets[1]
-	if len(reached) == int(2*n) || faulty(faultCyclesIgnored) && hasNestedNodes {
+	if len(reached) == int(2*n) {
 		return nil
 	}
 	return b.traceCycle(waitsFor, members)

@@ -16,7 +16,7 @@ func (d *decider) applyDrop(e *Event) {
 
 // canReplace reports whether a node may be marked as replaced now.
 func (d *decider) canReplace(node nodeIndex) bool {
-	return !d.nodes[node].Running || d.region.KeepsOrder && !faulty(faultRunningNotReplaced)
+	return !d.nodes[node].Running || d.region.KeepsOrder
 }
 
 // isInCancelledTree reports whether a node is a cancelled batch, or lies in one.

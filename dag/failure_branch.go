@@ -5,7 +5,7 @@ package dag
 
 // isFailureBranch reports whether a node inside a batch can run only after a failure in that batch, which has happened or still may.
 func (d *decider) isFailureBranch(node nodeIndex, batch ID) bool {
-	if !d.region.KeepsOrder || faulty(faultStopCancelsHandlers) {
+	if !d.region.KeepsOrder {
 		return false
 	}
 	if isBranch, known := d.failureBranches[node]; known {

@@ -20,7 +20,7 @@ func (d *decider) detach(call nodeIndex) error {
 		id = d.nodes[outer].Batch
 	}
 	c := d.edit(call)
-	if !c.isDetached() || faulty(faultAnswerChanges) && c.State == Ended {
+	if !c.isDetached() {
 		c.Answer = c.Outcome
 	}
 	if !slices.Contains(d.repairs, c.ID) {

@@ -72,7 +72,7 @@ const allStartOver = true
 // are to forget their calls, so their repairs are cancelled. The others get their failed calls back.
 func (d *decider) updateCallsOfResetFlows(startOver bool) {
 	for _, flow := range d.resetFlows {
-		if (startOver || !d.nodes[flow].Released) && !faulty(faultRepairOutlivesCall) {
+		if startOver || !d.nodes[flow].Released {
 			d.cancelRepairsIn(flow, withoutForce)
 		}
 	}

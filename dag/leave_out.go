@@ -80,7 +80,7 @@ func (n *Node) isEndedLeftOutLeaf() bool {
 // ForEdges returns the outcome that the edges out of an ended node see. A job that was left out
 // lets its children go on as if it had succeeded.
 func (n *Node) ForEdges() Outcome {
-	if n.skippedAsLeftOut() || n.SelfSkipped && faulty(faultSelfSkipSucceeds) {
+	if n.skippedAsLeftOut() {
 		return Succeeded
 	}
 	return n.Outcome

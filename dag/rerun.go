@@ -89,7 +89,7 @@ func (d *decider) replacedByRerun(e *Event) (replaced []nodeIndex, err error) {
 		if !loaded {
 			continue
 		}
-		if n := &d.nodes[node]; n.isUnderWay() && !faulty(faultRerunBesideAdded) {
+		if n := &d.nodes[node]; n.isUnderWay() {
 			return nil, refused("%s has not finished, and the rerun would add a duplicate of it; wait for it to finish, or cancel it", label(n))
 		}
 		replaced = append(replaced, node)
@@ -153,7 +153,7 @@ func (d *decider) rerunNode(node nodeIndex) {
 	case n.Queued:
 		d.scheduleRecount(node)
 	}
-	if !n.IsBatch && !n.Wait && !n.LeftOut && !faulty(faultRerunKeepsKeys) {
+	if !n.IsBatch && !n.Wait && !n.LeftOut {
 		d.edit(node)
 		d.marks[node] |= markRerun
 	}

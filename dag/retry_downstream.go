@@ -20,9 +20,6 @@ func (d *decider) resetDownstream() error {
 			return refused("%s was cancelled; retry it instead", label(&d.nodes[node]))
 		}
 	}
-	if faulty(faultDownstreamNotReset) {
-		return nil
-	}
 	for _, node := range downstream {
 		n := &d.nodes[node]
 		if n.State == Blocked && n.Queued {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 	"github.com/heddle-io/heddle/sdk/internal/round"
@@ -102,7 +101,7 @@ func inMessage(of string) valueSource   { return valueSource{"a message", of} }
 // findUnknown returns the reason to decline a stored value, or nil. decodeErr is the error of decoding it as the type t.
 // If known is nil, the reader is not versioned and declines nothing.
 func findUnknown(known *attempt.Known, stored []byte, t reflect.Type, decodeErr error, source valueSource) *attempt.UnknownError {
-	if known == nil || !flow.UnknownFieldsAreDeclined.Applies() {
+	if known == nil {
 		return nil
 	}
 	if decodeErr != nil {

@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         # Without a target, .ci/run runs the checks of every change. The other targets are the rest of "make test-all", and more.
-        targets: ["", test-large, test-packaging, test-libraries, test-postgres, cross-build, FORCE=1 verify lint, race, vulncheck]
+        targets: ["", test-large, test-mutants, test-packaging, test-libraries, test-postgres, cross-build, FORCE=1 verify lint, race, vulncheck]
     runs-on: ubuntu-latest
     timeout-minutes: 90
     # .ci/run installs packages of Debian, as root.

@@ -49,9 +49,9 @@ func (r *Remains) Verdict() Verdict {
 	_, hasUndoError := errtext.UndoFailure(r.Error)
 	undoFailed := r.Undoing.GetFailed() || r.Undoing == nil && start != nil && hasUndoError
 	switch {
-	case undoFailed && FailedUndoIsMarked.Applies():
+	case undoFailed:
 		return Verdict{heddlev1.Mark_MARK_UNDO_FAILED, "an undo function returned an error", true}
-	case !r.ByFunction && hasUndos && ForceIsMarked.Applies():
+	case !r.ByFunction && hasUndos:
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "it was cancelled with force before its undo functions finished", true}
 	case r.Undoing.GetWaived(), start.GetNotes().GetUndoing().GetWaived():
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "someone dismissed the stuck flow, which let it finish without the undo functions that its code no longer registers", true}
@@ -82,7 +82,7 @@ type doubt struct {
 // doubts lists all of them. start is the call that begins the undoing, or nil.
 func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 	var all []doubt
-	if wasCutOff := start == nil && r.CutOff || start.GetNotes().GetAfterLostAttempt(); wasCutOff && LostWorkIsUnsure.Applies() {
+	if start == nil && r.CutOff || start.GetNotes().GetAfterLostAttempt() {
 		all = append(all, doubt{"an attempt was lost (for example, in a worker crash), so a step may have run without its result being stored", true})
 	}
 	lastWork := r.lastWork()
@@ -97,11 +97,11 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 			// Nobody has counted the undo functions that were registered on the way to this call.
 			all = append(all, doubt{fmt.Sprintf("its last replay did not reach %q, a call made by a worker with an older SDK, so some undo functions may have been missed", c.GetName()), true})
 		case !IsWork(c.GetType()):
-		case (c.GetMayHaveRun() || c.GetNotes().GetCutOff()) && LostWorkIsUnsure.Applies():
+		case c.GetMayHaveRun() || c.GetNotes().GetCutOff():
 			all = append(all, doubt{fmt.Sprintf("an attempt of %q was lost or timed out, so it may have run", c.GetName()), lastWork[c.GetPlace()]})
-		case unaccounted[c.GetPlace()] && InterruptedWorkIsUnsure.Applies():
+		case unaccounted[c.GetPlace()]:
 			all = append(all, doubt{fmt.Sprintf("%q was cancelled while it was running, so it may have done its work", c.GetName()), lastWork[c.GetPlace()]})
-		case r.ByFunction && unreached[c.GetPlace()] && UnreachedWorkIsUnsure.Applies():
+		case r.ByFunction && unreached[c.GetPlace()]:
 			all = append(all, doubt{fmt.Sprintf("its last replay did not reach %q, so that call's work may not have been undone", c.GetName()), lastWork[c.GetPlace()]})
 		}
 	}
@@ -109,8 +109,8 @@ func (r *Remains) doubts(start *heddlev1.Call) []doubt {
 	if r.Undoing.GetCodeFailed() || atStart.GetCodeFailed() {
 		all = append(all, doubt{"it was stopped while stuck on an error in its code, so some undo functions may not have been registered", len(lastWork) > 0})
 	}
-	moved := (r.Undoing.GetMoved() || atStart.GetMoved()) && MovedUndosAreUnsure.Applies()
-	if moved || r.UndosSeen > r.Undos && UndosOfFailedRoundsCount.Applies() || r.lacksUndoOfLastLap() {
+	moved := r.Undoing.GetMoved() || atStart.GetMoved()
+	if moved || r.UndosSeen > r.Undos || r.lacksUndoOfLastLap() {
 		all = append(all, doubt{"the flow's code changed, and its last replay may have missed an undo function that an earlier replay registered", true})
 	}
 	if r.ByFunction && r.Undos > 0 && start != nil && atStart == nil {

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/test/drawn"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -38,47 +37,6 @@ func TestDrawnFlowsKeepTheirWord(t *testing.T) {
 			t.Error(err)
 			failures++
 		}
-	}
-}
-
-// rareCases has the first case that needs a rule, for the rules that few cases need. The search begins there.
-var rareCases = map[flow.Rule]uint64{
-	flow.UndosHaveOwnAnswers: 3743, flow.UndosOfFailedRoundsCount: 3554, flow.NextRunCountsAsBegun: 1736, flow.RejectionsAreFinal: 2547, flow.RetryUnbindsReplies: 1558,
-	flow.LateWorkKeepsTheClock: 40271, flow.LateCallsAreNotAhead: 18557, flow.StrictStoresStepsFirst: 3229, flow.SinceMakesStrict: 8745,
-	flow.RejectionsOfTakesAreFinal: 4120, flow.UndosWaitForStoredCalls: 1392,
-}
-
-// The test above would notice the loss of any rule. No other test may run beside this one.
-func TestDrawnFlowsNeedEveryRule(t *testing.T) {
-	rounds.Long(t)
-	const most = 100_000
-	defer func() { flow.SwitchedOff = 0 }()
-	for rule := flow.Rule(1); rule < flow.UnknownChangesAreDeclined; rule++ { // TestDeploysNeedEveryRule covers the others
-		t.Run(fmt.Sprint("rule ", rule), func(t *testing.T) {
-			flow.SwitchedOff = rule
-			first := max(rareCases[rule], 1)
-			switch rule {
-			case flow.RejectionsOfTakesAreFinal, flow.TagsNeverGoBack:
-			case flow.UndosWaitForStoredCalls, flow.InterruptedWorkIsUnsure, flow.AnyMessageWakes:
-				first += drawn.SagaSeeds
-			case flow.BranchesDoNotMix, flow.SinceFollowsStoredWork:
-				first += drawn.TurnSeeds
-			default:
-				first += drawn.BasicSeeds
-			}
-			for seed := first; seed < first+most; seed++ {
-				if playDrawn(t, seed) == nil {
-					continue
-				}
-				t.Logf("case %d fails", seed)
-				flow.SwitchedOff = 0
-				if err := playDrawn(t, seed); err != nil {
-					t.Errorf("it fails with the rule too: %v", err)
-				}
-				return
-			}
-			t.Errorf("%d cases pass without it", most)
-		})
 	}
 }
 

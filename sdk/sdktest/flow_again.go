@@ -52,9 +52,7 @@ func (r *Run) beginAgain(id dag.ID, args []byte, with *heddlev1.JobSpec) {
 	r.handOver(next, flow.HandOverAtAgain)
 	next.origin = r.origin
 	next.jobs[1].stamp = r.keyOf(1).NextRun().Stamp(next.id)
-	if flow.NextRunCountsAsBegun.Applies() {
-		next.sim.Begin(1)
-	}
+	next.sim.Begin(1) // the run that Again starts counts as begun, even before its first round
 	r.keepAsEarlier()
 	*r.state = *next.state // so the key, the schedule and every Run have the new run
 	j := r.jobs[1]
@@ -168,7 +166,7 @@ func (r *Run) forget(id dag.ID, from int32, keep bool) error {
 		switch {
 		case !m.taken:
 		case m.takenBy < from:
-			m.unbound = m.unbound || m.reply.GetCalls() > from && flow.RetryUnbindsReplies.Applies()
+			m.unbound = m.unbound || m.reply.GetCalls() > from
 		case keep:
 			m.takenBy = -1
 		default:

@@ -193,7 +193,7 @@ func (r *Run) post(id dag.ID, key messageKey, m *message) {
 	f.happened("signal:"+m.signal, e.now)
 	if slices.Contains(f.listens, m.signal) {
 		r.must(dag.Event{Kind: dag.Wake, Node: id})
-	} else if n := r.sim.Node(id); n.Parked && !n.Cancelled && flow.AnyMessageWakes.Applies() {
+	} else if n := r.sim.Node(id); n.Parked && !n.Cancelled {
 		r.wakeForStrayMessage(id)
 	}
 }

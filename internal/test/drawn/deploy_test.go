@@ -2,10 +2,8 @@ package drawn_test
 
 import (
 	"flag"
-	"fmt"
 	"testing"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
@@ -79,44 +77,13 @@ func TestVersionedFlowsSurviveDeploys(t *testing.T) {
 	}
 }
 
-// firstCases has the first case that needs a rule. The search begins there.
-var firstCases = map[flow.Rule]uint64{
-	flow.UnknownChangesAreDeclined: 102, flow.UnknownFieldsAreDeclined: 8, flow.DeclinesOutlastCancels: 2453,
-	flow.MarkersBindAtOnce: 191, flow.VersioningKeepsOldBranches: 191, flow.DeclinedJobsKeepAttempts: 543,
-}
-
-// The test above would notice the loss of any rule of versioned kinds. No other test may run beside this one.
-func TestDeploysNeedEveryRule(t *testing.T) {
-	defer func() { flow.SwitchedOff = 0 }()
-	for rule := flow.UnknownChangesAreDeclined; rule < flow.EndOfRules; rule++ {
-		t.Run(fmt.Sprint("rule ", rule), func(t *testing.T) {
-			play := rollingDeploys
-			if rule == flow.VersioningKeepsOldBranches {
-				play = versionedInMidRun
-			}
-			flow.SwitchedOff = rule
-			seed := findFailingCase(t, play, firstCases[rule])
-			flow.SwitchedOff = 0
-			if err := play(t, seed); err != nil {
-				t.Errorf("it fails with the rule too: %v", err)
-			}
-		})
-	}
-}
-
 func TestRemovingSinceNeedsTwoReleases(t *testing.T) {
-	findFailingCase(t, cleanupInOneRelease, 1)
-}
-
-func findFailingCase(t *testing.T, play scenario, first uint64) uint64 {
-	t.Helper()
-	const most = 20_000
-	for seed := first; seed < first+most; seed++ {
-		if err := play(t, seed); err != nil {
+	const maxCases = 20_000
+	for seed := uint64(1); seed <= maxCases; seed++ {
+		if err := cleanupInOneRelease(t, seed); err != nil {
 			t.Logf("case %d fails: %.60q", seed, err)
-			return seed
+			return
 		}
 	}
-	t.Fatalf("%d cases pass", most)
-	return 0
+	t.Fatalf("%d cases pass", maxCases)
 }

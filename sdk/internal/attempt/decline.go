@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/protocol/errtext"
@@ -36,7 +35,7 @@ func (e *UnknownError) Error() string {
 // even if the handler or middleware ignores or replaces that error. The first reason counts. Any goroutine may call it.
 func (a *Attempt) Decline(why *UnknownError) error {
 	control := &ControlError{Ending: heddlev1.Ending_ENDING_SNOOZED, Delay: a.snoozeByAge(), Err: why}
-	if a.Lease.GetFlow() || !flow.DeclinedJobsKeepAttempts.Applies() {
+	if a.Lease.GetFlow() {
 		// After a snooze, the dispatcher would send a flow back to the worker that has cached its calls.
 		number := min(max(a.Lease.GetAttempt(), 1), 1000) // bounded, so that the product cannot overflow
 		control.Ending = heddlev1.Ending_ENDING_FAILED

@@ -146,9 +146,9 @@ func (r *Round) findCall(key CallKey) (name string, stored *Call) {
 	switch {
 	case c == nil, slices.Contains(r.branches.ignored, c.GetPlace()):
 		return name, nil
-	case c.GetUndo() && !r.undoing && flow.UndosHaveOwnAnswers.Applies():
+	case c.GetUndo() && !r.undoing:
 		return name, nil // an undo function has the name, but the function is halted and will not store a second call
-	case !c.GetUndo() && r.undoing && flow.UndosHaveOwnAnswers.Applies():
+	case !c.GetUndo() && r.undoing:
 		r.ExitStuck("an undo function used the name %q, which the flow function also uses; give each call a unique name, or omit the name", name)
 	case c.GetType() != key.Type || c.GetKind() != key.Kind:
 		r.ExitStuck("the call %q is stored as %s, but is now %s in the flow's code; give the new call another name", name, describeCall(c.GetType(), c.GetKind()), describeCall(key.Type, key.Kind))
@@ -187,7 +187,7 @@ func (r *Round) fullName(key CallKey) string {
 	case key.IsExact:
 		r.ownNames[name] = true
 		return name
-	case r.undoing && flow.UndosHaveOwnAnswers.Applies():
+	case r.undoing:
 		return r.nextNameInUndo(name)
 	}
 	return r.nextNumberedName(name)
@@ -281,7 +281,7 @@ func (r *Round) markFailuresUsed() {
 func (r *Round) noteAnswerRead(c *Call) {
 	// A step or child that a release has added ran today, but the lines below it ran long ago, and must
 	// see the same time as then. A wait always moves the clock, or a loop could spin on one that stands still.
-	keepsClock := c.isLate() && flow.IsWork(c.GetType()) && flow.LateWorkKeepsTheClock.Applies()
+	keepsClock := c.isLate() && flow.IsWork(c.GetType())
 	if !keepsClock {
 		r.flowNowUs = max(r.flowNowUs, c.GetEndedUs())
 	}

@@ -111,7 +111,7 @@ func checkAgainIsAlone(returned error) error {
 // stopsWhereCodeFails reports whether a halted function that gets stuck is treated as if it had stopped there, so that
 // a cancel can end a stuck flow. That is only safe with an engine which stores how many undo functions the flow owes.
 func (r *Round) stopsWhereCodeFails() bool {
-	return r.isHalted() && r.enginesHave(ability.FlowNotes) && flow.CancelEndsStuckFlows.Applies()
+	return r.isHalted() && r.enginesHave(ability.FlowNotes)
 }
 
 // succeed ends the flow with a result. If children are still open, it parks the flow until they have ended.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/protocol/errtext"
@@ -100,7 +99,7 @@ func (r *Round) checkNewBranchIsKept() error {
 	if r.knowsSkippedMarkers() {
 		return nil
 	}
-	if r.state.GetWaived() || !flow.BranchesDoNotMix.Applies() { // an engine of 0.5.0 sets that flag for every dismissal
+	if r.state.GetWaived() { // an engine of 0.5.0 sets that flag for every dismissal
 		return nil
 	}
 	for _, g := range r.branches.guards {
@@ -151,7 +150,7 @@ func (r *Round) hasRepeatedAllCalls() bool { return r.unreachedCalls == 0 && !r.
 // findOldBranches returns the calls that the function has left out or has made with other arguments, and that may be in the old branch
 // of a marker which it has reached. It also returns the places of those markers. Only code without the marker has made calls from then on.
 func (r *Round) findOldBranches() (markers []int32, leftOut []*Call) {
-	if r.hasRepeatedAllCalls() || r.branches.isSettled || !flow.SinceFollowsStoredWork.Applies() {
+	if r.hasRepeatedAllCalls() || r.branches.isSettled {
 		return nil, nil
 	}
 	for _, g := range r.branches.guards {

@@ -53,7 +53,7 @@ func (c *Call) tellsWhatHappened() bool {
 
 // checkNoCallIsMissed returns an error if the function has undo functions, and has ended before a call that they may have to know of.
 func (r *Round) checkNoCallIsMissed(end *exit) error {
-	if len(r.undos) == 0 || !r.enginesHave(ability.FlowNotes) || !flow.UndosWaitForStoredCalls.Applies() {
+	if len(r.undos) == 0 || !r.enginesHave(ability.FlowNotes) {
 		return nil
 	}
 	missed := r.missedCall()

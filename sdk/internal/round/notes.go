@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
@@ -49,7 +48,7 @@ func (r *Round) CheckArgs(gaps Gaps) {
 	}
 	if first == nil {
 		first = r.gapsAtFirstRead(gaps, "the arguments")
-	} else if err := checkRenamedFields(gaps, first); err != nil {
+	} else if err := gaps.Renamed(first); err != nil {
 		r.ExitStuck("the arguments of the flow no longer fit their type: %v; %s", err, renameAdvice)
 	}
 	r.argsGaps = first
@@ -94,16 +93,9 @@ func (r *Round) CheckMessage(c *Call, gaps Gaps) {
 			// An older worker has stored the call without notes. The flow may have too many such calls for one write.
 			r.addPendingBytes(proto.Size(c.Call))
 		}
-	} else if err := checkRenamedFields(gaps, first); err != nil {
+	} else if err := gaps.Renamed(first); err != nil {
 		c.ExitUnreadable("the message received by the call %q no longer fits its type: %v; %s", c.GetName(), err, renameAdvice)
 	}
-}
-
-func checkRenamedFields(gaps Gaps, first *heddlev1.FieldGaps) error {
-	if !flow.RenamesAreNoticed.Applies() {
-		return nil
-	}
-	return gaps.Renamed(first)
 }
 
 // gapsAtFirstRead returns the gaps of a value whose notes have none yet. It cannot tell whether the sender has left out a field, or
@@ -112,9 +104,6 @@ func (r *Round) gapsAtFirstRead(gaps Gaps, what string) *heddlev1.FieldGaps {
 	all := gaps.All()
 	if len(all.GetExtra()) == 0 || len(all.GetMissing()) == 0 {
 		return all
-	}
-	if !flow.OnlyNewGapsCount.Applies() {
-		return &heddlev1.FieldGaps{}
 	}
 	if r.preview != nil {
 		r.preview.addFinding(ReadsZero, fmt.Sprintf("would read zero for %q in %s, and ignore %q", all.GetMissing()[0], what, all.GetExtra()[0]))

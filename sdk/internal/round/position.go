@@ -73,10 +73,7 @@ func (p *position) unreadAwaited() *Call {
 
 // canLieAhead reports whether the call shows how far the function had come when it was made.
 // Late calls and the calls of undo functions do not.
-func (c *Call) canLieAhead() bool {
-	late := c.isLate() && flow.LateCallsAreNotAhead.Applies()
-	return !late && !c.GetUndo()
-}
+func (c *Call) canLieAhead() bool { return !c.isLate() && !c.GetUndo() }
 
 func (c *Call) isLate() bool { return c.GetNotes().GetLate() }
 
@@ -124,7 +121,7 @@ func (r *Round) nextAhead() string {
 // isStrict reports whether the flow refuses to do anything new while calls lie ahead. A flow that has taken the new branch
 // of a Since is strict too. Otherwise a worker with the older code, during a rolling deploy, would also run the old branch.
 func (r *Round) isStrict() bool {
-	return r.strictKind || r.hasSince && flow.SinceMakesStrict.Applies()
+	return r.strictKind || r.hasSince
 }
 
 // checkMayProceed returns an error if the function may not do something new at this line, because that contradicts
@@ -142,7 +139,7 @@ func (r *Round) checkMayProceed(what string) error {
 		return notRejectedAgain(r.owedRejection, what)
 	case r.rejectionOwedToTake() != nil:
 		return notRejectedAgain(r.rejectionOwedToTake(), what)
-	case r.isStrict() && r.position.isBehind() && flow.StrictRefusesLateCalls.Applies():
+	case r.isStrict() && r.position.isBehind():
 		return fmt.Errorf("the flow is strict (it must replay its stored calls first) and has stored the call %q, but its code now %s before reaching the stored call; "+
 			"restore the old code, or use f.Since to keep the old behaviour for existing flows",
 			r.nextAhead(), what)
@@ -152,7 +149,7 @@ func (r *Round) checkMayProceed(what string) error {
 
 // exitIfCallRefused ends the function unless it may make a new call of this name.
 func (r *Round) exitIfCallRefused(name string) {
-	if r.isHalted() && flow.StoppingMakesNoCalls.Applies() {
+	if r.isHalted() {
 		r.stopAt(name)
 	}
 	r.exitIfPanicking()

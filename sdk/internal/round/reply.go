@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -23,7 +22,7 @@ func (r *Round) noteMessageRead(c *Call) {
 	case !r.mustRepeatReply(c):
 	case c.isTake:
 		r.takesToAnswerAgain = append(r.takesToAnswerAgain, c)
-	case r.hasRejected(c) && flow.RejectionsAreFinal.Applies():
+	case r.hasRejected(c):
 		r.owedRejection = c
 	}
 }
@@ -124,12 +123,12 @@ func (r *Round) encodeReply(c *Call, encode func() ([]byte, error)) []byte {
 // A message without a reply counts as accepted once the flow has gone on to further calls.
 func (r *Round) checkReply(c *Call, rejects bool) {
 	advice := c.replyAdvice()
-	owesRejection := r.owedRejection == c || c.isTake && r.mustRepeatReply(c) && r.hasRejected(c) && flow.RejectionsOfTakesAreFinal.Applies()
+	owesRejection := r.owedRejection == c || c.isTake && r.mustRepeatReply(c) && r.hasRejected(c)
 	switch {
 	case r.undoing:
 	case owesRejection && !rejects:
 		r.ExitStuck("the flow previously rejected the message received by the call %q, but its code now accepts it; %s", c.GetName(), advice)
-	case !rejects || !flow.AcceptancesAreFinal.Applies():
+	case !rejects:
 	case r.mustRepeatReply(c) && !r.hasRejected(c):
 		r.ExitStuck("the flow previously accepted the message received by the call %q, but its code now rejects it; %s", c.GetName(), advice)
 	case !c.GetReplied() && r.position.hasWorkAhead():

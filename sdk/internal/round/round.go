@@ -6,8 +6,6 @@
 // The function and each undo function run on a goroutine of their own, which a call that has to wait
 // ends with runtime.Goexit. Only one of them runs at a time, and Run waits for it. The function of a resident flow
 // may instead stay blocked in that call, and then belongs to Residents until the next round.
-//
-// Conditions such as flow.UndosAreOwed.Applies() are always true, except in tests that switch a rule off.
 package round
 
 import (

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rules/idempotency"
 	"github.com/heddle-io/heddle/internal/rules/retry"
@@ -111,7 +110,7 @@ func (r *Round) noteCutOff(c *Call, err error) {
 func (r *Round) stepContext(plain, name string) context.Context {
 	history := idempotency.HistoryOf(r.state)
 	deriveKey := func(ofFlow idempotency.Key) idempotency.Key { return ofFlow.Call(history, name) }
-	if r.undoing && flow.UndosHaveOwnAnswers.Applies() {
+	if r.undoing {
 		start := r.undoMarker.GetName()
 		uses := r.undoNameUses[plain]
 		deriveKey = func(ofFlow idempotency.Key) idempotency.Key { return ofFlow.UndoStep(history, start, plain, uses) }
@@ -122,12 +121,12 @@ func (r *Round) stepContext(plain, name string) context.Context {
 // storesStepsFirst reports whether a new step is stored before it begins. Otherwise a
 // step that was running when its worker died leaves no trace, and a release that renames it runs it again under another key.
 func (r *Round) storesStepsFirst() bool {
-	return r.preview != nil || r.isStrict() && !r.undoing && flow.StrictStoresStepsFirst.Applies()
+	return r.preview != nil || r.isStrict() && !r.undoing
 }
 
 // exitIfStepRefused ends a function that may run no step, because it is halted or panics.
 func (r *Round) exitIfStepRefused() {
-	if r.isHalted() && flow.StoppingMakesNoCalls.Applies() {
+	if r.isHalted() {
 		r.exitWith(&exit{kind: exitStopped})
 	}
 	r.exitIfPanicking()

@@ -101,7 +101,7 @@ func (r *Round) mustStoreTag(tag *heddlev1.FlowTag) bool {
 	if stored == nil {
 		return true
 	}
-	if r.isEarlier(tag, stored) && !r.hasSucceeded && flow.TagsNeverGoBack.Applies() {
+	if r.isEarlier(tag, stored) && !r.hasSucceeded {
 		return false
 	}
 	// An equal value is stored again if there was another one in between, which would otherwise look newer.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
@@ -50,7 +49,7 @@ func (r *Round) hasReplyToTakeAhead() bool {
 // Once the undoing has begun, the rejection may be that of an undo function.
 func (r *Round) rejectionOwedToTake() *Call {
 	i := slices.IndexFunc(r.takesToAnswerAgain, r.hasRejected)
-	if i < 0 || r.undoing || r.hasUndoMarker || !flow.RejectionsOfTakesAreFinal.Applies() {
+	if i < 0 || r.undoing || r.hasUndoMarker {
 		return nil
 	}
 	return r.takesToAnswerAgain[i]

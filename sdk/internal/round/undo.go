@@ -108,7 +108,7 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 	owed := int(r.owedUndos.GetCount())
 	plan := &heddlev1.Undoing{CodeFailed: end.kind == exitStuck, Moved: r.mayLackUndo()}
 	var difference error
-	if begun := r.undoMarker.GetNotes().GetUndoing(); begun != nil && flow.UndosKeepTheirNumber.Applies() {
+	if begun := r.undoMarker.GetNotes().GetUndoing(); begun != nil {
 		if functions := int(begun.GetFunctions()); functions != registered {
 			difference = fmt.Errorf("the flow started compensation with %s, but its code now registers %d; restore the old code until the affected flows have finished", flow.CountOfUndos(begun.GetFunctions()), registered)
 			registered = min(registered, functions) // additional ones would run first, and find the answers of the others
@@ -116,7 +116,7 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 			difference = errors.New("the flow started compensation, but its code no longer registers the undo functions at the same points; " +
 				"restore the old code until the affected flows have finished")
 		}
-	} else if registered < owed && flow.UndosAreOwed.Applies() {
+	} else if registered < owed {
 		difference = fmt.Errorf("the flow has to run %s, but its code has registered %d %s", flow.CountOfUndos(r.owedUndos.GetCount()), registered, end.whyNoMoreUndos())
 	}
 	if difference != nil && !r.state.GetWaived() {

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
@@ -46,13 +45,13 @@ func (r *Round) runIfKnown(fn func(*Round) ([]byte, error)) ([]byte, error) {
 }
 
 // unknownChanges returns the changes whose new branch the flow has taken, and which its versioned kind does not list.
+// A change counts even if no step or child follows its marker yet, and even after a cancel, so that old code does not undo the flow.
 func (r *Round) unknownChanges() (changes []string) {
-	if r.known == nil || !r.hasSince || !flow.UnknownChangesAreDeclined.Applies() || r.stopping && !flow.DeclinesOutlastCancels.Applies() {
+	if r.known == nil || !r.hasSince {
 		return nil
 	}
-	isWork := func(c *Call) bool { return flow.IsWork(c.GetType()) }
-	for place, c := range r.calls {
-		if !c.isSince() || !flow.MarkersBindAtOnce.Applies() && !slices.ContainsFunc(r.calls[place:], isWork) {
+	for _, c := range r.calls {
+		if !c.isSince() {
 			continue
 		}
 		stored := strings.TrimPrefix(c.GetName(), sincePrefix)
@@ -81,7 +80,7 @@ func (r *Round) exitIfChangeIsNotListed(change string) {
 // knowsSkippedMarkers reports whether a skipped marker can only mean that a later release has removed its Since. That holds for
 // a versioned kind, unless the round follows an old branch that a worker took before the kind became versioned.
 func (r *Round) knowsSkippedMarkers() bool {
-	return r.known != nil && (len(r.branches.ignored) == 0 || !flow.VersioningKeepsOldBranches.Applies())
+	return r.known != nil && len(r.branches.ignored) == 0
 }
 
 // declineUnknownMessage declines the flow if the event that would end a wait is a message that the code does not know.

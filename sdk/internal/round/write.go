@@ -205,7 +205,7 @@ func (r *Round) send(out *heddlev1.Round) *exit {
 
 // writeIfNeeded is write, but does nothing if no change is pending.
 func (r *Round) writeIfNeeded() *exit {
-	owesMoreUndos := r.undosToStore() != nil && flow.UndosAreStoredBeforeSteps.Applies()
+	owesMoreUndos := r.undosToStore() != nil
 	hasCalls := len(r.pending.calls)+len(r.pending.replies) > 0 || r.heldAnswer.Load() != nil
 	if !hasCalls && !owesMoreUndos && !r.tagsChanged() && !r.stateChanged() {
 		return nil
